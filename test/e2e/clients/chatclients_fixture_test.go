@@ -25,6 +25,9 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
+// newStore opens the store of a fixture. No test that uses it is parallel, so TestPostgres can replace it.
+var newStore = harness.NewStore
+
 // chatCallers maps tokens to a tenant's users and approver, and to another tenant's approver with the same name as a user.
 var chatCallers = access.Known{
 	"ann": {Scope: psych.Scope{Tenant: "acme", Principal: "ann"}},

@@ -1,3 +1,5 @@
+//go:build !quick
+
 package clients_test
 
 import (
@@ -11,9 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
-
-// newStore opens the store of a fixture. No test that uses it is parallel, so [TestPostgres] can replace it.
-var newStore = harness.NewStore
 
 // TestPostgres repeats the tests that depend on the store, each with its own database on one server.
 func TestPostgres(t *testing.T) {

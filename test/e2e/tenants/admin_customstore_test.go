@@ -45,6 +45,10 @@ func TestCustomStore_EveryRouteWorksOrExplains(t *testing.T) {
 			expand := strings.NewReplacer("{tenant}", "acme", "{spec}", "support", "{server}", "crm", "{name}", "item", "{run}", run, "{conversation}", run).Replace
 			for _, row := range matrix {
 				route := expand(cmp.Or(row.request, row.pattern))
+				if strings.HasPrefix(route, "DELETE /v1/conversations/") { // the messages of earlier rows may still be running
+					finished, _ := n.run("owner", "support")
+					route = strings.Replace(route, run, finished, 1)
+				}
 				for _, token := range []string{"owner", "owner", "root"} {
 					got := n.send(token, route, expand(cmp.Or(row.body, "{}")), "Psych-Thread", "t")
 					explained := strings.Contains(got.text, "the journal store does not support")

@@ -156,7 +156,12 @@ func TestPutSpec_PrunesHistoryWithoutAffectingRuns(t *testing.T) {
 		large := fmt.Sprintf(`{"name":"own","model":{"model":"m"},"instructions":"%d%s"}`, i, strings.Repeat("x", 1_000_000))
 		n.want(200, "admin", "PUT /v1/specs/own", large, anyETag...)
 	}
-	if kept := n.want(200, "admin", "GET /v1/specs/own/versions", "").Get("versions.#").Int(); kept != 8 {
+	var kept int64
+	for after, more := "", true; more; more = after != "" { // such large Versions take several pages
+		page := n.want(200, "admin", "GET /v1/specs/own/versions?after="+after, "")
+		kept, after = kept+page.Get("versions.#").Int(), page.Get("next").Str
+	}
+	if kept != 8 {
 		t.Errorf("the history has %d Versions, want 8", kept)
 	}
 	n.want(400, "admin", "POST /v1/specs/own/rollback", fmt.Sprintf(`{"version":%q}`, first), anyETag...)
