@@ -123,27 +123,15 @@ func (s *Server) list(x *Exchange, tools []Tool) (result string, found bool) {
 	if s.pageSize > 0 {
 		end = min(end, begin+s.pageSize)
 	}
-	page := make([]json.RawMessage, 0, end-begin)
+	page := make([]string, 0, end-begin)
 	for _, t := range tools[begin:end] {
 		page = append(page, t.definition())
 	}
-	result = `{"tools":` + rawArray(page)
+	result = `{"tools":[` + strings.Join(page, ",") + `]` // encoding/json would compact them
 	if end < len(tools) {
 		result += `,"nextCursor":"` + strconv.Itoa(end) + `"`
 	}
 	return result + `}`, true
-}
-
-// rawArray joins raw values verbatim; encoding/json would compact them.
-func rawArray(values []json.RawMessage) string {
-	text := []byte{'['}
-	for i, v := range values {
-		if i > 0 {
-			text = append(text, ',')
-		}
-		text = append(text, v...)
-	}
-	return string(append(text, ']'))
 }
 
 // call runs a tool and returns the result of tools/call.
@@ -175,7 +163,8 @@ func (s *Server) call(x *Exchange, tools []Tool) (result string, found bool) {
 func (s *Server) lifecycle(x *Exchange, version string, tools []Tool) reply {
 	switch x.Request.Method {
 	case "initialize":
-		return x.result(s.initialized(version))
+		return x.result(fmt.Sprintf(`{"protocolVersion":%q,"capabilities":%s,"serverInfo":%s%s}`,
+			version, s.capabilities(), serverInfo, s.instructionsMember()))
 	case "ping":
 		return x.result(`{}`)
 	case "tools/list":
@@ -191,12 +180,6 @@ func (s *Server) lifecycle(x *Exchange, version string, tools []Tool) reply {
 	default:
 		return x.failure(0, codeMethodNotFound, "Method not found")
 	}
-}
-
-// initialized returns the result of initialize.
-func (s *Server) initialized(version string) string {
-	return fmt.Sprintf(`{"protocolVersion":%q,"capabilities":%s,"serverInfo":%s%s}`,
-		version, s.capabilities(), serverInfo, s.instructionsMember())
 }
 
 const serverInfo = `{"name":"mcptest","version":"1"}`

@@ -93,18 +93,6 @@ func Only(scopes ...string) func(requested []string) []string {
 	}
 }
 
-// lifetime returns the access token lifetime; 0 means no expiry.
-func (a Authority) lifetime() time.Duration {
-	switch {
-	case a.Lifetime == 0:
-		return time.Hour
-	case a.Lifetime < 0:
-		return 0
-	default:
-		return a.Lifetime
-	}
-}
-
 func (a Authority) granted(requested []string) []string {
 	if a.Grant == nil {
 		return requested

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -60,7 +59,7 @@ func NewAuthorizationServer(tb testing.TB, authority Authority) *AuthorizationSe
 		a.addClient(client)
 	}
 	a.prepare(tb)
-	a.running = a.serve(listener)
+	a.running = serve(listener, a, a.tls)
 	tb.Cleanup(a.Stop)
 	return a
 }
@@ -111,20 +110,13 @@ func (a *AuthorizationServer) present() Authority {
 	return a.authority
 }
 
-func (a *AuthorizationServer) serve(listener net.Listener) *process {
-	if a.tls {
-		return serve(listener, a, secure())
-	}
-	return serve(listener, a, nil)
-}
-
 // Start restarts a stopped server at the same address, with its state intact.
 func (a *AuthorizationServer) Start() {
 	a.tb.Helper()
 	if a.running != nil {
 		return
 	}
-	a.running = a.serve(listen(a.tb, "authorization server", a.address))
+	a.running = serve(listen(a.tb, "authorization server", a.address), a, a.tls)
 }
 
 // Stop closes the socket and every connection, and waits until each request has ended.
@@ -162,12 +154,7 @@ func (a *AuthorizationServer) ServeHTTP(w http.ResponseWriter, hr *http.Request)
 	if err != nil {
 		return // the client disconnected
 	}
-	a.play(a.exchange(w, hr, body))
-}
-
-// exchange returns the Exchange for a request that involves no MCP server.
-func (a *AuthorizationServer) exchange(w http.ResponseWriter, hr *http.Request, body []byte) *Exchange {
-	return &Exchange{Request: NewRequest(hr, body), http: hr, writer: w, server: &Server{}, ordinary: a.answer}
+	a.play(&Exchange{Request: NewRequest(hr, body), http: hr, writer: w, server: &Server{}, ordinary: a.answer})
 }
 
 // answer returns the default response to a request.

@@ -17,8 +17,7 @@ import (
 func (a *AuthorizationServer) authenticated(x *Exchange, form url.Values) (Client, *reply) {
 	methods := authMethods(x.Request, form)
 	if len(methods) > 1 {
-		answer := refused(http.StatusBadRequest, "invalid_request", "the client authenticates as "+strings.Join(methods, " and as "))
-		return Client{}, &answer
+		return Client{}, new(refused(http.StatusBadRequest, "invalid_request", "the client authenticates as "+strings.Join(methods, " and as ")))
 	}
 	id, proof := credentialsOf(x.Request, form)
 	client, known := a.client(x, id)

@@ -45,12 +45,14 @@ func HangAfterHeaders(contentType string) Behaviour {
 
 // HangHalfway sends half of a valid JSON response, without its length, and then nothing.
 func HangHalfway() Behaviour {
-	return Do("half a body, then nothing", func(x *Exchange) {
-		text := x.Reply()
-		x.Writer().Header().Set("Content-Type", "application/json")
-		writeFlushed(x.Writer(), text[:len(text)/2])
-		x.hang()
-	})
+	return Do("", (*Exchange).writeHalf).Then(Hang()).Named("half a body, then nothing")
+}
+
+// writeHalf sends the first half of the ordinary reply as JSON.
+func (x *Exchange) writeHalf() {
+	text := x.Reply()
+	x.Writer().Header().Set("Content-Type", "application/json")
+	writeFlushed(x.Writer(), text[:len(text)/2])
 }
 
 // Reset resets the TCP connection at the current point of the response.
@@ -73,19 +75,13 @@ func End() Behaviour {
 // CutHalfway sends half of a valid JSON response under its full Content-Length, and closes
 // the connection.
 func CutHalfway() Behaviour {
-	return Do("half a body", func(x *Exchange) {
-		text := x.Reply()
-		x.Writer().Header().Set("Content-Type", "application/json")
-		x.Writer().Header().Set("Content-Length", strconv.Itoa(len(text)))
-		writeFlushed(x.Writer(), text[:len(text)/2])
+	return Do("", func(x *Exchange) {
+		x.Writer().Header().Set("Content-Length", strconv.Itoa(len(x.Reply())))
+		x.writeHalf()
 	}).Then(Close()).Named("half a body, then close")
 }
 
 // ResetHalfway sends half of a valid JSON response and resets the connection.
 func ResetHalfway() Behaviour {
-	return Do("half a body", func(x *Exchange) {
-		text := x.Reply()
-		x.Writer().Header().Set("Content-Type", "application/json")
-		writeFlushed(x.Writer(), text[:len(text)/2])
-	}).Then(Reset()).Named("half a body, then reset")
+	return Do("", (*Exchange).writeHalf).Then(Reset()).Named("half a body, then reset")
 }

@@ -52,8 +52,7 @@ func (x *Exchange) Reply() string { return x.execute().message }
 
 func (x *Exchange) execute() *reply {
 	if x.reply == nil {
-		made := x.ordinary(x)
-		x.reply = &made
+		x.reply = new(x.ordinary(x))
 	}
 	return x.reply
 }
@@ -87,14 +86,13 @@ func (x *Exchange) Ordinary() {
 // Send sends one JSON-RPC message instead of the reply: as a body, as an event, or on the stream of an
 // [HTTPSSE] session, depending on the server.
 func (x *Exchange) Send(message string) {
-	x.answered = true
 	x.reply = &reply{message: message}
 	x.Ordinary()
 }
 
 // Event writes an event with the given data to the response, or to the stream of an HTTPSSE session, and
 // flushes it.
-func (x *Exchange) Event(data string) { x.Events("event: message\ndata: " + data + "\n\n") }
+func (x *Exchange) Event(data string) { x.Events(event(data)) }
 
 // Events writes raw event-stream bytes where [Exchange.Event] would.
 func (x *Exchange) Events(raw string) {

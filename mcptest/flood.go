@@ -10,13 +10,15 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // flood writes n spaces, which JSON allows before a value.
-func (x *Exchange) flood(n int64) {
+func (x *Exchange) flood(w io.Writer, n int64) {
 	blanks := bytes.Repeat([]byte{' '}, 64<<10)
 	for ; n > 0 && x.Context().Err() == nil; n -= int64(len(blanks)) {
-		if _, err := x.writer.Write(blanks[:min(n, int64(len(blanks)))]); err != nil {
+		if _, err := w.Write(blanks[:min(n, int64(len(blanks)))]); err != nil {
 			return
 		}
 	}
@@ -26,7 +28,7 @@ func (x *Exchange) flood(n int64) {
 // Content-Length.
 func Huge(n int64) Behaviour {
 	return Headers(http.StatusOK, "application/json").Then(
-		Do("", func(x *Exchange) { x.flood(n) }),
+		Do("", func(x *Exchange) { x.flood(x.writer, n) }),
 		Write("$REPLY"),
 	).Named(fmt.Sprintf("%d bytes of JSON", n))
 }
@@ -34,7 +36,7 @@ func Huge(n int64) Behaviour {
 // HugeStatus responds with an HTTP error and n bytes of blanks.
 func HugeStatus(status int, n int64) Behaviour {
 	return Headers(status, "text/plain").Then(
-		Do("", func(x *Exchange) { x.flood(n) }),
+		Do("", func(x *Exchange) { x.flood(x.writer, n) }),
 	).Named(fmt.Sprintf("status %d and %d bytes", status, n))
 }
 
@@ -42,7 +44,7 @@ func HugeStatus(status int, n int64) Behaviour {
 func HugeEvent(n int64) Behaviour {
 	return Headers(http.StatusOK, "text/event-stream").Then(
 		Write("data: "),
-		Do("", func(x *Exchange) { x.flood(n) }),
+		Do("", func(x *Exchange) { x.flood(x.writer, n) }),
 		Write("$REPLY\n\n"),
 	).Named(fmt.Sprintf("an event of %d bytes", n))
 }
@@ -74,12 +76,7 @@ func Bomb(n int64, codings ...string) Behaviour {
 			defer packer.Close()
 			packed = packer
 		}
-		blanks := bytes.Repeat([]byte{' '}, 64<<10)
-		for ; n > 0 && x.Context().Err() == nil; n -= int64(len(blanks)) {
-			if _, err := packed.Write(blanks[:min(n, int64(len(blanks)))]); err != nil {
-				return
-			}
-		}
+		x.flood(packed, n)
 		_, _ = io.WriteString(packed, reply)
 	})
 }
@@ -93,15 +90,8 @@ func HugeHeader(n int) Behaviour {
 func Drip(contentType string, pause time.Duration) Behaviour {
 	return Headers(http.StatusOK, contentType).Then(Do("", func(x *Exchange) {
 		x.over = true
-		ticker := time.NewTicker(pause)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ticker.C:
-				writeFlushed(x.writer, " ")
-			case <-x.Context().Done():
-				return
-			}
+		for backoff.Sleep(x.Context(), pause) == nil {
+			writeFlushed(x.writer, " ")
 		}
 	})).Named("a drip")
 }
@@ -110,6 +100,6 @@ func Drip(contentType string, pause time.Duration) Behaviour {
 func Endless(contentType string) Behaviour {
 	return Headers(http.StatusOK, contentType).Then(Do("", func(x *Exchange) {
 		x.over = true
-		x.flood(1 << 62)
+		x.flood(x.writer, 1<<62)
 	})).Named("an endless body")
 }

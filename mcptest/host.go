@@ -39,7 +39,7 @@ func NewHost(tb testing.TB, handler http.Handler) *Host {
 	}
 	listener := listenAt(tb, "host", "")
 	h := &Host{tb: tb, address: listener.Addr().String(), handler: handler, streams: map[*context.CancelCauseFunc]struct{}{}}
-	h.running = serve(listener, http.HandlerFunc(h.serve), nil)
+	h.running = serve(listener, http.HandlerFunc(h.serve), false)
 	tb.Cleanup(h.Stop)
 	return h
 }
@@ -60,7 +60,7 @@ func (h *Host) Start() {
 	if h.running != nil {
 		return
 	}
-	h.running = serve(listen(h.tb, "host", h.address), http.HandlerFunc(h.serve), nil)
+	h.running = serve(listen(h.tb, "host", h.address), http.HandlerFunc(h.serve), false)
 }
 
 // Kill closes the socket and all connections, as a crash does, without waiting for

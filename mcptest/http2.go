@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // lastStream is the highest stream ID. A GOAWAY with it marks every request as processed.
@@ -34,10 +36,7 @@ func GoAway(processed bool) Behaviour {
 			stream := c.streamOf(x.Request.Body)
 			c.frame(x, func(f *http2.Framer) error { return f.WriteGoAway(stream-1, http2.ErrCodeNo, nil) })
 			// An immediate close could fail one of the client's writes before it has read the frame.
-			select {
-			case <-x.Context().Done():
-			case <-time.After(2 * time.Second):
-			}
+			_ = backoff.Sleep(x.Context(), 2*time.Second)
 			_ = c.Close()
 		}
 	})

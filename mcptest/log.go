@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -153,10 +154,16 @@ func (s *scripted) record(r Request) {
 	s.wake()
 }
 
+// monitor guards a server's state, and lets a test wait for a change of it.
+type monitor struct {
+	mu      sync.Mutex
+	changed chan struct{} // closed and replaced on each change that a test may wait for
+}
+
 // wake notifies the waiters of a change. The caller holds mu.
-func (s *scripted) wake() {
-	close(s.changed)
-	s.changed = make(chan struct{})
+func (m *monitor) wake() {
+	close(m.changed)
+	m.changed = make(chan struct{})
 }
 
 // Requests returns the recorded requests that match a selector, oldest first.
@@ -207,13 +214,13 @@ func (s *Server) WaitStreams(n int) {
 }
 
 // wait reports whether a condition holds before the timeout. It evaluates it under mu after each change.
-func (s *scripted) wait(holds func() bool) bool {
+func (m *monitor) wait(holds func() bool) bool {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
 	for {
-		s.mu.Lock()
-		held, changed := holds(), s.changed
-		s.mu.Unlock()
+		m.mu.Lock()
+		held, changed := holds(), m.changed
+		m.mu.Unlock()
 		if held {
 			return true
 		}

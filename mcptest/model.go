@@ -6,9 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"sync"
 	"testing"
-	"time"
 )
 
 // Model is a model endpoint on a loopback socket. It implements the Chat Completions,
@@ -19,8 +17,7 @@ type Model struct {
 	tb      testing.TB
 	address string
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced on each request
+	monitor
 	answers []ModelAnswer
 	compute func(ModelRequest) ModelAnswer
 	key     string
@@ -40,8 +37,8 @@ func NewModel(tb testing.TB, answers ...ModelAnswer) *Model {
 func NewModelAt(tb testing.TB, host string, answers ...ModelAnswer) *Model {
 	tb.Helper()
 	listener := listenAt(tb, "model", host)
-	m := &Model{tb: tb, address: listener.Addr().String(), answers: answers, changed: make(chan struct{})}
-	tb.Cleanup(serve(listener, m, nil).stop)
+	m := &Model{tb: tb, address: listener.Addr().String(), answers: answers, monitor: monitor{changed: make(chan struct{})}}
+	tb.Cleanup(serve(listener, m, false).stop)
 	return m
 }
 
@@ -92,21 +89,11 @@ func (m *Model) Requests() []ModelRequest {
 // goroutine.
 func (m *Model) WaitFor(n int) []ModelRequest {
 	m.tb.Helper()
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
-	for {
-		m.mu.Lock()
-		log, changed := slices.Clone(m.log), m.changed
-		m.mu.Unlock()
-		if len(log) >= n {
-			return log
-		}
-		select {
-		case <-changed:
-		case <-timer.C:
-			m.tb.Fatalf("mcptest: received %d of %d model requests within %v", len(log), n, patience)
-		}
+	var log []ModelRequest
+	if !m.wait(func() bool { log = slices.Clone(m.log); return len(log) >= n }) {
+		m.tb.Fatalf("mcptest: received %d of %d model requests within %v", len(log), n, patience)
 	}
+	return log
 }
 
 // ServeHTTP implements [http.Handler].
@@ -164,8 +151,7 @@ var apis = map[string]api{"/v1/chat/completions": chatCompletions{}, "/v1/messag
 func (m *Model) take(request ModelRequest, consume bool) ModelAnswer {
 	m.mu.Lock()
 	m.log = append(m.log, request)
-	close(m.changed)
-	m.changed = make(chan struct{})
+	m.wake()
 	compute := m.compute
 	var next ModelAnswer
 	switch {

@@ -1,6 +1,9 @@
 package mcptest
 
-import "net/http"
+import (
+	"net/http"
+	"slices"
+)
 
 // object is JSON under construction; its members are sorted when it is encoded.
 type object map[string]any
@@ -80,11 +83,8 @@ func splitInHalf(arguments string) []string {
 
 // splitText splits text into chunks of at most 8 characters.
 func splitText(text string) (split []string) {
-	characters := []rune(text)
-	for len(characters) > 0 {
-		n := min(8, len(characters))
-		split = append(split, string(characters[:n]))
-		characters = characters[n:]
+	for characters := range slices.Chunk([]rune(text), 8) {
+		split = append(split, string(characters))
 	}
 	return split
 }

@@ -72,8 +72,8 @@ func (s *Server) answerOAuth(x *Exchange) *reply {
 	path := x.Request.path()
 	if s.protection.Within {
 		if s.isEndpoint(path) {
-			answer := s.protection.authorization.answerFor(x)
-			return &answer
+			s.protection.authorization.record(x.Request)
+			return new(s.protection.authorization.answer(x))
 		}
 		if strings.HasPrefix(path, resourceWellKnown) {
 			return &reply{status: http.StatusNotFound}
@@ -99,12 +99,6 @@ func (s *Server) answerOAuth(x *Exchange) *reply {
 func (s *Server) isEndpoint(path string) bool {
 	return slices.Contains([]string{AuthorizeEndpoint, TokenEndpoint, RegisterEndpoint, RevokeEndpoint}, path) ||
 		slices.Contains(s.protection.authorization.Locations(), path)
-}
-
-// answerFor handles a request that arrived at the MCP server's origin; see [Protection.Within].
-func (a *AuthorizationServer) answerFor(x *Exchange) reply {
-	a.record(x.Request)
-	return a.answer(x)
 }
 
 // adopt moves the authorization server to an MCP server's origin.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // In the bodies below, $ID expands to the request's ID, and $REPLY runs the tool and expands to the ordinary
@@ -67,14 +69,7 @@ func Header(name, value string) Behaviour {
 
 // Delay waits before it continues. It sends no response.
 func Delay(d time.Duration) Behaviour {
-	return Do(fmt.Sprintf("after %v", d), func(x *Exchange) {
-		timer := time.NewTimer(d)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-x.Context().Done():
-		}
-	})
+	return Do(fmt.Sprintf("after %v", d), func(x *Exchange) { _ = backoff.Sleep(x.Context(), d) })
 }
 
 // Until waits until a channel is closed, or the client disconnects. It sends no response.

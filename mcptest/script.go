@@ -2,7 +2,6 @@ package mcptest
 
 import (
 	"slices"
-	"sync"
 	"testing"
 )
 
@@ -10,8 +9,7 @@ import (
 type scripted struct {
 	tb testing.TB
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced on each change that a test may wait for
+	monitor
 	scripts map[string][]Behaviour
 	log     []Request
 }

@@ -55,7 +55,7 @@ func NewServer(tb testing.TB, options ...Option) *Server {
 	if s.protection != nil && s.protection.Within {
 		s.protection.authorization.adopt(s.Origin())
 	}
-	s.running = s.serve(listener)
+	s.running = serve(listener, s, s.tls)
 	tb.Cleanup(s.Stop)
 	return s
 }
@@ -76,20 +76,13 @@ func (s *Server) Origin() string {
 	return "http://" + s.address
 }
 
-func (s *Server) serve(listener net.Listener) *process {
-	if s.tls {
-		return serve(listener, s, secure())
-	}
-	return serve(listener, s, nil)
-}
-
 // Start restarts a stopped server at the same address, without its sessions.
 func (s *Server) Start() {
 	s.tb.Helper()
 	if s.running != nil {
 		return
 	}
-	s.running = s.serve(listen(s.tb, "server", s.address))
+	s.running = serve(listen(s.tb, "server", s.address), s, s.tls)
 }
 
 // Stop closes the listener and all connections, and waits for all handlers to return. Connections
@@ -140,13 +133,13 @@ func (s *Server) currentTools() []Tool {
 	return s.tools
 }
 
-// serve serves handler on listener, with TLS unless tlsConfig is nil.
-func serve(listener net.Listener, handler http.Handler, tlsConfig *tls.Config) *process {
+// serve serves handler on listener, with TLS if useTLS is set.
+func serve(listener net.Listener, handler http.Handler, useTLS bool) *process {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{cancel: cancel}
 	p.http = &http.Server{
-		Handler:     withProcess(p, handler),
-		BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler:     handler,
+		BaseContext: func(net.Listener) context.Context { return context.WithValue(ctx, processKey{}, p) },
 		ErrorLog:    log.New(io.Discard, "", 0),
 		ConnState: func(conn net.Conn, state http.ConnState) {
 			if inMemory, ok := conn.(*nettest.Conn); ok && state == http.StateHijacked {
@@ -160,11 +153,11 @@ func serve(listener net.Listener, handler http.Handler, tlsConfig *tls.Config) *
 			}
 		},
 	}
-	if tlsConfig == nil {
+	if !useTLS {
 		p.work.Go(func() { _ = p.http.Serve(listener) })
 		return p
 	}
-	p.http.TLSConfig = tlsConfig
+	p.http.TLSConfig = secure()
 	p.http.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){http2.NextProtoTLS: serveHTTP2}
 	p.work.Go(func() { _ = p.http.ServeTLS(listener, "", "") })
 	return p
@@ -178,12 +171,6 @@ func (p *process) stop() {
 }
 
 type processKey struct{}
-
-func withProcess(p *process, next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), processKey{}, p)))
-	})
-}
 
 // background runs work that outlives its request. Stopping the server waits for it.
 func background(ctx context.Context, work func()) {

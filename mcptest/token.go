@@ -1,6 +1,7 @@
 package mcptest
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -247,7 +248,7 @@ func (a *AuthorizationServer) issue(f *family, scopes []string, refreshable bool
 	if f.owner.DPoPKey != "" {
 		answer["token_type"] = "DPoP"
 	}
-	if lifetime := a.authority.lifetime(); lifetime > 0 {
+	if lifetime := cmp.Or(a.authority.Lifetime, time.Hour); lifetime > 0 {
 		issued.expiresAt = time.Now().Add(lifetime)
 		answer["expires_in"] = int(lifetime.Seconds())
 	}

@@ -81,9 +81,9 @@ func (r Result) json() string {
 }
 
 // definition returns the tool's entry in tools/list.
-func (t Tool) definition() json.RawMessage {
+func (t Tool) definition() string {
 	if t.Definition != "" {
-		return json.RawMessage(t.Definition)
+		return t.Definition
 	}
 	text := `{"name":` + jsonOf(t.Name)
 	if t.Description != "" {
@@ -96,7 +96,7 @@ func (t Tool) definition() json.RawMessage {
 	if t.Annotations != "" {
 		text += `,"annotations":` + t.Annotations
 	}
-	return json.RawMessage(text + `}`)
+	return text + `}`
 }
 
 func (t Tool) schema() string {

@@ -73,16 +73,17 @@ func cancellations(ctx context.Context, pool *pgxpool.Pool, owner string) (ids [
 // Owned returns the unfinished Runs of an owner, oldest first, even if its lease has expired. It returns none
 // if owner is "".
 func (s *Store) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
-	return query(ctx, s, pgx.RowToStructByPos[journal.Orphan], `SELECT run_id, tenant FROM psych_journal.runs
+	if !sqljournal.Storable(owner) {
+		return nil, ctx.Err()
+	}
+	return sqljournal.Select(ctx, sqljournal.DBOf(s.features), sqljournal.ScanOrphan, `SELECT run_id, tenant FROM psych_journal.runs
 		WHERE status IN ('running', 'cancelling') AND `+journalformat.Owner+` = $1 AND $1 <> '' ORDER BY id`, owner)
 }
 
 // Living implements [journal.Store].
 func (s *Store) Living(ctx context.Context, owner string) (living bool, err error) {
-	err = s.read(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		return pool.QueryRow(ctx, `SELECT EXISTS (SELECT 1 FROM psych_journal.owners WHERE owner = $1 AND until > clock_timestamp())`, owner).Scan(&living)
-	})
-	return living, err
+	return sqljournal.SelectValue[bool](ctx, sqljournal.DBOf(s.features),
+		`SELECT EXISTS (SELECT 1 FROM psych_journal.owners WHERE owner = $1 AND until > clock_timestamp())`, owner)
 }
 
 // Leave implements [journal.Store].

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal/group"
 )
 
@@ -20,9 +20,8 @@ const requireServer = `SELECT 1 / (` + pgprimary.ServerID + ` = $1)::integer`
 // that the records it has written still exist. ServerID fails on a standby, which may still receive them.
 func (s *Store) ServerID(ctx context.Context) (id int64, err error) {
 	var standby, readOnly bool
-	err = s.read(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		return pool.QueryRow(ctx, `SELECT `+pgprimary.ServerID+`, pg_is_in_recovery(), current_setting('transaction_read_only')::bool`).Scan(&id, &standby, &readOnly)
-	})
+	err = sqljournal.ForEach(ctx, sqljournal.DBOf(s.features), sqljournal.Into(&id, &standby, &readOnly),
+		`SELECT `+pgprimary.ServerID+`, pg_is_in_recovery(), current_setting('transaction_read_only')::bool`)
 	if err == nil && readOnly { // a switchover may be in progress, which only a new connection shows
 		s.writing.Reconnect(ctx)
 	}

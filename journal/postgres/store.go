@@ -5,14 +5,8 @@ import (
 	"embed"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-	"unicode/utf8"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
-
-	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
@@ -70,10 +64,6 @@ func open(ctx context.Context, url string, oldest int) (*Store, error) {
 	return store, nil
 }
 
-func (s *Store) read(ctx context.Context, query func(context.Context, *pgxpool.Pool) error) error {
-	return s.database.InTurn(ctx, fair.Tenant(ctx), func() error { return journalError(s.database.Do(ctx, "read", query)) })
-}
-
 // journalError converts the database's ErrClosed to [journal.ErrClosed].
 func journalError(err error) error {
 	if errors.Is(err, pgdatabase.ErrClosed) {
@@ -89,22 +79,9 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 		return err
 	}
 	if len(records) == 0 {
-		return s.checkSeq(ctx, runID, expected)
+		return sqljournal.CheckSeq(ctx, s.features, runID, expected)
 	}
 	return s.database.Submit(ctx, func() error { return s.appends.append(ctx, runID, expected, records) })
-}
-
-// checkSeq returns [*journal.Conflict] unless the log's last sequence number is expected.
-func (s *Store) checkSeq(ctx context.Context, runID string, expected int64) error {
-	var seq int64
-	err := s.read(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		return pool.QueryRow(ctx, `SELECT coalesce(max(seq), 0) FROM psych_journal.records
-			WHERE run = (SELECT id FROM psych_journal.runs WHERE run_id = $1)`, runID).Scan(&seq)
-	})
-	if err == nil && seq != expected {
-		return &journal.Conflict{RunID: runID, Expected: expected, Actual: seq}
-	}
-	return err
 }
 
 // Read implements [journal.Store].
@@ -117,28 +94,10 @@ func (s *Store) Runs(ctx context.Context, query journal.Query) ([]journal.Summar
 	return sqljournal.Runs(ctx, s.features, query)
 }
 
-// query collects the rows of a query. An argument that PostgreSQL cannot store, such as a string with a NUL
-// byte, matches no rows.
-func query[T any](ctx context.Context, store *Store, scan pgx.RowToFunc[T], text string, arguments ...any) (found []T, err error) {
-	for _, argument := range arguments {
-		if text, ok := argument.(string); ok && (!utf8.ValidString(text) || strings.Contains(text, "\x00")) {
-			return nil, ctx.Err()
-		}
-	}
-	err = store.read(ctx, func(ctx context.Context, pool *pgxpool.Pool) error {
-		rows, err := pool.Query(ctx, text, arguments...)
-		if err != nil {
-			return err
-		}
-		found, err = pgx.AppendRows([]T(nil), rows, scan)
-		return err
-	})
-	return found, err
-}
-
 // Orphans implements [journal.Store].
 func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ...string) ([]journal.Orphan, error) {
-	return query(ctx, s, pgx.RowToStructByPos[journal.Orphan], selectOrphans, now.UnixNano(), max(limit, 0), append([]string{}, except...), journalformat.Current)
+	return sqljournal.Select(ctx, sqljournal.DBOf(s.features), sqljournal.ScanOrphan, selectOrphans,
+		now.UnixNano(), max(limit, 0), append([]string{}, except...), journalformat.Current)
 }
 
 // selectOrphans reads only the oldest Runs of each tenant, however many are queued behind them. It compares

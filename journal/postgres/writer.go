@@ -221,7 +221,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	if len(accepted) == 0 {
 		return refused, nil
 	}
-	rows := newRows(w.documents, w.offers)
+	rows := &rows{known: w.documents, offers: w.offers, standings: map[string]standing{}}
 	for _, i := range accepted {
 		rows.add(appends[i])
 	}
@@ -231,8 +231,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 		batch.Queue(shortenLockTimeout)
 	}
 	rows.batch(batch)
-	for _, statement := range slices.Concat(sqljournal.IndexStatements(w.features, rows.records),
-		sqljournal.AppendStatements(w.features, rows.records), sqljournal.MemoryStatements(sqljournal.Postgres, changes)) {
+	for _, statement := range sqljournal.AppendStatements(w.features, rows.records, changes) {
 		batch.Queue(statement.SQL, statement.Args...)
 	}
 	if err := w.database.Pool().SendBatch(ctx, batch).Close(); err != nil {
@@ -330,10 +329,6 @@ type standing struct {
 	changedAt int64
 	// format is 0 if it does not change.
 	format int
-}
-
-func newRows(known map[documentKey]struct{}, offers map[string]string) *rows {
-	return &rows{known: known, offers: offers, standings: map[string]standing{}}
 }
 
 func (r *rows) add(one *group.Append) {

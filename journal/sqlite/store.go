@@ -7,7 +7,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -25,7 +24,6 @@ type Store struct {
 	*features
 
 	file     *sqlitefile.File
-	reads    *connshare.Share
 	appends  *group.Queue
 	backfill *sqljournal.Backfill
 	watch    *sqljournal.LeaseWatch
@@ -58,7 +56,7 @@ func open(ctx context.Context, path string, oldest int) (*Store, error) {
 	writer := newWriter(file, sqljournal.New(sqljournal.Shared{DB: database{file}, Reads: reads.Do, Writes: connshare.New(queuedWrites).Do}, version))
 	store := &Store{
 		watch:    &sqljournal.LeaseWatch{},
-		features: writer.features, file: file, reads: reads, appends: group.NewQueue(writer.commit),
+		features: writer.features, file: file, appends: group.NewQueue(writer.commit),
 		backfill: sqljournal.StartBackfill(ctx, writer.features),
 	}
 	sqljournal.Identify(store.features, store)
@@ -72,25 +70,9 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 		return err
 	}
 	if len(records) == 0 {
-		return s.checkSeq(ctx, runID, expected)
+		return sqljournal.CheckSeq(ctx, s.features, runID, expected)
 	}
 	return s.appends.Append(ctx, runID, expected, records)
-}
-
-// checkSeq returns [*journal.Conflict] unless the log's last sequence number is expected.
-func (s *Store) checkSeq(ctx context.Context, runID string, expected int64) error {
-	var seq int64
-	err := s.read(ctx, func(ctx context.Context, db *sql.DB) error {
-		return db.QueryRowContext(ctx, `SELECT coalesce(max(seq), 0) FROM records WHERE run = (SELECT id FROM runs WHERE run_id = ?)`, runID).Scan(&seq)
-	})
-	if err == nil && seq != expected {
-		return &journal.Conflict{RunID: runID, Expected: expected, Actual: seq}
-	}
-	return journalError(err)
-}
-
-func (s *Store) read(ctx context.Context, query func(context.Context, *sql.DB) error) error {
-	return s.reads.Do(ctx, fair.Tenant(ctx), func() error { return s.file.Read(ctx, query) })
 }
 
 // journalError converts the file's ErrClosed to [journal.ErrClosed].
@@ -117,19 +99,15 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 	if err != nil {
 		return nil, err
 	}
-	return rowsOf(ctx, s, scanOrphan, selectOrphans, time.Now().UnixMilli(), now.UnixNano(), string(left), max(limit, 0), journalformat.Current)
+	return sqljournal.Select(ctx, sqljournal.DBOf(s.features), sqljournal.ScanOrphan, selectOrphans,
+		time.Now().UnixMilli(), now.UnixNano(), string(left), max(limit, 0), journalformat.Current)
 }
 
 // Owned returns the unfinished Runs of an owner, oldest first, even if its lease has expired. It returns none
 // if owner is "".
 func (s *Store) Owned(ctx context.Context, owner string) ([]journal.Orphan, error) {
-	return rowsOf(ctx, s, scanOrphan, `SELECT run_id, tenant FROM runs INDEXED BY runs_by_owner
+	return sqljournal.Select(ctx, sqljournal.DBOf(s.features), sqljournal.ScanOrphan, `SELECT run_id, tenant FROM runs INDEXED BY runs_by_owner
 		WHERE status IN ('running', 'cancelling') AND `+journalformat.Owner+` = ?1 AND ?1 <> '' ORDER BY id`, owner)
-}
-
-func scanOrphan(rows *sql.Rows) (one journal.Orphan, err error) {
-	err = rows.Scan(&one.RunID, &one.Tenant)
-	return one, err
 }
 
 const (
@@ -210,40 +188,14 @@ func (s *Store) endUnchangedLeases(ctx context.Context, tx sqljournal.Tx, now ti
 
 // Living implements [journal.Store].
 func (s *Store) Living(ctx context.Context, owner string) (living bool, err error) {
-	err = s.read(ctx, func(ctx context.Context, db *sql.DB) error {
-		return db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM owners WHERE owner = ? AND until > ?)`, owner, time.Now().UnixMilli()).Scan(&living)
-	})
-	return living, journalError(err)
+	return sqljournal.SelectValue[bool](ctx, sqljournal.DBOf(s.features),
+		`SELECT EXISTS (SELECT 1 FROM owners WHERE owner = ? AND until > ?)`, owner, time.Now().UnixMilli())
 }
 
 // Leave implements [journal.Store].
 func (s *Store) Leave(ctx context.Context, owner string) error {
-	return journalError(s.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		_, err := tx.ExecContext(ctx, `DELETE FROM owners WHERE owner = ?`, owner)
-		return err
-	}))
-}
-
-// rowsOf collects the rows of a query.
-func rowsOf[T any](ctx context.Context, s *Store, scan func(*sql.Rows) (T, error), query string, arguments ...any) ([]T, error) {
-	var found []T
-	err := s.read(ctx, func(ctx context.Context, db *sql.DB) error {
-		found = nil
-		rows, err := db.QueryContext(ctx, query, arguments...)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = rows.Close() }()
-		for rows.Next() {
-			one, err := scan(rows)
-			if err != nil {
-				return err
-			}
-			found = append(found, one)
-		}
-		return rows.Err()
-	})
-	return found, journalError(err)
+	_, err := sqljournal.Exec(ctx, database{s.file}, `DELETE FROM owners WHERE owner = ?`, owner)
+	return err
 }
 
 // Durable returns true.

@@ -94,7 +94,7 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 	err = w.file.WriteBulk(ctx, func(ctx context.Context, raw *sql.Tx) error {
 		tx := &session{conn: &cachedTx{tx: raw}}
 		deletions := w.deletions
-		if err := tx.Query(ctx, func(row sqljournal.Row) error { return row.Scan(&w.deletions) }, `SELECT deletions FROM journal_schema`); err != nil {
+		if err := tx.Query(ctx, sqljournal.Into(&w.deletions), `SELECT deletions FROM journal_schema`); err != nil {
 			return err
 		}
 		if again || deletions != w.deletions {
@@ -123,9 +123,7 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 				return err
 			}
 		}
-		return sqljournal.ExecAll(ctx, tx, slices.Concat(
-			sqljournal.IndexStatements(w.features, accepted), sqljournal.AppendStatements(w.features, accepted),
-			sqljournal.MemoryStatements(sqljournal.SQLite, changes)))
+		return sqljournal.ExecAll(ctx, tx, sqljournal.AppendStatements(w.features, accepted, changes))
 	})
 	if err != nil {
 		w.clearCaches() // the caches describe rows that were rolled back
@@ -146,8 +144,7 @@ func (w *writer) clearCaches() {
 
 func isConflict(err error) bool {
 	_, ofRun := errors.AsType[*journal.Conflict](err)
-	_, ofMemory := errors.AsType[*journal.MemoryConflict](err)
-	return ofRun || ofMemory
+	return ofRun || memories.IsConflict(err)
 }
 
 // append prepares one append, or fails with a conflict and changes nothing.
@@ -212,7 +209,7 @@ func (w *writer) findOrAddRun(ctx context.Context, tx *session, one *group.Appen
 		}
 	}
 	var at cachedRun
-	err := tx.Query(ctx, func(row sqljournal.Row) error { return row.Scan(&at.id, &at.seq) }, findRun, one.RunID)
+	err := tx.Query(ctx, sqljournal.Into(&at.id, &at.seq), findRun, one.RunID)
 	// The query misses the records of this transaction, which are still buffered.
 	at.seq = max(at.seq, seen.seq)
 	return at, err

@@ -30,6 +30,18 @@ const (
 	SecondStream Mode = "second stream"
 )
 
+// modes holds the script of each mode, and the script's argument.
+var modes = map[Mode]struct{ sdk, how string }{
+	FirstStateful:  {"first", "stateful"},
+	FirstStateless: {"first", "stateless"},
+	FirstTasks:     {"first", "tasks"},
+	FirstSSE:       {"first", "sse"},
+	FirstTasksSSE:  {"first", "tasks-sse"},
+	SecondStateful: {"second", "stateful"},
+	SecondModern:   {"second", "auto"},
+	SecondStream:   {"second", "sse"},
+}
+
 var (
 	//go:embed package.json package-lock.json
 	packages embed.FS
@@ -41,24 +53,7 @@ var (
 // [FirstSSE]. See package npm for what happens on a machine without Node.js.
 func Start(tb testing.TB, mode Mode) *npm.Server {
 	tb.Helper()
-	var sdk, how string
-	for _, known := range []struct {
-		mode     Mode
-		sdk, how string
-	}{
-		{FirstStateful, "first", "stateful"},
-		{FirstStateless, "first", "stateless"},
-		{FirstTasks, "first", "tasks"},
-		{FirstSSE, "first", "sse"},
-		{FirstTasksSSE, "first", "tasks-sse"},
-		{SecondStateful, "second", "stateful"},
-		{SecondModern, "second", "auto"},
-		{SecondStream, "second", "sse"},
-	} {
-		if known.mode == mode {
-			sdk, how = known.sdk, known.how
-		}
-	}
+	sdk, how := modes[mode].sdk, modes[mode].how
 	if sdk == "" {
 		tb.Fatalf("there is no mode %q", mode)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -243,8 +242,7 @@ func CheckRoot(id string, started *journal.RunStarted, operation string) error {
 	if started == nil || started.Parent == nil {
 		return nil
 	}
-	return failure.New(failure.KindInvalidArguments,
-		fmt.Sprintf("cannot %s run %s: it belongs to a sub-agent; use its root, %s", operation, id, started.Parent.Root), nil)
+	return invalid("cannot %s run %s: it belongs to a sub-agent; use its root, %s", operation, id, started.Parent.Root)
 }
 
 // CheckRootID is like [CheckRoot] for a stored Run. It reads the Run only if the ID could be that of a child.

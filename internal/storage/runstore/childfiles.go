@@ -3,7 +3,6 @@ package runstore
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -56,7 +55,7 @@ func (d Delegation) listedFiles() (files []journal.File, _ error) {
 	for _, name := range toolcall.AgentFiles(d.Call.Started.Arguments) {
 		i, found := filetree.Find(d.files, name)
 		if !found {
-			return nil, invalidFiles("%s does not exist; list_files shows the files", name)
+			return nil, invalid("%s does not exist; list_files shows the files", name)
 		}
 		files = append(files, d.files[i])
 	}
@@ -71,13 +70,13 @@ func asAttachments(ctx context.Context, store journal.Store, files []journal.Fil
 		total += file.Size
 	}
 	if total > maxAttachedBytes {
-		return nil, invalidFiles("the files have %d bytes, and this agent accepts at most %d", total, maxAttachedBytes)
+		return nil, invalid("the files have %d bytes, and this agent accepts at most %d", total, maxAttachedBytes)
 	}
 	for _, file := range files {
 		data, err := FileContent(ctx, store, file)
 		switch _, deleted := errors.AsType[*journal.UnknownDocument](err); {
 		case deleted:
-			return nil, invalidFiles("the content of %s was deleted", file.Path)
+			return nil, invalid("the content of %s was deleted", file.Path)
 		case err != nil:
 			return nil, err
 		case len(data) == 0:
@@ -89,10 +88,6 @@ func asAttachments(ctx context.Context, store journal.Store, files []journal.Fil
 		}
 	}
 	return parts, nil
-}
-
-func invalidFiles(format string, args ...any) error {
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, args...), nil)
 }
 
 // ProducedFiles is like [journal.State.Produced], but keeps the contents that a store without documents has in its records.

@@ -70,8 +70,7 @@ func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State
 			return Decide(ctx, store, root.RunID, decision, checks)
 		}
 	}
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(
-		"run %s belongs to a sub-agent, and its root %s does not show this request now; decide it on the root", child.RunID, root.RunID), nil)
+	return invalid("run %s belongs to a sub-agent, and its root %s does not show this request now; decide it on the root", child.RunID, root.RunID)
 }
 
 // checkAnswer validates an answer against a server's input requests. If the user did not approve, the answer

@@ -2,7 +2,6 @@ package runstore
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -36,11 +34,11 @@ func ParseFilter(query url.Values, now time.Time) (journal.Filter, error) {
 	var filter journal.Filter
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if err := set(&filter, name, query[name], now); err != nil {
-			return filter, failure.New(failure.KindInvalidArguments, fmt.Sprintf("the filter %.80q %v", name, err), nil)
+			return filter, invalid("the filter %.80q %v", name, err)
 		}
 	}
 	if !filter.Until.IsZero() && filter.Until.Before(filter.Since) {
-		return filter, failure.New(failure.KindInvalidArguments, `the filter "since" is later than "until"`, nil)
+		return filter, invalid(`the filter "since" is later than "until"`)
 	}
 	return filter, CheckMetadata(filter.Metadata)
 }
@@ -158,9 +156,6 @@ const (
 func CheckMetadata(metadata map[string]string) error {
 	if len(metadata) == 0 {
 		return nil
-	}
-	invalid := func(format string, arguments ...any) error {
-		return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, arguments...), nil)
 	}
 	if len(metadata) > maxMetadataEntries {
 		return invalid("metadata has %d entries; the limit is %d", len(metadata), maxMetadataEntries)

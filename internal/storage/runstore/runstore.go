@@ -177,3 +177,7 @@ func Failure(err error) error {
 	}
 	return failure.New(failure.KindInternal, fmt.Sprintf("the journal cannot be used: %v", err), err)
 }
+
+func invalid(format string, args ...any) error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, args...), nil)
+}

@@ -19,20 +19,15 @@ const (
 
 // AdminRevision implements [journal.AdminStore].
 func (s *Store) AdminRevision(ctx context.Context) (revision int64, err error) {
-	err = s.db.Read(ctx, func(ctx context.Context, q Querier) error {
-		return q.Query(ctx, func(row Row) error { return row.Scan(&revision) }, selectAdminRevision)
-	})
-	return revision, err
+	return SelectValue[int64](ctx, s.db, selectAdminRevision)
 }
 
 // AdminHead returns the revision counter and the random ID of the latest write, and reports whether the store has the
 // write with a known ID. A database that has lost writes reuses their revision numbers, but never their IDs.
 func (s *Store) AdminHead(ctx context.Context, knownWrite string) (revision int64, write string, hasKnown bool, err error) {
-	err = s.db.Read(ctx, func(ctx context.Context, q Querier) error {
-		return q.Query(ctx, func(row Row) error { return row.Scan(&revision, &write, &hasKnown) }, `SELECT revision,
+	err = ForEach(ctx, s.db, Into(&revision, &write, &hasKnown), `SELECT revision,
 			coalesce((SELECT write_id FROM psych_journal.audit WHERE id = (SELECT max(id) FROM psych_journal.audit)), ''),
 			EXISTS (SELECT 1 FROM psych_journal.audit WHERE write_id = $1) FROM psych_journal.admin_head WHERE id = 1`, knownWrite)
-	})
 	return revision, write, hasKnown, err
 }
 
@@ -61,7 +56,7 @@ func (s *Store) WriteResources(ctx context.Context, audit journal.AuditRecord, r
 	writeID := rand.Text() // detects the retry of a commit whose response was lost
 	return s.db.Write(ctx, func(ctx context.Context, tx Tx) error {
 		var head int64
-		err := tx.Query(ctx, func(row Row) error { return row.Scan(&head) }, selectAdminRevision+s.db.Dialect().Pick("", " FOR UPDATE"))
+		err := tx.Query(ctx, Into(&head), selectAdminRevision+s.db.Dialect().Pick("", " FOR UPDATE"))
 		if err != nil {
 			return err
 		}

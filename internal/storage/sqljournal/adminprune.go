@@ -35,7 +35,7 @@ func pruneHistory(ctx context.Context, tx Tx, key journal.ResourceKey) error {
 	const earlier = ` FROM psych_journal.admin_history h WHERE tenant = $1 AND kind = $2
 		AND NOT EXISTS (SELECT 1 FROM psych_journal.admin_resources r WHERE r.revision = h.revision)`
 	var current int64
-	err := tx.Query(ctx, func(row Row) error { return row.Scan(&current) },
+	err := tx.Query(ctx, Into(&current),
 		`SELECT COALESCE(SUM(length(data)), 0) FROM psych_journal.admin_resources WHERE tenant = $1 AND kind = $2`, key.Tenant, key.Kind)
 	if err != nil {
 		return err

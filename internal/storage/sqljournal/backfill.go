@@ -161,29 +161,37 @@ func (s *Store) backfillOnce(ctx context.Context, b backlog) (more bool, err err
 	return more, err
 }
 
-// reindex recomputes a Run's derived columns, labels and document references from its records.
-func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
-	var (
-		runID, history string
-		started        journal.RunStarted
-		totals         runindex.Totals
-		digests        []string
-	)
-	err := tx.Query(ctx, func(row Row) error {
+// eachRecord visits the records of the Run with a row ID, and returns the Run's ID. The SQL in suffix ends the query.
+func eachRecord(ctx context.Context, tx Tx, id int64, suffix string, visit func(journal.Stored)) (runID string, err error) {
+	err = tx.Query(ctx, func(row Row) error {
 		var tagged string
 		var body []byte
 		if err := row.Scan(&runID, &tagged, &body); err != nil {
 			return err
 		}
 		name, _, _ := strings.Cut(tagged, "@")
-		totals.Add(journal.Stored{Type: journal.Type(name), Body: body})
-		digests = append(digests, stringsAt(body, referencePaths[journal.Type(name)])...)
-		if journal.Type(name) == journal.TypeRunStarted {
-			_ = json.Unmarshal(body, &started) // one corrupt Run must not stop every search and deletion
-			history = gjson.GetBytes(body, "history").Str
-		}
+		visit(journal.Stored{Type: journal.Type(name), Body: body})
 		return nil
-	}, `SELECT run_id, type, body FROM psych_journal.records JOIN psych_journal.runs ON id = run WHERE run = $1 ORDER BY seq`, id)
+	}, `SELECT run_id, type, body FROM psych_journal.records JOIN psych_journal.runs ON id = run WHERE run = $1 `+suffix, id)
+	return runID, err
+}
+
+// reindex recomputes a Run's derived columns, labels and document references from its records.
+func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
+	var (
+		history string
+		started journal.RunStarted
+		totals  runindex.Totals
+		digests []string
+	)
+	runID, err := eachRecord(ctx, tx, id, `ORDER BY seq`, func(record journal.Stored) {
+		totals.Add(record)
+		digests = append(digests, stringsAt(record.Body, referencePaths[record.Type])...)
+		if record.Type == journal.TypeRunStarted {
+			_ = json.Unmarshal(record.Body, &started) // one corrupt Run must not stop every search and deletion
+			history = gjson.GetBytes(record.Body, "history").Str
+		}
+	})
 	if err != nil {
 		return err
 	}

@@ -49,8 +49,7 @@ func (s *Store) CountStored(ctx context.Context, quota, tenant string, limit int
 		return 0, nil
 	case quota == inventory.DefinitionQuota.Name:
 		return s.definitionBytes(ctx, tenant)
-	}
-	if quota == inventory.MemoryQuota.Name {
+	case quota == inventory.MemoryQuota.Name:
 		return s.countMemory(ctx, tenant)
 	}
 	rows, known := countedRows[quota]
@@ -61,11 +60,7 @@ func (s *Store) CountStored(ctx context.Context, quota, tenant string, limit int
 	if quota == inventory.NoteQuota.Name {
 		args = append(args, time.Now().UnixNano())
 	}
-	counts, err := Select(ctx, s.db, Value[int64], `SELECT count(*) FROM (SELECT 1 FROM `+rows+` LIMIT $2) AS counted`, args...)
-	if err != nil {
-		return 0, err
-	}
-	return counts[0], nil
+	return SelectValue[int64](ctx, s.db, `SELECT count(*) FROM (SELECT 1 FROM `+rows+` LIMIT $2) AS counted`, args...)
 }
 
 // selectDefinitions returns a page of the documents with tool definitions. A document has no tenant column, but only

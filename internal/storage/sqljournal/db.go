@@ -88,6 +88,23 @@ func Select[T any](ctx context.Context, db DB, scan func(Row) (T, error), query 
 	return found, err
 }
 
+// SelectValue returns the first row of a query that has one column, or the zero value if there is none.
+func SelectValue[T any](ctx context.Context, db DB, query string, args ...any) (value T, err error) {
+	found, err := Select(ctx, db, Value[T], query, args...)
+	if len(found) == 0 {
+		return value, err
+	}
+	return found[0], err
+}
+
+// ForEach is [Querier.Query] within [DB.Read], so each may receive a row again.
+func ForEach(ctx context.Context, db DB, each func(Row) error, query string, args ...any) error {
+	return db.Read(ctx, func(ctx context.Context, q Querier) error { return q.Query(ctx, each, query, args...) })
+}
+
+// Into returns a function that scans a row into dest.
+func Into(dest ...any) func(Row) error { return func(row Row) error { return row.Scan(dest...) } }
+
 // Exec runs one statement in its own transaction and returns the number of affected rows.
 func Exec(ctx context.Context, db DB, statement string, args ...any) (affected int64, err error) {
 	err = db.Write(ctx, func(ctx context.Context, tx Tx) (err error) {

@@ -26,9 +26,9 @@ func StartValues(started *journal.RunStarted) [6]string {
 	}
 }
 
-// IndexStatements returns the statements that index appends for search, and count their files. They must run after
+// indexStatements returns the statements that index appends for search, and count their files. They must run after
 // the records are written.
-func IndexStatements(s *Store, appends []*group.Append) []Statement {
+func indexStatements(s *Store, appends []*group.Append) []Statement {
 	var statements []Statement
 	var rows detailRows
 	for _, one := range appends {

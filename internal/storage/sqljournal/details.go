@@ -3,7 +3,6 @@ package sqljournal
 import (
 	"context"
 	"encoding/json"
-	"strings"
 
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
@@ -67,19 +66,9 @@ func (r *detailRows) statements(d Dialect) (statements []Statement) {
 
 // addDetails indexes the tools and the ending of a Run that a process before schema 5 wrote.
 func (s *Store) addDetails(ctx context.Context, tx Tx, id int64) error {
-	var runID string
 	var details runindex.Details
-	err := tx.Query(ctx, func(row Row) error {
-		var tagged string
-		var body []byte
-		if err := row.Scan(&runID, &tagged, &body); err != nil {
-			return err
-		}
-		name, _, _ := strings.Cut(tagged, "@")
-		details.Add(journal.Stored{Type: journal.Type(name), Body: body})
-		return nil
-	}, `SELECT run_id, type, body FROM psych_journal.records JOIN psych_journal.runs ON id = run
-		WHERE run = $1 AND (type LIKE 'tool_call_started%' OR type LIKE 'run_finished%')`, id)
+	runID, err := eachRecord(ctx, tx, id, `AND (type LIKE 'tool_call_started%' OR type LIKE 'run_finished%')`,
+		func(record journal.Stored) { details.Add(record) })
 	if err != nil {
 		return err
 	}

@@ -35,9 +35,5 @@ func (s *Store) fileBytes(ctx context.Context, owner string) (int64, error) {
 	if isPrincipal {
 		query, args = query+` AND principal = $2`, append(args, principal)
 	}
-	totals, err := Select(ctx, s.db, Value[int64], query, args...)
-	if err != nil {
-		return 0, err
-	}
-	return totals[0], nil
+	return SelectValue[int64](ctx, s.db, query, args...)
 }

@@ -103,7 +103,5 @@ func (s *Store) truncateLog(ctx context.Context) error {
 	if s.db.Dialect() != SQLite {
 		return nil
 	}
-	return s.db.Read(ctx, func(ctx context.Context, q Querier) error {
-		return q.Query(ctx, func(Row) error { return nil }, `PRAGMA wal_checkpoint(TRUNCATE)`)
-	})
+	return ForEach(ctx, s.db, func(Row) error { return nil }, `PRAGMA wal_checkpoint(TRUNCATE)`)
 }

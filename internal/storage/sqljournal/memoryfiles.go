@@ -71,21 +71,15 @@ func (s *Store) MemoryFiles(ctx context.Context, query journal.MemoryQuery) ([]j
 
 // MemoryUsage implements [journal.MemoryStore].
 func (s *Store) MemoryUsage(ctx context.Context, scope messages.Scope) (files int, bytes int64, err error) {
-	err = s.since(5).Read(forTenant(ctx, scope.Tenant), func(ctx context.Context, q Querier) error {
-		return q.Query(ctx, func(row Row) error { return row.Scan(&files, &bytes) }, `SELECT count(*), CAST(coalesce(sum(size), 0) AS BIGINT)
+	err = ForEach(forTenant(ctx, scope.Tenant), s.since(5), Into(&files, &bytes), `SELECT count(*), CAST(coalesce(sum(size), 0) AS BIGINT)
 			FROM psych_journal.memory_files WHERE tenant = $1 AND principal = $2 AND size >= 0`, scope.Tenant, scope.Principal)
-	})
 	return files, bytes, err
 }
 
 // countMemory returns what a tenant uses of its quota.
 func (s *Store) countMemory(ctx context.Context, tenant string) (int64, error) {
-	sums, err := Select(ctx, s.db, Value[int64], `SELECT CAST(coalesce(sum(CASE WHEN size > $2 THEN size ELSE $2 END), 0) AS BIGINT)
+	return SelectValue[int64](ctx, s.db, `SELECT CAST(coalesce(sum(CASE WHEN size > $2 THEN size ELSE $2 END), 0) AS BIGINT)
 		FROM psych_journal.memory_files WHERE tenant = $1 AND size >= 0`, tenant, int64(memories.MinCountedBytes))
-	if err != nil {
-		return 0, err
-	}
-	return sums[0], nil
 }
 
 // ChangeMemory implements [journal.MemoryStore].
@@ -127,7 +121,7 @@ func MemoryVersions(ctx context.Context, q Querier, appends []*group.Append) (ve
 				continue
 			}
 			var version string
-			if err := q.Query(ctx, func(row Row) error { return row.Scan(&version) }, `SELECT version`+ofMemoryKey, memoryKeyArgs(change.MemoryKey)...); err != nil {
+			if err := q.Query(ctx, Into(&version), `SELECT version`+ofMemoryKey, memoryKeyArgs(change.MemoryKey)...); err != nil {
 				return nil, err
 			}
 			if versions == nil {
@@ -139,9 +133,9 @@ func MemoryVersions(ctx context.Context, q Querier, appends []*group.Append) (ve
 	return versions, nil
 }
 
-// MemoryStatements returns the statements for the changes that [memories.Versions.Accept] has accepted, which must be
+// memoryStatements returns the statements for the changes that [memories.Versions.Accept] has accepted, which must be
 // in the order of their acceptance. The statements lock files in the order of their keys, to avoid deadlocks.
-func MemoryStatements(dialect Dialect, changes []journal.MemoryChange) (statements []Statement) {
+func memoryStatements(dialect Dialect, changes []journal.MemoryChange) (statements []Statement) {
 	slices.SortStableFunc(changes, func(a, b journal.MemoryChange) int { return memories.Compare(a.MemoryKey, b.MemoryKey) })
 	for _, change := range changes {
 		if change.Replaces != "" {

@@ -37,12 +37,8 @@ func (s *Store) putNote(ctx context.Context, scope messages.Scope, name string, 
 
 // Note implements journal.NoteStore.
 func (s *Store) Note(ctx context.Context, scope messages.Scope, name string) ([]byte, error) {
-	found, err := Select(ctx, s.db, Value[[]byte], `SELECT value FROM psych_journal.notes
+	return SelectValue[[]byte](ctx, s.db, `SELECT value FROM psych_journal.notes
 		WHERE tenant = $1 AND principal = $2 AND name = $3 AND expires_at > $4`, scope.Tenant, scope.Principal, name, time.Now().UnixNano())
-	if len(found) == 0 {
-		return nil, err
-	}
-	return found[0], nil
 }
 
 // ListNotes implements [journal.NoteLister].

@@ -21,8 +21,8 @@ const addDelivery = `INSERT INTO psych_journal.webhook_outbox (tenant, principal
 	SELECT tenant, principal, spec, CASE WHEN client <> '' THEN 1 ELSE 0 END, $2, $3,
 	CASE WHEN ` + isDraft + ` THEN CAST($6 AS text) ELSE CAST($4 AS text) END, $5 FROM psych_journal.runs WHERE run_id = $1`
 
-// addDeliveries is the append hook that fills the outbox.
-func addDeliveries(_ *Store, appends []*group.Append) []Statement {
+// addDeliveries returns the statements that fill the outbox.
+func addDeliveries(appends []*group.Append) []Statement {
 	var statements []Statement
 	for _, one := range appends {
 		if !one.Rests() {
@@ -83,18 +83,16 @@ func (s *Store) DueWebhooks(ctx context.Context, now time.Time) (map[journal.Web
 	due := map[journal.WebhookQueue]time.Time{}
 	// SQLite would rather scan the index that needs no sorting, including rows that are not due.
 	query := `SELECT tenant, webhook, min(due_at) FROM psych_journal.webhook_outbox` +
-		s.db.Dialect().Pick(` INDEXED BY webhook_outbox_due`, ``) + ` WHERE due_at <= $1 GROUP BY tenant, webhook`
-	err := s.db.Read(ctx, func(ctx context.Context, q Querier) error {
-		return q.Query(ctx, func(row Row) error {
-			var queue journal.WebhookQueue
-			var at int64
-			if err := row.Scan(&queue.Tenant, &queue.Webhook, &at); err != nil {
-				return err
-			}
-			due[queue] = time.UnixMilli(at)
-			return nil
-		}, query, now.UnixMilli())
-	})
+		s.db.Dialect().indexedBy("webhook_outbox_due") + ` WHERE due_at <= $1 GROUP BY tenant, webhook`
+	err := ForEach(ctx, s.db, func(row Row) error {
+		var queue journal.WebhookQueue
+		var at int64
+		if err := row.Scan(&queue.Tenant, &queue.Webhook, &at); err != nil {
+			return err
+		}
+		due[queue] = time.UnixMilli(at)
+		return nil
+	}, query, now.UnixMilli())
 	return due, err
 }
 

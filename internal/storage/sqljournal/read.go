@@ -33,6 +33,21 @@ func Read(ctx context.Context, s *Store, runID string, after int64) ([]journal.R
 	return records, err
 }
 
+// CheckSeq returns [*journal.Conflict] unless the last sequence number of a Run's log is expected.
+func CheckSeq(ctx context.Context, s *Store, runID string, expected int64) error {
+	seq, err := SelectValue[int64](ctx, s.db, `SELECT coalesce(max(seq), 0) FROM psych_journal.records WHERE `+ofRun, runID)
+	if err == nil && seq != expected {
+		return &journal.Conflict{RunID: runID, Expected: expected, Actual: seq}
+	}
+	return err
+}
+
+// ScanOrphan scans a Run's ID and tenant.
+func ScanOrphan(row Row) (one journal.Orphan, err error) {
+	err = row.Scan(&one.RunID, &one.Tenant)
+	return one, err
+}
+
 // ReadPage implements [journal.Pager]. It charges what it reads to the context's memory account.
 func (s *Store) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
 	return s.read(ctx, runID, after, detail, pageRecords, pageBytes)
@@ -200,11 +215,7 @@ func (r *reader) largeBody(ctx context.Context, one row, outline bool) ([]byte, 
 		return nil, err
 	}
 	read := func(column string) ([]byte, error) {
-		bodies, err := Select(ctx, r.db, Value[[]byte], `SELECT `+column+` FROM psych_journal.records WHERE `+ofRun+` AND seq = $2`, r.runID, one.Seq)
-		if len(bodies) == 0 {
-			return nil, err
-		}
-		return bodies[0], nil
+		return SelectValue[[]byte](ctx, r.db, `SELECT `+column+` FROM psych_journal.records WHERE `+ofRun+` AND seq = $2`, r.runID, one.Seq)
 	}
 	if outline {
 		if prefix, err := read(`substr(body, 1, 4096)`); err != nil || strings.Contains(string(prefix), `,"result":`) {

@@ -87,9 +87,8 @@ func (s *Store) ReserveUsage(ctx context.Context, r journal.Reservation, admit f
 			return err
 		}
 		var b journal.Balance
-		err := tx.Query(ctx, func(row Row) error {
-			return row.Scan(&b.Day.Tokens, &b.Day.Cost, &b.Month.Tokens, &b.Month.Cost, &b.Reserved.Tokens, &b.Reserved.Cost)
-		}, selectBalance, r.Tenant, usageDay(r.At), month+"-01", month+"-31")
+		err := tx.Query(ctx, Into(&b.Day.Tokens, &b.Day.Cost, &b.Month.Tokens, &b.Month.Cost, &b.Reserved.Tokens, &b.Reserved.Cost),
+			selectBalance, r.Tenant, usageDay(r.At), month+"-01", month+"-31")
 		if err != nil || !admit(b) {
 			return err
 		}

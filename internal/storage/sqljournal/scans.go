@@ -39,15 +39,6 @@ func mayScan(f journal.Filter) bool {
 	return f.Text != "" || ofSpec && selective || f.Spec != "" && f.Version != ""
 }
 
-// selectPage returns the newest matches of q, which was built from filter.
-func selectPage[T any](ctx context.Context, s *Store, filter journal.Filter, q *runQuery, scan func(Row) (T, error)) ([]T, error) {
-	query := q.page(s.runInfoColumns(), "DESC")
-	if mayScan(filter) {
-		return selectLimited(ctx, s, filter.Tenant, scan, query, q.args...)
-	}
-	return Select(ctx, s.db, scan, query, q.args...)
-}
-
 // selectLimited is like [Select], but occupies a scan slot and has a timeout.
 func selectLimited[T any](ctx context.Context, s *Store, tenant string, scan func(Row) (T, error), query string, args ...any) (found []T, err error) {
 	err = s.scan(ctx, tenant, func(ctx context.Context) (err error) {

@@ -129,10 +129,6 @@ func (s *Store) DeleteSchedules(ctx context.Context, scope messages.Scope, limit
 // countOwnSchedules returns how many schedules an [inventory.Owner] has.
 func (s *Store) countOwnSchedules(ctx context.Context, owner string) (int64, error) {
 	tenant, principal, _ := inventory.SplitOwner(owner)
-	counts, err := Select(forTenant(ctx, tenant), s.db, Value[int64],
+	return SelectValue[int64](forTenant(ctx, tenant), s.db,
 		`SELECT count(*) FROM psych_journal.schedules WHERE tenant = $1 AND principal = $2`, tenant, principal)
-	if err != nil {
-		return 0, err
-	}
-	return counts[0], nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -34,17 +35,12 @@ func (s *Store) ClearLog(ctx context.Context) error {
 		return nil
 	}
 	for range clearAttempts {
-		blocked, err := Select(ctx, s.db, func(row Row) (blocked bool, err error) {
-			err = row.Scan(&blocked, new(int64), new(int64))
-			return blocked, err
-		}, sqliteconn.TruncateLog)
-		if err != nil || !blocked[0] {
+		var blocked bool
+		if err := ForEach(ctx, s.db, Into(&blocked, new(int64), new(int64)), sqliteconn.TruncateLog); err != nil || !blocked {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(clearDelay):
+		if err := backoff.Sleep(ctx, clearDelay); err != nil {
+			return err
 		}
 	}
 	return failure.New(failure.KindBusy, "deleted data remains in the journal's write-ahead log until a long read, such as a backup, has finished", nil)

@@ -61,7 +61,11 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 	if err != nil {
 		return nil, err
 	}
-	return selectPage(ctx, s, filter, q, scanRunInfo)
+	query := q.page(s.runInfoColumns(), "DESC")
+	if mayScan(filter) {
+		return selectLimited(ctx, s, filter.Tenant, scanRunInfo, query, q.args...)
+	}
+	return Select(ctx, s.db, scanRunInfo, query, q.args...)
 }
 
 // searchIfIndexed sends a cheap search together with the check for unindexed Runs, which saves a round trip. The result
@@ -173,30 +177,28 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 	}
 	d := s.db.Dialect()
 	members := d.Pick(` IN (`+conversationMembers(d.inList("$1"))+`)`, membersByIndex)
-	return s.db.Read(ctx, func(ctx context.Context, q Querier) error {
-		return q.Query(ctx, func(row Row) error {
-			var total journal.Conversation
-			var started int64
-			var metadata string
-			if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &total.InputPreview, &started, &metadata); err != nil {
-				return err
-			}
-			one := byID[total.ID]
-			one.RunCount, one.Tokens, one.Cost = total.RunCount, total.Tokens, total.Cost
-			one.InputPreview, one.StartedAt = total.InputPreview, time.Unix(0, started).UTC()
-			if one.Thread == "" && metadata != "" { // the latest message may have come through the HTTP API
-				var labels map[string]string
-				err := json.Unmarshal([]byte(metadata), &labels)
-				one.Thread = labels[runindex.ThreadLabel]
-				return err
-			}
-			return nil
-		}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at, metadata FROM (
+	return ForEach(ctx, s.db, func(row Row) error {
+		var total journal.Conversation
+		var started int64
+		var metadata string
+		if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &total.InputPreview, &started, &metadata); err != nil {
+			return err
+		}
+		one := byID[total.ID]
+		one.RunCount, one.Tokens, one.Cost = total.RunCount, total.Tokens, total.Cost
+		one.InputPreview, one.StartedAt = total.InputPreview, time.Unix(0, started).UTC()
+		if one.Thread == "" && metadata != "" { // the latest message may have come through the HTTP API
+			var labels map[string]string
+			err := json.Unmarshal([]byte(metadata), &labels)
+			one.Thread = labels[runindex.ThreadLabel]
+			return err
+		}
+		return nil
+	}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at, metadata FROM (
 				SELECT `+conversationID+` AS name, count(*) FILTER (WHERE kind <> 'child') AS run_count,
 					CAST(sum(tokens) AS BIGINT) AS tokens, sum(cost) AS cost, min(id) FILTER (WHERE kind <> 'child') AS oldest
 				FROM psych_journal.runs WHERE id`+members+` GROUP BY 1
 			) AS totals CROSS JOIN psych_journal.runs WHERE id = oldest`, listArg(d, ids))
-	})
 }
 
 // Stats implements [journal.Searcher].

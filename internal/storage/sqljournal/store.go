@@ -1,6 +1,8 @@
 package sqljournal
 
 import (
+	"slices"
+
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
@@ -47,22 +49,17 @@ func New(db DB, schema int) *Store {
 	return s
 }
 
+// DBOf returns the database of s, for the queries that differ between the dialects.
+func DBOf(s *Store) DB { return s.db }
+
 // Statement is a SQL statement with its arguments.
 type Statement struct {
 	SQL  string
 	Args []any
 }
 
-// appendHooks contribute statements to a group commit. A hook receives the accepted appends, and
-// its statements run after their rows in runs and records are written. A hook is called again if
-// the transaction is retried, and must not block.
-var appendHooks = []func(*Store, []*group.Append) []Statement{addUsage, addDeliveries}
-
-// AppendStatements returns the statements that must commit atomically with appends.
-func AppendStatements(s *Store, appends []*group.Append) []Statement {
-	var statements []Statement
-	for _, hook := range appendHooks {
-		statements = append(statements, hook(s, appends)...)
-	}
-	return statements
+// AppendStatements returns the statements that must commit atomically with the accepted appends of a group, after their
+// rows in runs and records. changes holds their changes to /memory, in the order of their acceptance.
+func AppendStatements(s *Store, appends []*group.Append, changes []journal.MemoryChange) []Statement {
+	return slices.Concat(indexStatements(s, appends), addUsage(s, appends), addDeliveries(appends), memoryStatements(s.db.Dialect(), changes))
 }

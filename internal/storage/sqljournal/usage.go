@@ -40,7 +40,7 @@ const (
 			reasoning = usage_totals.reasoning + excluded.reasoning, cost = usage_totals.cost + excluded.cost`
 )
 
-// addUsage is the append hook that updates the totals.
+// addUsage returns the statement that updates the totals, if there is any usage.
 func addUsage(s *Store, appends []*group.Append) []Statement {
 	var rows [][]any
 	for _, one := range appends {
@@ -106,35 +106,30 @@ func (s *Store) Usage(ctx context.Context, query journal.UsageQuery) ([]journal.
 	for _, column := range []string{"requests", "estimated", "input", "output", "cache_read", "cache_write", "reasoning"} {
 		columns = append(columns, "CAST(coalesce(sum("+column+"), 0) AS BIGINT)")
 	}
-	where, args := usageFilter(query)
-	statement := "SELECT " + strings.Join(columns, ", ") + ", coalesce(sum(cost), 0) FROM psych_journal.usage_totals WHERE " + where
+	q := s.usageFilter(query)
+	statement := "SELECT " + strings.Join(columns, ", ") + ", coalesce(sum(cost), 0) FROM psych_journal.usage_totals WHERE " +
+		strings.Join(q.conditions, " AND ")
 	if list := strings.Join(groups, ", "); list != "" {
 		statement += " GROUP BY " + list + " ORDER BY " + list
 	}
 	if query.Limit > 0 {
 		statement += fmt.Sprintf(" LIMIT %d", query.Limit)
 	}
-	return Select(forTenant(ctx, query.Tenant), s.db, scanUsage, statement, args...)
+	return Select(forTenant(ctx, query.Tenant), s.db, scanUsage, statement, q.args...)
 }
 
-func usageFilter(query journal.UsageQuery) (where string, args []any) {
-	where = "true"
-	add := func(comparison, value string) {
-		if value != "" {
-			args = append(args, value)
-			where += fmt.Sprintf(" AND %s $%d", comparison, len(args))
-		}
-	}
-	add("tenant =", query.Tenant)
-	add("spec =", query.Spec)
-	add("model =", query.Model)
+func (s *Store) usageFilter(query journal.UsageQuery) *runQuery {
+	q := &runQuery{dialect: s.db.Dialect(), conditions: []string{"true"}}
+	q.equal("tenant", query.Tenant)
+	q.equal("spec", query.Spec)
+	q.equal("model", query.Model)
 	if !query.Since.IsZero() {
-		add("day >=", usageDay(query.Since))
+		q.where("day >= " + q.bind(usageDay(query.Since)))
 	}
 	if !query.Until.IsZero() {
-		add("day <=", usageDay(query.Until.Add(-time.Nanosecond)))
+		q.where("day <= " + q.bind(usageDay(query.Until.Add(-time.Nanosecond))))
 	}
-	return where, args
+	return q
 }
 
 func scanUsage(row Row) (t journal.UsageTotal, err error) {
