@@ -1,6 +1,7 @@
 package mcptest
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -106,12 +107,9 @@ var errorTypes = map[int]string{
 }
 
 func (messages) failure(status int, message string) object {
-	kind := errorTypes[status]
-	switch {
-	case kind == "" && status >= http.StatusInternalServerError:
+	kind := cmp.Or(errorTypes[status], "invalid_request_error")
+	if errorTypes[status] == "" && status >= http.StatusInternalServerError {
 		kind = "api_error"
-	case kind == "":
-		kind = "invalid_request_error"
 	}
 	return object{"type": "error", "error": object{"type": kind, "message": message}, "request_id": "req_1"}
 }
@@ -204,21 +202,15 @@ func toolUse(c ModelCall, input any) object {
 	return block
 }
 
+var stopReasons = map[string]string{"content_filter": "refusal", "length": "max_tokens", "tool_calls": "tool_use", "stop": "end_turn"}
+
 // stopReason returns the finish reason in the terms of the Messages API.
 func (a ModelAnswer) stopReason() string {
-	reason := a.finishReason()
-	switch {
-	case a.refusal != "" && a.finish == "", reason == "content_filter":
+	if a.refusal != "" && a.finish == "" {
 		return "refusal"
-	case reason == "length":
-		return "max_tokens"
-	case reason == "tool_calls":
-		return "tool_use"
-	case reason == "stop":
-		return "end_turn"
-	default:
-		return reason
 	}
+	reason := a.finishReason()
+	return cmp.Or(stopReasons[reason], reason)
 }
 
 // messagesUsage returns the usage in the Messages format, or nil if there is none. output overrides the output

@@ -51,6 +51,18 @@ func Derive(from secret.Text, purpose string) (Key, error) {
 	return Key{aead, hex.EncodeToString(sum[:8])}, nil
 }
 
+// DeriveAll calls [Derive] for each secret, in order.
+func DeriveAll(from []secret.Text, purpose string) (keys []Key, _ error) {
+	for _, text := range from {
+		key, err := Derive(text, purpose)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, key)
+	}
+	return keys, nil
+}
+
 // ID identifies the key without revealing it.
 func (k Key) ID() string { return k.id }
 

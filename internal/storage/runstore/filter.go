@@ -58,25 +58,19 @@ func set(filter *journal.Filter, name string, values []string, now time.Time) (e
 		filter.Metadata[key] = value
 		return nil
 	}
+	texts := map[string]*string{
+		"tenant": &filter.Tenant, "principal": &filter.Principal, "spec": &filter.Spec, "tool": &filter.Tool,
+		"conversation": &filter.Conversation, "q": &filter.Text, "before": &filter.Before,
+	}
+	if field := texts[name]; field != nil {
+		*field = value
+		return nil
+	}
 	switch name {
-	case "tenant":
-		filter.Tenant = value
-	case "principal":
-		filter.Principal = value
-	case "spec":
-		filter.Spec = value
 	case "version":
 		filter.Version, err = value, checkVersion(value)
-	case "tool":
-		filter.Tool = value
 	case "feedback":
 		filter.Feedback, err = map[string]int{"1": 1, "-1": -1}[value], checkChoice(value, "1", "-1")
-	case "conversation":
-		filter.Conversation = value
-	case "q":
-		filter.Text = value
-	case "before":
-		filter.Before = value
 	case "status":
 		filter.Status, err = journal.Status(value), checkChoice(value, Statuses...)
 	case "failed":

@@ -20,6 +20,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -208,10 +209,7 @@ func (w *watch) verify(a *admission) error {
 		case failure.KindOf(err) == failure.KindAccessDenied:
 			w.end(err)
 		}
-		select {
-		case <-w.detached.Done():
-		case <-time.After(retryDelay):
-		}
+		_ = backoff.Sleep(w.detached, retryDelay) // the loop's condition notices a cancellation
 	}
 	return context.Cause(w.detached)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/sqltokens"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -56,7 +57,7 @@ func (p pass) deleteExpiredTokens(ctx context.Context) error {
 		switch err := sweep.visit(connshare.WithoutRetry(ctx), key, record); {
 		case errors.Is(err, connshare.ErrLocked): // the next sweep returns to this tenant
 			locked[key.Tenant] = true
-		case !isConflict(err): // a record that has changed is in use
+		case !sqltokens.IsConflict(err): // a record that has changed is in use
 			return err
 		}
 		return nil
@@ -68,11 +69,6 @@ func (p pass) deleteExpiredTokens(ctx context.Context) error {
 		return nil
 	}
 	return err
-}
-
-func isConflict(err error) bool {
-	_, conflict := errors.AsType[*tokenstore.Conflict](err)
-	return conflict
 }
 
 func (s *tokenSweep) visit(ctx context.Context, key tokenstore.Key, record tokenstore.Record) error {

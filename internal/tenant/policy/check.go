@@ -132,7 +132,7 @@ func (r *rules) opensURL(url string) bool {
 		if at == url && r.opensAlias(alias) {
 			return true
 		}
-		reserved = reserved || endpointOf(at) == endpointOf(url)
+		reserved = reserved || Endpoint(at) == Endpoint(url)
 	}
 	for alias := range r.tools {
 		if r.servers[alias] == "" {

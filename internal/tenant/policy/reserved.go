@@ -65,7 +65,7 @@ func (all reservations) find(address string) string {
 var pathParameter = regexp.MustCompile(`;[^/]*`)
 
 // siteOf returns the host and base path of the server or peer at a canonical address, with a final slash. Beyond what
-// [endpointOf] removes, it maps an agent card to its agent, and the path of the SSE transport to that of Streamable HTTP:
+// [Endpoint] removes, it maps an agent card to its agent, and the path of the SSE transport to that of Streamable HTTP:
 //
 //	https://a.example/billing/.well-known/agent-card.json  a.example/billing/
 //	https://a.example/cards/billing.json                   a.example/
@@ -87,12 +87,10 @@ func siteOf(address string) string {
 }
 
 // Endpoint returns a form of a canonical address that is equal for the spellings which usually reach one server.
-func Endpoint(address string) string { return endpointOf(address) }
-
-// endpointOf removes the differences between canonical URLs that servers commonly ignore: the
+// It removes the differences between canonical URLs that servers commonly ignore: the
 // spelling of the host, the scheme, the query, letter case, and redundant slashes and dots. All
 // names and addresses of the local machine count as one host.
-func endpointOf(address string) string {
+func Endpoint(address string) string {
 	host, base, ok := splitAddress(address)
 	if !ok {
 		return address

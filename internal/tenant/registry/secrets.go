@@ -29,15 +29,11 @@ type Secrets struct {
 
 // NewSecrets returns a resolver. The first key, if any, encrypts; all keys decrypt.
 func NewSecrets(r *Registry, p *policy.Planes, configured secret.Resolver, keys []secret.Text) (*Secrets, error) {
-	s := &Secrets{Configured: configured, registry: r, planes: p}
-	for _, key := range keys {
-		derived, err := seal.Derive(key, seal.StoredSecrets)
-		if err != nil {
-			return nil, err
-		}
-		s.keys = append(s.keys, derived)
+	derived, err := seal.DeriveAll(keys, seal.StoredSecrets)
+	if err != nil {
+		return nil, err
 	}
-	return s, nil
+	return &Secrets{Configured: configured, registry: r, planes: p, keys: derived}, nil
 }
 
 // Seal returns the stored form of a value.

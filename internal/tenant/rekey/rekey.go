@@ -94,7 +94,7 @@ func (s Stores) each(ctx context.Context, replica *registry.Registry, visit func
 	if err := s.eachSecret(ctx, replica, visit); err != nil || s.Tokens == nil {
 		return err
 	}
-	keys, err := s.derive(seal.TokenRecords)
+	keys, err := seal.DeriveAll(s.Keys, seal.TokenRecords)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (s Stores) each(ctx context.Context, replica *registry.Registry, visit func
 }
 
 func (s Stores) eachSecret(ctx context.Context, replica *registry.Registry, visit func(value) error) error {
-	keys, err := s.derive(seal.StoredSecrets)
+	keys, err := seal.DeriveAll(s.Keys, seal.StoredSecrets)
 	if err != nil {
 		return err
 	}
@@ -145,15 +145,4 @@ func replaceSecret(ctx context.Context, replica *registry.Registry, entry *regis
 		return nil
 	}
 	return err
-}
-
-func (s Stores) derive(purpose string) (keys []seal.Key, _ error) {
-	for _, text := range s.Keys {
-		key, err := seal.Derive(text, purpose)
-		if err != nil {
-			return nil, err
-		}
-		keys = append(keys, key)
-	}
-	return keys, nil
 }
