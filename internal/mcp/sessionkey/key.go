@@ -48,12 +48,9 @@ func New(features storeext.Features, tokenKeys []secret.Text) (*Key, error) {
 	if !features.Has.KeyMigrator {
 		return k, nil
 	}
-	for _, tokenKey := range tokenKeys {
-		derived, err := seal.Derive(tokenKey, purpose)
-		if err != nil {
-			return nil, err
-		}
-		k.tokenKeys = append(k.tokenKeys, derived)
+	var err error
+	if k.tokenKeys, err = seal.DeriveAll(tokenKeys, purpose); err != nil {
+		return nil, err
 	}
 	return k, nil
 }
