@@ -24,11 +24,9 @@ import (
 
 // mountAgentProtocols registers the A2A routes. Package gateway serves agents to MCP clients.
 func (a *API) mountAgentProtocols() {
-	const calls = "POST /a2a/{spec}"
-	a.mountFunc(calls, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, onSpec((*API).callA2A)) })
-	a.errorWriters[calls] = func(w http.ResponseWriter, status int, problem journal.Error) {
+	a.mountOperation("POST /a2a/{spec}", onSpec((*API).callA2A), func(w http.ResponseWriter, status int, problem journal.Error) {
 		writeA2A(w, status, new(a2aserver.Call).Failure(a2aError(status, problem)))
-	}
+	})
 	a.mountFunc("GET /a2a/{spec}/.well-known/agent-card.json", a.serveCard)
 	a.mountFunc("GET /a2a/{spec}", a.serveCard) // the Go SDK takes a URL with a path for the card's own
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
@@ -95,7 +93,7 @@ func (a *API) callA2A(r request, version spec.Version) (response, error) {
 		if err != nil {
 			status, shown := a.prepareA2AError(w, r, err)
 			if status == http.StatusOK && call.Legacy() && call.Streams() {
-				writeA2AEvent(w, call.Failure(shown))
+				writeBody(w, status, "text/event-stream", fmt.Appendf(nil, "data: %s\n\n", visible.JSON(call.Failure(shown))))
 			} else {
 				writeA2A(w, status, call.Failure(shown))
 			}
@@ -181,32 +179,21 @@ func (a *API) prepareA2AError(w http.ResponseWriter, r request, err error) (stat
 	return status, a2aError(status, problem)
 }
 
+// a2aKinds holds the protocol's errors that correspond to a status.
+var a2aKinds = map[int]error{
+	http.StatusUnauthorized: a2a.ErrUnauthenticated, http.StatusForbidden: a2a.ErrUnauthorized,
+	http.StatusUnsupportedMediaType: a2a.ErrUnsupportedContentType, http.StatusInternalServerError: a2a.ErrInternalError,
+}
+
 // a2aError returns the protocol's form of one of the API's errors.
 func a2aError(status int, problem journal.Error) *a2a.Error {
 	kind := a2a.ErrServerError
-	switch {
-	case status == http.StatusUnauthorized:
-		kind = a2a.ErrUnauthenticated
-	case status == http.StatusForbidden:
-		kind = a2a.ErrUnauthorized
-	case status == http.StatusUnsupportedMediaType:
-		kind = a2a.ErrUnsupportedContentType
-	case status == http.StatusInternalServerError:
-		kind = a2a.ErrInternalError
-	case problem.Kind == failure.KindInvalidArguments:
+	if problem.Kind == failure.KindInvalidArguments {
 		kind = a2a.ErrInvalidRequest
 	}
-	return a2a.NewError(kind, problem.Message)
+	return a2a.NewError(cmp.Or(a2aKinds[status], kind), problem.Message)
 }
 
 func writeA2A(w http.ResponseWriter, status int, body []byte) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_, _ = w.Write(visible.JSON(body)) // fails only if the client has disconnected
-}
-
-// writeA2AEvent responds with a stream that has one event.
-func writeA2AEvent(w http.ResponseWriter, body []byte) {
-	w.Header().Set("Content-Type", "text/event-stream")
-	fmt.Fprintf(w, "data: %s\n\n", visible.JSON(body))
+	writeBody(w, status, "application/json", visible.JSON(body))
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	_ "embed"
 	"net/http"
 	"slices"
@@ -84,8 +85,9 @@ type API struct {
 	// requests that exclude it.
 	health, healthWithoutModel health
 	noWorkerOnce               sync.Once
-	streamsDone                chan struct{}
-	endStreamsOnce             sync.Once
+	// streaming is done once EndStreams has been called.
+	streaming  context.Context
+	endStreams context.CancelFunc
 }
 
 type operation func(*API, request) (response, error)
@@ -99,8 +101,8 @@ var operations = map[string]operation{
 	"GET /v1/runs":                                      (*API).listRuns,
 	"POST /v1/runs":                                     (*API).startRun,
 	"GET /v1/runs/{run}":                                (*API).readRun,
-	"GET /v1/runs/{run}/records":                        (*API).readRecords,
-	"GET /v1/runs/{run}/events":                         (*API).readEvents,
+	"GET /v1/runs/{run}/records":                        onRun((*API).readRecords),
+	"GET /v1/runs/{run}/events":                         onRun((*API).readEvents),
 	"GET /v1/runs/{run}/parts/{digest}":                 onRun((*API).readPart),
 	"GET /v1/runs/{run}/files/{path...}":                onRun((*API).downloadFile),
 	"GET /v1/runs/{run}/turns/{n}/request":              onRun((*API).readTurnRequest),
@@ -112,12 +114,12 @@ var operations = map[string]operation{
 	"GET /v1/conversations":                             (*API).listConversations,
 	"GET /v1/conversations/{conversation}":              (*API).readConversation,
 	"POST /v1/conversations/{conversation}/messages":    (*API).sendMessage,
-	"POST /v1/runs/{run}/follow-up":                     (*API).followUp,
-	"POST /v1/runs/{run}/retry":                         (*API).retry,
-	"POST /v1/runs/{run}/approve":                       (*API).approve,
-	"POST /v1/runs/{run}/deny":                          (*API).deny,
-	"POST /v1/runs/{run}/answer":                        (*API).answer,
-	"POST /v1/runs/{run}/cancel":                        (*API).cancel,
+	"POST /v1/runs/{run}/follow-up":                     onRun((*API).followUp),
+	"POST /v1/runs/{run}/retry":                         onRun((*API).retry),
+	"POST /v1/runs/{run}/approve":                       onRun((*API).approve),
+	"POST /v1/runs/{run}/deny":                          onRun((*API).deny),
+	"POST /v1/runs/{run}/answer":                        onRun((*API).answer),
+	"POST /v1/runs/{run}/cancel":                        onRun((*API).cancel),
 	"GET /v1/connections":                               (*API).listConnections,
 	"POST /v1/connections/{connection}/reconnect":       (*API).reconnect,
 	"POST /v1/connections/{connection}/refresh":         (*API).refresh,
@@ -195,7 +197,8 @@ func New(options Options) *API {
 	if options.Specs == nil {
 		options.Specs = func() map[string]spec.Version { return nil }
 	}
-	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst), streamsDone: make(chan struct{})}
+	a := &API{Options: options, mux: http.NewServeMux(), limits: newLimits(options.Rate, options.Burst)}
+	a.streaming, a.endStreams = context.WithCancel(context.Background())
 	a.listings, a.errorWriters = newLimits(listingRate, listingBurst), map[string]errorWriter{}
 	a.validating, a.prefix = newValidationTurns(), a.pathPrefix()
 	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.writeError}
@@ -203,8 +206,7 @@ func New(options Options) *API {
 		a.authority.Erasures = stored.Registry
 	}
 	for pattern, do := range operations {
-		do = a.withinBudget(pattern, once(pattern, do))
-		a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
+		a.mountOperation(pattern, a.withinBudget(pattern, once(pattern, do)), nil)
 	}
 	a.mountChatProtocols()
 	a.mountAgentProtocols()
@@ -231,16 +233,20 @@ func (a *API) Mount(pattern string, handler http.Handler) {
 
 func (a *API) mountFunc(pattern string, handler http.HandlerFunc) { a.Mount(pattern, handler) }
 
+// mountOperation registers an authenticated route. If writeError is nil, its errors have the API's own format.
+func (a *API) mountOperation(pattern string, do operation, writeError errorWriter) {
+	a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
+	a.errorWriters[pattern] = writeError
+}
+
 // Routes returns the sorted patterns of all routes, including mounted ones.
 func (a *API) Routes() []string { return slices.Sorted(slices.Values(a.routes)) }
 
 // ServeHTTP implements [http.Handler].
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	for name, value := range map[string]string{
-		"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Referrer-Policy": "no-referrer",
-	} {
-		w.Header().Set(name, value)
-	}
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Referrer-Policy", "no-referrer")
 	if a.prefix != "" {
 		w = &prefixWriter{w, a.prefix}
 	}
@@ -251,7 +257,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // EndStreams closes all streams and stops waiting for Runs, so that clients reconnect to
 // another process.
-func (a *API) EndStreams() { a.endStreamsOnce.Do(func() { close(a.streamsDone) }) }
+func (a *API) EndStreams() { a.endStreams() }
 
 // Admit authenticates a request and applies its tenant's rate limit. If a delegate names a principal, Admit
 // returns that principal; see [access.Caller.ActFor]. Pass an error to [API.Refuse].

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"maps"
 	"net/http"
 	"strconv"
@@ -26,42 +25,19 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// The patterns of the chat routes.
-const (
-	routeCompletions = "POST /v1/chat/completions"
-	routeModels      = "GET /v1/models"
-	routeModel       = "GET /v1/models/{spec}"
-	routeAGUI        = "POST /v1/specs/{spec}/ag-ui"
-	routeAISDK       = "POST /v1/specs/{spec}/ai-sdk"
-	routeAISDKStream = "GET /v1/specs/{spec}/ai-sdk/{thread}/stream"
-)
-
-// chatOperations holds the routes of chat front ends.
-var chatOperations = map[string]operation{
-	routeCompletions: (*API).createCompletion,
-	routeModels:      (*API).listModels,
-	routeModel:       (*API).readModel,
-	routeAGUI:        chatRoute(agui.Parse, nil),
-	routeAISDK:       chatRoute(aisdk.Parse, aiSDKHeader),
-	routeAISDKStream: onSpec((*API).resumeAISDK),
-}
-
 // mountChatProtocols registers the routes of chat front ends.
 func (a *API) mountChatProtocols() {
-	for pattern, do := range chatOperations {
-		a.mountFunc(pattern, func(w http.ResponseWriter, r *http.Request) { a.serve(w, r, do) })
-	}
-	for _, pattern := range []string{routeCompletions, routeModels, routeModel} {
-		a.errorWriters[pattern] = writeOpenAIError
-	}
-	a.errorWriters[routeAISDK], a.errorWriters[routeAISDKStream] = writeTextError, writeTextError
+	a.mountOperation("POST /v1/chat/completions", (*API).createCompletion, writeOpenAIError)
+	a.mountOperation("GET /v1/models", (*API).listModels, writeOpenAIError)
+	a.mountOperation("GET /v1/models/{spec}", onSpec((*API).readModel), writeOpenAIError)
+	a.mountOperation("POST /v1/specs/{spec}/ag-ui", chatRoute(agui.Parse, nil), nil)
+	a.mountOperation("POST /v1/specs/{spec}/ai-sdk", chatRoute(aisdk.Parse, aiSDKHeader), writeTextError)
+	a.mountOperation("GET /v1/specs/{spec}/ai-sdk/{thread}/stream", onSpec((*API).resumeAISDK), writeTextError)
 }
 
 // writeTextError writes only the message, because the AI SDK shows the body of an error response to the user.
 func writeTextError(w http.ResponseWriter, status int, problem journal.Error) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = io.WriteString(w, problem.Message) // fails only if the client has disconnected
+	writeBody(w, status, "text/plain; charset=utf-8", []byte(problem.Message))
 }
 
 // chatTurn is one request of a chat client, and the response to it.
@@ -170,7 +146,7 @@ func (a *API) serveChat(w http.ResponseWriter, r request, turn *chatTurn, cancel
 	end := a.followChat(w, r, turn)
 	// A request's context has another cause if its caller has lost access. The Run then continues, as on other routes.
 	cause := context.Cause(r.Context())
-	disconnected := errors.Is(cause, context.Canceled) && !a.streamsEnded()
+	disconnected := errors.Is(cause, context.Canceled) && a.streaming.Err() == nil
 	// A client that cannot reconnect would start a second Run when it repeats a request whose text was retracted.
 	unreachable := !reconnects && end.Unfinished && end.Error.Kind == failure.KindModelError
 	if !turn.cursor.Observes && (end.Unfinished && disconnected && cancelsOnDisconnect || unreachable) {
@@ -225,24 +201,12 @@ func (a *API) followChat(w http.ResponseWriter, r request, turn *chatTurn) (end 
 		})
 	} else {
 		_ = r.controller.SetWriteDeadline(time.Now().Add(maxWait + writeTimeout)) // not every writer supports it
-		ctx, stop := a.untilShutdown(r.Context())
+		ctx, stop := a.limitWait(r.Context())
 		defer stop()
-		ctx, cancel := context.WithTimeout(ctx, maxWait)
-		defer cancel()
 		end, err = turn.Follow(ctx, turn.cursor, turn.encoder, func() {})
 	}
 	if err != nil && r.Context().Err() == nil {
 		a.Logger.Warn("cannot follow a run", zap.String("run", turn.cursor.Run), zap.Error(err))
 	}
 	return end
-}
-
-// streamsEnded reports whether [API.EndStreams] has been called.
-func (a *API) streamsEnded() bool {
-	select {
-	case <-a.streamsDone:
-		return true
-	default:
-		return false
-	}
 }

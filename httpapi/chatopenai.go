@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/chat"
 	"github.com/psych-systems/psych-go/internal/api/openaichat"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 func writeOpenAIError(w http.ResponseWriter, status int, problem journal.Error) {
@@ -36,9 +37,8 @@ func (a *API) listModels(r request) (response, error) {
 	}
 }
 
-func (a *API) readModel(r request) (response, error) {
-	version, err := a.visibleSpec(r, r.PathValue("spec"))
-	return response{body: openaichat.Model(r.PathValue("spec"), version.Description())}, err
+func (*API) readModel(r request, version spec.Version) (response, error) {
+	return response{body: openaichat.Model(r.PathValue("spec"), version.Description())}, nil
 }
 
 func (a *API) createCompletion(r request) (response, error) {

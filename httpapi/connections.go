@@ -70,9 +70,7 @@ func (a *API) closeByID(r request, by func(context.Context, messages.Scope, stri
 		return response{}, forbidden("this connection belongs to the tenant as a whole; closing it would also close the connections of all its users")
 	}
 	count, err := by(r.Context(), one.Scope, one.URL)
-	return response{body: struct {
-		Closed int `json:"closed"`
-	}{count}}, err
+	return response{body: map[string]int{"closed": count}}, err
 }
 
 // A tenant's probes and refreshes share a limit, in requests per second, because each one can make a server send
@@ -102,7 +100,5 @@ func (a *API) refresh(r request) (response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	tools, err := a.Runtime.RefreshConnection(ctx, one)
-	return response{body: struct {
-		Tools int `json:"tools"`
-	}{tools}}, err
+	return response{body: map[string]int{"tools": tools}}, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -90,10 +91,7 @@ func (a *API) authorize(r request) (response, error) {
 		err = a.Consents.Drop(ctx, r.caller.Scope, serverURL, proof)
 	}
 	const withheld = "the first request with this idempotency key started an authorization, whose proof cannot be shown again; use a new key"
-	return response{withheld: withheld, body: struct {
-		Page  string `json:"page"`
-		Proof string `json:"proof"`
-	}{page, proof}}, err
+	return response{withheld: withheld, body: map[string]string{"page": page, "proof": proof}}, err
 }
 
 // probeForPage probes a server and returns the flow's authorization URL, or "" if the probe succeeds without
@@ -141,30 +139,24 @@ func (a *API) stepUpPage(ctx context.Context, caller access.Caller, serverURL, p
 // failures. It waits briefly, because the call of a Run that has just been suspended may still count as in
 // flight.
 func (a *API) resetIfIdle(ctx context.Context, scope messages.Scope, server string) error {
+	isBusy := func(one psych.Connection) bool {
+		return one.Scope == scope && one.URL == server && one.CallsInFlight > 0
+	}
 	for until := time.Now().Add(idleTimeout); ; {
-		used, err := a.hasCallsInFlight(ctx, scope, server)
+		connections, err := a.Runtime.Connections(ctx, scope.Tenant)
 		switch {
 		case err != nil:
 			return err
-		case !used:
+		case !slices.ContainsFunc(connections, isBusy):
 			_, err = a.Runtime.Reconnect(ctx, scope, server)
 			return err
 		case time.Now().After(until):
 			return nil
 		}
-		select {
-		case <-time.After(idlePoll):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := backoff.Sleep(ctx, idlePoll); err != nil {
+			return err
 		}
 	}
-}
-
-func (a *API) hasCallsInFlight(ctx context.Context, scope messages.Scope, server string) (bool, error) {
-	connections, err := a.Runtime.Connections(ctx, scope.Tenant)
-	return slices.ContainsFunc(connections, func(one psych.Connection) bool {
-		return one.Scope == scope && one.URL == server && one.CallsInFlight > 0
-	}), err
 }
 
 // authorized delivers the caller's OAuth callback and resumes their Runs that wait for consent.
@@ -195,9 +187,7 @@ func (a *API) authorized(r request) (response, error) {
 	for i, run := range resumed {
 		ids[i] = run.RunID
 	}
-	return response{body: struct {
-		Resumed []string `json:"resumed"`
-	}{ids}}, err
+	return response{body: map[string][]string{"resumed": ids}}, err
 }
 
 // awaitContinued waits until each resumed Run has left its suspension. Until then, a client that reads the Run
@@ -211,9 +201,7 @@ func (a *API) awaitContinued(ctx context.Context, resumed []journal.Summary) {
 			if err != nil || len(now) == 0 || now[0].Status != before.Status || !now[0].ChangedAt.Equal(before.ChangedAt) {
 				break
 			}
-			select {
-			case <-time.After(idlePoll):
-			case <-ctx.Done():
+			if backoff.Sleep(ctx, idlePoll) != nil {
 				return
 			}
 		}

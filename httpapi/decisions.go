@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 // decision holds the fields common to all decisions about a suspended call.
@@ -21,13 +22,13 @@ type decision struct {
 	Seen int64 `json:"seen"`
 }
 
-func (a *API) approve(r request) (response, error) {
+func (a *API) approve(r request, found journal.Summary) (response, error) {
 	var body struct {
 		decision
 
 		Arguments json.RawMessage `json:"arguments"`
 	}
-	return a.decide(r, waitkind.Approve, &body, &body.responseMode, func(d *agentrun.Decision) error {
+	return a.decide(r, found, waitkind.Approve, &body, &body.responseMode, func(d *agentrun.Decision) error {
 		if d.CallID, d.Seen = body.CallID, body.Seen; !rawjson.Absent(body.Arguments) {
 			d.Arguments = body.Arguments
 		}
@@ -35,26 +36,26 @@ func (a *API) approve(r request) (response, error) {
 	})
 }
 
-func (a *API) deny(r request) (response, error) {
+func (a *API) deny(r request, found journal.Summary) (response, error) {
 	var body struct {
 		decision
 
 		Why string `json:"why"`
 	}
-	return a.decide(r, waitkind.Deny, &body, &body.responseMode, func(d *agentrun.Decision) error {
+	return a.decide(r, found, waitkind.Deny, &body, &body.responseMode, func(d *agentrun.Decision) error {
 		d.CallID, d.Seen, d.Why = body.CallID, body.Seen, body.Why
 		return nil
 	})
 }
 
-func (a *API) answer(r request) (response, error) {
+func (a *API) answer(r request, found journal.Summary) (response, error) {
 	var body struct {
 		decision
 
 		Answer  json.RawMessage `json:"answer"`
 		Decline bool            `json:"decline"`
 	}
-	return a.decide(r, waitkind.Answer, &body, &body.responseMode, func(d *agentrun.Decision) error {
+	return a.decide(r, found, waitkind.Answer, &body, &body.responseMode, func(d *agentrun.Decision) error {
 		if body.Decline == (len(body.Answer) > 0) {
 			return invalid("set either answer or decline: true, but not both")
 		}
@@ -65,8 +66,8 @@ func (a *API) answer(r request) (response, error) {
 	})
 }
 
-func (a *API) cancel(r request) (response, error) {
-	return a.decide(r, waitkind.Cancel, &struct{}{}, nil, func(*agentrun.Decision) error { return nil })
+func (a *API) cancel(r request, found journal.Summary) (response, error) {
+	return a.decide(r, found, waitkind.Cancel, &struct{}{}, nil, func(*agentrun.Decision) error { return nil })
 }
 
 // service returns the service that acts for a request's caller.
@@ -76,11 +77,7 @@ func (a *API) service(r request) agentrun.Service {
 
 // decide decodes the request into body, records the decision that fill makes of it, and responds with the updated Run.
 // mode is the part of body that can request to wait for the Run or to stream it, or nil.
-func (a *API) decide(r request, action waitkind.Action, body any, mode *responseMode, fill func(*agentrun.Decision) error) (response, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return response{}, err
-	}
+func (a *API) decide(r request, found journal.Summary, action waitkind.Action, body any, mode *responseMode, fill func(*agentrun.Decision) error) (response, error) {
 	service, d := a.service(r), agentrun.Decision{Action: action}
 	if err := service.Check(found.Scope, d); err != nil { // a missing role takes precedence over an invalid body
 		return response{}, err

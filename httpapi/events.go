@@ -27,15 +27,15 @@ type progressEvent struct {
 	Message  string  `json:"message"`
 }
 
-func (a *API) readEvents(r request) (response, error) {
-	id, after, err := a.streamPosition(r)
+func (a *API) readEvents(r request, found journal.Summary) (response, error) {
+	after, err := r.streamPosition()
 	if err != nil {
 		return response{}, err
 	}
 	done, err := a.limits.open(r.caller.Scope.Tenant)
 	return response{stream: func(w http.ResponseWriter) {
 		defer done()
-		a.streamEvents(w, r, id, after)
+		a.streamEvents(w, r, found.RunID, after)
 	}}, err
 }
 

@@ -42,7 +42,5 @@ func (a *API) disconnectGrant(r request) (response, error) {
 		return response{}, forbidden("only an operator may disconnect another user's grant")
 	}
 	closed, err := a.Runtime.DisconnectGrant(r.Context(), grants[at])
-	return response{body: struct {
-		Closed int `json:"closed"`
-	}{closed}}, err
+	return response{body: map[string]int{"closed": closed}}, err
 }

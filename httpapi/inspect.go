@@ -4,11 +4,9 @@ import (
 	"errors"
 	"mime"
 	"net/http"
-	"slices"
 	"strconv"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -47,13 +45,8 @@ func (a *API) mayReadSpecOf(r request, runID string) bool {
 	if started == nil {
 		return false
 	}
-	for page := (admin.Page{}); ; {
-		versions, next, _ := a.admin(r).SpecVersions(r.Context(), started.Scope.Tenant, started.Spec, page)
-		found := slices.ContainsFunc(versions, func(one admin.Spec) bool { return one.Version == started.Version })
-		if page.After = next; found || next == "" {
-			return found
-		}
-	}
+	found, _ := findPublished(r.Context(), a.admin(r), started.Scope.Tenant, started.Spec, started.Version)
+	return found != nil
 }
 
 // readCase responds with an evaluation case that is made from a Run.
@@ -65,8 +58,7 @@ func (a *API) readCase(r request, found journal.Summary) (response, error) {
 		err = &httpError{status: http.StatusConflict, kind: failure.KindInvalidArguments, message: err.Error()}
 	}
 	return response{stream: func(w http.ResponseWriter) {
-		w.Header().Set("Content-Type", "application/yaml")
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": found.RunID + ".yaml"}))
-		_, _ = w.Write(data) // fails only if the client has disconnected
+		writeBody(w, http.StatusOK, "application/yaml", data)
 	}}, err
 }

@@ -2,10 +2,13 @@ package httpapi
 
 import (
 	"cmp"
+	"maps"
 	"sync"
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/psych-systems/psych-go/internal/base/fair"
 )
 
 const (
@@ -25,7 +28,7 @@ type limits struct {
 	buckets map[string]*bucket
 	// swept is when unused buckets were last deleted.
 	swept   time.Time
-	streams map[string]int
+	streams fair.Counter
 }
 
 type bucket struct {
@@ -36,7 +39,7 @@ type bucket struct {
 
 func newLimits(perSecond, burst int) *limits {
 	return &limits{
-		rate: cmp.Or(perSecond, defaultRate), burst: cmp.Or(burst, defaultBurst), buckets: map[string]*bucket{}, streams: map[string]int{},
+		rate: cmp.Or(perSecond, defaultRate), burst: cmp.Or(burst, defaultBurst), buckets: map[string]*bucket{},
 	}
 }
 
@@ -46,11 +49,7 @@ func (l *limits) admit(tenant string) error {
 	defer l.mu.Unlock()
 	if now.Sub(l.swept) > bucketTTL {
 		l.swept = now
-		for name, one := range l.buckets {
-			if now.Sub(one.used) > bucketTTL {
-				delete(l.buckets, name)
-			}
-		}
+		maps.DeleteFunc(l.buckets, func(_ string, one *bucket) bool { return now.Sub(one.used) > bucketTTL })
 	}
 	one, known := l.buckets[tenant]
 	if !known {
@@ -68,15 +67,13 @@ func (l *limits) admit(tenant string) error {
 func (l *limits) open(tenant string) (done func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.streams[tenant] >= maxStreams {
+	if l.streams.Held(tenant) >= maxStreams {
 		return nil, tooMany("the tenant has too many open streams; close one and try again")
 	}
-	l.streams[tenant]++
+	l.streams.Add(tenant, 1)
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.streams[tenant]--; l.streams[tenant] == 0 {
-			delete(l.streams, tenant)
-		}
+		l.streams.Add(tenant, -1)
 	}, nil
 }

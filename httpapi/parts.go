@@ -46,9 +46,8 @@ func writeContent(w http.ResponseWriter, mediaType, disposition, name string, da
 	if name != "" {
 		disposition = mime.FormatMediaType(disposition, map[string]string{"filename": name})
 	}
-	w.Header().Set("Content-Type", mediaType)
 	w.Header().Set("Content-Disposition", disposition)
 	w.Header().Set("Content-Length", strconv.Itoa(len(data)))
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; sandbox")
-	_, _ = w.Write(data) // fails only if the client has disconnected
+	writeBody(w, http.StatusOK, mediaType, data)
 }

@@ -23,8 +23,7 @@ func (a *API) serveDocument(w http.ResponseWriter, _ *http.Request) {
 	if a.prefix != "" {
 		document = bytes.Replace(document, []byte("{url: /,"), []byte("{url: "+strconv.Quote(a.prefix)+","), 1)
 	}
-	w.Header().Set("Content-Type", "application/yaml")
-	_, _ = w.Write(document) // fails only if the client has disconnected
+	writeBody(w, http.StatusOK, "application/yaml", document)
 }
 
 // prefixWriter adds a prefix to a Location header that starts at the root, whichever handler has set it. For example,

@@ -17,19 +17,19 @@ import (
 )
 
 // readRecords lists a Run's records, or streams them if the client accepts server-sent events.
-func (a *API) readRecords(r request) (response, error) {
-	id, after, err := a.streamPosition(r)
+func (a *API) readRecords(r request, found journal.Summary) (response, error) {
+	after, err := r.streamPosition()
 	if err != nil {
 		return response{}, err
 	}
 	if !strings.Contains(r.Header.Get("Accept"), "text/event-stream") {
-		return response{stream: func(w http.ResponseWriter) { a.listRecords(w, r, id, after) }}, nil
+		return response{stream: func(w http.ResponseWriter) { a.listRecords(w, r, found.RunID, after) }}, nil
 	}
 	done, err := a.limits.open(r.caller.Scope.Tenant)
 	return response{stream: func(w http.ResponseWriter) {
 		defer done()
 		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
-			for event, err := range a.Runtime.Watch(ctx, id, after, journal.DetailJSON) {
+			for event, err := range a.Runtime.Watch(ctx, found.RunID, after, journal.DetailJSON) {
 				if err != nil || ctx.Err() != nil {
 					return // the client gets the error when it reconnects
 				}
@@ -80,20 +80,13 @@ func (s servedRecord) MarshalJSON() ([]byte, error) {
 	return data, err
 }
 
-// streamPosition returns the visible Run that a request names, and the last record that the
-// client has received.
-func (a *API) streamPosition(r request) (id string, after int64, err error) {
-	id = r.PathValue("run")
-	if _, err := a.find(r, id); err != nil {
-		return "", 0, err
-	}
-	if after, err = r.number("after"); err != nil {
-		return "", 0, err
-	}
-	if last := r.Header.Get("Last-Event-ID"); last != "" {
+// streamPosition returns the last record that the client has received.
+func (r request) streamPosition() (after int64, err error) {
+	after, err = r.number("after")
+	if last := r.Header.Get("Last-Event-ID"); last != "" && err == nil {
 		if after, err = strconv.ParseInt(last, 10, 64); err != nil || after < 0 {
-			return "", 0, invalid("Last-Event-ID must be a record's sequence number")
+			return 0, invalid("Last-Event-ID must be a record's sequence number")
 		}
 	}
-	return id, after, nil
+	return after, err
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -50,6 +51,13 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(visible.JSONWriter{To: w}).Encode(body)
+}
+
+// writeBody is like writeJSON for a body that is already encoded.
+func writeBody(w http.ResponseWriter, status int, mediaType string, body []byte) {
+	w.Header().Set("Content-Type", mediaType)
+	w.WriteHeader(status)
+	_, _ = w.Write(body)
 }
 
 type errorWriter func(w http.ResponseWriter, status int, problem journal.Error)
@@ -121,20 +129,16 @@ func statusOf(err error) int {
 			return status
 		}
 	}
-	switch failure.KindOf(err) {
-	case failure.KindInvalidArguments, failure.KindSpecInvalid, failure.KindUnknownTool, failure.KindNameConflict, failure.KindCredentialNotFound:
-		return http.StatusBadRequest
-	case failure.KindAccessDenied, failure.KindEgressDenied:
-		return http.StatusForbidden
-	case failure.KindBusy, failure.KindCancelled:
-		return http.StatusServiceUnavailable
-	case failure.KindDeadlineExceeded:
-		return http.StatusGatewayTimeout
-	case failure.KindInternal:
-		return http.StatusInternalServerError
-	default:
-		return http.StatusBadGateway
-	}
+	return cmp.Or(kindStatuses[failure.KindOf(err)], http.StatusBadGateway)
+}
+
+// kindStatuses holds the status of the errors that have no more specific one.
+var kindStatuses = map[failure.Kind]int{
+	failure.KindInvalidArguments: http.StatusBadRequest, failure.KindSpecInvalid: http.StatusBadRequest, failure.KindUnknownTool: http.StatusBadRequest,
+	failure.KindNameConflict: http.StatusBadRequest, failure.KindCredentialNotFound: http.StatusBadRequest,
+	failure.KindAccessDenied: http.StatusForbidden, failure.KindEgressDenied: http.StatusForbidden,
+	failure.KindBusy: http.StatusServiceUnavailable, failure.KindCancelled: http.StatusServiceUnavailable,
+	failure.KindDeadlineExceeded: http.StatusGatewayTimeout, failure.KindInternal: http.StatusInternalServerError,
 }
 
 type httpError struct {

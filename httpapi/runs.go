@@ -51,9 +51,8 @@ func (a *API) startRun(r request) (response, error) {
 	return a.admit(r, target{version: version}, body.userInput, "")
 }
 
-func (a *API) followUp(r request) (response, error) {
-	before, err := a.findRoot(r, "follow up on")
-	if err != nil {
+func (a *API) followUp(r request, before journal.Summary) (response, error) {
+	if err := runstore.CheckRootID(r.Context(), a.Runtime.Runs().Store(), before.RunID, "follow up on"); err != nil {
 		return response{}, err
 	}
 	if before.Scope != r.caller.Scope {
@@ -72,9 +71,8 @@ func (a *API) followUp(r request) (response, error) {
 
 // retry continues a Run with the published Version of its Spec. If the Spec is not
 // published, only an operator may retry the Run, with its original Version. Only its author may retry a draft.
-func (a *API) retry(r request) (response, error) {
-	before, err := a.findRoot(r, "retry")
-	if err != nil {
+func (a *API) retry(r request, before journal.Summary) (response, error) {
+	if err := runstore.CheckRootID(r.Context(), a.Runtime.Runs().Store(), before.RunID, "retry"); err != nil {
 		return response{}, err
 	}
 	operator := r.caller.Is(access.Operator)
@@ -98,15 +96,6 @@ func (a *API) retry(r request) (response, error) {
 	return a.launch(r, mode, func(ctx context.Context) (string, error) {
 		return a.service(r).Agent(to.version).Retry(ctx, before.RunID, to.draft)
 	})
-}
-
-// findRoot finds the Run in the request's path, and rejects the operation if it is that of a sub-agent.
-func (a *API) findRoot(r request, operation string) (journal.Summary, error) {
-	found, err := a.find(r, r.PathValue("run"))
-	if err != nil {
-		return found, err
-	}
-	return found, runstore.CheckRootID(r.Context(), a.Runtime.Runs().Store(), found.RunID, operation)
 }
 
 // accepting returns an error if the runtime is not accepting new Runs. Each route that queues a Run calls it first.

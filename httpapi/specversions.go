@@ -45,17 +45,10 @@ func (a *API) findVersion(c admin.Client, r request) (spec.Version, error) {
 	if current := a.Specs()[name]; isOperator && current.Hash() == hash {
 		return current, nil
 	}
-	for page := (admin.Page{}); ; {
-		versions, next, err := c.SpecVersions(r.Context(), r.managedTenant(), name, page)
-		if i := slices.IndexFunc(versions, func(one admin.Spec) bool { return one.Version == hash }); i >= 0 {
-			return spec.Parse("version", versions[i].Definition)
-		}
-		if err != nil && (!isOperator || !errors.Is(err, admin.ErrNotFound)) {
-			return spec.Version{}, err
-		}
-		if page.After = next; next == "" {
-			break
-		}
+	if found, err := findPublished(r.Context(), c, r.managedTenant(), name, hash); found != nil {
+		return spec.Parse("version", found.Definition)
+	} else if err != nil && (!isOperator || !errors.Is(err, admin.ErrNotFound)) {
+		return spec.Version{}, err
 	}
 	if !isOperator || !skill.ValidDigest(hash) {
 		return spec.Version{}, missing
@@ -69,6 +62,19 @@ func (a *API) findVersion(c admin.Client, r request) (spec.Version, error) {
 		return spec.Version{}, cmp.Or(err, missing)
 	}
 	return spec.Parse("version", started.Definition)
+}
+
+// findPublished returns the entry of a Spec's history that has a hash, or nil.
+func findPublished(ctx context.Context, c admin.Client, tenant, name, hash string) (*admin.Spec, error) {
+	for page := (admin.Page{}); ; {
+		versions, next, err := c.SpecVersions(ctx, tenant, name, page)
+		if i := slices.IndexFunc(versions, func(one admin.Spec) bool { return one.Version == hash }); i >= 0 {
+			return &versions[i], nil
+		}
+		if page.After = next; err != nil || next == "" {
+			return nil, err
+		}
+	}
 }
 
 func (*API) readSpecVersion(_ request, version spec.Version) (response, error) {

@@ -28,14 +28,8 @@ type sseWriter struct {
 // untilShutdown returns a child of ctx that is cancelled when [API.EndStreams] is called.
 func (a *API) untilShutdown(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		select {
-		case <-a.streamsDone:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
+	stop := context.AfterFunc(a.streaming, cancel)
+	return ctx, func() { stop(); cancel() }
 }
 
 // serveSSE responds with a stream of server-sent events, which the produce function writes.

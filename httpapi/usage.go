@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/psych-systems/psych-go/model"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -34,8 +32,7 @@ func (a *API) readUsage(r request) (response, error) {
 	}
 	rows, err := a.Runtime.Runs().Usage(r.Context(), query)
 	if len(rows) > maxUsageRows {
-		err = failure.New(failure.KindInvalidArguments,
-			fmt.Sprintf("the report has more than %d rows; narrow tenant, since or until, or shorten group_by", maxUsageRows), nil)
+		err = invalid("the report has more than %d rows; narrow tenant, since or until, or shorten group_by", maxUsageRows)
 	}
 	return response{body: struct {
 		Usage   []journal.UsageTotal    `json:"usage"`
@@ -77,7 +74,7 @@ func usageQuery(r request) (query journal.UsageQuery, err error) {
 		query.Since = cmp.Or(query.Until, time.Now()).UTC().Add(-time.Nanosecond).AddDate(0, 0, 1-defaultUsageDays)
 	}
 	if values.Get("until") != "" && !query.Until.After(query.Since) {
-		return query, failure.New(failure.KindInvalidArguments, "until is exclusive and must be after since", nil)
+		return query, invalid("until is exclusive and must be after since")
 	}
 	return query, nil
 }
@@ -89,7 +86,7 @@ func usageTime(name, value string) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, failure.New(failure.KindInvalidArguments, name+" must be a date, such as 2026-01-31, or an RFC 3339 time", nil)
+	return time.Time{}, invalid("%s must be a date, such as 2026-01-31, or an RFC 3339 time", name)
 }
 
 func sumUsage(rows []journal.UsageTotal) (sum journal.UsageTotal) {
