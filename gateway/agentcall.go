@@ -59,7 +59,7 @@ func (c *toolCall) executeAgent(ctx context.Context) ([]byte, error) {
 		result, err = a.follow(ctx, run)
 	}
 	// The context has another cause if the caller has lost access. The Run then continues, as on other routes.
-	if errors.Is(context.Cause(ctx), context.Canceled) && !c.isShutDown() {
+	if errors.Is(context.Cause(ctx), context.Canceled) && c.listening.Err() == nil {
 		c.abort(ctx, run.RunID)
 	}
 	if unlabelled := a.agent.LabelClient(ctx, c.upstreamSession(), run); unlabelled != nil {
@@ -77,15 +77,6 @@ func (a *agentCall) result(ctx context.Context, run *agentrun.Snapshot, problem 
 		a.agent.Show(ctx, run, waits[firstQuestion(waits)])
 	}
 	return agentResult(run, a.fileContent(ctx, run), problem)
-}
-
-func (g *Gateway) isShutDown() bool {
-	select {
-	case <-g.shutdown:
-		return true
-	default:
-		return false
-	}
 }
 
 // open applies the call's message or answers, and returns the state of its Run. If the Run exists but rejects an
@@ -111,14 +102,14 @@ func (a *agentCall) start(ctx context.Context, arguments agentArguments) (*agent
 	}
 	newest, err := a.agent.FindConversation(ctx, arguments.Conversation)
 	if id := arguments.Conversation; id != "" && newest == nil {
-		return nil, cmp.Or(err, invalidArguments("there is no conversation %.80q; omit conversation to start a new one", id))
+		return nil, cmp.Or(err, agentrun.Invalid("there is no conversation %.80q; omit conversation to start a new one", id))
 	}
 	defer memory.From(ctx).Reset() // the Run needs the memory that the request used
 	message := conversation.Message{Conversation: arguments.Conversation, Newest: newest}
 	message.Input, message.AgentSession = arguments.Input, a.upstreamSession()
 	message.TraceParent, message.TraceState = a.traceContext()
 	if key := cmp.Or(a.message.Key, a.request.Header.Get("Idempotency-Key")); len(key) > maxKey {
-		return nil, invalidArguments("the idempotency key must have at most %d bytes", maxKey)
+		return nil, agentrun.Invalid("the idempotency key must have at most %d bytes", maxKey)
 	} else if key != "" {
 		message.Key = "mcp:" + a.name + ":" + key
 	}
@@ -156,17 +147,17 @@ func (a *agentCall) applyInput(ctx context.Context, arguments agentArguments) (*
 	case err != nil:
 		return nil, err
 	case arguments.Conversation != "" && arguments.Conversation != run.ConversationID():
-		return nil, invalidArguments("run %s belongs to another conversation", run.RunID)
+		return nil, agentrun.Invalid("run %s belongs to another conversation", run.RunID)
 	case strings.TrimSpace(arguments.Input) == "":
 		return run, nil
 	}
 	waits := agentrun.Waits(&run.Summary)
 	i := firstQuestion(waits)
 	if i < 0 || run.Finished != nil {
-		return nil, invalidArguments("run %s is not waiting for an answer; send an empty input to get its result, or omit run_id to send a message", run.RunID)
+		return nil, agentrun.Invalid("run %s is not waiting for an answer; send an empty input to get its result, or omit run_id to send a message", run.RunID)
 	}
 	if shown, err := a.agent.WasShown(ctx, run, waits[i]); !shown {
-		return run, cmp.Or(err, invalidArguments("%s", agentrun.NotShown))
+		return run, cmp.Or(err, agentrun.Invalid("%s", agentrun.NotShown))
 	}
 	answer, err := agentrun.AnswerFromText(waits[i].Suspended, arguments.Input)
 	if err == nil {
@@ -305,7 +296,7 @@ func (a *agentCall) keepAlive(ctx context.Context, runID string, stop func()) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.shutdown:
+		case <-a.listening.Done():
 			stop()
 			return
 		case <-ticks.C:

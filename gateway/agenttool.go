@@ -9,7 +9,6 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
@@ -35,16 +34,12 @@ func parseAgentArguments(raw []byte) (arguments agentArguments, err error) {
 	decoder := json.NewDecoder(bytes.NewReader(raw))
 	decoder.DisallowUnknownFields()
 	if raw != nil && decoder.Decode(&arguments) != nil {
-		return arguments, invalidArguments("the arguments are the strings input, conversation and run_id")
+		return arguments, agentrun.Invalid("the arguments are the strings input, conversation and run_id")
 	}
 	if arguments.RunID == "" && strings.TrimSpace(arguments.Input) == "" {
-		return arguments, invalidArguments("input is missing: set it to the task for the agent")
+		return arguments, agentrun.Invalid("input is missing: set it to the task for the agent")
 	}
 	return arguments, nil
-}
-
-func invalidArguments(format string, arguments ...any) error {
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, arguments...), nil)
 }
 
 // listAgent lists the agent's tool, which has the name of the Spec.

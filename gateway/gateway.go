@@ -1,9 +1,9 @@
 package gateway
 
 import (
+	"context"
 	"errors"
 	"net/http"
-	"sync"
 
 	"go.uber.org/zap"
 
@@ -56,9 +56,9 @@ type Gateway struct {
 	// agentCalls counts each tenant's calls of agents in progress.
 	agentCalls slots[string]
 	logger     *zap.Logger
-	// shutdown is closed by EndListening.
-	shutdown     chan struct{}
-	shutdownOnce sync.Once
+	// listening is done once EndListening has been called.
+	listening    context.Context
+	endListening context.CancelFunc
 }
 
 // The paths that a gateway serves, as patterns of [http.ServeMux].
@@ -72,7 +72,8 @@ const (
 
 // New returns a gateway for a runtime.
 func New(options Options) *Gateway {
-	g := &Gateway{Options: options, mux: http.NewServeMux(), shutdown: make(chan struct{})}
+	g := &Gateway{Options: options, mux: http.NewServeMux()}
+	g.listening, g.endListening = context.WithCancel(context.Background())
 	g.authority = accesswatch.Authority{Authenticate: func(r *http.Request) (access.Caller, error) { return g.Door.Admit(r) }, Refuse: g.writeError}
 	if options.Runtime != nil { // the metadata needs no runtime
 		stored := options.Runtime.Authenticator(nil).(registry.Authenticator)
@@ -90,7 +91,7 @@ func New(options Options) *Gateway {
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.mux.ServeHTTP(w, r) }
 
 // EndListening closes all notification streams and stops waiting for agents, so that clients reconnect elsewhere.
-func (g *Gateway) EndListening() { g.shutdownOnce.Do(func() { close(g.shutdown) }) }
+func (g *Gateway) EndListening() { g.endListening() }
 
 // writeError writes an error response, with the OAuth challenge if the token is not valid.
 func (g *Gateway) writeError(w http.ResponseWriter, r *http.Request, err error) {

@@ -145,7 +145,7 @@ func (c *toolCall) ask(ctx context.Context, q question, expires time.Time) (json
 		return response, nil
 	case <-ctx.Done():
 	case <-c.request.Context().Done():
-	case <-c.shutdown:
+	case <-c.listening.Done():
 		err = failure.New(failure.KindCancelled, "the gateway shut down while the call waited for the user", nil)
 	case <-time.After(time.Until(expires)):
 		err = failure.New(failure.KindDeadlineExceeded, "the call timed out while it waited for the user", nil)

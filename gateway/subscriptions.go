@@ -62,7 +62,7 @@ func (v *clientRequest) watch(ctx context.Context, last *offer.Offer, changed fu
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.shutdown:
+		case <-v.listening.Done():
 			return
 		case <-tick.C:
 		}

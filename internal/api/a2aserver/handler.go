@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
-	"github.com/a2aproject/a2a-go/v2/a2asrv"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
@@ -38,8 +37,6 @@ type Handler struct {
 	// refused means that the request's message answered a wait which had ended.
 	refused bool
 }
-
-var _ a2asrv.RequestHandler = (*Handler)(nil)
 
 func errorf(kind error, format string, arguments ...any) error {
 	return a2a.NewError(kind, fmt.Sprintf(format, arguments...))
@@ -78,7 +75,7 @@ func (h *Handler) load(ctx context.Context, tenant string, id a2a.TaskID) (*agen
 	return h.Load(ctx, info.RunID, agentrun.Latest)
 }
 
-// GetTask implements [a2asrv.RequestHandler].
+// GetTask implements the A2A method.
 func (h *Handler) GetTask(ctx context.Context, request *a2a.GetTaskRequest) (*a2a.Task, error) {
 	if err := checkHistoryLength(request.HistoryLength); err != nil {
 		return nil, err
@@ -90,7 +87,7 @@ func (h *Handler) GetTask(ctx context.Context, request *a2a.GetTaskRequest) (*a2
 	return h.task(ctx, run, request.HistoryLength), nil
 }
 
-// CancelTask implements [a2asrv.RequestHandler]. Repeating it returns the cancelled task.
+// CancelTask implements the A2A method. Repeating it returns the cancelled task.
 func (h *Handler) CancelTask(ctx context.Context, request *a2a.CancelTaskRequest) (*a2a.Task, error) {
 	info, err := h.find(ctx, request.Tenant, request.ID)
 	if err != nil {
@@ -130,19 +127,19 @@ func (h *Handler) await(ctx context.Context, run *agentrun.Snapshot) (*agentrun.
 	return rested, err
 }
 
-// SendMessage implements [a2asrv.RequestHandler].
-func (h *Handler) SendMessage(ctx context.Context, request *a2a.SendMessageRequest) (a2a.SendMessageResult, error) {
+// SendMessage implements the A2A method.
+func (h *Handler) SendMessage(ctx context.Context, request *a2a.SendMessageRequest) (a2a.StreamResponse, error) {
 	run, err := h.receive(ctx, request)
 	if err == nil && !request.Config.ReturnImmediately {
 		run, err = h.await(ctx, run)
 	}
 	if err != nil {
-		return nil, err
+		return a2a.StreamResponse{}, err
 	}
-	return h.task(ctx, run, request.Config.HistoryLength), nil
+	return a2a.StreamResponse{Event: h.task(ctx, run, request.Config.HistoryLength)}, nil
 }
 
-// SendStreamingMessage implements [a2asrv.RequestHandler].
+// SendStreamingMessage implements the A2A method.
 func (h *Handler) SendStreamingMessage(ctx context.Context, request *a2a.SendMessageRequest) iter.Seq2[a2a.Event, error] {
 	return func(yield func(a2a.Event, error) bool) {
 		run, err := h.receive(ctx, request)
@@ -155,7 +152,7 @@ func (h *Handler) SendStreamingMessage(ctx context.Context, request *a2a.SendMes
 	}
 }
 
-// SubscribeToTask implements [a2asrv.RequestHandler]. The stream of a task that is waiting for input stays open
+// SubscribeToTask implements the A2A method. The stream of a task that is waiting for input stays open
 // until the task has continued and stopped again.
 func (h *Handler) SubscribeToTask(ctx context.Context, request *a2a.SubscribeToTaskRequest) iter.Seq2[a2a.Event, error] {
 	return func(yield func(a2a.Event, error) bool) {
@@ -171,7 +168,7 @@ func (h *Handler) SubscribeToTask(ctx context.Context, request *a2a.SubscribeToT
 	}
 }
 
-// GetExtendedAgentCard implements [a2asrv.RequestHandler].
+// GetExtendedAgentCard implements the A2A method.
 func (h *Handler) GetExtendedAgentCard(_ context.Context, request *a2a.GetExtendedAgentCardRequest) (*a2a.AgentCard, error) {
 	if err := h.checkTenant(request.Tenant); err != nil {
 		return nil, err
@@ -182,22 +179,5 @@ func (h *Handler) GetExtendedAgentCard(_ context.Context, request *a2a.GetExtend
 // errNoPush is the error of every push notification method, whether or not its task exists.
 var errNoPush = a2a.NewError(a2a.ErrPushNotificationNotSupported, "push notifications are not supported; use SubscribeToTask, or the tenant's webhooks")
 
-// GetTaskPushConfig implements [a2asrv.RequestHandler]. It always fails.
-func (h *Handler) GetTaskPushConfig(context.Context, *a2a.GetTaskPushConfigRequest) (*a2a.PushConfig, error) {
-	return nil, errNoPush
-}
-
-// ListTaskPushConfigs implements [a2asrv.RequestHandler]. It always fails.
-func (h *Handler) ListTaskPushConfigs(context.Context, *a2a.ListTaskPushConfigRequest) (*a2a.ListTaskPushConfigResponse, error) {
-	return nil, errNoPush
-}
-
-// CreateTaskPushConfig implements [a2asrv.RequestHandler]. It always fails.
-func (h *Handler) CreateTaskPushConfig(context.Context, *a2a.PushConfig) (*a2a.PushConfig, error) {
-	return nil, errNoPush
-}
-
-// DeleteTaskPushConfig implements [a2asrv.RequestHandler]. It always fails.
-func (h *Handler) DeleteTaskPushConfig(context.Context, *a2a.DeleteTaskPushConfigRequest) error {
-	return errNoPush
-}
+// noPush is a push notification method.
+func noPush[Request any](context.Context, *Request) (any, error) { return nil, errNoPush }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 	"github.com/a2aproject/a2a-go/v2/a2acompat/a2av0"
-	"github.com/a2aproject/a2a-go/v2/a2asrv"
 	"github.com/a2aproject/a2a-go/v2/errordetails"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -91,13 +90,10 @@ func (c *Call) Waits() bool {
 }
 
 // Invoke calls a method that does not stream, and returns the response.
-func (c *Call) Invoke(ctx context.Context, h a2asrv.RequestHandler) ([]byte, error) {
+func (c *Call) Invoke(ctx context.Context, h *Handler) ([]byte, error) {
 	switch c.method {
 	case "SendMessage":
-		return invoke(ctx, c, func(ctx context.Context, request *a2a.SendMessageRequest) (a2a.StreamResponse, error) {
-			result, err := h.SendMessage(ctx, request)
-			return a2a.StreamResponse{Event: result}, err
-		})
+		return invoke(ctx, c, h.SendMessage)
 	case "GetTask":
 		return invoke(ctx, c, h.GetTask)
 	case "ListTasks":
@@ -107,15 +103,13 @@ func (c *Call) Invoke(ctx context.Context, h a2asrv.RequestHandler) ([]byte, err
 	case "GetExtendedAgentCard":
 		return invoke(ctx, c, h.GetExtendedAgentCard)
 	case "CreateTaskPushNotificationConfig":
-		return invoke(ctx, c, h.CreateTaskPushConfig)
+		return invoke(ctx, c, noPush[a2a.PushConfig])
 	case "GetTaskPushNotificationConfig":
-		return invoke(ctx, c, h.GetTaskPushConfig)
+		return invoke(ctx, c, noPush[a2a.GetTaskPushConfigRequest])
 	case "ListTaskPushNotificationConfigs":
-		return invoke(ctx, c, h.ListTaskPushConfigs)
+		return invoke(ctx, c, noPush[a2a.ListTaskPushConfigRequest])
 	case "DeleteTaskPushNotificationConfig":
-		return invoke(ctx, c, func(ctx context.Context, request *a2a.DeleteTaskPushConfigRequest) (struct{}, error) {
-			return struct{}{}, h.DeleteTaskPushConfig(ctx, request)
-		})
+		return invoke(ctx, c, noPush[a2a.DeleteTaskPushConfigRequest])
 	default:
 		return nil, errorf(a2a.ErrMethodNotFound, "there is no method %.80q", c.method)
 	}
@@ -134,7 +128,7 @@ func invoke[Request, Result any](ctx context.Context, c *Call, method func(conte
 }
 
 // Stream calls a method that streams, and yields a response for each event. A response is valid until the next one.
-func (c *Call) Stream(ctx context.Context, h a2asrv.RequestHandler) iter.Seq2[[]byte, error] {
+func (c *Call) Stream(ctx context.Context, h *Handler) iter.Seq2[[]byte, error] {
 	if c.method == "SubscribeToTask" {
 		return stream(ctx, c, h.SubscribeToTask)
 	}

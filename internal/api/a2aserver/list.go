@@ -46,7 +46,7 @@ func parsePosition(token string) (p position, err error) {
 	return p, nil
 }
 
-// ListTasks implements [a2asrv.RequestHandler]. It lists the caller's own tasks. totalSize counts them up to the
+// ListTasks implements the A2A method. It lists the caller's own tasks. totalSize counts them up to the
 // end of the current window. A page of large tasks ends early.
 func (h *Handler) ListTasks(ctx context.Context, request *a2a.ListTasksRequest) (*a2a.ListTasksResponse, error) {
 	from, err := parsePosition(request.PageToken)

@@ -25,9 +25,6 @@ const (
 	maxReferences = 16
 )
 
-// filesOnly is the input of a message that has files but no text.
-const filesOnly = "(See the attached files.)"
-
 // messageKey returns the idempotency key of a message.
 func messageKey(specName, messageID string) string {
 	return trust.A2AKeyPrefix + specName + ":" + messageID
@@ -217,7 +214,7 @@ func readParts(parts a2a.ContentParts, next *conversation.Message) error {
 	switch next.Input = strings.Join(texts, "\n\n"); {
 	case strings.TrimSpace(next.Input) != "":
 	case len(next.Attachments) > 0:
-		next.Input = filesOnly
+		next.Input = agentrun.FilesOnly
 	default:
 		return errorf(a2a.ErrInvalidParams, "the message needs a text, data or file part that is not empty")
 	}

@@ -61,7 +61,7 @@ func (d Decision) Validate() error {
 	case len(d.CallID)+len(d.Why)+len(d.Arguments)+len(d.Answer)+len(d.Result) > MaxDecision:
 		return failure.New(failure.KindInvalidArguments, fmt.Sprintf("the decision is too large: more than %d bytes", MaxDecision), ErrTooLarge)
 	case len(d.Arguments) > 0 && d.Action != waitkind.Approve && d.Action != waitkind.Deny:
-		return invalid("only an approval can replace a call's arguments")
+		return Invalid("only an approval can replace a call's arguments")
 	default:
 		return nil
 	}
@@ -149,13 +149,13 @@ func DecodeFields(object []byte, fields Fields) (err error) {
 		i := slices.IndexFunc(names, func(known string) bool { return strings.EqualFold(known, string(name)) })
 		switch {
 		case i < 0:
-			err = invalid("the decision has an unknown field %.80q; it accepts %s", name, cmp.Or(strings.Join(names, ", "), "none"))
+			err = Invalid("the decision has an unknown field %.80q; it accepts %s", name, cmp.Or(strings.Join(names, ", "), "none"))
 		case fields[names[i]] != nil && json.Unmarshal(value, fields[names[i]]) != nil:
-			err = invalid("the decision's field %s has the wrong type", names[i])
+			err = Invalid("the decision's field %s has the wrong type", names[i])
 		}
 	})
 	if malformed != nil {
-		return invalid("a decision must be a JSON object")
+		return Invalid("a decision must be a JSON object")
 	}
 	return cmp.Or(err, CheckRepeats(object))
 }
@@ -167,13 +167,14 @@ func CheckRepeats(object []byte) (err error) {
 	_ = rawjson.EachMember(object, func(name, _ []byte) { // any other value has no fields
 		folded := strings.ToLower(strings.ToUpper(string(name))) // package json also matches "ſ" to "s"
 		if seen[folded] && err == nil {
-			err = invalid("the decision has the field %.80q twice", name)
+			err = Invalid("the decision has the field %.80q twice", name)
 		}
 		seen[folded] = true
 	})
 	return err
 }
 
-func invalid(format string, arguments ...any) error {
+// Invalid returns an error of kind [failure.KindInvalidArguments].
+func Invalid(format string, arguments ...any) error {
 	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, arguments...), nil)
 }

@@ -16,6 +16,9 @@ import (
 // MaxInline is the usual limit for the total size of the contents in one response.
 const MaxInline = 1 << 20
 
+// FilesOnly is the input of a message that has files but no text.
+const FilesOnly = "(See the attached files.)"
+
 // inertTypes are the media types that cannot contain a page or a script.
 var inertTypes = []string{
 	"image/png", "image/jpeg", "image/gif", "image/webp",

@@ -68,12 +68,12 @@ func (r Recorder) record(ctx context.Context, store journal.Store, id string, d 
 			return err
 		}
 		if call := summary.Call(d.CallID); call == nil || call.Wait == nil || !call.Wait.ForClient() {
-			return invalid("run %s does not wait for the result of call %q", id, d.CallID)
+			return Invalid("run %s does not wait for the result of call %q", id, d.CallID)
 		}
 		d.Seen = cmp.Or(d.Seen, summary.Seq)
 	case waitkind.Approve, waitkind.Deny, waitkind.Answer, waitkind.Decline:
 	default:
-		return invalid("the action %q cannot be recorded", d.Action)
+		return Invalid("the action %q cannot be recorded", d.Action)
 	}
 	return runstore.Decide(ctx, store, id, d.by(r.By), r.Edits)
 }

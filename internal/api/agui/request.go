@@ -74,9 +74,9 @@ func Parse(body []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 	}
 	switch {
 	case in.ThreadID == "" || in.RunID == "" || len(in.RunID) > maxRunID:
-		return nil, nil, chat.Invalid("threadId and runId are required, and limited to %d bytes", maxRunID)
+		return nil, nil, agentrun.Invalid("threadId and runId are required, and limited to %d bytes", maxRunID)
 	case !chat.IsEmpty(in.State):
-		return nil, nil, chat.Invalid("state is not supported, because the agent has no shared state; send the data as context")
+		return nil, nil, agentrun.Invalid("state is not supported, because the agent has no shared state; send the data as context")
 	}
 	r := &chat.Request{Thread: in.ThreadID, Key: in.RunID}
 	if !chat.IsEmpty(in.ForwardedProps) { // it has no defined meaning
@@ -93,7 +93,7 @@ func Parse(body []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 	}
 	for i, raw := range in.Messages {
 		if err := addMessage(r, raw); err != nil {
-			return nil, nil, chat.Invalid("messages[%d]: %v", i, err)
+			return nil, nil, agentrun.Invalid("messages[%d]: %v", i, err)
 		}
 	}
 	for _, item := range in.Context {
@@ -101,7 +101,7 @@ func Parse(body []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 	}
 	for i, entry := range in.Resume {
 		if err := addResume(r, entry); err != nil {
-			return nil, nil, chat.Invalid("resume[%d]: %v", i, err)
+			return nil, nil, agentrun.Invalid("resume[%d]: %v", i, err)
 		}
 	}
 	return r, newEncoder(in, events), nil
@@ -143,7 +143,7 @@ func addMessage(r *chat.Request, raw json.RawMessage) error {
 			r.Known.Add(id, true)
 		}
 	default:
-		return chat.Invalid("the role %.40q is not supported", m.Role)
+		return agentrun.Invalid("the role %.40q is not supported", m.Role)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func parseContent(content json.RawMessage) (text string, files []chat.File, err 
 	}
 	var parts []part
 	if json.Unmarshal(content, &parts) != nil {
-		return "", nil, chat.Invalid("content must be a string or an array of parts")
+		return "", nil, agentrun.Invalid("content must be a string or an array of parts")
 	}
 	var texts []string
 	for _, p := range parts {
@@ -166,7 +166,7 @@ func parseContent(content json.RawMessage) (text string, files []chat.File, err 
 		case p.Source.Type == "url":
 			files = append(files, chat.File{MediaType: p.Source.MimeType, URL: p.Source.Value})
 		default:
-			return "", nil, chat.Invalid("content of type %.40q needs a source of type data", p.Type)
+			return "", nil, agentrun.Invalid("content of type %.40q needs a source of type data", p.Type)
 		}
 	}
 	return strings.Join(texts, "\n\n"), files, nil
@@ -181,9 +181,9 @@ func addResume(r *chat.Request, entry json.RawMessage) error {
 	id, ok := chat.ParseID(interrupt)
 	switch {
 	case !ok || id.Wait == 0:
-		return chat.Invalid("interruptId is not that of an interrupt from this server")
+		return agentrun.Invalid("interruptId is not that of an interrupt from this server")
 	case status != "resolved" && status != "cancelled":
-		return chat.Invalid("status must be resolved or cancelled")
+		return agentrun.Invalid("status must be resolved or cancelled")
 	}
 	r.Replies = append(r.Replies, chat.Reply{Wait: id, Cancelled: status == "cancelled", Answer: payload, Approval: func() (a chat.Approval, err error) {
 		err = agentrun.DecodeFields(payload, agentrun.Fields{"approved": &a.Approved, "reason": &a.Reason, "editedArgs": &a.Arguments})

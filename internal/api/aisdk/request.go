@@ -101,7 +101,7 @@ func Parse(data []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 				r.Earlier = append(r.Earlier, m.results()...)
 			}
 		default:
-			return nil, nil, chat.Invalid("messages[%d]: the role %.40q is not supported", i, m.Role)
+			return nil, nil, agentrun.Invalid("messages[%d]: the role %.40q is not supported", i, m.Role)
 		}
 	}
 	return r, e, nil
@@ -110,11 +110,11 @@ func Parse(data []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 func (b *body) check() error {
 	switch {
 	case b.ID == "":
-		return chat.Invalid("id is missing; set it to the chat's ID")
+		return agentrun.Invalid("id is missing; set it to the chat's ID")
 	case b.Trigger != "" && b.Trigger != "submit-message" && b.Trigger != "regenerate-message":
-		return chat.Invalid("trigger must be submit-message or regenerate-message")
+		return agentrun.Invalid("trigger must be submit-message or regenerate-message")
 	case !chat.IsEmpty(b.ToolChoice) && string(b.ToolChoice) != `"auto"` && string(b.ToolChoice) != `"none"`:
-		return chat.Invalid("toolChoice is not supported with this value, because the Spec determines how the model responds; remove the field")
+		return agentrun.Invalid("toolChoice is not supported with this value, because the Spec determines how the model responds; remove the field")
 	default:
 		return nil
 	}

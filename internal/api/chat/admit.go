@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
@@ -13,9 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
-
-// filesOnly is the input of a message that has files but no text.
-const filesOnly = "(See the attached files.)"
 
 // admit starts a Run for the last user message, unless a concurrent request does.
 func (a *alignment) admit(ctx context.Context) (string, error) {
@@ -61,8 +59,7 @@ func (a *alignment) send(ctx context.Context) (string, error) {
 		if err := a.recordEarlier(ctx, message); err != nil {
 			return "", err
 		}
-	}
-	if !busy {
+	} else {
 		message.Newest = a.latest
 	}
 	delivery, err := a.Send(ctx, message)
@@ -79,7 +76,7 @@ func (a *alignment) newMessage() (conversation.Message, error) {
 	}
 	attachments, err := last.attachments()
 	if strings.TrimSpace(last.Text) == "" {
-		last.Text = filesOnly
+		last.Text = agentrun.FilesOnly
 	}
 	message := conversation.Message{Thread: a.Thread, Request: admission.Request{
 		Input: last.Text, Attachments: attachments, Metadata: a.Metadata, Key: a.Key,
@@ -112,15 +109,15 @@ func (a *alignment) newMessage() (conversation.Message, error) {
 func (a *alignment) checkNewMessage(last Message) error {
 	switch {
 	case strings.TrimSpace(last.Text) == "" && len(last.Files) == 0:
-		return Invalid("the last user message is empty")
+		return agentrun.Invalid("the last user message is empty")
 	case len(last.Text) > maxText:
-		return Invalid("the last user message is longer than %d bytes", maxText)
+		return agentrun.Invalid("the last user message is longer than %d bytes", maxText)
 	case last.ID == "" && !a.Positional:
-		return Invalid("the last user message has no id")
+		return agentrun.Invalid("the last user message has no id")
 	}
 	for key := range a.Metadata {
 		if strings.HasPrefix(key, labelPrefix) {
-			return Invalid("metadata keys that start with %q are reserved", labelPrefix)
+			return agentrun.Invalid("metadata keys that start with %q are reserved", labelPrefix)
 		}
 	}
 	return a.checkInstructions(a.Request)

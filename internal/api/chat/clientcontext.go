@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -38,7 +39,7 @@ func (s Service) ignoreTools(r *Request) {
 // checkInstructions rejects a system message unless the Spec accepts one. Ignoring it could drop a restriction.
 func (s Service) checkInstructions(r *Request) error {
 	if len(r.Instructions) > 0 && !s.Version.Spec().AcceptInstructions {
-		return Invalid("the Spec %s accepts no system message or context; remove it, or set accept_instructions: true in the Spec", s.Version.Name())
+		return agentrun.Invalid("the Spec %s accepts no system message or context; remove it, or set accept_instructions: true in the Spec", s.Version.Name())
 	}
 	return nil
 }

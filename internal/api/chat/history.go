@@ -148,7 +148,7 @@ func (r *replay) addImported(ctx context.Context, run string, count int) error {
 }
 
 func (r *replay) addUserMessage(ctx context.Context, run string, m Message, attachments []model.Part, labels map[string]string) error {
-	if m.Role = model.RoleUser; m.Text == filesOnly && len(attachments) > 0 {
+	if m.Role = model.RoleUser; m.Text == agentrun.FilesOnly && len(attachments) > 0 {
 		m.Text = ""
 	}
 	returned := Message{Text: m.Text}

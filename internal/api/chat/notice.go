@@ -111,7 +111,7 @@ func (a *alignment) atNotice(ctx context.Context) (Cursor, error) {
 func (a *alignment) answerWithText(ctx context.Context, question Wait) error {
 	last := a.Messages[a.last]
 	if len(last.Files) > 0 || strings.TrimSpace(last.Text) == "" {
-		return Invalid("run %s waits for the answer to its question, which must be text without files", question.ID.Run)
+		return agentrun.Invalid("run %s waits for the answer to its question, which must be text without files", question.ID.Run)
 	}
 	answer, err := agentrun.AnswerFromText(question.Suspended, last.Text)
 	if err != nil {

@@ -120,7 +120,7 @@ func (s Service) decision(ctx context.Context, wait Wait, reply Reply) (d agentr
 			}
 		}
 		if given.Approved == nil {
-			return d, Invalid(`the response to %s must have "approved": true or false`, wait.ID)
+			return d, agentrun.Invalid(`the response to %s must have "approved": true or false`, wait.ID)
 		}
 		if d.Action, d.Why, d.Arguments = agentrun.Verdict(*given.Approved), given.Reason, given.Arguments; *given.Approved {
 			err = s.checkUnedited(ctx, wait, given.Shown)
@@ -150,7 +150,7 @@ func (s Service) checkUnedited(ctx context.Context, wait Wait, shown json.RawMes
 			}
 		}
 	}
-	return Invalid("the input of %s was changed, but this protocol cannot edit a call; use POST /v1/runs/%s/approve with arguments", wait.ID, wait.ID.Run)
+	return agentrun.Invalid("the input of %s was changed, but this protocol cannot edit a call; use POST /v1/runs/%s/approve with arguments", wait.ID, wait.ID.Run)
 }
 
 // sameValue reports whether shown is how a JavaScript client would send back the arguments. Such a client rounds

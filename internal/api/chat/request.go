@@ -9,7 +9,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/journal"
@@ -143,14 +143,14 @@ func (r *Request) AddTool(name, description string, schema json.RawMessage) {
 // Decode decodes a request body, ignoring unknown fields.
 func Decode(body []byte, into any) error {
 	if len(body) > maxValues && countCommas(body) > maxValues {
-		return Invalid("the body has more than %d JSON values; send fewer messages", maxValues)
+		return agentrun.Invalid("the body has more than %d JSON values; send fewer messages", maxValues)
 	}
 	err := json.Unmarshal(body, into)
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Field != "" {
-		return Invalid("%s must not be a JSON %s", mismatch.Field, mismatch.Value)
+		return agentrun.Invalid("%s must not be a JSON %s", mismatch.Field, mismatch.Value)
 	}
 	if err != nil {
-		return Invalid("the body cannot be read: %v", err)
+		return agentrun.Invalid("the body cannot be read: %v", err)
 	}
 	return nil
 }
@@ -185,25 +185,20 @@ func Join(text, next string) string {
 	return text + "\n\n" + next
 }
 
-// Invalid returns an error of kind [failure.KindInvalidArguments].
-func Invalid(format string, arguments ...any) error {
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(format, arguments...), nil)
-}
-
 // attachments decodes the message's files.
 func (m Message) attachments() ([]model.Part, error) {
 	if len(m.Files) > maxFiles {
-		return nil, Invalid("the message has more than %d files", maxFiles)
+		return nil, agentrun.Invalid("the message has more than %d files", maxFiles)
 	}
 	var parts []model.Part
 	total := 0
 	for i, file := range m.Files {
 		part, err := file.decode()
 		if err != nil {
-			return nil, Invalid("file %d of the message: %v", i+1, err)
+			return nil, agentrun.Invalid("file %d of the message: %v", i+1, err)
 		}
 		if total += len(part.Data); total > content.MaxUploadBytes {
-			return nil, Invalid("the message's files are too large: more than %d bytes", content.MaxUploadBytes)
+			return nil, agentrun.Invalid("the message's files are too large: more than %d bytes", content.MaxUploadBytes)
 		}
 		parts = append(parts, part)
 	}

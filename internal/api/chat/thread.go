@@ -53,13 +53,13 @@ type Cursor struct {
 // finds the existing Run and applies the request's replies.
 func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 	if len(r.Thread) > maxName {
-		return Cursor{}, Invalid("the thread ID is longer than %d bytes", maxName)
+		return Cursor{}, agentrun.Invalid("the thread ID is longer than %d bytes", maxName)
 	}
 	s.ignoreTools(r)
 	name := r.Thread
 	if first := slices.IndexFunc(r.Messages, func(m Message) bool { return m.Role == model.RoleUser }); r.FullHistory && r.Thread != "" {
 		if first < 0 {
-			return Cursor{}, Invalid("the request has no user message")
+			return Cursor{}, agentrun.Invalid("the request has no user message")
 		}
 		r.Thread = "psych.full:" + digest(r.Thread, r.Messages[first].digest())
 	}
@@ -232,9 +232,9 @@ func (a *alignment) continued(ctx context.Context) (string, error) {
 	}
 	switch {
 	case a.last < 0 && run == "":
-		return "", Invalid("the request has no user message")
+		return "", agentrun.Invalid("the request has no user message")
 	case run == "" && a.last < len(a.Messages)-1:
-		return "", Invalid("the last message must be from the user, or hold results for calls that this server requested")
+		return "", agentrun.Invalid("the last message must be from the user, or hold results for calls that this server requested")
 	case run == "", a.Regenerate && a.last >= 0:
 		return "", nil
 	}
@@ -308,7 +308,7 @@ func (a *alignment) repeated(ctx context.Context) (string, error) {
 	case len(used) > 0 && used[0].Metadata[labelMessage] == a.message: // a concurrent request has admitted it since attempts were listed
 		return used[0].RunID, nil
 	case len(used) > 0:
-		return "", Invalid("the idempotency key was used for another message of this thread")
+		return "", agentrun.Invalid("the idempotency key was used for another message of this thread")
 	case len(a.attempts) == 0:
 		return "", nil
 	}

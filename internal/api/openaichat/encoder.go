@@ -161,22 +161,17 @@ func finishReason(end chat.End, hasCalls bool) string {
 	}
 }
 
+var kindStatuses = map[failure.Kind]int{
+	failure.KindBusy: http.StatusServiceUnavailable, failure.KindBudgetExceeded: http.StatusTooManyRequests,
+	failure.KindDeadlineExceeded: http.StatusGatewayTimeout, failure.KindAccessDenied: http.StatusForbidden,
+}
+
 // Status returns the HTTP status for a response that ends with an error.
 func Status(end chat.End) int {
-	switch kind := end.Error.Kind; {
-	case end.Cancelled:
+	if end.Cancelled {
 		return http.StatusConflict
-	case kind == failure.KindBusy:
-		return http.StatusServiceUnavailable
-	case kind == failure.KindBudgetExceeded:
-		return http.StatusTooManyRequests
-	case kind == failure.KindDeadlineExceeded:
-		return http.StatusGatewayTimeout
-	case kind == failure.KindAccessDenied:
-		return http.StatusForbidden
-	default:
-		return http.StatusBadGateway
 	}
+	return cmp.Or(kindStatuses[end.Error.Kind], http.StatusBadGateway)
 }
 
 // Error returns the protocol's form of an error. Its code is the error's kind.

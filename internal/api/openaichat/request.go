@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/api/chat"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/journal"
@@ -76,7 +77,7 @@ func Parse(data []byte) (*Request, error) {
 		return nil, err
 	}
 	if b.Model == "" {
-		return nil, chat.Invalid("model is missing; set it to the name of a Spec, as listed by GET /v1/models")
+		return nil, agentrun.Invalid("model is missing; set it to the name of a Spec, as listed by GET /v1/models")
 	}
 	r := &Request{Model: b.Model, Stream: b.Stream, IncludeUsage: b.StreamOptions.IncludeUsage}
 	r.Positional, r.Metadata = true, b.Metadata
@@ -85,13 +86,13 @@ func Parse(data []byte) (*Request, error) {
 	}
 	for i, tool := range b.Tools {
 		if tool.Type != "function" && r.toolError == nil {
-			r.toolError = chat.Invalid("tools[%d]: only the type function is supported", i)
+			r.toolError = agentrun.Invalid("tools[%d]: only the type function is supported", i)
 		}
 		r.AddTool(tool.Function.Name, tool.Function.Description, tool.Function.Parameters)
 	}
 	for i, one := range b.Messages {
 		if err := r.add(one); err != nil {
-			return nil, chat.Invalid("messages[%d]: %v", i, err)
+			return nil, agentrun.Invalid("messages[%d]: %v", i, err)
 		}
 	}
 	return r, rawjson.EachMember(data, func(name, value []byte) {
@@ -128,7 +129,7 @@ func (r *Request) add(m message) error {
 		r.Known.Add(id, true)
 		r.Replies = append(r.Replies, chat.Reply{Wait: id, Result: text})
 	default:
-		return chat.Invalid("the role %.40q is not supported", m.Role)
+		return agentrun.Invalid("the role %.40q is not supported", m.Role)
 	}
 	return nil
 }
@@ -139,7 +140,7 @@ func parseContent(content json.RawMessage) (text string, files []chat.File, err 
 	}
 	var parts []part
 	if json.Unmarshal(content, &parts) != nil {
-		return "", nil, chat.Invalid("content must be a string or an array of parts")
+		return "", nil, agentrun.Invalid("content must be a string or an array of parts")
 	}
 	var texts []string
 	for _, p := range parts {
@@ -154,7 +155,7 @@ func parseContent(content json.RawMessage) (text string, files []chat.File, err 
 		case p.Type == "file":
 			files = append(files, chat.File{Name: p.File.Name, Base64: p.File.Data})
 		default:
-			return "", nil, chat.Invalid("content of type %.40q is not supported", p.Type)
+			return "", nil, agentrun.Invalid("content of type %.40q is not supported", p.Type)
 		}
 	}
 	return strings.Join(texts, "\n\n"), files, nil

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -26,7 +26,7 @@ func (r *Request) Check(definition spec.Spec) error {
 		switch {
 		case s.isMet(definition):
 		case s.isDemand():
-			return chat.Invalid("%s is not supported with this value, because the Spec %s determines how the model responds; remove the field", s.name, r.Model)
+			return agentrun.Invalid("%s is not supported with this value, because the Spec %s determines how the model responds; remove the field", s.name, r.Model)
 		default:
 			r.Ignore(s.name)
 		}

@@ -11,10 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-const (
-	// pollInterval is how often a waiting request looks for a message that another process received.
-	pollInterval = 500 * time.Millisecond
-)
+// pollInterval is how often a waiting request looks for a message that another process received.
+const pollInterval = 500 * time.Millisecond
 
 // Address identifies a message that a client sends about a request in flight: the cancellation of
 // its own request, or the response to the server's.
