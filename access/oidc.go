@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,17 +61,11 @@ const (
 
 // NewOIDC returns an authenticator without contacting the provider.
 func NewOIDC(options OIDCOptions) *OIDC {
-	for _, name := range []struct {
-		field    *string
-		fallback string
-	}{
-		{&options.Tenant, "tenant"}, {&options.Principal, "sub"}, {&options.Roles, "roles"},
-		{&options.OperatorIs, string(Operator)}, {&options.ApproverIs, string(Approver)},
-	} {
-		if *name.field == "" {
-			*name.field = name.fallback
-		}
-	}
+	options.Tenant = cmp.Or(options.Tenant, "tenant")
+	options.Principal = cmp.Or(options.Principal, "sub")
+	options.Roles = cmp.Or(options.Roles, "roles")
+	options.OperatorIs = cmp.Or(options.OperatorIs, string(Operator))
+	options.ApproverIs = cmp.Or(options.ApproverIs, string(Approver))
 	return &OIDC{options: options, discoveryLock: make(chan struct{}, 1), client: &http.Client{
 		Timeout: requestTimeout, Transport: &limitedTransport{
 			RoundTripper: &http.Transport{IdleConnTimeout: requestTimeout}, // no proxy: the provider belongs to the deployment

@@ -38,8 +38,11 @@ func (c Client) export(ctx context.Context, scope messages.Scope, out io.Writer)
 	// An export is handed to the tenant, so it omits what only operators may see.
 	c = c.As(access.Caller{Scope: scope, Roles: []access.Role{access.Admin}})
 	return c.data.Export(ctx, scope, lifecycle.NewWriter(out, scope), lifecycle.Sections{
-		inventory.ExportTenant: c.exportTenant, inventory.ExportSpecs: c.exportSpecs, inventory.ExportSecrets: c.exportSecrets,
-		inventory.ExportTokens: c.exportTokens, inventory.ExportAudit: c.exportAudit,
+		inventory.ExportTenant:  c.exportTenant,
+		inventory.ExportSpecs:   c.exportSpecs,
+		inventory.ExportSecrets: exportPages("secret", c.Secrets, func(s Secret) bool { return s.Principal == scope.Principal }),
+		inventory.ExportTokens:  exportPages("token", c.Tokens, func(t Token) bool { return t.Principal == scope.Principal }),
+		inventory.ExportAudit:   exportPages("audit", c.Audit, func(r journal.AuditRecord) bool { return r.Actor == scope }),
 	})
 }
 
@@ -61,7 +64,7 @@ func (c Client) exportSpecs(ctx context.Context, scope messages.Scope, w *lifecy
 			}
 			return found, next, err
 		}
-		err = cmp.Or(err, exportPages(ctx, scope, w, "spec", versions, nil))
+		err = cmp.Or(err, exportPages("spec", versions, nil)(ctx, scope, w))
 	}
 	return err
 }
@@ -87,33 +90,22 @@ func (c Client) allSpecNames(ctx context.Context, tenant string) (names []string
 	return names, err
 }
 
-func (c Client) exportSecrets(ctx context.Context, scope messages.Scope, w *lifecycle.Writer) error {
-	return exportPages(ctx, scope, w, "secret", c.Secrets, func(s Secret) bool { return s.Principal == scope.Principal })
-}
-
-func (c Client) exportTokens(ctx context.Context, scope messages.Scope, w *lifecycle.Writer) error {
-	return exportPages(ctx, scope, w, "token", c.Tokens, func(t Token) bool { return t.Principal == scope.Principal })
-}
-
-func (c Client) exportAudit(ctx context.Context, scope messages.Scope, w *lifecycle.Writer) error {
-	return exportPages(ctx, scope, w, "audit", c.Audit, func(r journal.AuditRecord) bool { return r.Actor == scope })
-}
-
-// exportPages writes all pages of a listing. If scope has a principal, it writes only the items for which the
-// own function returns true.
+// exportPages returns a section that writes all pages of a listing. If its scope has a principal, it writes only the
+// items for which the own function returns true.
 func exportPages[T any](
-	ctx context.Context, scope messages.Scope, w *lifecycle.Writer, kind string,
-	list func(context.Context, string, Page) ([]T, string, error), own func(T) bool,
-) error {
-	for page := (Page{Limit: maxLimit}); ; {
-		items, next, err := list(ctx, scope.Tenant, page)
-		for _, item := range items {
-			if scope.Principal == "" || own(item) {
-				w.Line(kind, item)
+	kind string, list func(context.Context, string, Page) ([]T, string, error), own func(T) bool,
+) func(context.Context, messages.Scope, *lifecycle.Writer) error {
+	return func(ctx context.Context, scope messages.Scope, w *lifecycle.Writer) error {
+		for page := (Page{Limit: maxLimit}); ; {
+			items, next, err := list(ctx, scope.Tenant, page)
+			for _, item := range items {
+				if scope.Principal == "" || own(item) {
+					w.Line(kind, item)
+				}
 			}
-		}
-		if page.After = next; err != nil || next == "" {
-			return err
+			if page.After = next; err != nil || next == "" {
+				return err
+			}
 		}
 	}
 }

@@ -18,13 +18,8 @@ func (c Client) checkDraftSpec(tenant string, version spec.Version) (markers []j
 	if current.Source != SourceFile && current.Version != version.Hash() {
 		return c.checkSpec(tenant, version)
 	}
-	if tenant != Platform {
-		if err := c.host.Planes.Policy().CheckSpec(tenant, definition.Name); err != nil {
-			return nil, inField("name", err)
-		}
-		if err := checkTree(definition, func(one spec.Spec) error { return c.checkSpecPolicy(tenant, one) }); err != nil {
-			return nil, err
-		}
+	if err := c.checkPolicy(tenant, definition); err != nil {
+		return nil, err
 	}
 	return nil, cmp.Or(checkTree(definition, c.checkReferences), c.host.Register(version))
 }

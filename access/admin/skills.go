@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -30,10 +31,8 @@ func (c Client) storeSkills(ctx context.Context, key journal.ResourceKey, versio
 	if _, err := c.checkSpec(key.Tenant, version); err != nil {
 		return err
 	}
-	for _, err := range []error{c.checkWritable(key), c.checkPut(key, etag), c.checkSize(key, version.Canonical())} {
-		if err != nil {
-			return err
-		}
+	if err := cmp.Or(c.checkWritable(key), c.checkPut(key, etag), c.checkSize(key, version.Canonical())); err != nil {
+		return err
 	}
 	return c.holdSkills(ctx, key.Tenant, version)
 }

@@ -19,13 +19,8 @@ import (
 // reveal nothing that the policy hides from the tenant.
 func (c Client) checkSpec(tenant string, version spec.Version) (markers []journal.Resource, err error) {
 	definition := version.Spec()
-	if tenant != Platform {
-		if err := c.host.Planes.Policy().CheckSpec(tenant, definition.Name); err != nil {
-			return nil, inField("name", err)
-		}
-		if err := checkTree(definition, func(one spec.Spec) error { return c.checkSpecPolicy(tenant, one) }); err != nil {
-			return nil, err
-		}
+	if err := c.checkPolicy(tenant, definition); err != nil {
+		return nil, err
 	}
 	switch shared := c.findSpec(Platform, definition.Name); {
 	case shared.Source == SourceFile:
@@ -61,6 +56,17 @@ func checkTree(definition spec.Spec, check func(spec.Spec) error) error {
 		}
 	}
 	return nil
+}
+
+// checkPolicy checks a Spec and its sub-agents against the policy of the Spec's owner, unless that is [Platform].
+func (c Client) checkPolicy(tenant string, definition spec.Spec) error {
+	if tenant == Platform {
+		return nil
+	}
+	if err := c.host.Planes.Policy().CheckSpec(tenant, definition.Name); err != nil {
+		return inField("name", err)
+	}
+	return checkTree(definition, func(one spec.Spec) error { return c.checkSpecPolicy(tenant, one) })
 }
 
 func (c Client) checkSpecPolicy(tenant string, definition spec.Spec) error {
