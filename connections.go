@@ -155,18 +155,12 @@ func askAt[Response any](ctx context.Context, r *Runtime, at *actor.PID, request
 	if typed, ok := response.(Response); ok && err == nil {
 		return typed, nil
 	}
-	if ctx.Err() != nil {
-		return none, contextFailure(ctx.Err())
+	if cause := ctx.Err(); errors.Is(cause, context.Canceled) {
+		return none, failure.New(failure.KindCancelled, "the request was cancelled", cause)
+	} else if cause != nil {
+		return none, failure.New(failure.KindDeadlineExceeded, "the connection timed out", cause)
 	}
 	return none, failure.New(failure.KindMcpServerUnreachable, "the connection timed out", err)
-}
-
-// contextFailure converts the error of a caller's context to a failure.
-func contextFailure(cause error) error {
-	if errors.Is(cause, context.Canceled) {
-		return failure.New(failure.KindCancelled, "the request was cancelled", cause)
-	}
-	return failure.New(failure.KindDeadlineExceeded, "the connection timed out", cause)
 }
 
 func newRequestID() string { return admission.NewRunID() }

@@ -5,8 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
+	"sync/atomic"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -27,31 +28,25 @@ func (r *Runtime) Refresh(ctx context.Context, scope messages.Scope, serverURL s
 		}
 	}
 	statuses, err := r.refreshable(ctx, scope.Tenant)
-	var (
-		fetching sync.WaitGroup
-		mu       sync.Mutex // guards refreshed and err
-		slots    = make(chan struct{}, maxConcurrentRefreshes)
-	)
+	var fetched atomic.Int64
+	var fetching errgroup.Group
+	fetching.SetLimit(maxConcurrentRefreshes)
 	for _, status := range statuses {
 		key := status.GetKey()
 		if scope.Principal != "" && key.GetPrincipal() != scope.Principal || serverURL != "" && key.GetUrl() != serverURL {
 			continue
 		}
-		slots <- struct{}{}
-		fetching.Go(func() {
-			defer func() { <-slots }()
-			_, failed := r.refresh(ctx, status)
-			mu.Lock()
-			defer mu.Unlock()
-			if failed == nil {
-				refreshed++
-			} else if !errors.Is(failed, errConnectionGone) {
-				err = cmp.Or(err, failed)
+		fetching.Go(func() error {
+			if _, err := r.refresh(ctx, status); err == nil {
+				fetched.Add(1)
+			} else if !errors.Is(err, errConnectionGone) {
+				return err
 			}
+			return nil
 		})
 	}
-	fetching.Wait()
-	return refreshed, err
+	err = cmp.Or(err, fetching.Wait())
+	return int(fetched.Load()), err
 }
 
 // RefreshConnection is [Runtime.Refresh] for one connection that [Runtime.Connections] returned. It returns the

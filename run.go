@@ -50,11 +50,6 @@ type Run struct {
 	unbind func() bool
 }
 
-func newRun(id string, store journal.Store, notify live.Callbacks, cancel func()) *Run {
-	const recordsOfOneCall = 6
-	return &Run{id: id, store: store, cancel: cancel, notify: notify, done: make(chan struct{}), records: make([]journal.Record, 0, recordsOfOneCall)}
-}
-
 // ID returns the Run's ID, the run_id of its records.
 func (r *Run) ID() string { return r.id }
 
@@ -261,8 +256,11 @@ type follower struct {
 }
 
 func (r *Runtime) newFollower(id string, notify live.Callbacks) *follower {
-	handle := newRun(id, r.store, notify, func() { r.scheduler.Cancel(id) })
-	handle.runtime = r
+	const recordsOfOneCall = 6
+	handle := &Run{
+		id: id, store: r.store, runtime: r, cancel: func() { r.scheduler.Cancel(id) }, notify: notify,
+		done: make(chan struct{}), records: make([]journal.Record, 0, recordsOfOneCall),
+	}
 	return &follower{Run: handle, events: r.events.Publisher(id)}
 }
 

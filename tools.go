@@ -43,7 +43,7 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 	if err := r.planes.AdmitSpec(scope.Tenant, version.Spec().Name); err != nil {
 		return Tools{}, err
 	}
-	servers := r.servers(ctx, scope, version.Spec(), "", listOptions{})
+	servers := r.servers(ctx, scope, version.Spec(), listOptions{})
 	for _, server := range servers {
 		if server.Unreachable != nil && failure.KindOf(server.Unreachable) != failure.KindMcpServerUnreachable {
 			return Tools{}, server.Unreachable
@@ -143,18 +143,11 @@ func (r *Runtime) offer(previous *offer.Offer, servers []offer.Server, definitio
 }
 
 // servers lists the tools of a Spec's servers concurrently.
-func (r *Runtime) servers(ctx context.Context, scope messages.Scope, definition spec.Spec, session string, how listOptions) []offer.Server {
+func (r *Runtime) servers(ctx context.Context, scope messages.Scope, definition spec.Spec, how listOptions) []offer.Server {
 	servers := make([]offer.Server, len(definition.MCPServers))
 	var listing sync.WaitGroup
 	for i, server := range definition.MCPServers {
-		listing.Go(func() {
-			snapshot, err := r.snapshot(ctx, scope, server, session, how)
-			servers[i] = offer.Server{
-				Alias: server.Name, Kind: server.Kind(), Snapshot: snapshot, Unreachable: err,
-				Tenant: r.planes.Grant(scope.Tenant, server.Name), Spec: server.Grant(),
-				Preload: server.Preload, Resources: server.Resources, Description: r.planes.Describe(scope, server.Name),
-			}
-		})
+		listing.Go(func() { servers[i] = r.server(ctx, scope, server, "", how) })
 	}
 	listing.Wait()
 	return servers
@@ -167,14 +160,19 @@ func (r *Runtime) budget() int {
 	return r.options.MCP.BudgetChars
 }
 
-func (r *Runtime) snapshot(ctx context.Context, scope messages.Scope, server spec.Server, session string, how listOptions) (*messages.Snapshot, error) {
+// server lists the tools of one server. A server that is closed for the tenant has none.
+func (r *Runtime) server(ctx context.Context, scope messages.Scope, server spec.Server, session string, how listOptions) offer.Server {
 	snapshot, err := r.catalogueAt(ctx, how, func() (*messages.Target, error) {
 		return r.targets.Target(ctx, scope, server, session)
 	})
 	if errors.Is(err, policy.ErrServerClosed) {
-		return &messages.Snapshot{}, nil
+		snapshot, err = &messages.Snapshot{}, nil
 	}
-	return snapshot, err
+	return offer.Server{
+		Alias: server.Name, Kind: server.Kind(), Snapshot: snapshot, Unreachable: err,
+		Tenant: r.planes.Grant(scope.Tenant, server.Name), Spec: server.Grant(),
+		Preload: server.Preload, Resources: server.Resources, Description: r.planes.Describe(scope, server.Name),
+	}
 }
 
 // listOptions holds the flags of a [messages.GetCatalogue].
@@ -217,7 +215,7 @@ func (r *Runtime) serversFor(ctx context.Context, scope messages.Scope, definiti
 	var listing sync.WaitGroup
 	for i, server := range definition.MCPServers {
 		listing.Go(func() {
-			ctx, one := ctx, definition
+			ctx := ctx
 			if server.Optional && !toolcall.Names(call.Tool, call.Arguments, server.Name) {
 				wait := toolcall.OptionalServerWait
 				if previous != nil && slices.ContainsFunc(previous.Servers, func(s journal.OfferedServer) bool { return s.Name == server.Name && !s.Reachable }) {
@@ -227,8 +225,7 @@ func (r *Runtime) serversFor(ctx context.Context, scope messages.Scope, definiti
 				ctx, cancel = context.WithTimeout(ctx, wait)
 				defer cancel()
 			}
-			one.MCPServers = definition.MCPServers[i : i+1]
-			servers[i] = r.servers(ctx, scope, one, session, listOptions{})[0]
+			servers[i] = r.server(ctx, scope, server, session, listOptions{})
 		})
 	}
 	listing.Wait()

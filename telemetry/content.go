@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	semconv "go.opentelemetry.io/otel/semconv/v1.41.0"
 
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -47,8 +48,7 @@ type contentPolicy struct {
 	selects atomic.Pointer[func(tenant string) bool]
 
 	mu     sync.Mutex
-	queued map[string]int
-	total  int
+	queued fair.Counter
 }
 
 func (c *contentPolicy) includes(tenant string) bool {
@@ -60,16 +60,10 @@ func (c *contentPolicy) includes(tenant string) bool {
 func (c *contentPolicy) reserve(tenant string, size int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.total+size > maxContent || c.queued[tenant]+size > maxTenantContent {
+	if c.queued.Total()+size > maxContent || c.queued.Held(tenant)+size > maxTenantContent {
 		return false
 	}
-	if c.queued == nil {
-		c.queued = map[string]int{}
-	}
-	c.total += size
-	if c.queued[tenant] += size; c.queued[tenant] == 0 {
-		delete(c.queued, tenant)
-	}
+	c.queued.Add(tenant, size)
 	return true
 }
 

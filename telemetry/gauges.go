@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,12 +20,6 @@ const (
 	minCollectInterval = 5 * time.Second
 )
 
-// collection holds the time when the gauges were last collected.
-type collection struct {
-	mu sync.Mutex
-	at time.Time
-}
-
 // Handler serves the metrics in the Prometheus text format. It omits gauges that cannot be
 // collected in time.
 func (t *Telemetry) Handler(runtime *psych.Runtime) http.Handler {
@@ -40,9 +33,9 @@ func (t *Telemetry) Handler(runtime *psych.Runtime) http.Handler {
 
 // collect updates the gauges. Concurrent scrapes wait for it.
 func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
-	m.collection.mu.Lock()
-	defer m.collection.mu.Unlock()
-	if time.Since(m.collection.at) < minCollectInterval {
+	m.collecting.Lock()
+	defer m.collecting.Unlock()
+	if time.Since(m.collectedAt) < minCollectInterval {
 		return
 	}
 	// Later scrapes share the result, so the first one must not cancel the collection.
@@ -58,7 +51,7 @@ func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
 	held, err := runtime.Held(ctx)
 	m.setConnections(held, err)
 	m.setWaits(runtime.Runs().List(ctx, journal.Query{Status: journal.StatusRunning, Limit: psych.MostWaiting}))
-	m.collection.at = time.Now()
+	m.collectedAt = time.Now()
 }
 
 // setWaits sets the gauges of Runs that wait for a dependency. The data comes from the store, because a

@@ -1,7 +1,9 @@
 package telemetry
 
 import (
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -30,7 +32,9 @@ type metrics struct {
 	memory, memoryWaiting                            *prometheus.GaugeVec
 	waiting, nextRetry                               *prometheus.GaugeVec
 
-	collection collection
+	// collecting guards collectedAt, the time when the gauges were last collected.
+	collecting  sync.Mutex
+	collectedAt time.Time
 	// runtime supplies the counters that no record or event shows. It is nil until a handler is created.
 	runtime atomic.Pointer[psych.Runtime]
 }
@@ -101,31 +105,20 @@ func newMetrics() *metrics {
 		memoryWaiting:   gauges("psych_memory_waiting", "Responses, requests and reads that wait for memory."),
 		nextRetry:       gauges("psych_next_retry_timestamp_seconds", "Unix time of the earliest scheduled retry, or 0 if there is none.", "dependency"),
 	}
-	toolChanges := func(name, help string, count func(psych.ToolChanges) int64) {
+	runtimeCounter := func(name, help string, count func(*psych.Runtime) int64) {
 		with.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 {
 			if runtime := m.runtime.Load(); runtime != nil {
-				return float64(count(runtime.ToolChanges()))
+				return float64(count(runtime))
 			}
 			return 0
 		})
 	}
-	toolChanges("psych_pins_withheld_total", "Tools and server instructions withheld because they differ from the pins, counted per use of a tool list.",
-		func(c psych.ToolChanges) int64 { return c.Withheld })
-	toolChanges("psych_tools_relabeled_total", "Tools that their server gave a less dangerous class.", func(c psych.ToolChanges) int64 { return c.Relabeled })
-	lost := prometheus.CounterOpts{Name: "psych_journal_lost_records_total", Help: "Records that the database acknowledged and then lost in a failover."}
-	with.NewCounterFunc(lost, func() float64 {
-		if runtime := m.runtime.Load(); runtime != nil {
-			return float64(runtime.LostRecords())
-		}
-		return 0
-	})
-	paused := prometheus.CounterOpts{Name: "psych_schedules_paused_total", Help: "Schedules paused because of failures or lost access."}
-	with.NewCounterFunc(paused, func() float64 {
-		if runtime := m.runtime.Load(); runtime != nil {
-			return float64(runtime.SchedulePauses())
-		}
-		return 0
-	})
+	runtimeCounter("psych_pins_withheld_total", "Tools and server instructions withheld because they differ from the pins, counted per use of a tool list.",
+		func(r *psych.Runtime) int64 { return r.ToolChanges().Withheld })
+	runtimeCounter("psych_tools_relabeled_total", "Tools that their server gave a less dangerous class.",
+		func(r *psych.Runtime) int64 { return r.ToolChanges().Relabeled })
+	runtimeCounter("psych_journal_lost_records_total", "Records that the database acknowledged and then lost in a failover.", (*psych.Runtime).LostRecords)
+	runtimeCounter("psych_schedules_paused_total", "Schedules paused because of failures or lost access.", (*psych.Runtime).SchedulePauses)
 	m.initSeries()
 	return m
 }

@@ -9,8 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/tokenstore"
 )
 
 // Options configures a [Telemetry].
@@ -83,8 +81,3 @@ func (t *Telemetry) Around(options psych.Options) psych.Options {
 	}
 	return options
 }
-
-var (
-	_ journal.Store    = (*observedJournal)(nil)
-	_ tokenstore.Store = (*observedTokens)(nil)
-)
