@@ -41,22 +41,18 @@ func commandGroup(name, short string, commands ...*cobra.Command) *cobra.Command
 
 // adminAction returns a command that takes exactly the arguments in its usage line.
 func (p *program) adminAction(use, short string, do func(context.Context, admin.Client, []string) error) *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
+	return p.configurable(&cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
 		// The error does not repeat an extra argument, because it may be a secret.
 		if want := len(strings.Fields(use)) - 1; len(args) != want {
 			return usageError(fmt.Sprintf("got %d arguments instead of %d; usage: %s", len(args), want, cmd.UseLine()), nil)
 		}
-		file := configOrDefault(common.config)
-		if file == "" {
+		if configOrDefault(p.config) == "" {
 			return usageError("--config is missing: give the configuration file", nil)
 		}
-		return p.withAdmin(cmd.Context(), file, func(_ *deployment.Runtime, client admin.Client) error {
+		return p.withAdmin(cmd.Context(), func(_ *deployment.Runtime, client admin.Client) error {
 			return do(cmd.Context(), client.As(commandCaller()), args)
 		})
-	}}
-	common.configFlag(cmd)
-	return cmd
+	}})
 }
 
 // adminWrite is like adminAction, but adds the --if-match flag and passes its ETag to the callback. It prints
@@ -68,7 +64,7 @@ func (p *program) adminWrite(use, short string, do func(ctx context.Context, c a
 		if errors.Is(err, admin.ErrETagRequired) {
 			return usageError("changing an existing entry needs --if-match with its etag, or --if-match '*' for any", err)
 		}
-		return p.printAdmin(result, err)
+		return p.printResult(result, err)
 	})
 	cmd.Flags().StringVar(&etag, "if-match", "", "the current `ETAG` of an existing entry, or * for any")
 	return cmd
@@ -83,7 +79,7 @@ func commandCaller() access.Caller {
 	return access.Caller{Scope: scope, Roles: []access.Role{access.Admin, access.Approver, access.Operator, access.Delegate}}
 }
 
-func (p *program) printAdmin(result any, err error) error {
+func (p *program) printResult(result any, err error) error {
 	if err != nil || result == nil {
 		return err
 	}
@@ -94,7 +90,7 @@ func printPages[T any](p *program, list func(admin.Page) ([]T, string, error)) e
 	for page := (admin.Page{Limit: 1000}); ; {
 		items, next, err := list(page)
 		for _, item := range items {
-			err = p.printAdmin(item, err)
+			err = p.printResult(item, err)
 		}
 		if page.After = next; err != nil || next == "" {
 			return err
@@ -102,9 +98,9 @@ func printPages[T any](p *program, list func(admin.Page) ([]T, string, error)) e
 	}
 }
 
-// withAdmin calls do with a runtime that administers the stores of a configuration file.
-func (p *program) withAdmin(ctx context.Context, file string, do func(*deployment.Runtime, admin.Client) error) error {
-	d, options, err := p.load(file)
+// withAdmin calls do with a runtime that administers the configured stores.
+func (p *program) withAdmin(ctx context.Context, do func(*deployment.Runtime, admin.Client) error) error {
+	d, options, err := p.load()
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ func (p *program) adminTenants() *cobra.Command {
 			return printPages(p, func(page admin.Page) ([]admin.Tenant, string, error) { return c.Tenants(ctx, page) })
 		}),
 		p.adminAction("get TENANT", "Show a tenant's policy", func(ctx context.Context, c admin.Client, args []string) error {
-			return p.printAdmin(c.Tenant(ctx, args[0]))
+			return p.printResult(c.Tenant(ctx, args[0]))
 		}),
 		p.adminWrite("put TENANT FILE", "Create a tenant or replace its policy", func(ctx context.Context, c admin.Client, args []string, etag string) (any, error) {
 			policy, err := deployment.ReadFile(args[1], "the policy")
@@ -45,7 +45,7 @@ func (p *program) adminSpecs() *cobra.Command {
 			return printPages(p, func(page admin.Page) ([]admin.Spec, string, error) { return c.Specs(ctx, tenant, page) })
 		}),
 		p.adminAction("get NAME", "Show a Spec", func(ctx context.Context, c admin.Client, args []string) error {
-			return p.printAdmin(c.Spec(ctx, tenant, args[0]))
+			return p.printResult(c.Spec(ctx, tenant, args[0]))
 		}),
 		p.adminAction("versions NAME", "List a Spec's history, newest first", func(ctx context.Context, c admin.Client, args []string) error {
 			return printPages(p, func(page admin.Page) ([]admin.Spec, string, error) { return c.SpecVersions(ctx, tenant, args[0], page) })

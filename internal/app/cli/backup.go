@@ -1,16 +1,17 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 func (p *program) backupCommand() *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{
+	return p.configurable(&cobra.Command{
 		Use:   "backup DIRECTORY",
 		Short: "Copy the SQLite journal and token store",
 		Long: `Copy the SQLite journal and token store into a new or empty directory.
@@ -23,12 +24,8 @@ files, and put the copy in its place. Then run runtime restored before the first
 or work that was done after the backup is repeated. See docs/guides/data.md.`,
 		Example: "  runtime backup backups/monday --config runtime.yaml",
 		Args:    exactlyOne("DIRECTORY"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := p.deployment(common.config)
-			if err != nil {
-				return err
-			}
-			files, warnings, err := d.Backup(cmd.Context(), args[0])
+		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, args []string) error {
+			files, warnings, err := d.Backup(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -37,8 +34,6 @@ or work that was done after the backup is repeated. See docs/guides/data.md.`,
 			}
 			p.warn(warnings)
 			return nil
-		},
-	}
-	common.configFlag(cmd)
-	return cmd
+		}),
+	})
 }

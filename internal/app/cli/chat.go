@@ -13,11 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 func (p *program) chatCommand() *cobra.Command {
-	var common commonFlags
 	var message messageFlags
 	session := &chat.Session{ReadFiles: readAttachments}
 	cmd := &cobra.Command{
@@ -34,10 +32,7 @@ and --metadata apply to every message, and the other options of a message to the
 		Args:              specOrDefault,
 		ValidArgsFunction: completeDocuments,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if session.Scope, err = messages.ParseScope(common.scope); err != nil {
-				return err
-			}
-			if session.Version, err = deployment.ReadSpec(selectSpec(args)); err != nil {
+			if session.Scope, session.Version, err = p.scopeAndSpec(args); err != nil {
 				return err
 			}
 			p.warn(session.Version.Warnings())
@@ -46,21 +41,20 @@ and --metadata apply to every message, and the other options of a message to the
 			}
 			session.LastRun = message.follows
 			session.By = cmp.Or(session.By, deciderName(session.Scope, "chat"))
-			return p.chat(cmd.Context(), common.config, session)
+			return p.chat(cmd.Context(), session)
 		},
 	}
 	message.flags(cmd)
 	cmd.Flags().StringVar(&session.By, "by", "", "the `NAME` recorded with decisions (default: the principal, or $USER)")
-	common.flags(cmd)
 	p.consentFlag(cmd)
-	return cmd
+	return p.scoped(cmd)
 }
 
-func (p *program) chat(ctx context.Context, file string, session *chat.Session) error {
+func (p *program) chat(ctx context.Context, session *chat.Session) error {
 	// The session handles interrupts itself.
 	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	rt, err := p.startWorker(ctx, file, (*deployment.Deployment).Records, true)
+	rt, err := p.startWorker(ctx, (*deployment.Deployment).Records, true)
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 )
 
 func (p *program) checkCommand() *cobra.Command {
-	var common commonFlags
 	var stored bool
 	cmd := &cobra.Command{
 		Use:   "check [FILE|DIRECTORY]...",
@@ -33,24 +32,23 @@ failing the check. That includes the policies in an existing SQLite store and, w
   runtime check specs/ --config runtime.yaml
   runtime check runtime.yaml`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 && common.config == "" {
-				common.config = configOrDefault("")
+			if len(args) == 0 && p.config == "" {
+				p.config = configOrDefault("")
 				if err := specOrDefault(cmd, args); err == nil {
 					args = []string{selectSpec(args)}
-				} else if common.config == "" {
+				} else if p.config == "" {
 					return err
 				}
 			}
 			if err := p.host.Check(cmd.Context()); err != nil {
 				return err
 			}
-			options := preflight.Options{Config: common.config, DefaultConfig: configOrDefault(""), Connect: stored, Host: p.host}
+			options := preflight.Options{Config: p.config, DefaultConfig: configOrDefault(""), Connect: stored, Host: p.host}
 			return p.printCheck(preflight.Check(cmd.Context(), args, options))
 		},
 	}
-	common.configFlag(cmd)
 	cmd.Flags().BoolVar(&stored, "stored", false, "connect to the store to check its policies, and fail if that is not possible")
-	return cmd
+	return p.configurable(cmd)
 }
 
 func (p *program) warn(warnings []string) {

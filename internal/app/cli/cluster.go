@@ -50,22 +50,15 @@ func (f nodeFlags) apply(c config.Cluster) (config.Cluster, error) {
 }
 
 func (p *program) clusterCommand() *cobra.Command {
-	command := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "cluster",
 		Short: "Set up, list and drain cluster nodes",
 		Example: `  runtime cluster ls --config runtime.yaml
   runtime cluster drain n2 --config runtime.yaml`,
-		Args: knownCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	command.SuggestionsMinimumDistance = 2
-	command.AddCommand(p.clusterInitCommand(), p.clusterListCommand(), p.clusterDrainCommand())
-	return command
+	}, p.clusterInitCommand(), p.clusterListCommand(), p.clusterDrainCommand())
 }
 
 func (p *program) clusterListCommand() *cobra.Command {
-	var common commonFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List the nodes and what each owns",
@@ -75,42 +68,26 @@ The command queries each node's control endpoint for what it owns, using the cer
 in the configuration. A node that does not respond is shown as unreachable, with the reason.`,
 		Example: "  runtime cluster ls --config runtime.yaml\n  runtime cluster ls --config runtime.yaml --json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, err := common.cluster()
-			if err != nil {
-				return err
-			}
-			return p.listCluster(cmd.Context(), d, asJSON)
-		},
+		RunE:    onDeployment(p.cluster, p.listCluster),
 	}
-	common.configFlag(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	return cmd
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print JSON")
+	return p.configurable(cmd)
 }
 
 func (p *program) clusterDrainCommand() *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{
+	return p.configurable(&cobra.Command{
 		Use:   "drain NODE",
 		Short: "Move a node's work to the other nodes",
 		Long: `Drain a node: it stops accepting work, waits for calls in flight, and hands over its
 Runs and connections. The process keeps running, and can then be stopped safely.`,
 		Example: "  runtime cluster drain n2 --config runtime.yaml",
 		Args:    exactlyOne("the name of the node"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := common.cluster()
-			if err != nil {
-				return err
-			}
-			return p.drainNode(cmd.Context(), d, args[0])
-		},
-	}
-	common.configFlag(cmd)
-	return cmd
+		RunE:    onDeployment(p.cluster, p.drainNode),
+	})
 }
 
 // cluster loads the configuration, which must have a cluster section.
-func (p *commonFlags) cluster() (*deployment.Deployment, error) {
+func (p *program) cluster() (*deployment.Deployment, error) {
 	if p.config = configOrDefault(p.config); p.config == "" {
 		return nil, usageError("--config is missing: give the configuration file", nil)
 	}
@@ -124,7 +101,7 @@ func (p *commonFlags) cluster() (*deployment.Deployment, error) {
 	return d, nil
 }
 
-func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, asJSON bool) error {
+func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, _ []string) error {
 	members, err := d.Members(ctx)
 	if err != nil {
 		return err
@@ -135,7 +112,7 @@ func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, asJ
 		queries.Go(func() { nodes[i] = d.NodeStatus(ctx, one) })
 	}
 	queries.Wait()
-	if asJSON {
+	if p.asJSON {
 		return p.printJSON(control.Cluster{Nodes: nodes})
 	}
 	if len(nodes) == 0 {
@@ -167,7 +144,8 @@ func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, asJ
 	return nil
 }
 
-func (p *program) drainNode(ctx context.Context, d *deployment.Deployment, name string) error {
+func (p *program) drainNode(ctx context.Context, d *deployment.Deployment, args []string) error {
+	name := args[0]
 	members, err := d.Members(ctx)
 	if err != nil {
 		return err

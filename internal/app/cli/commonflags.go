@@ -10,28 +10,22 @@ import (
 
 const localTenant = "local"
 
-// commonFlags holds --scope, which selects the tenant and principal that a command acts for, and --config,
-// which selects the deployment.
-type commonFlags struct {
-	// scope is TENANT or TENANT/PRINCIPAL.
-	scope string
-	// config is the configuration file, or "" if the flag was not passed; see [configOrDefault].
-	config string
-}
-
-func (p *commonFlags) flags(cmd *cobra.Command) {
+// scoped adds --scope and --config to a command.
+func (p *program) scoped(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVar(&p.scope, "scope", "", "act as `TENANT[/PRINCIPAL]` (default: the configuration's default_scope, or "+localTenant+")")
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
 		if !cmd.Flags().Changed("scope") {
 			p.scope = defaultScope(configOrDefault(p.config))
 		}
 	}
-	p.configFlag(cmd)
+	return p.configurable(cmd)
 }
 
-func (p *commonFlags) configFlag(cmd *cobra.Command) {
+// configurable adds --config to a command.
+func (p *program) configurable(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().StringVar(&p.config, "config", "", "the configuration `FILE` (default: runtime.yaml, if it exists)")
 	_ = cmd.MarkFlagFilename("config", "yaml", "yml", "json")
+	return cmd
 }
 
 // defaultScope returns the Scope that a configuration file selects. The command itself reports an invalid file.

@@ -19,7 +19,6 @@ import (
 
 // decision holds the flags shared by approve, deny, answer and cancel.
 type decision struct {
-	common   commonFlags
 	call, by string
 	seen     int64
 }
@@ -43,7 +42,6 @@ func (d *decision) flags(cmd *cobra.Command) {
 
 func (d *decision) byFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&d.by, "by", "", "your `NAME`, which is recorded")
-	d.common.configFlag(cmd)
 }
 
 // decide checks that --by is set and calls the given function. If the function succeeds, it prints the
@@ -52,7 +50,7 @@ func (p *program) decide(ctx context.Context, d decision, typedID, confirmation 
 	if d.by == "" {
 		return usageError("--by is missing: give your name, which is recorded with the decision", nil)
 	}
-	return p.withRun(ctx, d.common.config, typedID, func(runs psych.Runs, id string) error {
+	return p.withRun(ctx, typedID, func(runs psych.Runs, id string) error {
 		if err := decide(runs, id); err != nil {
 			if runstore.IsInvalidEdit(err) {
 				return usageError(visible.Line(err.Error()), nil)
@@ -62,6 +60,10 @@ func (p *program) decide(ctx context.Context, d decision, typedID, confirmation 
 		p.note("%s", confirmation)
 		return nil
 	})
+}
+
+func (p *program) resumeHint(decided, id string) string {
+	return decided + "; a serving process will continue the run, or use: runtime runs resume " + id + configSuffix(p.config)
 }
 
 func (p *program) approveCommand() *cobra.Command {
@@ -85,12 +87,12 @@ or of the tenant. Otherwise the command exits with 2, and the call keeps waiting
 					return err
 				}
 			}
-			return p.decide(ctx, d, id, "approved; a serving process will continue the run, or use: runtime runs resume "+id+configSuffix(d.common.config), approve)
+			return p.decide(ctx, d, id, p.resumeHint("approved", id), approve)
 		},
 	}
 	d.flags(cmd)
 	cmd.Flags().StringVar(&arguments, "arguments", "", "replace the call's arguments with this `JSON` object; - reads standard input")
-	return cmd
+	return p.configurable(cmd)
 }
 
 // approveEdited reads edited arguments and returns a function that approves a call with them. It applies the rules
@@ -104,7 +106,7 @@ func (p *program) approveEdited(ctx context.Context, d decision, arguments strin
 	if err := made.Validate(); err != nil {
 		return nil, usageError("--arguments: "+err.Error(), nil)
 	}
-	deployed, options, err := p.load(d.common.config)
+	deployed, options, err := p.load()
 	if err != nil {
 		return nil, err
 	}
@@ -125,13 +127,12 @@ func (p *program) denyCommand() *cobra.Command {
 		Short: "Deny a held call",
 		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.decide(cmd.Context(), d, args[0], "denied; a serving process will continue the run, or use: runtime runs resume "+args[0]+configSuffix(d.common.config),
-				d.record(cmd.Context(), agentrun.Decision{Action: waitkind.Deny, Why: why}))
+			return p.decide(cmd.Context(), d, args[0], p.resumeHint("denied", args[0]), d.record(cmd.Context(), agentrun.Decision{Action: waitkind.Deny, Why: why}))
 		},
 	}
 	d.flags(cmd)
 	cmd.Flags().StringVar(&why, "why", "", "the reason, which is shown to the model")
-	return cmd
+	return p.configurable(cmd)
 }
 
 func (p *program) answerCommand() *cobra.Command {
@@ -160,14 +161,13 @@ An action is accept, decline or cancel; accept a URL request without content.`,
 			if decline {
 				made = agentrun.Decision{Action: waitkind.Decline}
 			}
-			return p.decide(cmd.Context(), d, args[0], "answered; a serving process will continue the run, or use: runtime runs resume "+args[0]+configSuffix(d.common.config),
-				d.record(cmd.Context(), made))
+			return p.decide(cmd.Context(), d, args[0], p.resumeHint("answered", args[0]), d.record(cmd.Context(), made))
 		},
 	}
 	d.flags(cmd)
 	cmd.Flags().StringVar(&answer, "json", "", "the `ANSWER`; - reads standard input")
 	cmd.Flags().BoolVar(&decline, "decline", false, "decline all requests")
-	return cmd
+	return p.configurable(cmd)
 }
 
 func (p *program) cancelCommand() *cobra.Command {
@@ -182,15 +182,13 @@ func (p *program) cancelCommand() *cobra.Command {
 		},
 	}
 	d.byFlag(cmd)
-	return cmd
+	return p.configurable(cmd)
 }
 
 // resumeNoticeDelay is how long resume waits for another process before it tells the user.
 const resumeNoticeDelay = time.Second
 
 func (p *program) resumeCommand() *cobra.Command {
-	var common commonFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "resume ID",
 		Short: "Continue a Run in this process",
@@ -200,7 +198,7 @@ its process died. If another process owns the Run, resume waits up to one lease 
 		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords, p.canPrompt(asJSON))
+			rt, err := p.startWorker(ctx, (*deployment.Deployment).KnownRecords, p.canPrompt())
 			if err != nil {
 				return err
 			}
@@ -209,7 +207,7 @@ its process died. If another process owns the Run, resume waits up to one lease 
 			if err != nil {
 				return err
 			}
-			return p.runToCompletion(ctx, rt, asJSON, func(options ...psych.StartOption) (*psych.Run, error) {
+			return p.runToCompletion(ctx, rt, func(options ...psych.StartOption) (*psych.Run, error) {
 				confirmation := time.AfterFunc(resumeNoticeDelay, func() {
 					p.note("another process owns this run; waiting for its lease to expire")
 				})
@@ -218,9 +216,8 @@ its process died. If another process owns the Run, resume waits up to one lease 
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record as JSON")
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print each record as JSON")
 	p.outFlag(cmd)
-	common.configFlag(cmd)
 	p.consentFlag(cmd)
-	return cmd
+	return p.configurable(cmd)
 }

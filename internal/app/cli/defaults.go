@@ -11,8 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 const defaultInput = "What can you do?"
@@ -34,6 +37,14 @@ func selectSpec(args []string) string {
 		return args[0]
 	}
 	return scaffold.SpecFile
+}
+
+// scopeAndSpec returns the command's Scope, and the Spec that its arguments select.
+func (p *program) scopeAndSpec(args []string) (scope messages.Scope, version spec.Version, err error) {
+	if scope, err = messages.ParseScope(p.scope); err == nil {
+		version, err = deployment.ReadSpec(selectSpec(args))
+	}
+	return scope, version, err
 }
 
 // configOrDefault returns config or, if config is "", the configuration file that "runtime init" creates,

@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) demoCommand() *cobra.Command {
-	var asJSON, console bool
+	var console bool
 	var port uint16
 	var keep, address string
 	cmd := &cobra.Command{
@@ -49,13 +49,13 @@ interrupted. It prints the URL and a token, and deletes its data on exit.`,
 				return demo.Console(cmd.Context(), demo.ConsoleOptions{Port: port, Ready: p.printConsole, Logger: logger})
 			}
 			options := demo.Options{Out: p.out, Keep: keep, Logger: logger}
-			if asJSON {
+			if p.asJSON {
 				options.PrintJSON = p.printJSON
 			}
 			return demo.Run(cmd.Context(), options)
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record of the Runs as JSON")
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print each record of the Runs as JSON")
 	cmd.Flags().StringVar(&keep, "keep", "", "keep the demo's files in `DIR`, as a deployment to start from")
 	cmd.Flags().StringVar(&address, "desk", "", "serve only the demo's MCP server on `HOST:PORT`, until interrupted")
 	cmd.Flags().BoolVar(&console, "console", false, "serve the web console with live demo Runs, until interrupted")

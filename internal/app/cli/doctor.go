@@ -34,8 +34,6 @@ type diagnosisStep struct {
 }
 
 func (p *program) doctorCommand() *cobra.Command {
-	var common commonFlags
-	var asJSON bool
 	var selected spec.Model
 	cmd := &cobra.Command{
 		Use:   "doctor",
@@ -60,25 +58,24 @@ The command reports the first failed step and exits with status 1.`,
 			case cmd.Flags().Changed("context-tokens") && (selected.ContextTokens < minCheckedWindow || selected.ContextTokens > maxCheckedWindow):
 				return usageError(fmt.Sprintf("--context-tokens must be from %d to %d", minCheckedWindow, maxCheckedWindow), nil)
 			case selected.Model != "":
-				return p.doctorModel(cmd.Context(), common, selected, asJSON)
+				return p.doctorModel(cmd.Context(), selected)
 			case slices.ContainsFunc([]string{"model", "endpoint", "scope", "context-tokens"}, cmd.Flags().Changed):
 				return usageError("checking an endpoint requires a model ID, as in --model gpt-5", nil)
 			default:
-				return p.doctor(cmd.Context(), common.config, asJSON)
+				return p.doctor(cmd.Context())
 			}
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the results as JSON")
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print the results as JSON")
 	cmd.Flags().StringVar(&selected.Model, "model", "", "check the model with this `ID`")
 	cmd.Flags().StringVar(&selected.Endpoint, "endpoint", "", "with --model, use the endpoint with this `NAME` instead of the default one")
 	cmd.Flags().IntVar(&selected.ContextTokens, "context-tokens", 0, "with --model, check that the context window holds `N` tokens")
-	common.flags(cmd)
-	return cmd
+	return p.scoped(cmd)
 }
 
-func (p *program) doctor(ctx context.Context, config string, asJSON bool) error {
-	d, err := p.deployment(config)
-	if p.skipsDefaultConfig(ctx, config, err) {
+func (p *program) doctor(ctx context.Context) error {
+	d, err := p.deployment()
+	if p.skipsDefaultConfig(ctx, err) {
 		d, err = p.host.Load("")
 	}
 	if err != nil {
@@ -97,7 +94,7 @@ func (p *program) doctor(ctx context.Context, config string, asJSON bool) error 
 	for _, one := range d.Sandbox().Findings(ctx) {
 		found.Sandbox = append(found.Sandbox, diagnosisStep{one.What, !one.Missing, one.Text})
 	}
-	return p.reportDiagnosis(found, "missing", asJSON)
+	return p.reportDiagnosis(found, "missing")
 }
 
 func describeHost(host deployment.Host) (steps []diagnosisStep) {
@@ -111,11 +108,11 @@ func describeHost(host deployment.Host) (steps []diagnosisStep) {
 }
 
 // reportDiagnosis prints the steps, and returns an error if the last one failed.
-func (p *program) reportDiagnosis(found diagnosis, failureLabel string, asJSON bool) (err error) {
+func (p *program) reportDiagnosis(found diagnosis, failureLabel string) (err error) {
 	steps := slices.Concat(found.Host, found.Store, found.Sandbox, found.Model)
 	last := steps[len(steps)-1]
 	found.OK = last.OK
-	if asJSON {
+	if p.asJSON {
 		err = p.printJSON(found)
 	} else {
 		err = p.printDiagnosed(steps, failureLabel)

@@ -17,7 +17,7 @@ func TestDoctor_LabelsWarnings(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	steps := []diagnosisStep{{"replication", true, "warning: no standby"}, {"python", true, "3.13"}}
-	if err := (&program{out: &out}).reportDiagnosis(diagnosis{Store: steps}, "missing", false); err != nil {
+	if err := (&program{out: &out}).reportDiagnosis(diagnosis{Store: steps}, "missing"); err != nil {
 		t.Fatal(err)
 	}
 	if want := "review  replication  warning: no standby\nok      python       3.13\n"; out.String() != want {

@@ -28,12 +28,12 @@ const (
 
 // doctorModel checks an endpoint with an ordinary Run in memory. The tool returns a random
 // code, so the model can repeat it only if the second request delivered the result.
-func (p *program) doctorModel(ctx context.Context, common commonFlags, selected spec.Model, asJSON bool) error {
-	scope, err := messages.ParseScope(common.scope)
+func (p *program) doctorModel(ctx context.Context, selected spec.Model) error {
+	scope, err := messages.ParseScope(p.scope)
 	if err != nil {
 		return err
 	}
-	d, err := p.deployment(common.config)
+	d, err := p.deployment()
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (p *program) doctorModel(ctx context.Context, common commonFlags, selected 
 		}
 		steps = append(steps, step)
 	}
-	return p.reportDiagnosis(diagnosis{Model: steps}, "failed", asJSON)
+	return p.reportDiagnosis(diagnosis{Model: steps}, "failed")
 }
 
 // relaxStoredPolicy removes the Spec restrictions, budget and webhooks from a tenant's stored policy, for this

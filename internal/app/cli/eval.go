@@ -42,11 +42,9 @@ invalid.`
 
 // evalFlags holds the flags of "runtime eval".
 type evalFlags struct {
-	commonFlags
 	suite                     eval.Suite
 	junit, baseline, passRate string
 	model, endpoint           string
-	asJSON                    bool
 }
 
 func (p *program) evalCommand() *cobra.Command {
@@ -89,10 +87,9 @@ func (p *program) evalCommand() *cobra.Command {
 	flags.StringVar(&f.suite.Judge.Endpoint, "judge-endpoint", "", "with --judge-model, use the endpoint with this `NAME` instead of the default one")
 	flags.StringVar(&f.baseline, "baseline", "", "also run the cases with this `SPEC`, and compare pass rate, turns and cost")
 	flags.StringVar(&f.junit, "junit", "", "write the results to `FILE` as JUnit XML")
-	flags.BoolVar(&f.asJSON, "json", false, "print the results as one JSON object")
-	f.configFlag(cmd)
+	flags.BoolVar(&p.asJSON, "json", false, "print the results as one JSON object")
 	cmd.AddCommand(p.evalAddCommand())
-	return cmd
+	return p.configurable(cmd)
 }
 
 // holdsCases reports whether an argument is a case or a directory, and so cannot be a Spec.
@@ -165,7 +162,7 @@ func (p *program) evaluate(ctx context.Context, f evalFlags, specFile string, pa
 		return err
 	}
 	eval.DefineHostTools(cases, p.host.Tools)
-	deployed, start, err := p.load(f.config)
+	deployed, start, err := p.load()
 	if err != nil {
 		return err
 	}
@@ -209,7 +206,7 @@ func (p *program) finishEvaluation(ctx context.Context, f evalFlags, report eval
 			verdict = fmt.Errorf("%d of the baseline's %d trials had an error, so the comparison is incomplete", n, len(baseline.Trials))
 		}
 	}
-	if document.OK = verdict == nil && ctx.Err() == nil; f.asJSON {
+	if document.OK = verdict == nil && ctx.Err() == nil; p.asJSON {
 		err = p.printJSON(document)
 	} else {
 		_, err = io.WriteString(p.out, table)
@@ -231,7 +228,6 @@ func (p *program) finishEvaluation(ctx context.Context, f evalFlags, report eval
 }
 
 func (p *program) evalAddCommand() *cobra.Command {
-	var common commonFlags
 	var out string
 	var force bool
 	cmd := &cobra.Command{
@@ -243,7 +239,7 @@ of sub-agents and programs, and whatever data the tools returned.`,
 		Example: `  runtime eval add run_4kq… --out cases/refund.yaml --config runtime.yaml`,
 		Args:    exactlyOne("RUN"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.withRun(cmd.Context(), common.config, args[0], func(runs psych.Runs, id string) error {
+			return p.withRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
 				data, err := evalcase.Export(cmd.Context(), runs.Store(), id)
 				if err != nil {
 					return err
@@ -255,15 +251,14 @@ of sub-agents and programs, and whatever data the tools returned.`,
 				if err := writeNewFile(out, data, force); err != nil {
 					return err
 				}
-				p.note("wrote %s; test it with: runtime eval SPEC %s%s", out, out, configSuffix(common.config))
+				p.note("wrote %s; test it with: runtime eval SPEC %s%s", out, out, configSuffix(p.config))
 				return nil
 			})
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write the case to `FILE` instead of standard output")
 	cmd.Flags().BoolVar(&force, "force", false, "replace the file if it exists")
-	common.configFlag(cmd)
-	return cmd
+	return p.configurable(cmd)
 }
 
 // writeNewFile creates a file and its directory. It fails if the file exists, unless replace is set.

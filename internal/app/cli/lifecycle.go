@@ -13,15 +13,14 @@ import (
 )
 
 func (p *program) removeCommand() *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{
+	return p.configurable(&cobra.Command{
 		Use:   "rm ID...",
 		Short: "Delete finished Runs",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if len(ids) == 0 {
 				return usageError("ID is missing: give the Runs to delete", nil)
 			}
-			return p.withRuns(cmd.Context(), common.config, func(runs psych.Runs) (failures error) {
+			return p.withRuns(cmd.Context(), func(runs psych.Runs) (failures error) {
 				// Complete all IDs first, because deleting one Run could make an ambiguous prefix match another.
 				for i, typed := range ids {
 					var err error
@@ -38,9 +37,7 @@ func (p *program) removeCommand() *cobra.Command {
 				return failures
 			})
 		},
-	}
-	common.configFlag(cmd)
-	return cmd
+	})
 }
 
 func (p *program) adminExport() *cobra.Command {

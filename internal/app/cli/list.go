@@ -27,9 +27,7 @@ type listFlags struct {
 }
 
 func (p *program) listCommand() *cobra.Command {
-	var common commonFlags
 	var list listFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List Runs, newest first",
@@ -41,7 +39,7 @@ func (p *program) listCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.withRuns(cmd.Context(), common.config, func(runs psych.Runs) error {
+			return p.withRuns(cmd.Context(), func(runs psych.Runs) error {
 				visible := visibleRuns{scope: messages.Scope{Tenant: filter.Tenant, Principal: filter.Principal}}
 				for _, id := range []*string{&filter.Conversation, &filter.Before} {
 					if *id, err = completeRunID(cmd.Context(), runs, *id, visible); err != nil {
@@ -52,7 +50,7 @@ func (p *program) listCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return p.listRuns(found, asJSON)
+				return p.listRuns(found)
 			})
 		},
 	}
@@ -72,15 +70,17 @@ func (p *program) listCommand() *cobra.Command {
 	flags.StringVarP(&list.search, "search", "q", "", "list Runs whose ID, input or answer contains `TEXT`")
 	flags.StringVar(&list.before, "before", "", "list Runs older than this `ID`, for paging")
 	flags.IntVar(&list.limit, "limit", journal.DefaultLimit, "maximum number of Runs")
-	flags.BoolVar(&asJSON, "json", false, "print JSON, one Run per line")
+	flags.BoolVar(&p.asJSON, "json", false, "print JSON, one Run per line")
 	cmd.MarkFlagsMutuallyExclusive("scope", "tenant")
-	common.configFlag(cmd)
-	return cmd
+	return p.configurable(cmd)
 }
 
 func (l listFlags) filter() (journal.Filter, error) {
-	if err := checkList(l.status, l.limit); err != nil {
-		return journal.Filter{}, err
+	switch {
+	case l.status != "" && !slices.Contains(runstore.Statuses, l.status):
+		return journal.Filter{}, usageError(fmt.Sprintf("unknown status %q; --status must be one of %s", l.status, strings.Join(runstore.Statuses, ", ")), nil)
+	case l.limit < 1:
+		return journal.Filter{}, usageError("--limit must be at least 1", nil)
 	}
 	query := url.Values{
 		"tenant": {l.tenant}, "status": {l.status}, "spec": {l.spec}, "kind": {l.kind}, "since": {l.since}, "until": {l.until},
@@ -109,19 +109,8 @@ func (l listFlags) filter() (journal.Filter, error) {
 	return filter, nil
 }
 
-func checkList(status string, limit int) error {
-	switch {
-	case status != "" && !slices.Contains(runstore.Statuses, status):
-		return usageError(fmt.Sprintf("unknown status %q; --status must be one of %s", status, strings.Join(runstore.Statuses, ", ")), nil)
-	case limit < 1:
-		return usageError("--limit must be at least 1", nil)
-	default:
-		return nil
-	}
-}
-
-func (p *program) listRuns(found []journal.RunInfo, asJSON bool) error {
-	if asJSON {
+func (p *program) listRuns(found []journal.RunInfo) error {
+	if p.asJSON {
 		for _, one := range found {
 			if err := p.printJSON(one); err != nil {
 				return err

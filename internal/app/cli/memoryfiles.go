@@ -30,7 +30,7 @@ func (p *program) memoryCommand() *cobra.Command {
 		if len(content) > memories.MaxFileBytes {
 			return usageError(fmt.Sprintf("a memory file may have at most %d KiB", memories.MaxFileBytes>>10), nil)
 		}
-		return p.printAdmin(memory.Replace(ctx, path, content, options))
+		return p.printResult(memory.Replace(ctx, path, content, options))
 	})
 	put.Flags().BoolVar(&options.ClearLabels, "clear-labels", false, "remove the file's labels, which it otherwise keeps")
 	remove := p.memoryAction("rm NAME PATH", "Delete a file", func(ctx context.Context, memory psych.AgentMemory, path string) error {
@@ -54,7 +54,7 @@ NAME is the name of a Spec, or its memory.name. PATH is relative to /memory.`
 func (p *program) listMemory(ctx context.Context, memory psych.AgentMemory, _ string) error {
 	files, err := memory.List(ctx)
 	for _, file := range files {
-		err = p.printAdmin(file, err)
+		err = p.printResult(file, err)
 	}
 	return err
 }
@@ -74,20 +74,17 @@ func (p *program) printMemoryFile(ctx context.Context, memory psych.AgentMemory,
 
 // memoryAction returns a command whose arguments are a memory's name and a path, as far as its usage line has them.
 func (p *program) memoryAction(use, short string, do func(ctx context.Context, memory psych.AgentMemory, path string) error) *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
+	return p.scoped(&cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
 		if most := len(strings.Fields(use)) - 1; len(args) > most || len(args) < most-strings.Count(use, "[") {
 			return usageError(fmt.Sprintf("got %d arguments; usage: %s", len(args), cmd.UseLine()), nil)
 		}
-		scope, err := messages.ParseScope(common.scope)
+		scope, err := messages.ParseScope(p.scope)
 		if err != nil {
 			return err
 		}
-		return p.withAdmin(cmd.Context(), common.config, func(rt *deployment.Runtime, _ admin.Client) error {
+		return p.withAdmin(cmd.Context(), func(rt *deployment.Runtime, _ admin.Client) error {
 			args = append(args, "", "")
 			return do(cmd.Context(), rt.AgentMemory(scope, args[0]), strings.TrimPrefix(args[1], "/memory/"))
 		})
-	}}
-	common.flags(cmd)
-	return cmd
+	}})
 }

@@ -1,14 +1,16 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 )
 
 func (p *program) migrateCommand() *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{
+	return p.configurable(&cobra.Command{
 		Use:   "migrate",
 		Short: "Create or upgrade the tables of the stores",
 		Long: `Create or upgrade the tables of the journal, the token store and cluster membership.
@@ -21,12 +23,8 @@ Commands that execute Runs, such as serve and run, also migrate. On PostgreSQL, 
 command does.`,
 		Example: "  runtime migrate --config runtime.yaml",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, err := p.deployment(common.config)
-			if err != nil {
-				return err
-			}
-			switch from, to, err := d.Migrate(cmd.Context()); {
+		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
+			switch from, to, err := d.Migrate(ctx); {
 			case err != nil:
 				return err
 			case from == 0:
@@ -37,8 +35,6 @@ command does.`,
 				fmt.Fprintf(p.out, "migrated the journal from schema %d to %d\n", from, to)
 			}
 			return nil
-		},
-	}
-	common.configFlag(cmd)
-	return cmd
+		}),
+	})
 }

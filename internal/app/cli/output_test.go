@@ -54,7 +54,7 @@ func TestPrintJSON_EscapesControlCharacters(t *testing.T) {
 func TestListRuns_ShowsRetryTime(t *testing.T) {
 	at := time.Date(2026, 8, 2, 12, 0, 0, 0, time.Local)
 	var list strings.Builder
-	err := (&program{out: &list}).listRuns([]journal.RunInfo{{Summary: journal.Summary{Standing: journal.Standing{WaitsFor: journal.DependencyModel, RetryAt: at}}}}, false)
+	err := (&program{out: &list}).listRuns([]journal.RunInfo{{Summary: journal.Summary{Standing: journal.Standing{WaitsFor: journal.DependencyModel, RetryAt: at}}}})
 	if err != nil || !strings.Contains(list.String(), "model (retry at 2026-08-02 12:00:00)") {
 		t.Errorf("got %q, %v", list.String(), err)
 	}

@@ -16,11 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-type pinFlags struct {
-	commonFlags
-
-	check, add bool
-}
+type pinFlags struct{ check, add bool }
 
 func (p *program) pinCommand() *cobra.Command {
 	var flags pinFlags
@@ -40,21 +36,20 @@ SPEC defaults to agent.yaml.`,
 		Args:              specOrDefault,
 		ValidArgsFunction: completeDocuments,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.pin(cmd.Context(), flags, selectSpec(args))
+			return p.pin(cmd.Context(), flags, args)
 		},
 	}
 	cmd.Flags().BoolVar(&flags.check, "check", false, "only compare; exit with 1 if anything differs")
 	cmd.Flags().BoolVar(&flags.add, "add", false, "keep what is already pinned, for a server that lists different tools for different scopes")
-	flags.flags(cmd)
 	p.consentFlag(cmd)
-	return cmd
+	return p.scoped(cmd)
 }
 
-func (p *program) pin(ctx context.Context, flags pinFlags, file string) error {
-	if configOrDefault(flags.config) == "" {
+func (p *program) pin(ctx context.Context, flags pinFlags, args []string) error {
+	if configOrDefault(p.config) == "" {
 		return usageError("--config is missing: give the configuration file that names the pins file", nil)
 	}
-	d, options, err := p.load(flags.config)
+	d, options, err := p.load()
 	if err != nil {
 		return err
 	}
@@ -63,7 +58,7 @@ func (p *program) pin(ctx context.Context, flags pinFlags, file string) error {
 		return err
 	}
 	options.WithoutPins = true
-	listed, err := p.listForPins(ctx, d, options, flags.scope, file)
+	listed, err := p.listForPins(ctx, d, options, args)
 	if err != nil {
 		return err
 	}
@@ -86,12 +81,8 @@ func (p *program) pin(ctx context.Context, flags pinFlags, file string) error {
 }
 
 // listForPins fetches the tools and instructions of a Spec's servers. It fails unless all of them respond.
-func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, options deployment.StartOptions, as, file string) (*pins.Set, error) {
-	scope, err := messages.ParseScope(as)
-	if err != nil {
-		return nil, err
-	}
-	version, err := deployment.ReadSpec(file)
+func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, options deployment.StartOptions, args []string) (*pins.Set, error) {
+	scope, version, err := p.scopeAndSpec(args)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +91,7 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 		servers = append(servers, one.Spec().MCPServers...)
 	}
 	if len(servers) == 0 {
-		return nil, usageError(file+" has no MCP servers to pin", nil)
+		return nil, usageError(selectSpec(args)+" has no MCP servers to pin", nil)
 	}
 	options.Records = journalmemory.New(0)
 	rt, err := d.Start(ctx, options)

@@ -14,23 +14,16 @@ import (
 )
 
 func (p *program) policyCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:     "policy",
 		Short:   "Test rules against recorded calls",
 		Example: `  runtime policy test --config new.yaml --since 7d`,
-		Args:    knownCommand,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.SuggestionsMinimumDistance = 2
-	cmd.AddCommand(p.policyTestCommand())
-	return cmd
+	}, p.policyTestCommand())
 }
 
 func (p *program) policyTestCommand() *cobra.Command {
-	var common commonFlags
 	var since, tenant string
 	var limit int
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "test --config FILE",
 		Short: "List the recorded calls that a configuration would decide differently",
@@ -45,30 +38,29 @@ its exit code.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			filter, err := runstore.ParseFilter(url.Values{"since": {since}, "tenant": {tenant}}, time.Now())
-			switch common.config = configOrDefault(common.config); {
+			switch p.config = configOrDefault(p.config); {
 			case err != nil:
 				return usageError(err.Error(), err)
 			case filter.Since.IsZero():
 				return usageError("--since is empty: give a time, or an age such as 7d", nil)
 			case limit < 0:
 				return usageError("--limit must not be negative", nil)
-			case common.config == "":
+			case p.config == "":
 				return usageError("--config is missing: give the configuration file with the new rules", nil)
 			}
-			return p.testPolicy(cmd.Context(), common.config, policyreplay.Options{Since: filter.Since, Tenant: tenant, Examples: limit, Policy: p.host.Policy}, asJSON)
+			return p.testPolicy(cmd.Context(), policyreplay.Options{Since: filter.Since, Tenant: tenant, Examples: limit, Policy: p.host.Policy})
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&since, "since", "7d", "test the calls at or after `TIME`: RFC 3339, a UTC date, or an age such as 24h or 7d")
 	flags.StringVar(&tenant, "tenant", "", "test only the calls of `TENANT`")
 	flags.IntVar(&limit, "limit", 10, "list the `N` most recent calls of each rule; all calls are counted")
-	flags.BoolVar(&asJSON, "json", false, "print the result as one JSON object")
-	common.configFlag(cmd)
-	return cmd
+	flags.BoolVar(&p.asJSON, "json", false, "print the result as one JSON object")
+	return p.configurable(cmd)
 }
 
-func (p *program) testPolicy(ctx context.Context, file string, options policyreplay.Options, asJSON bool) error {
-	deployed, start, err := p.load(file)
+func (p *program) testPolicy(ctx context.Context, options policyreplay.Options) error {
+	deployed, start, err := p.load()
 	if err != nil {
 		return err
 	}
@@ -83,7 +75,7 @@ func (p *program) testPolicy(ctx context.Context, file string, options policyrep
 	switch {
 	case err != nil:
 		return &workError{err}
-	case asJSON:
+	case p.asJSON:
 		return p.printJSON(report)
 	default:
 		_, err = fmt.Fprintln(p.out, strings.Join(report.Lines(), "\n"))

@@ -26,9 +26,7 @@ import (
 const connectTimeout = time.Minute
 
 func (p *program) probeCommand() *cobra.Command {
-	var common commonFlags
 	var transport, credential, settings string
-	var asJSON bool
 	var auth httpFlags
 	cmd := &cobra.Command{
 		Use:   "probe URL",
@@ -54,12 +52,12 @@ URL in the Spec or in one of its sub-agents. On a terminal, the command prompts 
 					return err
 				}
 			}
-			result, err := p.probe(cmd.Context(), common, target)
+			result, err := p.probe(cmd.Context(), target)
 			if exitCode(err) == exitUsage {
 				return err
 			}
 			found := report.ProbeOf(target, result, err)
-			if asJSON {
+			if p.asJSON {
 				return cmp.Or(err, p.printJSON(found))
 			}
 			if err == nil {
@@ -72,15 +70,14 @@ URL in the Spec or in one of its sub-agents. On a terminal, the command prompts 
 	flags.StringVar(&transport, "transport", string(messages.TransportHTTP), "http (Streamable HTTP), sse (the older HTTP+SSE) or a2a (a remote agent)")
 	flags.StringVar(&credential, "credential", "", "the `NAME` of the credential to send (default: none)")
 	flags.StringVar(&settings, "spec", "", "take the server's settings from the Spec in a `FILE`")
-	flags.BoolVar(&asJSON, "json", false, "print JSON")
+	flags.BoolVar(&p.asJSON, "json", false, "print JSON")
 	auth.register(cmd)
-	common.flags(cmd)
 	p.consentFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("spec", "transport")
 	cmd.MarkFlagsMutuallyExclusive("spec", "credential")
 	_ = cmd.MarkFlagFilename("spec", "yaml", "yml", "json")
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions([]string{"http", "sse", "a2a"}, cobra.ShellCompDirectiveNoFileComp))
-	return cmd
+	return p.scoped(cmd)
 }
 
 // targetFromSpec returns the probe target for the server that has the given URL, in a Spec file or its sub-agents.
@@ -125,11 +122,11 @@ func targetOf(server spec.Server) psych.ProbeTarget {
 	}
 }
 
-func (p *program) probe(ctx context.Context, common commonFlags, target psych.ProbeTarget) (psych.ProbeReport, error) {
+func (p *program) probe(ctx context.Context, target psych.ProbeTarget) (psych.ProbeReport, error) {
 	if _, ok := messages.LauncherOf(target.URL); ok {
 		target.Transport = messages.TransportStdio
 	}
-	scope, err := messages.ParseScope(common.scope)
+	scope, err := messages.ParseScope(p.scope)
 	if err != nil {
 		return psych.ProbeReport{}, err
 	}
@@ -137,7 +134,7 @@ func (p *program) probe(ctx context.Context, common commonFlags, target psych.Pr
 	if _, err := messages.NewPoolKey(scope, target.URL, target.Transport, ""); err != nil {
 		return psych.ProbeReport{}, err
 	}
-	rt, err := p.start(ctx, common.config, false)
+	rt, err := p.start(ctx, false)
 	if err != nil {
 		return psych.ProbeReport{}, err
 	}

@@ -45,19 +45,19 @@ func (w *worker) Shutdown() {
 
 // canPrompt reports whether a command that executes one Run asks for its decisions. JSON output is for programs,
 // which expect the exit code of a suspended Run.
-func (p *program) canPrompt(asJSON bool) bool { return !asJSON && terminal.CanEdit(p.in, p.errs) }
+func (p *program) canPrompt() bool { return !p.asJSON && terminal.CanEdit(p.in, p.errs) }
 
 // startWorker returns a worker that uses the journal that open returns. A worker that prompts needs a durable one, so
 // it replaces the memory store with a temporary file.
-func (p *program) startWorker(ctx context.Context, file string, open openStore, prompts bool) (*worker, error) {
-	d, options, err := p.load(file)
+func (p *program) startWorker(ctx context.Context, open openStore, prompts bool) (*worker, error) {
+	d, options, err := p.load()
 	if err != nil {
 		return nil, err
 	}
 	if prompts {
 		d.Config.Timeouts.Idle = cmp.Or(d.Config.Timeouts.Idle, promptingIdleTimeout)
 	}
-	w := &worker{config: configOrDefault(file), prompts: prompts}
+	w := &worker{config: configOrDefault(p.config), prompts: prompts}
 	w.Runtime, err = startWithModels(ctx, d, options, func(d *deployment.Deployment, ctx context.Context) (journal.Store, error) {
 		store, err := open(d, ctx)
 		if err != nil || store.Durable() || !prompts {

@@ -13,8 +13,7 @@ import (
 )
 
 func (p *program) rekeyCommand() *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{
+	return p.configurable(&cobra.Command{
 		Use:   "rekey",
 		Short: "Encrypt stored secrets and OAuth grants with the current token key",
 		Long: `Encrypt stored secrets and OAuth grants with secrets.token_key, so that the keys in
@@ -26,7 +25,7 @@ still needs another key. See docs/guides/authorization.md.`,
 		Example: "  runtime rekey --config runtime.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, options, err := p.load(common.config)
+			d, options, err := p.load()
 			if err != nil {
 				return err
 			}
@@ -43,9 +42,7 @@ still needs another key. See docs/guides/authorization.md.`,
 			fmt.Fprintln(p.out, "nothing needs a former key; keep it only for older backups")
 			return nil
 		},
-	}
-	common.configFlag(cmd)
-	return cmd
+	})
 }
 
 // warnAboutKeys counts in the background, because a large token store would delay the start. stop ends the count.

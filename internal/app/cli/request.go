@@ -16,9 +16,8 @@ import (
 )
 
 func (p *program) requestCommand() *cobra.Command {
-	var common commonFlags
 	var turn int
-	var changes, asJSON bool
+	var changes bool
 	cmd := &cobra.Command{
 		Use:   "request ID",
 		Short: "Show what the model received in one turn",
@@ -33,12 +32,12 @@ and what changed since the previous turn. The request is rebuilt from the journa
 			} else if turn < 1 {
 				return usageError("--turn counts from 1", nil)
 			}
-			return p.withRun(cmd.Context(), common.config, args[0], func(runs psych.Runs, id string) error {
+			return p.withRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
 				request, err := rebuild.Request(cmd.Context(), runs.Store(), id, turn)
 				switch {
 				case err != nil:
 					return err
-				case asJSON:
+				case p.asJSON:
 					return p.printJSON(request)
 				default:
 					_, err = io.WriteString(p.out, formatRequest(request, changes, terminal.ColorFor(p.out)))
@@ -49,10 +48,9 @@ and what changed since the previous turn. The request is rebuilt from the journa
 	}
 	cmd.Flags().IntVar(&turn, "turn", 0, "show turn `N`, counted from 1; the default is the latest")
 	cmd.Flags().BoolVar(&changes, "changes", false, "show only what changed since the previous turn")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the request as one JSON object")
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print the request as one JSON object")
 	cmd.MarkFlagsMutuallyExclusive("changes", "json")
-	common.configFlag(cmd)
-	return cmd
+	return p.configurable(cmd)
 }
 
 // requestText formats a request as sections. Recorded text is indented, so that it cannot pass for a heading.

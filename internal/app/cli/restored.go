@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/restore"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
@@ -18,8 +19,7 @@ import (
 const leaseWait = 12 * time.Second
 
 func (p *program) restoredCommand() *cobra.Command {
-	var common commonFlags
-	var discard, asJSON bool
+	var discard bool
 	cmd := &cobra.Command{
 		Use:   "restored [--discard]",
 		Short: "List or discard the work that a restored backup would repeat",
@@ -34,21 +34,16 @@ The store is never migrated, and the release that made the backup can still use 
 the command also serves a rollback. See docs/guides/data.md.`,
 		Example: "  runtime restored --config runtime.yaml\n  runtime restored --discard --config runtime.yaml",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return p.restored(cmd.Context(), common.config, discard, asJSON)
-		},
+		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
+			return p.restored(ctx, d, discard)
+		}),
 	}
-	common.configFlag(cmd)
 	cmd.Flags().BoolVar(&discard, "discard", false, "cancel, skip or drop everything that is listed")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the list as JSON")
-	return cmd
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print the list as JSON")
+	return p.configurable(cmd)
 }
 
-func (p *program) restored(ctx context.Context, config string, discard, asJSON bool) error {
-	d, err := p.deployment(config)
-	if err != nil {
-		return err
-	}
+func (p *program) restored(ctx context.Context, d *deployment.Deployment, discard bool) error {
 	records, err := d.UnmigratedRecords(ctx)
 	if err != nil {
 		return err
@@ -64,7 +59,7 @@ func (p *program) restored(ctx context.Context, config string, discard, asJSON b
 	if err != nil {
 		return err
 	}
-	if err := p.printRestored(items, asJSON); err != nil {
+	if err := p.printRestored(items); err != nil {
 		return err
 	}
 	switch count := terminal.Plural(len(items), "item"); {
@@ -94,8 +89,8 @@ func (p *program) awaitUnused(ctx context.Context, store restore.Store) error {
 	return &workError{errors.New("a process is using this store, so nothing was discarded; stop all processes, and check --config")}
 }
 
-func (p *program) printRestored(items []restore.Item, asJSON bool) error {
-	if asJSON {
+func (p *program) printRestored(items []restore.Item) error {
+	if p.asJSON {
 		return p.printJSON(map[string]any{"items": append([]restore.Item{}, items...)})
 	}
 	table := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)

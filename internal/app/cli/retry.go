@@ -11,9 +11,8 @@ import (
 )
 
 func (p *program) retryCommand() *cobra.Command {
-	var common commonFlags
 	var file string
-	var asJSON, detach bool
+	var detach bool
 	cmd := &cobra.Command{
 		Use:   "retry ID",
 		Short: "Continue a failed Run from its last good turn",
@@ -34,7 +33,7 @@ Run fails too, retry it by its own ID.`,
 					return err
 				}
 			}
-			rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).KnownRecords, p.canPrompt(asJSON))
+			rt, err := p.startWorker(ctx, (*deployment.Deployment).KnownRecords, p.canPrompt())
 			if err != nil {
 				return err
 			}
@@ -44,7 +43,7 @@ Run fails too, retry it by its own ID.`,
 				return err
 			}
 			if !detach {
-				return p.runToCompletion(ctx, rt, asJSON, func(options ...psych.StartOption) (*psych.Run, error) {
+				return p.runToCompletion(ctx, rt, func(options ...psych.StartOption) (*psych.Run, error) {
 					return rt.Retry(ctx, failed, version, options...)
 				})
 			}
@@ -52,7 +51,7 @@ Run fails too, retry it by its own ID.`,
 			if err != nil {
 				return err
 			}
-			if asJSON {
+			if p.asJSON {
 				return p.printJSON(map[string]string{"run_id": id, "retries": failed})
 			}
 			_, err = fmt.Fprintln(p.out, id)
@@ -63,8 +62,7 @@ Run fails too, retry it by its own ID.`,
 	cmd.Flags().BoolVar(&detach, "detach", false, "queue the Run for a serving process and print its ID")
 	p.outFlag(cmd)
 	cmd.MarkFlagsMutuallyExclusive("detach", "out")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record as JSON")
-	common.configFlag(cmd)
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print each record as JSON")
 	p.consentFlag(cmd)
-	return cmd
+	return p.configurable(cmd)
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 )
 
-// program holds what all commands share: the Go tools and policy, the standard streams and the global flags.
+// program holds what all commands share: the Go tools and policy, the standard streams and the common flags. It runs
+// one command line.
 type program struct {
 	host deployment.Host
 
@@ -37,6 +38,11 @@ type program struct {
 	interactive    bool
 	consentTimeout time.Duration
 
+	// config is the value of --config, or "" if the flag was not passed; see [configOrDefault].
+	config string
+	// scope is the TENANT or TENANT/PRINCIPAL that the command acts for.
+	scope  string
+	asJSON bool
 	// outDir is the directory for a Run's files, or "".
 	outDir string
 
@@ -77,7 +83,7 @@ func runCommandLine(host deployment.Host, args []string, in io.Reader, out, errs
 }
 
 func (p *program) root() *cobra.Command {
-	root := &cobra.Command{
+	root := parentCommand(&cobra.Command{
 		Use:   "runtime",
 		Short: "Run AI agents with MCP tools for isolated tenants",
 		Long: `Runtime runs AI agents that call MCP tools. One process serves many tenants, each
@@ -89,10 +95,7 @@ Try it without any setup or network access:
 		Version:       version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          knownCommand,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	root.SuggestionsMinimumDistance = 2
+	})
 	root.SetIn(p.in)
 	root.SetOut(p.out)
 	root.SetErr(p.err)
@@ -108,6 +111,14 @@ Try it without any setup or network access:
 		p.backupCommand(), p.migrateCommand(), p.restoredCommand(), p.vacuumCommand(), p.rekeyCommand(), p.tokenCommand(), p.doctorCommand(), p.schemaCommand())
 	addSynonyms(root)
 	return root
+}
+
+// parentCommand makes cmd print its help, and suggest a subcommand for a misspelled one.
+func parentCommand(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	cmd.Args, cmd.SuggestionsMinimumDistance = knownCommand, 2
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	cmd.AddCommand(subcommands...)
+	return cmd
 }
 
 // synonyms maps a command's name to another name that every such command accepts.

@@ -24,10 +24,8 @@ import (
 const maxInput = 1 << 20
 
 func (p *program) runCommand() *cobra.Command {
-	var common commonFlags
 	var input string
 	var message messageFlags
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "run [SPEC] --input TEXT",
 		Short: "Run an agent once",
@@ -60,25 +58,20 @@ The model's endpoint comes from the configuration:
 			default:
 				return usageError("--input is missing: give the text, or - to read it from standard input", nil)
 			}
-			return p.run(cmd.Context(), common, selectSpec(args), input, message, asJSON)
+			return p.run(cmd.Context(), args, input, message)
 		},
 	}
 	cmd.Flags().StringVar(&input, "input", "", "the `TEXT` for the agent; - reads standard input")
 	message.flags(cmd)
 	p.outFlag(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print each record as JSON")
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print each record as JSON")
 	_ = cmd.RegisterFlagCompletionFunc("input", cobra.NoFileCompletions)
-	common.flags(cmd)
 	p.consentFlag(cmd)
-	return cmd
+	return p.scoped(cmd)
 }
 
-func (p *program) run(ctx context.Context, common commonFlags, file, input string, message messageFlags, asJSON bool) error {
-	scope, err := messages.ParseScope(common.scope)
-	if err != nil {
-		return err
-	}
-	version, err := deployment.ReadSpec(file)
+func (p *program) run(ctx context.Context, args []string, input string, message messageFlags) error {
+	scope, version, err := p.scopeAndSpec(args)
 	if err != nil {
 		return err
 	}
@@ -90,7 +83,7 @@ func (p *program) run(ctx context.Context, common commonFlags, file, input strin
 	if err != nil {
 		return err
 	}
-	rt, err := p.startWorker(ctx, common.config, (*deployment.Deployment).Records, p.canPrompt(asJSON))
+	rt, err := p.startWorker(ctx, (*deployment.Deployment).Records, p.canPrompt())
 	if err != nil {
 		return err
 	}
@@ -99,17 +92,17 @@ func (p *program) run(ctx context.Context, common commonFlags, file, input strin
 		return err
 	}
 	p.authorizeOptional(ctx, rt.Runtime, scope, version)
-	return p.runToCompletion(ctx, rt, asJSON, func(options ...psych.StartOption) (*psych.Run, error) {
+	return p.runToCompletion(ctx, rt, func(options ...psych.StartOption) (*psych.Run, error) {
 		return rt.Start(ctx, scope, version, input, append(slices.Concat(options, first, every), psych.Following(message.follows))...)
 	})
 }
 
 // runToCompletion starts a Run with start and prints its progress until it finishes or stays suspended.
-func (p *program) runToCompletion(ctx context.Context, w *worker, asJSON bool, start func(options ...psych.StartOption) (*psych.Run, error)) error {
+func (p *program) runToCompletion(ctx context.Context, w *worker, start func(options ...psych.StartOption) (*psych.Run, error)) error {
 	if err := p.makeOutDir(); err != nil {
 		return err
 	}
-	printer := &runPrinter{program: p, asJSON: asJSON, transcript: terminal.NewTranscript(terminal.ColorFor(p.errs), p.width())}
+	printer := &runPrinter{program: p, transcript: terminal.NewTranscript(terminal.ColorFor(p.errs), p.width())}
 	printer.transcript.Inline = w.prompts
 	activity := &printer.activity
 	progress := func(r psych.Progress) { activity.Progress(r.CallID, r.Progress, r.Total, r.Message) }
@@ -121,7 +114,7 @@ func (p *program) runToCompletion(ctx context.Context, w *worker, asJSON bool, s
 		}
 		result, err := started.Wait(context.Background())
 		if err != nil || result.State != psych.StateSuspended {
-			return p.finishRun(result, err, p.saveFiles(ctx, w, started.ID()), asJSON)
+			return p.finishRun(result, err, p.saveFiles(ctx, w, started.ID()))
 		}
 		if decided, err := p.decideInline(ctx, w, started.ID(), printer.scope, result); err != nil {
 			return &workError{err}
@@ -138,8 +131,8 @@ func (p *program) runToCompletion(ctx context.Context, w *worker, asJSON bool, s
 }
 
 // finishRun prints the response of a Run that has not failed, even if some of its files could not be saved.
-func (p *program) finishRun(result psych.Result, failed, unsaved error, asJSON bool) error {
-	if failed == nil && !asJSON {
+func (p *program) finishRun(result psych.Result, failed, unsaved error) error {
+	if failed == nil && !p.asJSON {
 		if err := p.printResponse(cmp.Or(string(result.Output), strings.Join(append(result.EarlierAnswers, result.Text), "\n\n"))); err != nil {
 			return err
 		}
@@ -187,7 +180,6 @@ func configSuffix(config string) string {
 // runPrinter prints the records of one Run, across its suspensions.
 type runPrinter struct {
 	*program
-	asJSON     bool
 	transcript *terminal.Transcript
 	activity   terminal.Activity
 	// scope is the Run's Scope, and printed the sequence number of the last record printed.

@@ -29,8 +29,8 @@ type visibleRuns struct {
 func ownedBy(scope messages.Scope) visibleRuns { return visibleRuns{scope: scope, exact: true} }
 
 // withRun is like [program.withRuns], but also completes the ID that the user typed.
-func (p *program) withRun(ctx context.Context, config, typed string, do func(runs psych.Runs, id string) error) error {
-	return p.withRuns(ctx, config, func(runs psych.Runs) error {
+func (p *program) withRun(ctx context.Context, typed string, do func(runs psych.Runs, id string) error) error {
+	return p.withRuns(ctx, func(runs psych.Runs) error {
 		id, err := completeRunID(ctx, runs, typed, visibleRuns{})
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ import (
 )
 
 func (p *program) runsCommand() *cobra.Command {
-	cmd := &cobra.Command{
+	return parentCommand(&cobra.Command{
 		Use:   "runs",
 		Short: "Inspect and manage durable Runs",
 		Long: `Inspect and manage the Runs in a durable store, whichever process executes them. The
@@ -31,21 +31,16 @@ or answer. A serving process then continues the Run, or resume continues it here
 		Example: `  runtime runs ls --config runtime.yaml
   runtime runs approve run_4kq… --call call_2_1 --by ann --config runtime.yaml
   runtime runs resume run_4kq… --config runtime.yaml`,
-		Args: knownCommand,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-	}
-	cmd.SuggestionsMinimumDistance = 2
-	cmd.AddCommand(p.listCommand(), p.showCommand(), p.recordsCommand(), p.requestCommand(), p.approveCommand(), p.denyCommand(),
+	}, p.listCommand(), p.showCommand(), p.recordsCommand(), p.requestCommand(), p.approveCommand(), p.denyCommand(),
 		p.answerCommand(), p.cancelCommand(), p.resumeCommand(), p.retryCommand(), p.removeCommand())
-	return cmd
 }
 
 // runsDeployment returns the deployment whose store the commands for Runs use. Without --config, that is psych.db in this
 // directory, unless runtime.yaml names a durable store.
-func (p *program) runsDeployment(file string) (*deployment.Deployment, error) {
-	configured, err := deployment.Load(configOrDefault(file))
+func (p *program) runsDeployment() (*deployment.Deployment, error) {
+	configured, err := deployment.Load(configOrDefault(p.config))
 	switch _, missing := os.Stat(deployment.DefaultStore); {
-	case file != "" || missing != nil:
+	case p.config != "" || missing != nil:
 		return configured, err
 	case err != nil:
 		p.note("using %s in this directory, because %s cannot be used: %s", deployment.DefaultStore, scaffold.ConfigFile, terminal.Printable(err.Error()))
@@ -56,9 +51,9 @@ func (p *program) runsDeployment(file string) (*deployment.Deployment, error) {
 	return deployment.Load("")
 }
 
-// withRuns opens the Runs of a configuration for one command.
-func (p *program) withRuns(ctx context.Context, file string, do func(psych.Runs) error) error {
-	deployed, err := p.runsDeployment(file)
+// withRuns opens the configured Runs for one command.
+func (p *program) withRuns(ctx context.Context, do func(psych.Runs) error) error {
+	deployed, err := p.runsDeployment()
 	if err != nil {
 		return err
 	}
@@ -71,13 +66,12 @@ func (p *program) withRuns(ctx context.Context, file string, do func(psych.Runs)
 }
 
 func (p *program) showCommand() *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{
+	return p.configurable(&cobra.Command{
 		Use:   "show ID",
 		Short: "Show a Run's turns, calls, waits and token usage",
 		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.withRun(cmd.Context(), common.config, args[0], func(runs psych.Runs, id string) error {
+			return p.withRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
 				transcript := terminal.NewTranscript(terminal.ColorFor(p.out), p.width())
 				transcript.Whole = true
 				var last journal.Record
@@ -96,13 +90,10 @@ func (p *program) showCommand() *cobra.Command {
 				return nil
 			})
 		},
-	}
-	common.configFlag(cmd)
-	return cmd
+	})
 }
 
 func (p *program) recordsCommand() *cobra.Command {
-	var common commonFlags
 	var after int64
 	var follow bool
 	cmd := &cobra.Command{
@@ -110,38 +101,27 @@ func (p *program) recordsCommand() *cobra.Command {
 		Short: "Print a Run's records as JSON, one per line",
 		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.withRun(cmd.Context(), common.config, args[0], func(runs psych.Runs, id string) error {
-				if follow {
-					return p.followRecords(cmd.Context(), runs, id, after)
-				}
-				for record, err := range runstore.Each(cmd.Context(), runs.Store(), id, after) {
-					if err == nil {
-						err = p.printJSON(record)
-					}
-					if err != nil {
-						return err
-					}
-				}
-				return nil
+			return p.withRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
+				return p.printRecords(cmd.Context(), runs, id, after, follow)
 			})
 		},
 	}
 	cmd.Flags().Int64Var(&after, "after", 0, "print only records after sequence number `N`")
 	cmd.Flags().BoolVar(&follow, "follow", false, "print new records until the Run finishes")
-	common.configFlag(cmd)
-	return cmd
+	return p.configurable(cmd)
 }
 
-func (p *program) followRecords(ctx context.Context, runs psych.Runs, id string, after int64) error {
-	for record, err := range runs.Follow(ctx, id, after) {
-		if err != nil {
-			return err
-		}
-		if err := p.printJSON(record); err != nil {
+func (p *program) printRecords(ctx context.Context, runs psych.Runs, id string, after int64, follow bool) error {
+	records := runstore.Each(ctx, runs.Store(), id, after)
+	if follow {
+		records = runs.Follow(ctx, id, after)
+	}
+	for record, err := range records {
+		if err := p.printResult(record, err); err != nil {
 			return err
 		}
 	}
-	if ctx.Err() != nil {
+	if follow && ctx.Err() != nil {
 		return &workError{errors.New("interrupted before the run ended")}
 	}
 	return nil

@@ -112,19 +112,16 @@ func (f *scheduleFlags) settings(specName string) (settings journal.ScheduleSett
 
 // scheduleAction returns a command that takes the arguments in its usage line.
 func (p *program) scheduleAction(use, short string, do scheduleFunc) *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
+	return p.scoped(&cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
 		if len(args) != len(strings.Fields(use))-1 {
 			return usageError(fmt.Sprintf("got %d arguments; usage: %s", len(args), cmd.UseLine()), nil)
 		}
-		scope, err := messages.ParseScope(common.scope)
+		scope, err := messages.ParseScope(p.scope)
 		if err != nil {
 			return err
 		}
-		return p.withAdmin(cmd.Context(), configOrDefault(common.config), func(rt *deployment.Runtime, _ admin.Client) error {
-			return p.printAdmin(do(cmd.Context(), rt.Schedules(scope), args))
+		return p.withAdmin(cmd.Context(), func(rt *deployment.Runtime, _ admin.Client) error {
+			return p.printResult(do(cmd.Context(), rt.Schedules(scope), args))
 		})
-	}}
-	common.flags(cmd)
-	return cmd
+	}})
 }

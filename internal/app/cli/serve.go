@@ -17,7 +17,6 @@ import (
 )
 
 func (p *program) serveCommand() *cobra.Command {
-	var common commonFlags
 	var flags nodeFlags
 	var watch bool
 	cmd := &cobra.Command{
@@ -41,22 +40,21 @@ A node that loses its membership is unready until it has rejoined.`,
 		Example: "  runtime serve --config runtime.yaml\n  runtime serve --watch\n  runtime serve --config runtime.yaml --node n1 --advertise 10.0.0.1:7701",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if common.config = configOrDefault(common.config); common.config == "" {
+			if p.config = configOrDefault(p.config); p.config == "" {
 				return usageError("--config is missing: give the configuration file, or create "+scaffold.ConfigFile+" with: runtime init", nil)
 			}
-			return p.serve(cmd.Context(), common.config, flags, watch)
+			return p.serve(cmd.Context(), flags, watch)
 		},
 	}
-	common.configFlag(cmd)
 	flags.add(cmd)
 	cmd.Flags().BoolVar(&watch, "watch", false, "publish edits to Specs, instructions and skills as they are saved")
-	return cmd
+	return p.configurable(cmd)
 }
 
-func (p *program) serve(ctx context.Context, file string, flags nodeFlags, watch bool) error {
+func (p *program) serve(ctx context.Context, flags nodeFlags, watch bool) error {
 	p.interactive = false // a server never prompts on its terminal
 	signals := catchHangups()
-	d, options, err := p.load(file)
+	d, options, err := p.load()
 	if err != nil {
 		return err
 	}
@@ -71,7 +69,7 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags, watch
 		}
 		options.Node = &applied
 	case flags.any():
-		return usageError(file+" has no cluster section, which --node, --listen, --advertise and --control require", nil)
+		return usageError(p.config+" has no cluster section, which --node, --listen, --advertise and --control require", nil)
 	}
 	p.warn(preflight.StorageWarnings(d.Config))
 	p.warn(preflight.LauncherWarnings(d.Config))
@@ -117,12 +115,12 @@ func (p *program) serve(ctx context.Context, file string, flags nodeFlags, watch
 		p.note("the HTTP interface is at %s", server.Address())
 		p.explainSignIn(*d.Config.HTTP, server.Address())
 	} else if options.Node == nil {
-		p.note("the HTTP API and the console are off, because %s has no http section", file)
+		p.note("the HTTP API and the console are off, because %s has no http section", p.config)
 	}
 	var watcher *deployment.Watcher
 	if watch {
 		watcher = specs.Watch(rt.Register)
-		p.note("watching the Specs, their instructions and their skills; after an edit to %s, restart or send SIGHUP", file)
+		p.note("watching the Specs, their instructions and their skills; after an edit to %s, restart or send SIGHUP", p.config)
 	}
 	go p.keepCurrent(ctx, signals, watcher, func() error { return d.Reload(ctx, rt, specs) })
 	p.note("serving")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
@@ -19,15 +20,26 @@ import (
 // openStore is a method of [deployment.Deployment] that opens the journal.
 type openStore func(*deployment.Deployment, context.Context) (journal.Store, error)
 
-// deployment reads the configuration in file, which defaults as in [configOrDefault].
-func (p *program) deployment(file string) (*deployment.Deployment, error) {
-	return p.host.Load(configOrDefault(file))
+// deployment reads the configuration, which defaults as in [configOrDefault].
+func (p *program) deployment() (*deployment.Deployment, error) {
+	return p.host.Load(configOrDefault(p.config))
+}
+
+// onDeployment returns a command's RunE that calls do with the deployment that load returns.
+func onDeployment(load func() (*deployment.Deployment, error), do func(context.Context, *deployment.Deployment, []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		d, err := load()
+		if err != nil {
+			return err
+		}
+		return do(cmd.Context(), d, args)
+	}
 }
 
 // skipsDefaultConfig reports whether a diagnostic command continues with the default settings after err, and warns if
 // so. It does if the user did not name runtime.yaml, because a probe, for example, may not need that file at all.
-func (p *program) skipsDefaultConfig(ctx context.Context, file string, err error) bool {
-	if err == nil || ctx.Err() != nil || file == configOrDefault(file) {
+func (p *program) skipsDefaultConfig(ctx context.Context, err error) bool {
+	if err == nil || ctx.Err() != nil || p.config == configOrDefault(p.config) {
 		return false
 	}
 	p.warn([]string{"using the default settings, because " + scaffold.ConfigFile + " cannot be used: " + err.Error()})
@@ -35,8 +47,8 @@ func (p *program) skipsDefaultConfig(ctx context.Context, file string, err error
 }
 
 // load is like [program.deployment], but also returns the options for this command line and terminal.
-func (p *program) load(file string) (d *deployment.Deployment, options deployment.StartOptions, err error) {
-	if d, err = p.deployment(file); err != nil {
+func (p *program) load() (d *deployment.Deployment, options deployment.StartOptions, err error) {
+	if d, err = p.deployment(); err != nil {
 		return nil, options, err
 	}
 	options, err = p.startOptions()
@@ -53,7 +65,7 @@ func (p *program) startOptions() (options deployment.StartOptions, err error) {
 
 // start returns a runtime that executes no Runs, for a diagnostic command. Unless needsConfig is set, it may
 // use the default settings; see [program.skipsDefaultConfig].
-func (p *program) start(ctx context.Context, file string, needsConfig bool) (*deployment.Runtime, error) {
+func (p *program) start(ctx context.Context, needsConfig bool) (*deployment.Runtime, error) {
 	options, err := p.startOptions()
 	if err != nil {
 		return nil, err
@@ -65,8 +77,8 @@ func (p *program) start(ctx context.Context, file string, needsConfig bool) (*de
 		options.Records = journalmemory.New(0)
 		return d.Start(ctx, options)
 	}
-	rt, err := start(p.deployment(file))
-	if !needsConfig && p.skipsDefaultConfig(ctx, file, err) {
+	rt, err := start(p.deployment())
+	if !needsConfig && p.skipsDefaultConfig(ctx, err) {
 		return start(p.host.Load(""))
 	}
 	return rt, err
@@ -87,12 +99,9 @@ func startWithModels(ctx context.Context, d *deployment.Deployment, options depl
 var logLevels = []string{"error", "warn", "info", "debug"}
 
 func (p *program) logger() (*zap.Logger, error) {
-	if !slices.Contains(logLevels, p.logLevel) {
-		return nil, usageError(fmt.Sprintf("invalid log level %q; use one of %s", p.logLevel, strings.Join(logLevels, ", ")), nil)
-	}
 	level, err := zapcore.ParseLevel(p.logLevel)
-	if err != nil {
-		return nil, usageError(fmt.Sprintf("the log level %q is unknown", p.logLevel), err)
+	if err != nil || !slices.Contains(logLevels, p.logLevel) {
+		return nil, usageError(fmt.Sprintf("invalid log level %q; use one of %s", p.logLevel, strings.Join(logLevels, ", ")), nil)
 	}
 	settings := zap.NewProductionEncoderConfig()
 	settings.EncodeTime = zapcore.ISO8601TimeEncoder

@@ -11,19 +11,16 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
 func (p *program) toolsCommand() *cobra.Command {
-	var common commonFlags
-	var asJSON, explain bool
+	var explain bool
 	cmd := &cobra.Command{
 		Use:   "tools [SPEC]",
 		Short: "List the tools that a Spec currently offers to the model",
@@ -38,14 +35,14 @@ be reached.`,
 		Args:              specOrDefault,
 		ValidArgsFunction: completeDocuments,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			found, wouldFail, err := p.tools(cmd.Context(), common, args)
+			found, wouldFail, err := p.tools(cmd.Context(), args)
 			if err != nil {
 				return err
 			}
 			if !explain {
 				found.Tools = slices.DeleteFunc(found.Tools, func(tool offer.Explained) bool { return !tool.Callable })
 			}
-			if asJSON {
+			if p.asJSON {
 				return errors.Join(p.printJSON(found), wouldFail)
 			}
 			printTools(p.out, found, explain)
@@ -53,23 +50,18 @@ be reached.`,
 		},
 	}
 	cmd.Flags().BoolVar(&explain, "explain", false, "also list excluded tools, with the cause")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	common.flags(cmd)
-	return cmd
+	cmd.Flags().BoolVar(&p.asJSON, "json", false, "print JSON")
+	return p.scoped(cmd)
 }
 
 // tools lists the servers and tools that a Run of the Spec would have in a turn. The slices in the result are
 // never nil. wouldFail names the required servers that cannot be reached.
-func (p *program) tools(ctx context.Context, common commonFlags, args []string) (_ psych.Tools, wouldFail, err error) {
-	scope, err := messages.ParseScope(common.scope)
+func (p *program) tools(ctx context.Context, args []string) (_ psych.Tools, wouldFail, err error) {
+	scope, version, err := p.scopeAndSpec(args)
 	if err != nil {
 		return psych.Tools{}, nil, err
 	}
-	version, err := deployment.ReadSpec(selectSpec(args))
-	if err != nil {
-		return psych.Tools{}, nil, err
-	}
-	rt, err := p.start(ctx, common.config, len(args) == 0) // agent.yaml belongs with runtime.yaml
+	rt, err := p.start(ctx, len(args) == 0) // agent.yaml belongs with runtime.yaml
 	if err != nil {
 		return psych.Tools{}, nil, err
 	}

@@ -1,16 +1,17 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 )
 
 func (p *program) vacuumCommand() *cobra.Command {
-	var common commonFlags
-	cmd := &cobra.Command{
+	return p.configurable(&cobra.Command{
 		Use:   "vacuum",
 		Short: "Shrink the SQLite files after deletions",
 		Long: `Shrink the SQLite journal and token store by the space that deletions have freed.
@@ -20,16 +21,10 @@ that remains. Other processes may keep serving, but their writes wait meanwhile;
 them first if more than a few hundred megabytes remain. The stores are never migrated.`,
 		Example: "  runtime vacuum --config runtime.yaml",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			d, err := p.deployment(configOrDefault(common.config))
-			if err != nil {
-				return err
-			}
-			return d.Vacuum(cmd.Context(), func(path string, before, after int64) {
+		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
+			return d.Vacuum(ctx, func(path string, before, after int64) {
 				fmt.Fprintf(p.out, "%s: %.1f MB, was %.1f MB\n", terminal.Printable(path), float64(after)/1e6, float64(before)/1e6)
 			})
-		},
-	}
-	common.configFlag(cmd)
-	return cmd
+		}),
+	})
 }

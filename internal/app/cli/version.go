@@ -2,8 +2,10 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 )
 
 // sourceVersion is the newest release in CHANGELOG.md, with "+dev" while that file has unreleased changes.
@@ -27,20 +29,17 @@ func version() string {
 // describeBuild returns the commit and, for a program that extends the command, its package. The commit is then the
 // program's.
 func describeBuild(info *debug.BuildInfo) string {
-	var commit string
+	var details []string
+	if info.Path != commandPackage {
+		details = append(details, "in "+info.Path)
+	}
 	for _, setting := range info.Settings {
 		if setting.Key == "vcs.revision" {
-			commit = "commit " + setting.Value[:min(12, len(setting.Value))]
+			details = append(details, fmt.Sprintf("commit %.12s", setting.Value))
 		}
 	}
-	switch extended := info.Path != commandPackage; {
-	case extended && commit != "":
-		return " (in " + info.Path + ", " + commit + ")"
-	case extended:
-		return " (in " + info.Path + ")"
-	case commit != "":
-		return " (" + commit + ")"
-	default:
+	if details == nil {
 		return ""
 	}
+	return " (" + strings.Join(details, ", ") + ")"
 }
