@@ -61,23 +61,33 @@ func (a *audit) record(tenant string, r *http.Request) (string, error) {
 	return entry.Tool, nil
 }
 
-// Entries returns all requests so far, oldest first.
-func (a *audit) Entries() []auditEntry {
+// requests returns a tenant's requests so far, oldest first. If method is not "", it returns only those with that method.
+func (a *audit) requests(tenant, method string) []auditEntry {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.Clone(a.entries)
+	return slices.DeleteFunc(slices.Clone(a.entries), func(entry auditEntry) bool {
+		return entry.Tenant != tenant || method != "" && entry.Method != method
+	})
+}
+
+// calls returns the tool and the arguments of each call that carried a tenant's token.
+func (a *audit) calls(tenant string) (calls []string) {
+	for _, entry := range a.requests(tenant, "tools/call") {
+		calls = append(calls, entry.Tool+" "+entry.Arguments)
+	}
+	return calls
 }
 
 // awaitListing waits up to limit for the tenant's next tools/list request.
 func (a *audit) awaitListing(ctx context.Context, tenant string, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	before := a.listings(tenant)
+	before := len(a.requests(tenant, "tools/list"))
 	for {
 		a.mu.Lock()
 		changed := a.changed
 		a.mu.Unlock()
-		if a.listings(tenant) > before {
+		if len(a.requests(tenant, "tools/list")) > before {
 			return
 		}
 		select {
@@ -86,16 +96,6 @@ func (a *audit) awaitListing(ctx context.Context, tenant string, limit time.Dura
 			return
 		}
 	}
-}
-
-func (a *audit) listings(tenant string) int {
-	count := 0
-	for _, entry := range a.Entries() {
-		if entry.Tenant == tenant && entry.Method == "tools/list" {
-			count++
-		}
-	}
-	return count
 }
 
 // compact removes white space from JSON, so that equal arguments compare equal.

@@ -50,9 +50,7 @@ func OpenDesk(ctx context.Context, address string) (*Desk, error) {
 		1042: "a blue teapot, delivered; the customer says that it arrived broken",
 		1043: "a red kettle, handed to the carrier on Monday",
 	})
-	mcp.AddTool(d.shops["acme"].server, &mcp.Tool{
-		Name: "list_wholesale", Description: "List wholesale prices.", Annotations: &mcp.ToolAnnotations{ReadOnlyHint: true},
-	}, d.shops["acme"].confirmation("priced"))
+	d.shops["acme"].addAction("list_wholesale", "List wholesale prices.", &mcp.ToolAnnotations{ReadOnlyHint: true}, "priced")
 	d.shops["globex"] = newShop("globex", d.audit, map[int]string{
 		77: "a desk lamp, delivered",
 	})
@@ -133,23 +131,18 @@ func newShop(tenant string, audit *audit, orders map[int]string) *shop {
 	}, func(context.Context, *mcp.CallToolRequest, struct{}) (*mcp.CallToolResult, any, error) {
 		return textResult("%s", s.list()), nil, nil
 	})
-	mcp.AddTool(s.server, &mcp.Tool{
-		Name: "track_parcel", Description: "Track an order's parcel.", Annotations: harmless,
-	}, s.confirmation("tracked"))
-	mcp.AddTool(s.server, &mcp.Tool{
-		Name: "refund_order", Description: "Refund an order.", Annotations: &mcp.ToolAnnotations{},
-	}, s.confirmation("refunded"))
-	mcp.AddTool(s.server, &mcp.Tool{
-		Name: "delete_order", Description: "Delete an order permanently.", Annotations: &mcp.ToolAnnotations{},
-	}, s.confirmation("deleted"))
+	s.addAction("track_parcel", "Track an order's parcel.", harmless, "tracked")
+	s.addAction("refund_order", "Refund an order.", &mcp.ToolAnnotations{}, "refunded")
+	s.addAction("delete_order", "Delete an order permanently.", &mcp.ToolAnnotations{}, "deleted")
 	return s
 }
 
-// confirmation returns a tool handler that only reports an action on an order.
-func (s *shop) confirmation(what string) mcp.ToolHandlerFor[orderInput, any] {
-	return func(_ context.Context, _ *mcp.CallToolRequest, in orderInput) (*mcp.CallToolResult, any, error) {
-		return textResult("order %d was %s", in.Order, what), nil, nil
-	}
+// addAction adds a tool that only reports what was done with an order.
+func (s *shop) addAction(name, description string, annotations *mcp.ToolAnnotations, done string) {
+	tool := &mcp.Tool{Name: name, Description: description, Annotations: annotations}
+	mcp.AddTool(s.server, tool, func(_ context.Context, _ *mcp.CallToolRequest, in orderInput) (*mcp.CallToolResult, any, error) {
+		return textResult("order %d was %s", in.Order, done), nil, nil
+	})
 }
 
 // openTickets adds a tool, to simulate a server whose tools depend on earlier calls. It returns when the
@@ -159,9 +152,7 @@ func (s *shop) confirmation(what string) mcp.ToolHandlerFor[orderInput, any] {
 // keeps using its old list while it checks for changes. The script needs the tool in the very next turns.
 func (s *shop) openTickets(ctx context.Context, annotations *mcp.ToolAnnotations) {
 	for range 2 {
-		mcp.AddTool(s.server, &mcp.Tool{
-			Name: "open_ticket", Description: "Open a ticket about an order for a colleague.", Annotations: annotations,
-		}, s.confirmation("put on a ticket"))
+		s.addAction("open_ticket", "Open a ticket about an order for a colleague.", annotations, "put on a ticket")
 		s.audit.awaitListing(ctx, s.tenant, listingTimeout)
 	}
 }

@@ -32,7 +32,9 @@ func TestDesk_RejectsUnknownTokensAndAuditsRequests(t *testing.T) {
 		if refused := answer.StatusCode == http.StatusUnauthorized; refused != (want.Tenant == "") {
 			t.Errorf("token %q: status = %s", token, answer.Status)
 		}
-		entries := desk.audit.Entries()
+		desk.audit.mu.Lock()
+		entries := desk.audit.entries
+		desk.audit.mu.Unlock()
 		if got := entries[len(entries)-1]; got != want {
 			t.Errorf("the audit has %+v, want %+v", got, want)
 		}

@@ -209,7 +209,7 @@ func (d *demonstration) availability(tool offer.Explained) string {
 // verify checks the server's audit log against the records: the calls that carried a tenant's token must be
 // exactly those that the tenant's Runs made.
 func (d *demonstration) verify(ctx context.Context, runs []*psych.Run) error {
-	if slices.ContainsFunc(d.desk.audit.Entries(), func(entry auditEntry) bool { return entry.Tenant == "" }) {
+	if len(d.desk.audit.requests("", "")) > 0 {
 		return failed(errors.New("the server received a request without a valid token"))
 	}
 	recorded := map[string][]string{}
@@ -232,10 +232,7 @@ func (d *demonstration) verify(ctx context.Context, runs []*psych.Run) error {
 		}
 	}
 	for _, tenant := range demoTenants {
-		made, received := recorded[tenant], []string(nil)
-		for _, call := range d.calls(tenant) {
-			received = append(received, call.Tool+" "+call.Arguments)
-		}
+		made, received := recorded[tenant], d.desk.audit.calls(tenant)
 		slices.Sort(made)
 		slices.Sort(received)
 		if !slices.Equal(made, received) {
@@ -245,27 +242,11 @@ func (d *demonstration) verify(ctx context.Context, runs []*psych.Run) error {
 	return nil
 }
 
-// calls returns the tool calls that carried a tenant's token.
-func (d *demonstration) calls(tenant string) []auditEntry {
-	return slices.DeleteFunc(d.desk.audit.Entries(), func(entry auditEntry) bool {
-		return entry.Tenant != tenant || entry.Tool == ""
-	})
-}
-
 // printAudit prints the server's audit log, which must have been verified.
 func (d *demonstration) printAudit(paint terminal.Color) {
 	d.printLines("", paint.Head("Server request log"))
 	for _, tenant := range demoTenants {
-		requests := 0
-		for _, entry := range d.desk.audit.Entries() {
-			if entry.Tenant == tenant {
-				requests++
-			}
-		}
-		var calls []string
-		for _, call := range d.calls(tenant) {
-			calls = append(calls, call.Tool+" "+call.Arguments)
-		}
+		requests, calls := len(d.desk.audit.requests(tenant, "")), d.desk.audit.calls(tenant)
 		d.printLines(fmt.Sprintf("  %-18s %d requests, %d of them calls:", tenant+"'s token", requests, len(calls)))
 		d.printLines("    " + strings.Join(calls, ", "))
 	}

@@ -14,6 +14,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -107,14 +108,7 @@ func (t traffic) backdate(ctx context.Context, run *psych.Run, age time.Duration
 
 // run starts the samples in turn until ctx is done, and keeps one approval waiting.
 func (t traffic) run(ctx context.Context) {
-	ticker := time.NewTicker(trafficInterval)
-	defer ticker.Stop()
-	for i := 1; ; i++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for i := 1; backoff.Sleep(ctx, trafficInterval) == nil; i++ {
 		next := samples[i%len(samples)]
 		if i%5 == 0 && !t.hasWaiting(ctx) {
 			next = needsApproval

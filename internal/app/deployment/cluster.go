@@ -78,7 +78,8 @@ func (d *Deployment) openLeases(ctx context.Context) (membership.Leases, error) 
 func clusterOptions(c config.Cluster, leases membership.Leases) *psych.Cluster {
 	control := c.Control
 	if control != "" {
-		control = config.Advertised(control, hostOf(c.Advertise))
+		host, _, _ := net.SplitHostPort(c.Advertise)
+		control = config.Advertised(control, host)
 	}
 	return &psych.Cluster{
 		Join: node.Join, Node: c.Node, Listen: c.Listen, Advertise: c.Advertise, Control: control, Lease: c.Lease, Leases: leases,
@@ -88,9 +89,4 @@ func clusterOptions(c config.Cluster, leases membership.Leases) *psych.Cluster {
 
 func filesOf(c config.Cluster) mutualtls.Files {
 	return mutualtls.Files{CA: c.TLS.CA, Certificate: c.TLS.Certificate, Key: c.TLS.Key}
-}
-
-func hostOf(address string) string {
-	host, _, _ := net.SplitHostPort(address)
-	return host
 }

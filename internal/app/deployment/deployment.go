@@ -38,8 +38,6 @@ type Deployment struct {
 	secrets secret.Resolver
 	// secretsFile is the file resolver in secrets, or nil.
 	secretsFile *secret.File
-	// processSources provide the process-wide secrets, in order of precedence.
-	processSources []processSecrets
 	// roots is nil unless egress.ca_file is set.
 	roots *x509.CertPool
 	// observer is nil until [Deployment.Telemetry] has created it.

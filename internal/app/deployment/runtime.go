@@ -69,20 +69,18 @@ type StartOptions struct {
 }
 
 // Start opens the token store, creates the runtime and joins the cluster, if any.
-func (d *Deployment) Start(ctx context.Context, with StartOptions) (*Runtime, error) {
+func (d *Deployment) Start(ctx context.Context, with StartOptions) (_ *Runtime, err error) {
 	records, logger, node := with.Records, with.Logger, with.Node
 	if d.secretsFile != nil {
 		d.secretsFile.SetLogger(logger)
 	}
 	var pins psych.Pins
 	if !with.WithoutPins {
-		var err error
 		if pins, err = d.Pins(); err != nil {
 			return nil, errors.Join(err, records.Close())
 		}
 	}
 	if with.Telemetry == nil && d.Config.Telemetry.OTLP != "" {
-		var err error
 		if with.Telemetry, err = d.Telemetry(logger); err != nil {
 			return nil, errors.Join(err, records.Close())
 		}

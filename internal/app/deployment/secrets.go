@@ -18,44 +18,39 @@ type processSecrets interface {
 // openSecrets creates the resolvers. The identity key is itself a process secret, so they are created once to
 // read it and again to use it.
 func (d *Deployment) openSecrets() error {
-	settings := d.Config.Secrets
-	open := func(identities secret.Identities) (file *secret.File, chain secret.Chain) {
-		if settings.File != "" {
-			file = secret.NewFile(settings.File, identities)
-			chain = append(chain, file)
-		}
-		if settings.Environment {
-			chain = append(chain, secret.NewEnvironment(identities))
-		}
-		d.secretsFile, d.processSources = file, nil
-		for _, source := range chain {
-			d.processSources = append(d.processSources, source.(processSecrets))
-		}
-		return file, chain
+	d.createResolvers(secret.Text{})
+	if err := d.CheckSecrets(); errors.Is(err, secret.ErrUnavailable) {
+		return err
 	}
-	identities := secret.NewIdentities(secret.Text{})
-	file, chain := open(identities)
-	if file != nil {
-		if err := file.Check(); errors.Is(err, secret.ErrUnavailable) {
-			return err
-		}
-	}
-	if settings.IdentityKey != "" {
-		key, err := d.processSecret(settings.IdentityKey)
+	if name := d.Config.Secrets.IdentityKey; name != "" {
+		key, err := d.processSecret(name)
 		if err != nil {
 			return d.Errorf("secrets.identity_key cannot be used: %v", err)
 		}
-		_, chain = open(secret.NewIdentities(key))
-	}
-	if len(chain) > 0 {
-		d.secrets = chain
+		d.createResolvers(key)
 	}
 	return nil
 }
 
+func (d *Deployment) createResolvers(identityKey secret.Text) {
+	identities := secret.NewIdentities(identityKey)
+	var chain secret.Chain
+	if path := d.Config.Secrets.File; path != "" {
+		d.secretsFile = secret.NewFile(path, identities)
+		chain = append(chain, d.secretsFile)
+	}
+	if d.Config.Secrets.Environment {
+		chain = append(chain, secret.NewEnvironment(identities))
+	}
+	if len(chain) > 0 {
+		d.secrets = chain
+	}
+}
+
 func (d *Deployment) processSecret(name string) (secret.Text, error) {
-	for _, source := range d.processSources {
-		value, err := source.Process(name)
+	chain, _ := d.secrets.(secret.Chain)
+	for _, source := range chain {
+		value, err := source.(processSecrets).Process(name)
 		if failure.KindOf(err) != failure.KindCredentialNotFound {
 			return value, err
 		}

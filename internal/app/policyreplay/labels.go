@@ -69,7 +69,7 @@ func (t *tester) recordedLabels(run *journal.RunStarted, recorded []journal.Labe
 	known, rules, kinds := inherited{incomplete: true}, t.Gate(run.Scope.Tenant), t.kindsOf(run)
 	for _, label := range recorded {
 		for _, label.Name = range rules.LabelsOf(gate.NewTool(label.Tool, "", "", "").In(kinds)) {
-			known.labels = addLabel(known.labels, label)
+			known.labels = journal.AddLabels(known.labels, label)
 		}
 	}
 	return known
@@ -83,11 +83,4 @@ func (r *replay) relabelFiles(recorded []journal.Label) []journal.Label {
 	}
 	r.incomplete = true
 	return r.recordedLabels(r.state.Started, recorded).labels
-}
-
-func addLabel(labels []journal.Label, label journal.Label) []journal.Label {
-	if slices.ContainsFunc(labels, func(known journal.Label) bool { return known.Name == label.Name }) {
-		return labels
-	}
-	return append(slices.Clip(labels), label)
 }

@@ -2,6 +2,7 @@ package terminal
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -52,11 +53,8 @@ func (a *Activity) Record(record journal.Record, now time.Time) {
 	case journal.ToolCallStarted:
 		a.calls = append(a.calls, runningCall{id: entry.CallID, name: visible.Line(entry.Name), since: now})
 	case journal.ToolCallFinished:
-		for i, call := range a.calls {
-			if call.id == entry.CallID {
-				a.calls = append(a.calls[:i], a.calls[i+1:]...)
-				break
-			}
+		if i := slices.IndexFunc(a.calls, func(call runningCall) bool { return call.id == entry.CallID }); i >= 0 {
+			a.calls = slices.Delete(a.calls, i, i+1)
 		}
 		a.since = now
 	case journal.RetryScheduled:

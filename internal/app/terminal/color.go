@@ -40,12 +40,10 @@ func IsTerminal(out io.Writer) bool {
 // Width returns a terminal's width in characters, or a default for other writers.
 func Width(out io.Writer) int {
 	const readable = 100
-	file, ok := fileOf(out)
-	if !ok {
-		return readable
-	}
-	if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
-		return width
+	if file, ok := fileOf(out); ok {
+		if width, _, err := term.GetSize(int(file.Fd())); err == nil && width > 0 {
+			return width
+		}
 	}
 	return readable
 }

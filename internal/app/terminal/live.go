@@ -39,7 +39,7 @@ func NewLive(out io.Writer, width func() int) *Live { return &Live{out: out, wid
 func (l *Live) Write(text []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.paint(string(text), time.Now()); err != nil {
+	if err := l.paint(string(text)); err != nil {
 		return 0, err
 	}
 	return len(text), nil
@@ -59,7 +59,7 @@ func (l *Live) Stream(text string) {
 		text = rest
 	}
 	l.partial = text
-	_ = l.paint(rows.String(), time.Now())
+	_ = l.paint(rows.String())
 }
 
 // Follow shows a status until [Live.Leave].
@@ -75,8 +75,8 @@ func (l *Live) Follow(describe func(now time.Time) string) {
 		defer tick.Stop()
 		for {
 			select {
-			case now := <-tick.C:
-				l.redraw(now)
+			case <-tick.C:
+				_, _ = l.Write(nil) // redraws the line
 			case <-stop:
 				return
 			}
@@ -89,7 +89,7 @@ func (l *Live) Leave() {
 	l.mu.Lock()
 	stop, stopped := l.stop, l.stopped
 	l.describe, l.stop, l.stopped = nil, nil, nil
-	_ = l.paint("", time.Now())
+	_ = l.paint("")
 	l.mu.Unlock()
 	if stop != nil {
 		close(stop)
@@ -97,18 +97,12 @@ func (l *Live) Leave() {
 	}
 }
 
-func (l *Live) redraw(now time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	_ = l.paint("", now)
-}
-
 // paint writes text and the current footer. The footer leaves the last column empty, because some terminals wrap when
 // it is written. The caller must hold mu.
-func (l *Live) paint(text string, now time.Time) error {
+func (l *Live) paint(text string) error {
 	footer := l.partial
 	if footer == "" && l.describe != nil {
-		footer = truncate.Fit(l.describe(now), l.width()-1)
+		footer = truncate.Fit(l.describe(time.Now()), l.width()-1)
 		footer = footer[:fitColumns(footer, l.width()-1)]
 	}
 	return l.show(text, footer)

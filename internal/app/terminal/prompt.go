@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"time"
 
 	"golang.org/x/term"
 )
@@ -214,7 +213,7 @@ type keyboard struct {
 // waits. Output therefore never appears while the editor is handling a key.
 func (k *keyboard) Read(keys []byte) (int, error) {
 	if len(k.unread) == 0 {
-		_ = k.live.paint("", time.Now())
+		_ = k.live.paint("")
 		k.live.mu.Unlock()
 		n, err := k.in.Read(keys)
 		k.live.mu.Lock()

@@ -206,7 +206,7 @@ func (s *Transcript) wait(record journal.Record) []string {
 		return s.labelled(s.paint.warning, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
 			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(Printable(entry.Because), maxReason)))
 	case journal.CancelRequested:
-		return s.labelled(s.paint.bad, "cancel", "requested by "+orOwner(entry.By))
+		return s.labelled(s.paint.bad, "cancel", "requested by "+cmp.Or(entry.By, "the program that started the Run"))
 	case journal.TakeoverStarted:
 		return s.labelled(s.paint.Head, "claimed", fmt.Sprintf("by process %s after its owner was lost (attempt %d)", entry.Owner, entry.Attempt))
 	case journal.RunContinued:
@@ -218,10 +218,6 @@ func (s *Transcript) wait(record journal.Record) []string {
 	default:
 		return nil
 	}
-}
-
-func orOwner(by string) string {
-	return cmp.Or(by, "the program that started the Run")
 }
 
 func (s *Transcript) turn(entry journal.TurnStarted) []string {
@@ -277,19 +273,16 @@ func without(names, others []string) []string {
 }
 
 func (s *Transcript) model(entry journal.ModelCallFinished) []string {
-	if s.client != "" {
-		for _, call := range entry.ToolCalls {
-			s.arguments[call.CallID] = call.Arguments
-		}
-		return s.labelled(s.paint.dim, "client", s.client+" calls a tool directly")
-	}
-	s.usage = s.usage.Add(entry.Usage)
-	text := elapsed(entry.DurationMS) + usageSuffix(entry.Usage)
 	names := make([]string, len(entry.ToolCalls))
 	for i, call := range entry.ToolCalls {
 		names[i] = call.Name
 		s.arguments[call.CallID] = call.Arguments
 	}
+	if s.client != "" {
+		return s.labelled(s.paint.dim, "client", s.client+" calls a tool directly")
+	}
+	s.usage = s.usage.Add(entry.Usage)
+	text := elapsed(entry.DurationMS) + usageSuffix(entry.Usage)
 	switch len(names) {
 	case 0:
 		text += ", responds"

@@ -2,6 +2,7 @@ package cloud
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -11,7 +12,6 @@ import (
 	"net/netip"
 	"regexp"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -59,7 +59,7 @@ func (s *source) fetch(ctx context.Context) (*Credential, error) {
 		return nil, context.Cause(ctx)
 	}
 
-	last := requests.lastProblem()
+	last := cmp.Or(requests.last.Load(), &problem{})
 	// A missing metadata service looks like an unavailable one. It is an outage only if it has worked before.
 	reason, transient := s.platform.Advice+"; the process log has details", s.succeeded.Load()
 	detail := withoutSecrets(err.Error())
@@ -91,14 +91,7 @@ type fetchTransport struct {
 	ctx context.Context
 	out *egress.Egress
 
-	mu   sync.Mutex
-	last problem
-}
-
-func (t *fetchTransport) lastProblem() problem {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.last
+	last atomic.Pointer[problem]
 }
 
 // errorCode finds the error code in a response of an OAuth server, a Google API or AWS STS.
@@ -129,9 +122,7 @@ func (t *fetchTransport) RoundTrip(request *http.Request) (*http.Response, error
 			outcome.reason += " " + string(code)
 		}
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.last = outcome
+	t.last.Store(&outcome)
 	return response, err
 }
 

@@ -20,11 +20,7 @@ const (
 )
 
 func requestBytes(request model.Request) int {
-	size := len(request.System) + history.Size(request.Messages...)
-	for _, tool := range request.Tools {
-		size += len(tool.Name) + len(tool.Description) + len(tool.InputSchema)
-	}
-	return size
+	return history.FixedSize(request) + history.Size(request.Messages...)
 }
 
 func responseBytes(response model.Response) int {

@@ -27,13 +27,8 @@ func (n argumentName) last() string {
 
 // endsIn reports whether the name's last word, or its singular, is in a list.
 func (n argumentName) endsIn(list string) bool {
-	last := n.last()
-	for word := range strings.SplitSeq(list, " ") {
-		if word == last || word == strings.TrimSuffix(last, "s") {
-			return true
-		}
-	}
-	return false
+	words := strings.Fields(list)
+	return slices.Contains(words, n.last()) || slices.Contains(words, strings.TrimSuffix(n.last(), "s"))
 }
 
 func (n argumentName) isIdentifier() bool {

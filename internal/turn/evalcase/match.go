@@ -31,8 +31,7 @@ func (c Call) Differences(arguments []byte) (paths []string) {
 	for _, one := range c.differences(arguments) {
 		paths = append(paths, one.path)
 	}
-	slices.Sort(paths)
-	return slices.Compact(paths)
+	return sortedSet(paths)
 }
 
 // differences compares a call with c's arguments, or with the edited ones if those are closer.
@@ -83,9 +82,7 @@ type differ struct {
 
 func (d *differ) members(path, indexed string, recorded, given gjson.Result) {
 	own, other := membersOf(recorded), membersOf(given)
-	names := slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(other))
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
+	for _, name := range sortedSet(slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(other))) {
 		d.value(join(path, name), join(indexed, name), own[name], other[name])
 	}
 }

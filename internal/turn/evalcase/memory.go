@@ -53,9 +53,6 @@ func memoryName(definition *spec.Spec) string {
 
 // firstUse reports whether a file is new to the recorder.
 func (m *memoryRecorder) firstUse(name, path string) bool {
-	if m.known == nil {
-		m.known = map[[2]string]bool{}
-	}
 	known := m.known[[2]string{name, path}]
 	m.known[[2]string{name, path}] = true
 	return !known

@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -33,6 +34,7 @@ func unsuitable(runID, why string) error {
 func Export(ctx context.Context, store journal.Store, runID string) ([]byte, error) {
 	r := &recorder{
 		Case: Case{Expect: DefaultExpect}, definitions: tooldefs.Reader{Store: store}, capacity: document.LargeSize, defined: map[[2]string]bool{},
+		memoryRecorder: memoryRecorder{known: map[[2]string]bool{}},
 	}
 	tooLarge := unsuitable(runID, fmt.Sprintf("it is larger than the %d MiB that a case may have", document.LargeSize>>20))
 	if err := r.addRun(ctx, runID, true); errors.Is(err, runlog.ErrTooLarge) {
@@ -176,9 +178,7 @@ func (r *recorder) setTask(log *journal.State) {
 		}
 		r.History = append(r.History, message)
 	}
-	for _, label := range log.Labels {
-		r.Labels = append(r.Labels, label.Name)
-	}
+	r.Labels = memories.LabelNames(log.Labels)
 }
 
 // addTools adds the tools of a turn. If a definition changed during the Run, the case has the first one.

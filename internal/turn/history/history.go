@@ -158,6 +158,15 @@ func Size(messages ...model.Message) (size int) {
 	return size
 }
 
+// FixedSize returns the size of the parts of a request that compaction cannot shorten.
+func FixedSize(request model.Request) int {
+	size := len(request.System)
+	for _, tool := range request.Tools {
+		size += len(tool.Name) + len(tool.Description) + len(tool.InputSchema)
+	}
+	return size
+}
+
 // IsTextFile reports whether part is a file that is sent as text.
 func IsTextFile(part model.Part) bool {
 	return strings.HasPrefix(part.MediaType, "text/") || part.MediaType == "application/json"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -103,7 +104,7 @@ func hasStoredPart(message model.Message) bool {
 // plan returns the parts to load and the size of the request. It copies the parts that will change,
 // because the Run's history shares them.
 func plan(request *model.Request, warnings *content.Warnings) (stored []*model.Part, text, media int64) {
-	text = int64(fixedSize(*request))
+	text = int64(history.FixedSize(*request))
 	if slices.ContainsFunc(request.Messages, hasStoredPart) {
 		request.Messages = slices.Clone(request.Messages) // the caller may send the request again
 	}

@@ -34,12 +34,8 @@ func (m *Meter) Observe(entry journal.Entry, state *journal.State) {
 	case journal.RetryScheduled:
 		m.simplified = m.simplified || strings.Contains(entry.Because, simplerFailed)
 	case journal.ModelCallFinished:
-		*m = Meter{messages: len(state.Conversation) - 1}
-		for _, count := range []*int64{entry.Usage.Input, entry.Usage.CacheRead, entry.Usage.CacheWrite} {
-			if count != nil {
-				m.tokens += *count
-			}
-		}
+		entry.Usage.Output = nil
+		*m = Meter{tokens: entry.Usage.Tokens(), messages: len(state.Conversation) - 1}
 	}
 }
 
@@ -54,7 +50,7 @@ func (s Step) expectedOverflow(request model.Request) *model.ContextOverflow {
 		return nil
 	}
 	limit := int64(window - max(request.MaxOutputTokens, window/10))
-	tokens := int64(fixedSize(request)+history.Size(request.Messages...)) / bytesPerToken
+	tokens := int64(history.FixedSize(request)+history.Size(request.Messages...)) / bytesPerToken
 	if s.Meter.compacted { // the provider's count is outdated, and compacting again for the reserve gains little
 		if textTokens(request, request.Messages...) <= window {
 			return nil
@@ -76,7 +72,7 @@ func (s Step) expectedOverflow(request model.Request) *model.ContextOverflow {
 // textTokens estimates the size of a request with the given messages. It omits media and reasoning, whose
 // estimates are too rough to fail a Run on.
 func textTokens(request model.Request, messages ...model.Message) int {
-	size := fixedSize(request)
+	size := history.FixedSize(request)
 	for _, message := range messages {
 		message.Parts = slices.DeleteFunc(slices.Clone(message.Parts), func(part model.Part) bool { return !history.IsTextFile(part) })
 		size += history.Size(message)
@@ -146,20 +142,11 @@ func (a *attempt) compactAfter(ctx context.Context) (journal.Entry, error) {
 	return entry, err
 }
 
-// fixedSize returns the size of the parts of a request that compaction cannot shorten.
-func fixedSize(request model.Request) int {
-	size := len(request.System)
-	for _, tool := range request.Tools {
-		size += len(tool.Name) + len(tool.Description) + len(tool.InputSchema)
-	}
-	return size
-}
-
 // compact returns the entry that shortens the history, or nil if it cannot be shortened. cause is the error that the
 // request has without it, or nil if the request could be sent. Only an error justifies cutting the user's messages.
 func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow, cause error) (journal.Entry, error) {
 	step, request := &a.step, a.request
-	fixed, size := fixedSize(request), step.History.Size()
+	fixed, size := history.FixedSize(request), step.History.Size()
 	window := fixed + size
 	if overflow.Limit > 0 && overflow.Tokens > overflow.Limit {
 		window = int(float64(window) * float64(overflow.Limit) / float64(overflow.Tokens))

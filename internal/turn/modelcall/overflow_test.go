@@ -27,7 +27,7 @@ type smallModel struct {
 }
 
 func (m *smallModel) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
-	size := fixedSize(request) + history.Size(request.Messages...)
+	size := history.FixedSize(request) + history.Size(request.Messages...)
 	if size > m.window {
 		m.rejected++
 		if m.reportsCounts {

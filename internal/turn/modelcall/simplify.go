@@ -272,7 +272,7 @@ func (s *simplification) reduceHistory(ctx context.Context) (err error) {
 	h := &s.step.History
 	target := h.Size() / 2
 	if s.symptom != rejected {
-		answered := int(s.step.Meter.tokens)*bytesPerToken - fixedSize(s.full)
+		answered := int(s.step.Meter.tokens)*bytesPerToken - history.FixedSize(s.full)
 		h.Compaction, err = h.Reduce(min(target, max(answered*3/4, smallWindowBytes)), history.Excerpts)
 		return err
 	}

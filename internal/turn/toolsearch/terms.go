@@ -1,6 +1,7 @@
 package toolsearch
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -9,9 +10,7 @@ import (
 // terms returns the stemmed words of a text, without stop words or abbreviations.
 func terms(text string) (found []string) {
 	for _, word := range split(text[:min(len(text), maxField)]) {
-		if expanded, ok := abbreviations[strings.TrimSuffix(word, "s")]; ok {
-			found = append(found, terms(expanded)...)
-		} else if expanded, ok := abbreviations[word]; ok {
+		if expanded := cmp.Or(abbreviations[strings.TrimSuffix(word, "s")], abbreviations[word]); expanded != "" {
 			found = append(found, terms(expanded)...)
 		} else if !slices.Contains(stopWords, word) {
 			found = append(found, stem(word))
