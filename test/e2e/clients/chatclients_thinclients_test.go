@@ -28,7 +28,7 @@ import (
 
 const thinSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 
-// Each client is packaged and installed outside the checkout. It then runs its scenario and the examples of its README.
+// Each client is packaged and installed outside the checkout. It then runs its scenario and its examples in the manual.
 func TestThinClients(t *testing.T) {
 	for _, program := range []string{"python3", "npm", "git"} {
 		testenv.Program(t, program)
@@ -54,7 +54,7 @@ func TestThinClients(t *testing.T) {
 			}
 			execute(harness.ReadFile(t, filepath.Join("clients", client.name, client.scenario)))
 			d.wantRefunds(`{"order":7}`)
-			examples := harness.Fenced(harness.ReadFile(t, filepath.Join("clients", client.name, "README.md")), client.language)
+			examples := harness.Fenced(harness.ReadFile(t, "docs/guides/libraries.md"), client.language)
 			for _, example := range examples {
 				execute(example)
 			}
