@@ -151,7 +151,7 @@ func (p *program) explainSignIn(settings config.HTTP, address string) {
 	}
 	p.note("the console is at %s%s", origin, console.Path)
 	if settings.Tokens != "" {
-		p.note("sign in with a token, such as the one that runtime init printed; to create one, run: runtime token --scope %s/NAME --role operator,approver --into %s",
+		p.note("sign in with a token, such as the one that runtime init printed; to create one, run: runtime token --scope %s/NAME --role operator,approver,admin --into %s",
 			localTenant, settings.Tokens)
 	}
 }
