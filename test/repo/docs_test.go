@@ -198,7 +198,7 @@ func TestDocs_YAMLExamplesAreValid(t *testing.T) {
 	for _, block := range blocks {
 		switch {
 		case strings.HasPrefix(block, "name:") && strings.Contains(block, "\nskills: [skills/"):
-			dir, skill := t.TempDir(), harness.Fenced(harness.ReadFile(t, "docs/guides/skills.md"), "markdown")[0]
+			dir, skill := t.TempDir(), harness.Fenced(harness.ReadFile(t, "docs/guides/context.md"), "markdown")[0]
 			err := os.CopyFS(dir, fstest.MapFS{
 				"skills/refund-policy/SKILL.md": {Data: []byte(skill)}, "vendor/skills/other/SKILL.md": {Data: []byte(strings.ReplaceAll(skill, "refund-policy", "other"))},
 			})

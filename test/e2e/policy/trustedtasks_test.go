@@ -183,8 +183,8 @@ func playOfficeTasks(t testing.TB, rules approval.Rules) (unattended, leaks int)
 // The policy is the guide's, and the guide reports this test's figures.
 func TestTrusted_OfficeTasks(t *testing.T) {
 	t.Parallel()
-	guide := harness.ReadFile(t, "docs/guides/trusted.md")
-	parsed, err := config.Parse("trusted.md", []byte(harness.Fenced(guide, "yaml")[0]))
+	guide := harness.ReadSection(t, "docs/guides/policy.md", "Trusted values")
+	parsed, err := config.Parse("policy.md", []byte(harness.Fenced(guide, "yaml")[0]))
 	check(t, err)
 	trusting := parsed.ApprovalRules()
 	labelsAlone, none := trusting, trusting

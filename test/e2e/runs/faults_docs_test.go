@@ -23,7 +23,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// myOptions and myStory stand in for the reader's code in docs/guides/faults.md.
+// myOptions and myStory stand in for the reader's code in docs/guides/testing-agents.md.
 func myOptions(t *testing.T) psych.Options {
 	t.Helper()
 	return psych.Options{
@@ -55,10 +55,10 @@ func TestMyAgentSurvives(t *testing.T) {
 	myStory(t, runtime)
 }
 
-// The example in docs/guides/faults.md must be the test above, and its plans must parse.
+// The example in docs/guides/testing-agents.md must be the test above, and its plans must parse.
 func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	t.Parallel()
-	page, source := harness.ReadFile(t, "docs/guides/faults.md"), harness.ReadFile(t, "test/e2e/runs/faults_docs_test.go")
+	page, source := harness.ReadSection(t, "docs/guides/testing-agents.md", "Inject faults"), harness.ReadFile(t, "test/e2e/runs/faults_docs_test.go")
 	for _, block := range harness.Fenced(page, "go") {
 		if !strings.Contains(source, block) {
 			t.Errorf("no test contains\n%s", block)
@@ -75,7 +75,7 @@ func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	}
 }
 
-// decisionRow is a row of the supervision table in docs/reference/faults.md.
+// decisionRow is a row of the supervision table in docs/guides/testing-agents.md.
 type decisionRow struct {
 	actor, plan, call, run string
 	decisions              []supervision.Decision
@@ -86,7 +86,7 @@ var decisionRowPattern = regexp.MustCompile("(?m)^\\| (\\w+) \\| `([^`]+)` \\| (
 func tableOfDecisions(t *testing.T) []decisionRow {
 	t.Helper()
 	var rows []decisionRow
-	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/reference/faults.md"), -1) {
+	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/guides/testing-agents.md"), -1) {
 		rows = append(rows, decisionRow{actor: cells[1], plan: cells[2], decisions: decisionsOf(cells[3]), call: cells[4], run: cells[5]})
 	}
 	return rows

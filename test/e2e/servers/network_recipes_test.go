@@ -25,7 +25,7 @@ func TestRecipes_ConnectToLocalServers(t *testing.T) {
 	t.Parallel()
 	var vendors spec.Version
 	var settings config.Config
-	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/guides/servers.md"), "yaml") { // the recipes come last
+	for _, block := range harness.Fenced(harness.ReadSection(t, "docs/guides/servers.md", "Recipes"), "yaml") {
 		var err error
 		if strings.HasPrefix(block, "name:") {
 			vendors, err = spec.Parse("servers.md", []byte(block))

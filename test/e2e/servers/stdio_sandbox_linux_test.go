@@ -20,7 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// realServer runs a launcher from the first example in docs/guides/stdio.md, in a new directory.
+// realServer runs a launcher from the first stdio example in docs/guides/servers.md, in a new directory.
 func realServer(t *testing.T, name string) (f *stdioFixture, dir string) {
 	t.Helper()
 	testenv.Program(t, "bwrap")
@@ -28,12 +28,7 @@ func realServer(t *testing.T, name string) (f *stdioFixture, dir string) {
 	if err := os.Symlink(npm.Install(t, "stdio-servers", os.DirFS("testdata/servers")), filepath.Join(dir, "servers")); err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(testenv.Path("docs/guides/stdio.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, example, _ := strings.Cut(string(page), "```yaml\n")
-	example, _, _ = strings.Cut(example, "```")
+	example := harness.Fenced(harness.ReadSection(t, "docs/guides/servers.md", "stdio servers"), "yaml")[0]
 	parsed, err := config.Parse(filepath.Join(dir, "runtime.yaml"), []byte(example))
 	if err != nil {
 		t.Fatal(err)

@@ -3,6 +3,7 @@ package harness
 import (
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -16,6 +17,17 @@ func ReadFile(t testing.TB, name string) string {
 		t.Fatal(err)
 	}
 	return string(data)
+}
+
+// ReadSection returns the text of a Markdown page from a second-level heading to the next one.
+func ReadSection(t testing.TB, page, heading string) string {
+	t.Helper()
+	_, rest, found := strings.Cut(ReadFile(t, page), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("%s has no section %q", page, heading)
+	}
+	section, _, _ := strings.Cut(rest, "\n## ")
+	return section
 }
 
 // Fenced returns a Markdown document's code blocks in one language.
