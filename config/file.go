@@ -3,9 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -14,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
@@ -84,7 +83,7 @@ func (written) WhyNot(field string) string {
 // Load reads a configuration file. It fails with a [failure.SpecInvalid] that starts with the
 // path.
 func Load(path string) (Config, error) {
-	data, err := read(path)
+	data, err := livefile.ReadLimited(path, document.LargeSize)
 	if err != nil {
 		why := "cannot be read"
 		if errors.Is(err, fs.ErrNotExist) {
@@ -93,16 +92,6 @@ func Load(path string) (Config, error) {
 		return Config{}, failure.New(failure.KindSpecInvalid, fmt.Sprintf("%s: the configuration file %s", path, why), err)
 	}
 	return Parse(path, data)
-}
-
-// read reads at most one byte more than the size limit, so that the parser can reject a larger file.
-func read(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }()
-	return io.ReadAll(io.LimitReader(file, document.LargeSize+1))
 }
 
 // Parse reads a configuration from up to 32 MiB of YAML or JSON and expands environment

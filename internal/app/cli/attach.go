@@ -2,10 +2,9 @@ package cli
 
 import (
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 
+	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -24,12 +23,7 @@ func readAttachments(paths []string) ([]model.Part, error) {
 }
 
 func readAttachment(path string, limit int) (model.Part, error) {
-	file, err := os.Open(filepath.Clean(path))
-	if err != nil {
-		return model.Part{}, err
-	}
-	defer func() { _ = file.Close() }()
-	data, err := io.ReadAll(io.LimitReader(file, int64(limit)+1))
+	data, err := livefile.ReadLimited(filepath.Clean(path), limit)
 	if err != nil {
 		return model.Part{}, err
 	}

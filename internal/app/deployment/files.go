@@ -3,11 +3,11 @@ package deployment
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -40,19 +40,12 @@ func ReadFile(file, what string) ([]byte, error) {
 	unusable := func(why string, cause error) ([]byte, error) {
 		return nil, invalid(fmt.Sprintf("%s %s %s", what, file, why), cause)
 	}
-	opened, err := os.Open(file)
-	switch {
+	data, err := livefile.ReadLimited(file, maxFileSize)
+	switch info, statErr := os.Stat(file); {
 	case errors.Is(err, fs.ErrNotExist):
 		return unusable("does not exist", err)
-	case err != nil:
-		return unusable("cannot be read", err)
-	}
-	defer func() { _ = opened.Close() }()
-	if info, err := opened.Stat(); err == nil && info.IsDir() {
+	case statErr == nil && info.IsDir() && !errors.Is(err, fs.ErrPermission):
 		return unusable("is a directory", nil)
-	}
-	data, err := io.ReadAll(io.LimitReader(opened, maxFileSize+1))
-	switch {
 	case err != nil:
 		return unusable("cannot be read", err)
 	case len(data) > maxFileSize:

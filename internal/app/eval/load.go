@@ -3,7 +3,6 @@ package eval
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 )
 
@@ -81,12 +81,7 @@ func unreadable(path string, err error) error {
 }
 
 func loadFile(file string) (*Case, error) {
-	opened, err := os.Open(filepath.Clean(file))
-	if err != nil {
-		return nil, unreadable(file, err)
-	}
-	defer func() { _ = opened.Close() }()
-	data, err := io.ReadAll(io.LimitReader(opened, document.LargeSize+1))
+	data, err := livefile.ReadLimited(filepath.Clean(file), document.LargeSize)
 	if err != nil {
 		return nil, unreadable(file, err)
 	}

@@ -3,6 +3,7 @@ package eval
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -96,11 +97,9 @@ func (s *scratchStore) Append(ctx context.Context, runID string, expected int64,
 		return err
 	}
 	if s.onAppend != nil {
-		original := records
-		records = make([]journal.Record, len(original))
-		for i, record := range original {
-			record.Entry = s.onAppend(runID, record.Entry)
-			records[i] = record
+		records = slices.Clone(records)
+		for i, record := range records {
+			records[i].Entry = s.onAppend(runID, record.Entry)
 		}
 	}
 	return s.Store.Append(ctx, runID, expected, records)

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -158,4 +159,14 @@ func fingerprint(paths []string) (state string, writing bool) {
 		}
 	}
 	return all.String(), writing
+}
+
+// ReadLimited reads a file once. It reads at most one byte more than limit, so that the caller can reject a larger file.
+func ReadLimited(path string, limit int) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Close() }()
+	return io.ReadAll(io.LimitReader(file, int64(limit)+1))
 }

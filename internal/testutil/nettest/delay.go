@@ -28,7 +28,7 @@ func NewDelayRelay(t testing.TB, serverURL string, roundTrip time.Duration) *Del
 		t.Fatal(err)
 	}
 	r := &DelayRelay{}
-	r.URL = target.Scheme + "://" + acceptAll(t, func(client net.Conn) {
+	r.URL = target.Scheme + "://" + acceptAll(t, "127.0.0.1", func(client net.Conn) {
 		r.accepted.Add(1)
 		time.Sleep(roundTrip) // the TCP handshake
 		relayDelayed(t.Context(), client, target.Host, func() time.Duration { return roundTrip / 2 })
@@ -36,13 +36,8 @@ func NewDelayRelay(t testing.TB, serverURL string, roundTrip time.Duration) *Del
 	return r
 }
 
-// acceptAll listens on loopback until the test ends, and returns the address. Each call of serve has its own goroutine.
-func acceptAll(t testing.TB, serve func(net.Conn)) string {
-	t.Helper()
-	return acceptAllAt(t, "127.0.0.1", serve)
-}
-
-func acceptAllAt(t testing.TB, host string, serve func(net.Conn)) string {
+// acceptAll listens on a host until the test ends, and returns the address. Each call of serve has its own goroutine.
+func acceptAll(t testing.TB, host string, serve func(net.Conn)) string {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(host, "0"))
 	if err != nil {

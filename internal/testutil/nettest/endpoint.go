@@ -29,7 +29,7 @@ func NewEndpoint(t testing.TB, serverURL string) *Endpoint {
 	e.Point(parsed.Host)
 	// The test's context ends before its cleanups, which may still need the server.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	parsed.Host = acceptAllAt(t, parsed.Hostname(), func(client net.Conn) {
+	parsed.Host = acceptAll(t, parsed.Hostname(), func(client net.Conn) {
 		relayDelayed(ctx, client, *e.target.Load(), func() time.Duration { return 0 })
 	})
 	t.Cleanup(cancel)

@@ -44,7 +44,7 @@ func NewPostgresRelay(t testing.TB, databaseURL string) *PostgresRelay {
 	query.Set("sslmode", "disable")
 	target.RawQuery = query.Encode()
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context())) // a store that closes in a cleanup still needs its server
-	target.Host = acceptAll(t, func(client net.Conn) { r.relay(ctx, client, address) })
+	target.Host = acceptAll(t, "127.0.0.1", func(client net.Conn) { r.relay(ctx, client, address) })
 	t.Cleanup(stop)
 	r.URL = target.String()
 	return r
