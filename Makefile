@@ -10,9 +10,6 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath -tags=grpcnotrace
 export CGO_ENABLED := 0
 
-# Each checkout has its own lint cache, because the linter confuses checkouts that share one.
-LINT := GOLANGCI_LINT_CACHE=$(CURDIR)/.cache/golangci-lint $(CURDIR)/tools/pinned golangci-lint
-
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 GOTEST := go test -vet=off $(TESTFLAGS)
 # SQLite is translated C that manages its own memory, and instrumenting it nearly doubles the cost of its tests.
@@ -135,8 +132,7 @@ soak: ## inject cluster faults for an hour (SEED=n)
 
 .PHONY: lint
 lint: ## run vet and the linters
-	$(LINT) run --allow-parallel-runners ./...
-	cd bench && $(LINT) run --allow-parallel-runners ./...
+	tools/lint
 
 JS_TOOLS := tools/js/node_modules/.package-lock.json
 $(JS_TOOLS): tools/js/package-lock.json
