@@ -65,7 +65,7 @@ type Options struct {
 	// store, the call is rejected. Approvals also holds the custom rules and labels; see docs/guides/policy.md.
 	Approvals approval.Rules
 	// Pins limits each pinned server to the tool definitions and instructions that were reviewed; see [ParsePins]
-	// and docs/guides/pins.md. [Runtime.SetPins] replaces them.
+	// and docs/guides/servers.md. [Runtime.SetPins] replaces them.
 	Pins Pins
 	// Policy, if set, is consulted for each call in addition to Approvals.
 	Policy approval.Policy
@@ -112,7 +112,7 @@ type Options struct {
 	Logger *zap.Logger
 	// OnSupervision, if set, is called when a failed actor is scheduled for a restart,
 	// restarted or stopped permanently. It runs in the supervising actor and must not block.
-	// docs/reference/faults.md lists the events.
+	// docs/guides/testing-agents.md lists the events.
 	OnSupervision func(Supervision)
 	// TraceParent, if set, returns the W3C traceparent to send in a tool call's _meta. It must
 	// not block. Package telemetry provides one.

@@ -4,7 +4,7 @@
 //	import _ "github.com/psych-systems/psych-go/document/office"
 //
 // Without the import, a program does not link a spreadsheet library, and a model gets a placeholder for such a file. The
-// runtime command has the import. docs/reference/files.md describes the text and its limits.
+// runtime command has the import. docs/guides/files.md describes the text and its limits.
 package office
 
 import (

@@ -1,5 +1,5 @@
 // Package gate decides whether a tool call may be made. Every entry point uses [Rules.Decide]: the model,
-// call_tool, programs, the gateway and host tools. docs/reference/policy.md describes the checks.
+// call_tool, programs, the gateway and host tools. docs/guides/policy.md describes the checks.
 package gate
 
 import (
