@@ -4,7 +4,9 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -47,12 +49,12 @@ func constants(t *testing.T, dir, typeName string) []string {
 	return values
 }
 
-// rows returns the table rows of a page whose first cell is one name in code font, by that name.
+// rows returns the table rows of a text whose first cell is one name in code font, by that name.
 // It fails the test unless the names are exactly those in want.
-func rows(t *testing.T, page string, want []string) map[string]string {
+func rows(t *testing.T, page, text string, want []string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|(.*)").FindAllStringSubmatch(harness.ReadFile(t, page), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|(.*)").FindAllStringSubmatch(text, -1) {
 		found[row[1]] = row[2]
 	}
 	if got := slices.Sorted(maps.Keys(found)); !slices.Equal(got, want) {
@@ -62,12 +64,15 @@ func rows(t *testing.T, page string, want []string) map[string]string {
 }
 
 func TestDocs_ListEveryErrorKind(t *testing.T) {
-	rows(t, "docs/reference/errors.md", constants(t, "failure", "Kind"))
+	const page = "docs/reference/errors.md"
+	rows(t, page, harness.ReadFile(t, page), constants(t, "failure", "Kind"))
 }
 
 func TestDocs_ListEveryRecord(t *testing.T) {
-	const page = "docs/reference/records.md"
-	for kind, row := range rows(t, page, constants(t, "journal", "Type")) {
+	const page = "docs/reference/api.md"
+	_, section, _ := strings.Cut(harness.ReadFile(t, page), "\n## Records\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for kind, row := range rows(t, page, section, constants(t, "journal", "Type")) {
 		var record journal.Record
 		if err := record.UnmarshalJSON([]byte(`{"type": "` + kind + `"}`)); err != nil {
 			t.Fatal(err)
@@ -84,7 +89,7 @@ func TestDocs_ListEveryRecord(t *testing.T) {
 			}
 		}
 	}
-	_, prose, _ := strings.Cut(harness.ReadFile(t, page), "\n## ")
+	_, prose, _ := strings.Cut(section, "\n### ")
 	for _, typeName := range []string{"Outcome", "Status", "RunState", "Reason", "Dependency"} {
 		for _, value := range constants(t, "journal", typeName) {
 			if !strings.Contains(prose, "`"+value+"`") {
@@ -94,14 +99,21 @@ func TestDocs_ListEveryRecord(t *testing.T) {
 	}
 }
 
-func TestDocs_AnchorsExist(t *testing.T) {
-	all, anchors := pages(t), map[string]bool{}
+// anchorsOf returns the sections of the pages, such as "docs/concepts.md#glossary".
+func anchorsOf(all map[string]string) map[string]bool {
+	anchors := map[string]bool{}
 	headings, punctuation := regexp.MustCompile(`(?m)^#+ (.*)`), regexp.MustCompile(`[^\w -]`)
 	for path, text := range all {
 		for _, heading := range headings.FindAllStringSubmatch(text, -1) {
 			anchors[path+"#"+strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(heading[1]), ""), " ", "-")] = true
 		}
 	}
+	return anchors
+}
+
+func TestDocs_AnchorsExist(t *testing.T) {
+	all := pages(t)
+	anchors := anchorsOf(all)
 	links := regexp.MustCompile(`\]\(([^):#]*)(#[^)]*)\)`)
 	for path, text := range all {
 		for _, link := range links.FindAllStringSubmatch(text, -1) {
@@ -113,6 +125,32 @@ func TestDocs_AnchorsExist(t *testing.T) {
 				t.Errorf("%s: %s has no section %s", path, target, link[2])
 			}
 		}
+	}
+}
+
+// Error messages, help texts, schemas and comments name pages, and sometimes their sections.
+func TestDocs_PathsInSourceFilesExist(t *testing.T) {
+	mention := regexp.MustCompile(`\bdocs/((?:guides|reference|internals|images)/[\w-]+\.\w+|concepts\.md|README\.md)(#[\w-]+)?`)
+	anchors, found := anchorsOf(pages(t)), 0
+	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains([]string{".git", ".cache", "bin", "dist"}, path), entry.IsDir() && entry.Name() == "node_modules":
+			return fs.SkipDir
+		case !entry.Type().IsRegular():
+			return nil
+		}
+		for _, match := range mention.FindAllStringSubmatch(contentOf(t, path), -1) {
+			found++
+			if _, err := os.Stat("docs/" + match[1]); err != nil || match[2] != "" && !anchors[match[0]] {
+				t.Errorf("%s names %s, which does not exist", path, match[0])
+			}
+		}
+		return nil
+	})
+	if err != nil || found == 0 {
+		t.Errorf("found %d paths: %v", found, err)
 	}
 }
 
