@@ -81,7 +81,7 @@ test-peers: ## run the tests against large outside programs: model servers, Kube
 
 .PHONY: static
 static:
-	@MAKEFLAGS= nice $(MAKE) --no-print-directory -k lint lint-js lint-clients lint-workflows proto-check api-check
+	@MAKEFLAGS= nice $(MAKE) --no-print-directory -k lint lint-js lint-clients lint-workflows proto-check api-check docs
 
 .PHONY: test-race
 test-race: peers ## run the tests with the race detector, PostgreSQL and third-party servers
@@ -154,6 +154,15 @@ lint-js: $(JS_TOOLS) ## lint and type-check the JavaScript
 .PHONY: lint-clients
 lint-clients: $(JS_TOOLS) ## lint and type-check the Python and TypeScript clients, and check that their types are current
 	clients/check
+
+.PHONY: docs
+docs: ## build the manual as a site in .cache/site/html, and check its links (SITE_URL=https://docs.example.com/)
+	@tools/need npm npm
+	@tools/site/build
+
+.PHONY: docs-tables
+docs-tables: ## regenerate the manual's tables of fields, commands and routes
+	$(GOTEST) -count=1 -run '^TestManual_TablesAreCurrent$$' ./internal/app/cli -update
 
 .PHONY: vendor-js
 vendor-js: $(JS_TOOLS) ## rebuild the libraries that the console embeds
