@@ -83,6 +83,10 @@ linters:
       # Tests write files, start servers and talk to them without ceremony.
       - path: _test\.go$|^mcptest/|^test/|^bench/|/postgrestest/|/etcdtest/|/membershiptest/
         linters: [bodyclose, errcheck, errorlint, forbidigo, gosec, noctx, unparam, usestdlibvars]
+      # The tests name the files and environments that this helper reads and creates.
+      - path: ^internal/testutil/venv/
+        text: "G703"
+        linters: [gosec]
       # A response goes from function to function there, which the linter cannot
       # follow; the tests count what stays open.
       - path: ^mcpwire/

@@ -100,9 +100,10 @@ func (r *reader) formulas(ctx context.Context, entry string, uncalculated bool, 
 			}
 			hasFormula = hasFormula || within == "f"
 		case xml.CharData:
-			if within == "f" {
+			switch within {
+			case "f":
 				text = string(token)
-			} else if within == "v" {
+			case "v":
 				value = string(token)
 			}
 		case xml.EndElement:

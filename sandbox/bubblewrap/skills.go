@@ -76,7 +76,7 @@ func lockDir(path string, how int) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := unix.Flock(int(dir.Fd()), how); err != nil { //nolint:gosec // a descriptor is small
+	if err := unix.Flock(int(dir.Fd()), how); err != nil {
 		return nil, errors.Join(err, dir.Close())
 	}
 	return dir, nil

@@ -37,19 +37,19 @@ func readSpecFile(file string) ([]byte, error) { return ReadFile(file, "the Spec
 // ReadFile reads a user-supplied file of limited size. The second argument describes the file in error
 // messages.
 func ReadFile(file, what string) ([]byte, error) {
-	unusable := func(why string, cause error) ([]byte, error) {
-		return nil, invalid(fmt.Sprintf("%s %s %s", what, file, why), cause)
+	unusable := func(why string, cause error) error {
+		return invalid(fmt.Sprintf("%s %s %s", what, file, why), cause)
 	}
 	data, err := livefile.ReadLimited(file, maxFileSize)
 	switch info, statErr := os.Stat(file); {
 	case errors.Is(err, fs.ErrNotExist):
-		return unusable("does not exist", err)
+		return nil, unusable("does not exist", err)
 	case statErr == nil && info.IsDir() && !errors.Is(err, fs.ErrPermission):
-		return unusable("is a directory", nil)
+		return nil, unusable("is a directory", nil)
 	case err != nil:
-		return unusable("cannot be read", err)
+		return nil, unusable("cannot be read", err)
 	case len(data) > maxFileSize:
-		return unusable(fmt.Sprintf("is larger than %d bytes", maxFileSize), nil)
+		return nil, unusable(fmt.Sprintf("is larger than %d bytes", maxFileSize), nil)
 	}
 	return data, nil
 }

@@ -136,7 +136,7 @@ func readingsOf(sample []byte) (readings []reading) {
 				cost = 7
 			case r >= 'ｦ' && r <= 'ﾟ' && one.encoding == "shift_jis": // one byte each
 				cost = 6
-			case code >= one.first && code <= one.last && (byte(code) >= 0xa1 || byte(one.first) < 0xa1):
+			case code >= one.first && code <= one.last && (code&0xff >= 0xa1 || one.first&0xff < 0xa1):
 				cost = one.frequentCost
 			case unicode.Is(unicode.Han, r):
 				cost = 17

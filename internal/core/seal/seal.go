@@ -24,8 +24,8 @@ const (
 
 // The purposes of the keys whose values must be rewritten before a token key is retired.
 const (
-	TokenRecords  = "psych-go tokenstore values 1" //nolint:gosec // not a credential
-	StoredSecrets = "psych-go stored secrets 1"    //nolint:gosec // not a credential
+	TokenRecords  = "psych-go tokenstore values 1"
+	StoredSecrets = "psych-go stored secrets 1"
 )
 
 // Key encrypts and decrypts values. It is safe for concurrent use.

@@ -139,7 +139,7 @@ func (f *finder) readLinked(link string) error {
 		target, err := f.Elsewhere(link)
 		if err != nil {
 			f.warn(link, "skipped: "+errBroken.Error())
-			return nil //nolint:nilerr // as for a broken link within the source
+			return nil // as for a broken link within the source
 		}
 		if info, err := fs.Stat(target.FS, Main); err == nil && !info.IsDir() {
 			defer func(own Source) { f.Source = own }(f.Source)

@@ -67,7 +67,7 @@ type ledger struct {
 }
 
 func hash(gram string) uint16 {
-	return uint16((uint32(gram[0])<<16 | uint32(gram[1])<<8 | uint32(gram[2])) * 0x9e3779b1 >> 16) //nolint:gosec // 16 bits are left
+	return uint16((uint32(gram[0])<<16 | uint32(gram[1])<<8 | uint32(gram[2])) * 0x9e3779b1 >> 16)
 }
 
 func (l *ledger) add(e entry) {

@@ -39,7 +39,7 @@ type Env string
 func Install(tb testing.TB, requirements string, flags ...string) Env {
 	tb.Helper()
 	uv := UV(tb)
-	pinned, err := os.ReadFile(requirements) //nolint:gosec // the test names the file
+	pinned, err := os.ReadFile(requirements)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -65,7 +65,7 @@ func (l *Loading) readOfficeFile(ctx context.Context, owner memory.Scope, role m
 		return ctx.Err()
 	} else if err != nil {
 		warnings.Replace(part, err.Error())
-		return nil //nolint:nilerr // an unreadable file does not fail the request
+		return nil // an unreadable file does not fail the request
 	}
 	size := len(text)
 	if part.StoredBytes > 0 && part.StoredBytes < len(data) { // the history has shortened the file

@@ -140,9 +140,10 @@ func refundScript() func(mcptest.ModelRequest) mcptest.ModelAnswer {
 		var input string
 		turn := 0
 		for _, message := range request.Messages {
-			if message.Role == "user" {
+			switch message.Role {
+			case "user":
 				input, turn = message.Content, 0
-			} else if message.Role == "assistant" {
+			case "assistant":
 				turn++
 			}
 		}
