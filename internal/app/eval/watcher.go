@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -102,7 +103,9 @@ func (w *watcher) checkHostTools(name string) {
 
 func (w *watcher) checkResponse(response journal.ModelCallFinished) {
 	for _, warning := range response.Warnings {
-		addOnce(&w.notes, "model warning: %s", truncate.Line(warning, 300))
+		if !strings.HasSuffix(warning, gate.UnmatchedAdvice) { // a case need not list all of a server's tools
+			addOnce(&w.notes, "model warning: %s", truncate.Line(warning, 300))
+		}
 	}
 	isFallback := false
 	for _, one := range w.version.Tree() {

@@ -9,6 +9,9 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
+// UnmatchedAdvice ends each warning of [Rules.Unmatched].
+const UnmatchedAdvice = ", so it restricts nothing; check its spelling"
+
 // maxUnmatched limits the warnings of [Rules.Unmatched].
 const maxUnmatched = 10
 
@@ -30,7 +33,7 @@ func (r Rules) Unmatched(servers []journal.OfferedServer, list func() []Tool) (w
 				tools, listed = list(), true
 			}
 			if !slices.ContainsFunc(tools, func(tool Tool) bool { return tool.MayBe(pattern) }) {
-				warnings = append(warnings, fmt.Sprintf("%s: %q matches no tool of the server %s, so it restricts nothing; check its spelling",
+				warnings = append(warnings, fmt.Sprintf("%s: %q matches no tool of the server %s"+UnmatchedAdvice,
 					what, pattern, servers[i].Name))
 			}
 		}

@@ -72,7 +72,7 @@ func TestRun_KeepsStdioServerAcrossInlineDecisions(t *testing.T) {
 		s.answer("answered.*"+approvePrompt, "n not now")
 		s.answer("denied.*"+approvePrompt, "yes")
 		screen := s.exit(0)
-		contains(t, screen, "by ann", "visit number 2", "all done")
+		contains(t, screen, "by owner", "visit number 2", "all done")
 		if strings.Count(screen, "turn 1 ") != 1 {
 			t.Errorf("records were repeated:\n%s", screen)
 		}
