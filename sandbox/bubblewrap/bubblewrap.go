@@ -35,7 +35,7 @@ type Options struct {
 // Sandbox implements [sandbox.Sandbox] with bubblewrap.
 type Sandbox struct {
 	options  Options
-	packages []string
+	packages *[]string // a pointer keeps Sandbox comparable
 	// slots limits concurrent programs.
 	slots *fair.Semaphore
 	// usable is set once a test program has run successfully. Until then, the checking semaphore lets one
@@ -57,7 +57,7 @@ func New(options Options) *Sandbox {
 	// A program keeps its slot while it waits for a tool, so taking turns alone would not let other tenants start.
 	slots := fair.New(fair.Limits{Total: int64(options.Programs), HeldPerFree: 3})
 	removeAbandonedCopies()
-	return &Sandbox{options: options, packages: listPackages(options.Venv), slots: slots, checking: make(chan struct{}, 1)}
+	return &Sandbox{options: options, packages: new(listPackages(options.Venv)), slots: slots, checking: make(chan struct{}, 1)}
 }
 
 // checkTimeout limits the check of the prerequisites.
