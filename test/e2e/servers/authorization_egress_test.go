@@ -62,6 +62,8 @@ func TestRedirect_SendsNoTokenToAnotherOrigin(t *testing.T) {
 		}
 		server.On(mcptest.Any)
 		server.On(mcptest.CallOf("find"))
+		// A background listing that was redirected may still be in flight. This Run waits for it, and may share its error.
+		callOnce(t, runtime, harness.Acme, version, "crm__find")
 		checkCall(t, name+", afterwards", runtime, version, "crm__find")
 	}
 	if came := otherHost.Requests(); len(came) > 0 {
