@@ -80,6 +80,11 @@ var scenarios = []scenario{
 		s.await(func() bool { return len(s.server.Requests(mcptest.CallOf("slow"))) > 0 })
 		s.close()
 	}},
+	{name: "a durable run may finish its answer", durable: true, options: func(o *psych.Options) { o.DrainTime = time.Second }, play: func(s *faultFixture) {
+		s.start(bob, func(agent *spec.Spec) { agent.Limits.Deadline = 6 * time.Second }, "crm__slow")
+		s.await(func() bool { return len(s.server.Requests(mcptest.CallOf("slow"))) > 0 })
+		s.close()
+	}},
 	{name: "a durable run is cancelled through the store", durable: true, play: func(s *faultFixture) {
 		run := s.start(faultAnn, nil, "crm__slow")
 		s.await(func() bool { return len(s.server.Requests(mcptest.CallOf("slow"))) > 0 })
