@@ -95,6 +95,7 @@ test-slow: peers ## run all tests of the packages that test-race leaves out, suc
 .PHONY: test-releases
 test-releases: peers ## run rolling upgrades from every release, each built from git history
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -parallel 4 -timeout 30m ./test/compat
+	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -run '^TestMemory$$/ReleasedRun' ./test/memory
 
 .PHONY: test-python
 test-python: peers ## run LiteLLM and schemathesis, installed from PyPI
