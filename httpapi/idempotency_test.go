@@ -173,7 +173,18 @@ func (n *twoNodes) state() (state string) {
 		state += n.send(0, "all", "GET /v1/"+path, "").Raw
 	}
 	return state + n.must("GET /v1/schedules", "").Get("schedules.#.[id,status,input]").Raw + n.must("GET /v1/conversations", "").Get("conversations.#.title").Raw +
-		n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")#.state`).Raw
+		n.connectionStates()
+}
+
+// connectionStates returns the states of the shop's connections. A connection reports that it is ready only a moment
+// after its first call, so any other state counts only if it lasts.
+func (n *twoNodes) connectionStates() string {
+	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+		states := n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")#.state`)
+		if !states.Get(`#(!="ready")`).Exists() || time.Since(start) > 5*time.Second {
+			return states.Raw
+		}
+	}
 }
 
 // repeatCase describes how to call an operation so that it succeeds.
