@@ -11,7 +11,7 @@ import (
 )
 
 // checkDraftSpec is like checkSpec, but a draft replaces nothing. It may therefore have the name of a Spec in the
-// operator's files. It may also be the current Version unedited, whoever published that, because the tenant can already
+// operator's files. It may also be an unedited copy of the current Version from any publisher, because the tenant can already
 // run it.
 func (c Client) checkDraftSpec(tenant string, version spec.Version) (markers []journal.Resource, err error) {
 	current, definition := c.findSpec(tenant, version.Name()), version.Spec()

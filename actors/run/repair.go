@@ -48,8 +48,8 @@ func (c *callRunner) routeRequested(logged journal.Call) (route offer.Route, rep
 }
 
 // withoutEmpty handles a call that the gate refused for its arguments. If the only errors are empty optional values, as
-// in "status": "", it makes a read-only call without them. A write could affect more without a filter, so the model
-// is told what to omit, as it is unless the rules allow both forms. decide is the gate.
+// in "status": "", it makes a read-only call without them, provided that the rules allow both forms. Otherwise, and for a
+// write, which could affect more without a filter, the refusal names what to omit. decide is the gate.
 func withoutEmpty(call gate.Call, refusal gate.Decision, decide func(gate.Call) gate.Decision) (gate.Decision, []byte) {
 	rest, removed := call.Schema.WithoutEmpty(call.Arguments)
 	if rest == nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// maxPackages limits the names that the model is told.
+// maxPackages limits the package names that the model receives.
 const maxPackages = 100
 
 // Packages returns the sorted names of the packages in [Options.Venv], as they were when the sandbox was created. A
