@@ -75,7 +75,7 @@ func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	}
 }
 
-// decisionRow is a row of the supervision table in docs/guides/testing-agents.md.
+// decisionRow is a row of the supervision table in docs/internals/architecture.md.
 type decisionRow struct {
 	actor, plan, call, run string
 	decisions              []supervision.Decision
@@ -86,7 +86,7 @@ var decisionRowPattern = regexp.MustCompile("(?m)^\\| (\\w+) \\| `([^`]+)` \\| (
 func tableOfDecisions(t *testing.T) []decisionRow {
 	t.Helper()
 	var rows []decisionRow
-	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/guides/testing-agents.md"), -1) {
+	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/internals/architecture.md"), -1) {
 		rows = append(rows, decisionRow{actor: cells[1], plan: cells[2], decisions: decisionsOf(cells[3]), call: cells[4], run: cells[5]})
 	}
 	return rows
