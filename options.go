@@ -112,7 +112,7 @@ type Options struct {
 	Logger *zap.Logger
 	// OnSupervision, if set, is called when a failed actor is scheduled for a restart,
 	// restarted or stopped permanently. It runs in the supervising actor and must not block.
-	// docs/guides/testing-agents.md lists the events.
+	// docs/internals/architecture.md lists the events.
 	OnSupervision func(Supervision)
 	// TraceParent, if set, returns the W3C traceparent to send in a tool call's _meta. It must
 	// not block. Package telemetry provides one.
