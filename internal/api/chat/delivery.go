@@ -16,6 +16,7 @@ import (
 //   - With [Request.FullHistory], every complete response is noted, so that a crash cannot cause a second Run.
 
 // isLone reports whether a message is sent to a thread with neither an ID nor earlier messages.
+// Its text alone does not make it a repeat, because a user may well say "yes" twice.
 func (a *alignment) isLone() bool {
 	return a.Positional && a.Thread != "" && a.previous < 0 && !a.FullHistory
 }
