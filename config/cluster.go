@@ -21,7 +21,7 @@ type Cluster struct {
 	Advertise string `yaml:"advertise"`
 	// Control is the address of the optional control endpoint.
 	Control string `yaml:"control"`
-	// Lease is how long a node may miss renewals before it is considered dead, from 3s to 1h.
+	// Lease is how long a node may miss renewals before it is considered dead, from 3s to 1h. The default is 9s.
 	Lease time.Duration `yaml:"lease"`
 	// Etcd, if set, stores the leases instead of PostgreSQL.
 	Etcd *Etcd `yaml:"etcd"`
@@ -33,7 +33,7 @@ type Cluster struct {
 type Etcd struct {
 	// Endpoints lists at least one etcd URL.
 	Endpoints []string `yaml:"endpoints"`
-	// Prefix is the key prefix and ends with "/". The default is /psych/cluster/. Clusters with
+	// Prefix is the key prefix, which ends with "/". The default is /psych/cluster/. Clusters with
 	// different prefixes are independent.
 	Prefix string `yaml:"prefix"`
 }
@@ -42,7 +42,7 @@ type Etcd struct {
 type ClusterTLS struct {
 	// CA is the certificate authority that signs node certificates.
 	CA string `yaml:"ca"`
-	// Certificate and Key are the node's own.
+	// Certificate and Key are the paths of the node's own PEM files.
 	Certificate string `yaml:"certificate"`
 	Key         string `yaml:"key"`
 }

@@ -78,7 +78,7 @@ type Config struct {
 	Serve Serving
 	// Telemetry configures tracing.
 	Telemetry Telemetry
-	// Cluster is omitted for a standalone process.
+	// Cluster, if set, makes runtime serve a node of a cluster.
 	Cluster *Cluster
 }
 
@@ -120,18 +120,18 @@ type Approvals struct {
 	Always []string `yaml:"always" blank:"ok"`
 	// Never lists public tool names that require no approval. It takes precedence.
 	Never []string `yaml:"never" blank:"ok"`
-	// ExpireAfter is how long a suspended Run waits for a decision, from 1s to 365d.
+	// ExpireAfter is how long a suspended Run waits for a decision, from 1s to 365d. The default is 24h.
 	ExpireAfter time.Duration `yaml:"expire_after"`
 }
 
 // Catalogue limits server responses and the tool definitions sent to the model.
 type Catalogue struct {
-	// TTL is how long a tool list is cached if its server does not specify it, from 1s to 24h.
+	// TTL is how long a tool list is cached if its server does not specify it, from 1s to 24h. The default is 5m.
 	TTL time.Duration `yaml:"ttl"`
 	// BudgetChars is the size of a server's tool definitions, in characters, above which the model loads them
-	// on demand. With 0, they are always loaded on demand.
+	// on demand. The default is 20,000. With 0, they are always loaded on demand.
 	BudgetChars int `yaml:"budget_chars"`
-	// MaxResponseBytes limits one server response, from 1 KiB to 1 GiB.
+	// MaxResponseBytes limits one server response, from 1 KiB to 1 GiB. The default is 16 MiB.
 	MaxResponseBytes int64 `yaml:"max_response_bytes"`
 }
 

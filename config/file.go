@@ -248,9 +248,9 @@ type Timeouts struct {
 	// Connect limits one connection attempt or one fetch of a tool list. The default is 30s.
 	Connect time.Duration `yaml:"connect"`
 	// Call limits one tool call, unless the Spec sets a timeout for the server. By default
-	// only the Run's deadline applies.
+	// a call ends shortly before the Run's deadline.
 	Call time.Duration `yaml:"call"`
-	// Idle is how long an unused connection stays open. The default is 10m.
+	// Idle is how long an unused connection stays open. The default is 10m, or 24h in a command that prompts.
 	Idle time.Duration `yaml:"idle"`
 }
 

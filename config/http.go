@@ -12,7 +12,7 @@ import (
 
 // HTTP configures the HTTP API.
 type HTTP struct {
-	// Listen is HOST:PORT.
+	// Listen is the address of the API, as HOST:PORT.
 	Listen string `yaml:"listen"`
 	// PublicURL is the URL that browsers use. Authorizing servers in the console requires it. A
 	// trailing slash is removed.
@@ -28,8 +28,7 @@ type HTTP struct {
 	// PrincipalHeader is the header in which a token with the delegate role names the user that it acts for. The
 	// default is Psych-Principal.
 	PrincipalHeader string `yaml:"principal_header"`
-	// Rate is each tenant's sustained requests per second, and Burst its burst size. Zero selects
-	// the default.
+	// Rate is each tenant's sustained requests per second, and Burst its burst size. The defaults are 100 and 200.
 	Rate  int `yaml:"rate"`
 	Burst int `yaml:"burst"`
 	// CORS lets pages on other origins call the API.
@@ -38,12 +37,14 @@ type HTTP struct {
 
 // HTTPTLS names the server's PEM files.
 type HTTPTLS struct {
+	// Certificate and Key are the paths of the PEM files. They are reloaded when they change.
 	Certificate string `yaml:"certificate"`
 	Key         string `yaml:"key"`
 }
 
 // OIDC identifies a provider and maps its claims to callers.
 type OIDC struct {
+	// Issuer is the provider's URL, from which its signing keys are discovered.
 	Issuer string `yaml:"issuer"`
 	// Audiences lists the accepted audiences. A token must have at least one.
 	Audiences []string `yaml:"audiences"`

@@ -12,7 +12,7 @@ type Sandbox struct {
 	// Bwrap is the path of bubblewrap, and Python that of an interpreter under /usr.
 	Bwrap  string `yaml:"bwrap"`
 	Python string `yaml:"python"`
-	// Venv is the path of an optional virtual environment of that interpreter. Programs can import its packages.
+	// Venv is the path of an optional virtual environment of that interpreter, whose packages programs can import.
 	Venv string `yaml:"venv"`
 	// Cgroup is an optional cgroup v2 directory that is delegated to the process.
 	Cgroup string `yaml:"cgroup"`

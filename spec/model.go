@@ -37,6 +37,7 @@ type Model struct {
 
 // Fallback is an alternative model. An empty field has the value of the primary [Model].
 type Fallback struct {
+	// Endpoint and Model replace those of the primary model.
 	Endpoint string `yaml:"endpoint"`
 	Model    string `yaml:"model"`
 }

@@ -25,7 +25,8 @@ type Spec struct {
 	// TimeZone is the IANA zone of the time in Context, such as Europe/Berlin. A message's own zone overrides it, and
 	// the default is UTC.
 	TimeZone string `yaml:"time_zone"`
-	Model    Model  `yaml:"model"`
+	// Model is the model that the agent uses, with its settings.
+	Model Model `yaml:"model"`
 	// MCPServers lists the agent's servers. Their names must be unique.
 	MCPServers []Server `yaml:"mcp_servers" blank:"ok"`
 	// Peers lists remote A2A agents, to which the model can delegate tasks.
@@ -57,7 +58,8 @@ type Spec struct {
 	FileTools []string `yaml:"file_tools,nonnull"`
 	// CodeExecution, if set, offers the run_code tool to the model.
 	CodeExecution *CodeExecution `yaml:"code_execution"`
-	Limits        Limits         `yaml:"limits"`
+	// Limits holds the limits of each Run.
+	Limits Limits `yaml:"limits"`
 	// OutputSchema is a JSON Schema that the model's final response must match.
 	OutputSchema JSON `yaml:"output_schema"`
 }

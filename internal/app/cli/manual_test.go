@@ -71,21 +71,38 @@ func markdownTable(heading string, columns []string, rows [][]string) string {
 	return table.String()
 }
 
-var flagInUsage = regexp.MustCompile(`(?m)^ +(?:-\w, )?(--[\w-]+)`)
+const configFlag = "`--config`"
+
+var (
+	flagInUsage = regexp.MustCompile(`(?m)^ +(?:-\w, )?(--[\w-]+)`)
+	// commandName matches the start of a row's first cell, without the arguments.
+	commandName = regexp.MustCompile("^`(?:schema|[a-z]+(?: [a-z]+)*)")
+)
 
 // commandTables returns a table of the commands without subcommands, and one for each group, such as "runtime runs".
+// The sentence above them has the flags that nearly all commands accept.
 func commandTables() string {
 	columns := []string{"Command", "Purpose", "Flags"}
 	var single [][]string
 	var groups string
+	var withoutConfig []string
 	for _, command := range new(program).root().Commands() {
-		if rows := commandRows(command); command.HasSubCommands() {
+		rows := commandRows(command)
+		for _, row := range rows {
+			flags := strings.Fields(row[2])
+			if !slices.Contains(flags, configFlag) {
+				withoutConfig = append(withoutConfig, commandName.FindString(row[0])+"`")
+			}
+			row[2] = strings.Join(slices.DeleteFunc(flags, func(flag string) bool { return flag == configFlag }), " ")
+		}
+		if command.HasSubCommands() {
 			groups += markdownTable(command.CommandPath(), columns, rows)
 		} else {
 			single = append(single, rows...)
 		}
 	}
-	return markdownTable("", columns, single) + groups
+	shared := "\nEvery command accepts `--log-level` and `--log-json`, and all but these accept " + configFlag + ": " + strings.Join(withoutConfig, ", ") + ".\n"
+	return shared + markdownTable("", columns, single) + groups
 }
 
 func commandRows(command *cobra.Command) (rows [][]string) {

@@ -64,6 +64,8 @@ type fieldWriter struct {
 	constants *strings.Replacer
 	// tables lists the objects that have their own table, in order.
 	tables []fieldTable
+	// inline lists the objects whose fields follow their own row.
+	inline []fieldTable
 }
 
 type fieldTable struct {
@@ -101,10 +103,14 @@ func fieldTables(t *testing.T, schema string) string {
 	if left := regexp.MustCompile(`.*(\[[A-Z]\w+\][^(]|\b[Nn]il\b).*`).FindString(tables); left != "" {
 		t.Errorf("a description makes sense only in Go; reword its comment, or extend goWording: %s", left)
 	}
+	if row := regexp.MustCompile(`(?m)^.*\|  \|$`).FindString(tables); row != "" {
+		t.Errorf("a field has no description; give it a comment: %s", row)
+	}
 	return tables
 }
 
-// rows returns the rows of an object in the table of path. The fields of a small nested object follow it, with a prefix.
+// rows returns the rows of an object in the table of path. The fields of a small nested object follow it, with a prefix,
+// unless an earlier object has the same ones.
 func (w *fieldWriter) rows(path, prefix string, fields map[string]*fieldSchema) (rows [][]string) {
 	const maxInlineFields = 3
 	names := slices.Sorted(maps.Keys(fields))
@@ -120,7 +126,12 @@ func (w *fieldWriter) rows(path, prefix string, fields map[string]*fieldSchema) 
 		row := []string{"`" + prefix + strings.Join(group, "`, `"+prefix) + "`", field.typeName(), w.meaning(group, field)}
 		element := prefix + name + map[string]string{"list": "[]", "map": ".NAME"}[field.typeName()]
 		if len(nested) > maxInlineFields {
-			row[2] = strings.TrimSpace(row[2] + " See " + w.tableOf(path+element, nested) + ".")
+			anchor := strings.NewReplacer(".", "", "[]", "").Replace(firstWithFields(&w.tables, path+element, nested))
+			row[0], nested = "["+row[0]+"](#fields-of-"+strings.ToLower(anchor)+")", nil
+		} else if first := firstWithFields(&w.inline, path+element, nested); len(nested) > 0 && first != path+element {
+			if first != name { // a tenant's retention, for example, already names the top-level one
+				row[2] += " It has the fields of `" + strings.TrimPrefix(first, path) + "`."
+			}
 			nested = nil
 		}
 		rows = append(append(rows, row), w.rows(path, element+".", nested)...)
@@ -128,15 +139,16 @@ func (w *fieldWriter) rows(path, prefix string, fields map[string]*fieldSchema) 
 	return rows
 }
 
-// tableOf returns a link to the table of these fields. It adds that table unless another object has the same fields.
-func (w *fieldWriter) tableOf(path string, fields map[string]*fieldSchema) string {
+// firstWithFields returns the path of the first object that has these fields. If there is none, it adds this one.
+func firstWithFields(objects *[]fieldTable, path string, fields map[string]*fieldSchema) string {
 	same := func(a, b *fieldSchema) bool { return a.Description == b.Description }
-	if i := slices.IndexFunc(w.tables, func(table fieldTable) bool { return maps.EqualFunc(table.fields, fields, same) }); i >= 0 {
-		path = w.tables[i].path
-	} else {
-		w.tables = append(w.tables, fieldTable{path, fields})
+	for _, object := range *objects {
+		if maps.EqualFunc(object.fields, fields, same) {
+			return object.path
+		}
 	}
-	return fmt.Sprintf("[`%s`](#fields-of-%s)", path, strings.ToLower(strings.NewReplacer(".", "", "[]", "").Replace(path)))
+	*objects = append(*objects, fieldTable{path, fields})
+	return path
 }
 
 // goWording rewrites the phrases of a Go comment that do not apply to a file, in order.
@@ -151,7 +163,8 @@ var goWording = []struct {
 	{regexp.MustCompile(`^is (.+?) when (empty|nil|0)\b`), "defaults to $1"},
 	{regexp.MustCompile(`Nil permits all`), "If omitted, all are permitted"},
 	{regexp.MustCompile(`(when|f it is) nil\b`), "$1 omitted"},
-	{regexp.MustCompile(`^(is|are) (an? |the |how |who |where |added|required|requested|shown)`), "$2"},
+	{regexp.MustCompile(`^(is|are) (an? |the |like |allow, |how |who |where |added|required|requested|shown)`), "$2"},
+	{regexp.MustCompile(`^allow, ask or deny`), `one of "allow", "ask" and "deny"`},
 	// Names, quoted values and paths are code.
 	{regexp.MustCompile(`""|"([^" ]+)"|(^|[ (\[])(\w+_\w+|[/@][\w./*-]*[\w/]|--\w+|\*\.\w+)`), "$2`$1$3`"},
 	{regexp.MustCompile("``"), "`\"\"`"},
