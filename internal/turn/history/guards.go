@@ -28,20 +28,21 @@ type Guards struct {
 	turn int
 	// sawHistory means that Truncated covers the results of earlier Runs.
 	sawHistory bool
-	// taskFrom is [History.TaskFrom].
-	taskFrom int
+	// taskFrom and inputAt are those of [History].
+	taskFrom, inputAt int
 }
 
 // History returns the conversation of a Run, with the guards' warnings.
 func (g *Guards) History(log *journal.State) History {
-	return History{Messages: log.Conversation, Notes: g.notes, Compaction: log.Compaction, TaskFrom: g.taskFrom}
+	return History{Messages: log.Conversation, Notes: g.notes, Compaction: log.Compaction, TaskFrom: g.taskFrom, InputAt: g.inputAt}
 }
 
 // Observe must be called after each record is applied to log. It evaluates the calls of a turn once all of them
 // have finished.
 func (g *Guards) Observe(log *journal.State) {
 	if !g.sawHistory && !log.Queued { // a continued conversation may already contain truncated results
-		g.sawHistory, g.taskFrom = true, taskStart(log)
+		g.sawHistory = true
+		g.taskFrom, g.inputAt = taskStart(log)
 		g.Truncated = slices.ContainsFunc(log.Conversation, func(message model.Message) bool {
 			if message.Role != model.RoleTool || message.Skill != nil {
 				return false

@@ -20,8 +20,8 @@ type History struct {
 	Notes      map[string]string
 	Compaction journal.Compaction
 	// TaskFrom is the index of the first message of the Run's task. The next compaction keeps the user's messages from
-	// there on verbatim.
-	TaskFrom int
+	// there on verbatim. InputAt is the index of the Run's own input: the messages between the two are from earlier Runs.
+	TaskFrom, InputAt int
 }
 
 // Render returns the messages for a model. While Compaction is unchanged, a longer

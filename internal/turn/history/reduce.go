@@ -164,8 +164,11 @@ func (h History) Reduce(target int, summarize Summarizer) (journal.Compaction, e
 // Least returns the compaction of last resort. It keeps nothing of earlier Runs but their skills, no image or PDF of the
 // user, and about [LeastBytes] of the current Run's turns.
 func (h History) Least() journal.Compaction {
-	h.Compaction = h.OmitUnanswered(false) // the user's messages
-	h.Compaction = h.OmitUnanswered(false) // the tool results among them
+	h.Compaction = h.OmitUnanswered(false)    // the user's messages
+	h.Compaction = h.OmitUnanswered(false)    // the tool results among them
+	for i := h.TaskFrom; i < h.InputAt; i++ { // an earlier turn may have been answered only without these
+		h.Compaction = h.withLimits(map[int]int{i: 0})
+	}
 	first := h.TaskFrom
 	for first < len(h.Messages)-1 && !isTask(h.Messages[first]) {
 		first++

@@ -32,17 +32,17 @@ func (h *History) summarize(n int, summary string) {
 	}
 }
 
-// taskStart returns [History.TaskFrom] for a Run that has just received its history. The task includes the user's
+// taskStart returns TaskFrom and InputAt for a Run that has just received its history. The task includes the user's
 // messages directly before the input, which no model has responded to, such as those that an interrupt overtook.
-func taskStart(log *journal.State) int {
+func taskStart(log *journal.State) (from, input int) {
 	i := len(log.Conversation) - 1
 	for log.Started.Retries != "" && i > 0 && !isInput(log.Conversation[i], log.Started.Input) {
 		i-- // a retry's history contains its input
 	}
-	for i > 0 && isTask(log.Conversation[i-1]) {
+	for input = max(i, 0); i > 0 && isTask(log.Conversation[i-1]); {
 		i--
 	}
-	return max(i, 0)
+	return max(i, 0), input
 }
 
 // isInput reports whether message consists of input and any context and attachments.

@@ -247,7 +247,7 @@ func (s *simplification) historyRemedies() (remedies []remedy) {
 	if s.symptom == unaffordable {
 		return nil
 	}
-	h := &s.step.History
+	h, base := &s.step.History, &s.step.History
 	omit := func(name string, compaction journal.Compaction) remedy {
 		return remedy{name, func(context.Context) error { h.Compaction = compaction; return nil }}
 	}
@@ -257,11 +257,12 @@ func (s *simplification) historyRemedies() (remedies []remedy) {
 		remedies = append(remedies, omit("without the earlier messages that got no response", earlier))
 	case h.Size() > 2*history.LeastBytes:
 		remedies = append(remedies, remedy{"with a shorter history", s.reduceHistory})
+		base = new(*h) // its summary may quote what the model does not accept
 	case results != h.Compaction && s.symptom == rejected:
 		remedies = append(remedies, omit("without the latest tool results", results))
 	}
 	if h.Least() != h.Compaction {
-		remedies = append(remedies, remedy{"with the shortest history", func(context.Context) error { h.Compaction = h.Least(); return nil }})
+		remedies = append(remedies, remedy{"with the shortest history", func(context.Context) error { h.Compaction = base.Least(); return nil }})
 	}
 	return remedies
 }

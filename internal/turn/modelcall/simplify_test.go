@@ -174,8 +174,12 @@ func TestSimplify_ShortMessageAlwaysCompletes(t *testing.T) {
 			for h.TaskFrom = len(h.Messages); h.TaskFrom > 0 && h.Messages[h.TaskFrom-1].Role == model.RoleUser; {
 				h.TaskFrom--
 			}
-			h.Messages = append(h.Messages, input)
+			h.InputAt, h.Messages = len(h.Messages), append(h.Messages, input)
 			response, _, err := do(&step, server)
+			if err == nil && short && rapid.Bool().Draw(t, "second turn") {
+				h.Messages = append(h.Messages, model.Message{Role: model.RoleAssistant, ToolCalls: []model.ToolCall{{ID: "c"}}}, model.Message{Role: model.RoleTool, CallID: "c", Text: "found"})
+				response, _, err = do(&step, server)
+			}
 			if short && response.Text != "ok" {
 				t.Fatalf("the short message failed: %v %q", err, response.Warnings)
 			}
