@@ -12,13 +12,16 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 )
 
+// deadLetterInterval is the lifetime of the goroutine that Proto.Actor starts for a message to a stopped actor.
+const deadLetterInterval = time.Millisecond
+
 // NewSystem returns an actor system that logs to logger, omitting the message contents that Proto.Actor would
 // print. No goroutine remains after its actors have stopped and [Shutdown] is called.
 func NewSystem(logger *zap.Logger) *actor.ActorSystem {
 	config := actor.Configure(
 		actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return slog.New(redactingHandler{logger}) }),
 		actor.WithDeadLetterThrottleCount(0),
-		actor.WithDeadLetterThrottleInterval(time.Millisecond),
+		actor.WithDeadLetterThrottleInterval(deadLetterInterval),
 	)
 	system := actor.NewActorSystemWithConfig(config)
 	shrinkRegistry(system.ProcessRegistry.LocalPIDs)
@@ -44,6 +47,7 @@ func shrinkRegistry(names *actor.SliceMap) {
 func Shutdown(system *actor.ActorSystem) {
 	async.LanesOf(system).Close()
 	system.Shutdown()
+	time.Sleep(2 * deadLetterInterval)
 }
 
 // redactingHandler logs both warnings and errors from Proto.Actor at warning level, because the affected

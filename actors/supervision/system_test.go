@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"maps"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -34,4 +35,13 @@ func TestNewSystem_LogsOnlyPeerAddressAttribute(t *testing.T) {
 			t.Errorf("logged %q at level %v with %v", got.Message, got.Level, got.ContextMap())
 		}
 	}
+}
+
+// synctest fails the test if a goroutine is still blocked at its end.
+func TestShutdown_LeavesNoGoroutineAfterMessageToStoppedActor(t *testing.T) {
+	synctest.Test(t, func(*testing.T) {
+		system := supervision.NewSystem(zap.NewNop())
+		system.Root.Send(system.NewLocalPID("stopped"), "hello")
+		supervision.Shutdown(system)
+	})
 }
