@@ -119,6 +119,14 @@ func (s *survivor) must(err error) {
 	}
 }
 
+// reconnect waits until the process has reached the new primary. Until then, it rejects administrative requests at once if
+// the failover took more than two seconds.
+func (s *survivor) reconnect() {
+	s.t.Helper()
+	_, err := s.store.ServerID(s.t.Context())
+	s.must(err)
+}
+
 func (s *survivor) reach(marker rune) {
 	harness.Eventually(s.t, "the turn marked "+string(marker), func() bool { return s.model.waiting.Load() == marker })
 }
@@ -287,7 +295,10 @@ var failoverCases = map[string]failoverCase{
 	},
 	"two processes, and one erases the other's run": {
 		neighbour: true, slow: true, before: startBoth, lagging: bothReachFailover,
-		first: func(s *survivor) { s.must(s.neighbour.Admin().StartErasure(s.t.Context(), harness.Acme)) },
+		first: func(s *survivor) {
+			s.neighbour.reconnect()
+			s.must(s.neighbour.Admin().StartErasure(s.t.Context(), harness.Acme))
+		},
 		after: func(s *survivor) {
 			failsNaming(2, "c1 0")(s.neighbour)
 			s.expectErased()
@@ -441,6 +452,7 @@ func TestFailover_LostCommitsAreNotRepeated(t *testing.T) {
 				close(s.model.lagging)
 				step(c.lagging)
 				s.slow.paused.Store(true)
+				defer s.slow.paused.Store(false)
 				isWritten()
 				<-promoted
 				step(c.first)
