@@ -1,20 +1,15 @@
 package npm
 
 import (
-	"bytes"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/rogpeppe/go-internal/lockedfile"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
@@ -50,32 +45,23 @@ func install(name string, folder fs.FS) (string, error) {
 	}
 	digest := sha256.Sum256(pinned)
 	directory := filepath.Join(root, ".cache", "npm", name+"-"+hex.EncodeToString(digest[:6]))
-	if err := os.MkdirAll(directory, 0o755); err != nil {
-		return "", err
-	}
-	unlock, err := lockedfile.MutexAt(filepath.Join(directory, "lock")).Lock()
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
 	// npm writes node_modules in several steps, so a marker file records completion.
 	installed := filepath.Join(directory, "installed")
-	if _, err := os.Stat(installed); err == nil {
-		return directory, nil
-	}
-	for _, file := range []string{manifest, lock} {
-		content, err := fs.ReadFile(folder, file)
-		if err != nil {
-			return "", err
+	return directory, testenv.Once(filepath.Join(directory, "lock"), installed, func() error {
+		for _, file := range []string{manifest, lock} {
+			content, err := fs.ReadFile(folder, file)
+			if err != nil {
+				return err
+			}
+			if err := os.WriteFile(filepath.Join(directory, file), content, 0o644); err != nil {
+				return err
+			}
 		}
-		if err := os.WriteFile(filepath.Join(directory, file), content, 0o644); err != nil {
-			return "", err
+		if err := testenv.RunInstaller(installTimeout, directory, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier"); err != nil {
+			return err
 		}
-	}
-	if err := npmCI(directory); err != nil {
-		return "", err
-	}
-	return directory, os.WriteFile(installed, nil, 0o644)
+		return os.WriteFile(installed, nil, 0o644)
+	})
 }
 
 // Scripts copies scripts to a subdirectory of an [Install] directory, where they can import its packages, and
@@ -103,38 +89,19 @@ func scripts(directory string, folder fs.FS) (string, error) {
 		contents[file] = content
 		fmt.Fprintf(digest, "%q %q", file, content)
 	}
-	unlock, err := lockedfile.MutexAt(filepath.Join(directory, "lock")).Lock()
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
 	name := "scripts-" + hex.EncodeToString(digest.Sum(nil)[:6])
-	if err := os.MkdirAll(filepath.Join(directory, name), 0o755); err != nil {
-		return "", err
-	}
-	for file, content := range contents {
-		path := filepath.Join(directory, name, file)
-		if existing, err := os.ReadFile(path); err == nil && bytes.Equal(existing, content) {
-			continue // another test's server may be reading it
+	written := filepath.Join(directory, name+".written") // another test's server may be reading the files, so they are written once
+	return name, testenv.Once(filepath.Join(directory, "lock"), written, func() error {
+		if err := os.MkdirAll(filepath.Join(directory, name), 0o755); err != nil {
+			return err
 		}
-		if err := os.WriteFile(path, content, 0o644); err != nil {
-			return "", err
+		for file, content := range contents {
+			if err := os.WriteFile(filepath.Join(directory, name, file), content, 0o644); err != nil {
+				return err
+			}
 		}
-	}
-	return name, nil
-}
-
-// npmCI runs "npm ci", which installs exactly what the lock file pins.
-func npmCI(directory string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), installTimeout)
-	defer cancel()
-	command := exec.CommandContext(ctx, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier")
-	command.Dir = directory
-	command.WaitDelay = time.Second
-	if output, err := command.CombinedOutput(); err != nil {
-		return fmt.Errorf("npm ci: %w\n%s", errors.Join(err, ctx.Err()), output)
-	}
-	return nil
+		return os.WriteFile(written, nil, 0o644)
+	})
 }
 
 // moduleRoot returns the directory of the module that contains the working directory.

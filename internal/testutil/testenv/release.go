@@ -6,8 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-
-	"github.com/rogpeppe/go-internal/lockedfile"
 )
 
 // LastRelease is the commit of the newest release.
@@ -28,21 +26,13 @@ func ReleasedBinary(tb testing.TB, commit string) string {
 		return binary
 	}
 	binary := Path(".cache", "compat", "runtime-"+commit)
-	if err := os.MkdirAll(filepath.Dir(binary), 0o750); err != nil {
-		tb.Fatal(err)
-	}
-	unlock, err := lockedfile.MutexAt(binary + ".lock").Lock()
+	err := Once(binary+".lock", binary, func() error {
+		if !hasCommit(tb, commit) {
+			tb.Skipf("NOT TESTED: commit %s is not in this clone: run git fetch --unshallow or set %s", commit, variable)
+		}
+		return buildRelease(tb, commit, binary)
+	})
 	if err != nil {
-		tb.Fatal(err)
-	}
-	defer unlock()
-	if _, err := os.Stat(binary); err == nil {
-		return binary
-	}
-	if !hasCommit(tb, commit) {
-		tb.Skipf("NOT TESTED: commit %s is not in this clone: run git fetch --unshallow or set %s", commit, variable)
-	}
-	if err := buildRelease(tb, commit, binary); err != nil {
 		tb.Fatal(err)
 	}
 	return binary

@@ -6,9 +6,7 @@
 package venv
 
 import (
-	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,8 +14,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/rogpeppe/go-internal/lockedfile"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
@@ -45,10 +41,10 @@ func Install(tb testing.TB, requirements string, flags ...string) Env {
 	}
 	name := strings.TrimSuffix(filepath.Base(requirements), ".txt")
 	directory, err := cached(name, fmt.Sprint(string(pinned), flags), func(directory string) error {
-		if err := run(uv, "venv", "--no-config", "--python", interpreter, directory); err != nil {
+		if err := testenv.RunInstaller(installTimeout, "", uv, "venv", "--no-config", "--python", interpreter, directory); err != nil {
 			return err
 		}
-		return run(uv, append([]string{"pip", "install", "--no-config", "--no-deps", "--python", directory, "-r", requirements}, flags...)...)
+		return testenv.RunInstaller(installTimeout, "", uv, append([]string{"pip", "install", "--no-config", "--no-deps", "--python", directory, "-r", requirements}, flags...)...)
 	})
 	if err != nil {
 		tb.Fatalf("cannot install %s: %v", requirements, err)
@@ -61,7 +57,7 @@ func UV(tb testing.TB) string {
 	tb.Helper()
 	testenv.Program(tb, interpreter)
 	directory, err := cached("uv", installer, func(directory string) error {
-		return run(interpreter, "-m", "pip", "install", "--disable-pip-version-check", "--only-binary", ":all:", "--target", directory, installer)
+		return testenv.RunInstaller(installTimeout, "", interpreter, "-m", "pip", "install", "--disable-pip-version-check", "--only-binary", ":all:", "--target", directory, installer)
 	})
 	if err != nil {
 		testenv.Unavailable(tb, fmt.Sprintf("cannot install uv, which needs pip (Debian: python3-pip) and PyPI: %v", err))
@@ -82,36 +78,16 @@ func cached(name, key string, create func(directory string) error) (string, erro
 	}
 	digest := sha256.Sum256([]byte(python + "\n" + key))
 	directory := filepath.Join(cache, "psych-go", "python", fmt.Sprintf("%s-%x", name, digest[:6]))
-	if err := os.MkdirAll(filepath.Dir(directory), 0o750); err != nil {
-		return "", err
-	}
-	unlock, err := lockedfile.MutexAt(directory + ".lock").Lock()
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
 	installed := filepath.Join(directory, "installed")
-	if _, err := os.Stat(installed); err == nil {
-		return directory, nil
-	}
-	if err := os.RemoveAll(directory); err != nil { // left by an interrupted installation
-		return "", err
-	}
-	if err := create(directory); err != nil {
-		return "", err
-	}
-	return directory, os.WriteFile(installed, nil, 0o600)
-}
-
-func run(program string, arguments ...string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), installTimeout)
-	defer cancel()
-	command := exec.CommandContext(ctx, program, arguments...) //nolint:gosec // the installers, with the test's arguments
-	command.WaitDelay = time.Second
-	if output, err := command.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w\n%s", command, errors.Join(err, ctx.Err()), output)
-	}
-	return nil
+	return directory, testenv.Once(directory+".lock", installed, func() error {
+		if err := os.RemoveAll(directory); err != nil { // left by an interrupted installation
+			return err
+		}
+		if err := create(directory); err != nil {
+			return err
+		}
+		return os.WriteFile(installed, nil, 0o600)
+	})
 }
 
 // Program returns the path of one of the environment's programs, such as "python" or "litellm".
