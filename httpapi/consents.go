@@ -77,7 +77,7 @@ func (a *API) authorize(r request) (response, error) {
 	}
 	// First try listing tools and resuming suspended Runs, because the challenges that they get name the
 	// narrowest scopes. A full probe is the last resort.
-	target := targetOf(server)
+	target := agentrun.ProbeTarget(server)
 	target.ListOnly = true
 	page, err := a.probeForPage(ctx, r.caller.Scope, target, serverURL, proof)
 	if err == nil && page == "" {

@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/offer"
@@ -99,16 +100,9 @@ func (a *API) probe(r request) (response, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	target := targetOf(server)
+	target := agentrun.ProbeTarget(server)
 	found, err := a.Runtime.Probe(ctx, r.caller.Scope, target)
 	return response{body: report.ProbeOf(target, found, err)}, nil
-}
-
-func targetOf(server spec.Server) psych.ProbeTarget {
-	return psych.ProbeTarget{
-		Name: server.Name, URL: server.Address(), Transport: server.Transport, Credential: server.Credential, OAuth: server.OAuth,
-		Settings: &server,
-	}
 }
 
 type toolList struct {

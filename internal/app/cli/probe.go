@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
@@ -106,20 +107,13 @@ func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 	if len(found) != 1 {
 		return psych.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, terminal.Plural(len(found), "server")), nil)
 	}
-	return targetOf(found[0]), nil
+	return agentrun.ProbeTarget(found[0]), nil
 }
 
 // sameConnection reports whether two servers with one URL differ only in how an agent uses their tools.
 func sameConnection(a, b spec.Server) bool {
 	b.Name, b.URL, b.Allow, b.Optional, b.Preload, b.Resources = a.Name, a.URL, a.Allow, a.Optional, a.Preload, a.Resources
 	return reflect.DeepEqual(a, b)
-}
-
-func targetOf(server spec.Server) psych.ProbeTarget {
-	return psych.ProbeTarget{
-		Name: server.Name, URL: server.Address(), Transport: server.Transport, Credential: server.Credential, OAuth: server.OAuth,
-		Settings: &server,
-	}
 }
 
 func (p *program) probe(ctx context.Context, target psych.ProbeTarget) (psych.ProbeReport, error) {

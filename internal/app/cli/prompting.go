@@ -159,7 +159,7 @@ func (p *program) authorize(ctx context.Context, rt *deployment.Runtime, scope m
 		p.live.Follow(func(time.Time) string { return "  connecting to " + server.Name })
 		defer p.live.Leave()
 	}
-	target := targetOf(server)
+	target := agentrun.ProbeTarget(server)
 	target.ListOnly = true
 	_, _ = p.probeWith(ctx, rt, scope, target)
 }
