@@ -63,9 +63,10 @@ func (a *API) createCompletion(r request) (response, error) {
 		return response{}, invalid("Psych-History must be full, or absent")
 	}
 	parsed.Thread, parsed.FullHistory = r.Header.Get("Psych-Thread"), history == "full"
+	parsed.MarkContext(r.Header.Get("Psych-Context-End"))
 	encoder := &openaichat.Encoder{Model: parsed.Model, IncludeUsage: parsed.IncludeUsage, Structured: definition.OutputSchema != ""}
 	if parsed.Stream {
-		encoder.Events = &chat.Events{}
+		encoder.Events, encoder.Appended = &chat.Events{}, parsed.Thread != "" && parsed.EndsWithResponse
 	}
 	return a.respondToChat(r, &chatTurn{
 		Service: a.chatService(r, version), request: &parsed.Request, encoder: encoder, events: encoder.Events,

@@ -1,6 +1,7 @@
 package chat
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -151,16 +152,31 @@ func (a *alignment) previousRun(ctx context.Context) (*journal.RunInfo, error) {
 	if a.previous < 0 || a.anchor != nil && a.anchor.message > a.previous {
 		return anchored, nil
 	}
-	shown := a.Messages[a.last-1].Run
-	if a.answers(a.latest, a.previousMessage) && (shown == "" || shown == a.latest.RunID) {
+	shown := a.Messages[a.last-1]
+	if a.answers(a.latest, a.previousMessage) && (shown.Run == "" && !a.FullHistory || shown.Run == a.latest.RunID) {
 		return a.latest, nil // the search would return it first
 	}
 	responses, err := a.search(ctx, labelMessage, a.previousMessage, journal.DefaultLimit)
 	if len(responses) == 0 {
 		return anchored, err
 	}
-	// Of several responses to the previous message, continue the one that the client shows.
-	return &responses[max(0, slices.IndexFunc(responses, func(run journal.RunInfo) bool { return run.RunID == shown }))], nil
+	// Of several responses to the previous message, continue the one that the client shows, or else the newest.
+	named := cmp.Or(shown.Run, noticedRun(shown.Text))
+	i := slices.IndexFunc(responses, func(run journal.RunInfo) bool { return run.RunID == named })
+	if i < 0 && len(responses) > 1 && a.FullHistory {
+		i = slices.IndexFunc(responses, func(run journal.RunInfo) bool { return a.endsWithAnswer(ctx, shown.Text, run.RunID) })
+	}
+	return &responses[max(0, i)], nil
+}
+
+// endsWithAnswer reports whether text ends with the final answer of a Run. It is false if the Run cannot be read.
+func (s Service) endsWithAnswer(ctx context.Context, text, run string) bool {
+	summary, _ := runstore.Find(ctx, s.Runtime.Runs().Store(), run)
+	if summary == nil || summary.Finished == nil {
+		return false
+	}
+	answer := strings.TrimSpace(summary.Finished.Text)
+	return answer != "" && strings.HasSuffix(strings.TrimSpace(text), answer)
 }
 
 // predecessor returns the Run whose conversation a Run continues, or "" if there is none or it has been deleted.

@@ -38,7 +38,7 @@ func noticedRun(text string) string {
 	return ""
 }
 
-// anchor is the Run that identifies the conversation of a request without a thread.
+// anchor is the Run that a request's last assistant message names. Without a thread, it identifies the conversation.
 type anchor struct {
 	journal.RunInfo
 
@@ -52,12 +52,13 @@ type anchor struct {
 
 // findAnchor gives a request without a thread the conversation of the Run that its last assistant message names. Anyone
 // can write such a message, so a Run of another Scope or Spec counts as unknown, and the message as ordinary text.
+// In a thread, only a notice that ends the request counts, as after a chat UI's Continue button.
 func (a *alignment) findAnchor(ctx context.Context) error {
 	i := len(a.Messages) - 1
 	for i >= 0 && a.Messages[i].Role != model.RoleAssistant {
 		i--
 	}
-	if a.Thread != "" || a.Known.Run != "" || i < 0 {
+	if a.Thread != "" && i < a.last || a.Known.Run != "" || i < 0 {
 		return nil
 	}
 	run := noticedRun(a.Messages[i].Text)
@@ -104,7 +105,7 @@ func (a *alignment) atNotice(ctx context.Context) (Cursor, error) {
 	case isCurrent && len(waits) == 1 && waits[0].Kind == waitkind.Question:
 		return Cursor{Run: at.RunID, Known: at.known}, a.answerWithText(ctx, waits[0])
 	}
-	return Cursor{Run: at.RunID, Known: at.known, Observes: true}, nil
+	return Cursor{Run: at.RunID, Known: at.known, Observes: a.Thread == "", lone: a.isLone(), tracked: a.tracksDelivery(), repeated: true}, nil
 }
 
 // answerWithText answers a question with the last user message.

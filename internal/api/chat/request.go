@@ -66,6 +66,8 @@ type Message struct {
 	Files []File
 	// Run is the Run that produced an assistant message, if the message reveals it.
 	Run string
+	// context is the length of the prefix of Text that does not identify the message; see [Request.MarkContext].
+	context int
 }
 
 // File is an attachment. It is decoded only if its message starts a Run.
@@ -123,6 +125,16 @@ func (k *Known) advance(id ID) bool {
 func (r *Request) AddUserMessage(id, text string, files []File) {
 	r.Messages = append(r.Messages, Message{ID: id, Role: model.RoleUser, Text: text, Files: files})
 	r.Known, r.Replies, r.Earlier = Known{}, nil, append(r.Earlier, r.Replies...)
+}
+
+// MarkContext makes only the text after the last occurrence of end identify a message. The model still reads all of it.
+// For example, Open WebUI sends "<context>…</context> Refund it." with other passages each time, and later only "Refund it."
+func (r *Request) MarkContext(end string) {
+	for i, m := range r.Messages {
+		if at := strings.LastIndex(m.Text, end); at >= 0 && end != "" {
+			r.Messages[i].context = len(m.Text) - len(strings.TrimLeft(m.Text[at+len(end):], " \r\n"))
+		}
+	}
 }
 
 // AddInstructions appends a system message, unless it is blank.

@@ -11,7 +11,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/parallel"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -126,7 +125,6 @@ func (s Service) Stop(ctx context.Context, run string) error {
 
 // isQueued reports whether a Run waits for the earlier Runs of its conversation. It is false after an error.
 func (s Service) isQueued(ctx context.Context, run string) bool {
-	defer memory.Mark(ctx)()
 	summary, _ := runstore.Find(ctx, s.Runtime.Runs().Store(), run) // Cancel reports the store's error
 	return summary != nil && summary.Queued && summary.Finished == nil
 }
@@ -177,7 +175,7 @@ func (s Service) align(r *Request) *alignment {
 }
 
 func (m Message) digest() string {
-	values := []string{m.Text}
+	values := []string{m.Text[m.context:]}
 	for _, file := range m.Files {
 		values = append(values, file.URL, file.Base64)
 	}

@@ -20,6 +20,8 @@ type Encoder struct {
 	IncludeUsage bool
 	// Structured is set if the Spec has an output schema. The content is then the validated output alone.
 	Structured bool
+	// Appended is set if the client adds the stream to text that it already shows, so that a blank line must come first.
+	Appended bool
 
 	run     string
 	created int64
@@ -62,10 +64,10 @@ func (e *Encoder) Text(response chat.ID, delta string) {
 		e.text = delta
 		return
 	}
-	if e.response != response && e.response.Run != "" {
+	if e.response != response && e.Appended {
 		delta = "\n\n" + delta
 	}
-	e.response = response
+	e.response, e.Appended = response, true
 	e.Events.AddText(e.deltaPrefix, delta, "}}]}")
 }
 
@@ -114,7 +116,7 @@ func (e *Encoder) End(end chat.End) {
 		return
 	}
 	if content != "" {
-		if e.response.Run != "" {
+		if e.Appended {
 			content = "\n\n" + content
 		}
 		e.Events.AddText(e.deltaPrefix, content, "}}]}")

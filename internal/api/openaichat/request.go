@@ -19,6 +19,8 @@ type Request struct {
 
 	Model                string
 	Stream, IncludeUsage bool
+	// EndsWithResponse is set if the last message is the assistant's.
+	EndsWithResponse bool
 	// settings holds the fields that would change how the model responds.
 	settings []setting
 	// toolError rejects a tool that is not a function. It applies only if the Spec accepts the client's tools.
@@ -94,6 +96,7 @@ func Parse(data []byte) (*Request, error) {
 		if err := r.add(one); err != nil {
 			return nil, agentrun.Invalid("messages[%d]: %v", i, err)
 		}
+		r.EndsWithResponse = one.Role == "assistant"
 	}
 	return r, rawjson.EachMember(data, func(name, value []byte) {
 		if !slices.Contains(accepted, string(name)) && !chat.IsEmpty(value) {

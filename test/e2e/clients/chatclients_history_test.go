@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
 )
 
 const completed = journal.Status(journal.StateCompleted)
@@ -81,6 +83,86 @@ func TestFullHistory_SeparatesTitlesAndRegeneratesAfterDelivery(t *testing.T) {
 	ui.headers[3] = "all"
 	if got := ui.post("hi"); got.status != http.StatusBadRequest {
 		t.Errorf("an unknown value got %+v", got)
+	}
+}
+
+// In a chat with a document, Open WebUI puts retrieved passages before the last user message only, and retrieves them again each time.
+func TestFullHistory_IdentifiesMessageWithoutItsContext(t *testing.T) {
+	f := newChatFixture(t)
+	ui := chatUI{f, "ann", "plain", []string{"Psych-Thread", "chat-1", "Psych-History", "full", "Psych-Context-End", "</context>"}}
+	with := func(passage, text string) string { return "<context>" + passage + "</context>\n\n" + text }
+	f.model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+		if strings.HasSuffix(request.Messages[len(request.Messages)-1].Content, "\ndrop") {
+			return mcptest.Ask(mcptest.ModelCall{Name: "shop__drop", Arguments: "{}"})
+		}
+		return respond(request)
+	})
+	for _, history := range [][]string{nil, {"drop", "I read: dropped"}} {
+		waiting := ui.post(append(history, with("A", "drop"))...)
+		f.approve(waiting.run)
+		f.awaitStatus(waiting.run, completed)
+		if got := ui.post(append(history, with("B quotes </context>", "drop"))...); got.run != waiting.run || got.body != "I read: dropped" {
+			t.Errorf("after its approval, run %s got %+v", waiting.run, got)
+		}
+	}
+	exchange := with("A", "drop") + "|null|dropped|I read: dropped|"
+	if got := ui.post("drop", "I read: dropped", "drop", "I read: dropped", "history"); got.body != exchange+exchange+"history" {
+		t.Errorf("the next message read %q", got.body)
+	}
+	waiting := ui.post(with("A", "edit\ndrop"))
+	if edited := ui.post(with("A", "edited\ndrop")); edited.run == waiting.run {
+		t.Errorf("an edited message got the Run of the original: %+v", edited)
+	}
+	f.wantRuns(5)
+}
+
+// The user of a chat UI can page back to an earlier response, and write the next message there.
+func TestFullHistory_ContinuesResponseThatClientShows(t *testing.T) {
+	f := newChatFixture(t)
+	ui := chatUI{f, "ann", "plain", []string{"Psych-Thread", "chat-1", "Psych-History", "full"}}
+	notice := ui.post("drop")
+	f.approve(notice.run)
+	answer, second := ui.post("drop"), ui.post("drop")
+	for i, shown := range []string{"Looking.\n\n" + answer.body, notice.body} {
+		ui.post("drop", shown, fmt.Sprint("next ", i))
+		if _, read, _ := f.lastRequest(); !strings.HasSuffix(read, fmt.Sprint("drop|null|dropped|I read: dropped|next ", i)) {
+			t.Errorf("after %q, the model read %q", shown, read)
+		}
+	}
+	f.awaitStatus(second.run, journal.Status(journal.StateAborted))
+	for _, shown := range []string{second.body, "The user edited this."} {
+		ui.post("drop", shown, shown)
+		if _, read, _ := f.lastRequest(); !strings.Contains(read, "not made") {
+			t.Errorf("after %q, the model read %q", shown, read)
+		}
+	}
+}
+
+// A chat UI's Continue button sends the history with the notice, and appends the response to it.
+func TestNotice_AtEndOfThreadFollowsItsRun(t *testing.T) {
+	f := newChatFixture(t)
+	ui := chatUI{f, "ann", "plain", []string{"Psych-Thread", "chat-1", "Psych-History", "full"}}
+	waiting := ui.post("drop")
+	if got := ui.post("drop", waiting.body); got.run != waiting.run || got.body != waiting.body {
+		t.Errorf("while it waits, run %s got %+v", waiting.run, got)
+	}
+	for _, other := range []chatUI{{f, "bob", "plain", ui.headers}, {f, "ann", "plain", []string{"Psych-Thread", "chat-2", "Psych-History", "full"}}} {
+		if got := other.post("drop", waiting.body); got.status != http.StatusBadRequest {
+			t.Errorf("%s with %v got %+v", other.token, other.headers, got)
+		}
+	}
+	f.approve(waiting.run)
+	got := f.do("ann", completions, fmt.Sprintf(`{"model": "plain", "stream": true,
+		"messages": [{"role": "user", "content": "drop"}, {"role": "assistant", "content": %q}]}`, waiting.body), ui.headers...)
+	text := ""
+	for line := range strings.Lines(got.body) {
+		text += gjson.Get(strings.TrimPrefix(line, "data: "), "choices.0.delta.content").Str
+	}
+	if got.run != waiting.run || text != "\n\nI read: dropped" {
+		t.Errorf("after its approval, run %s got %+v", waiting.run, got)
+	}
+	if again := ui.post("drop"); again.run == waiting.run || !strings.Contains(again.body, "requires approval") {
+		t.Errorf("after its answer, run %s got %+v", waiting.run, again)
 	}
 }
 
