@@ -1379,6 +1379,7 @@ paths:
       parameters:
         - {name: Psych-Thread, in: header, schema: {type: string, maxLength: 256}, description: The client's name for the conversation}
         - {name: Psych-History, in: header, schema: {type: string, enum: [full]}, description: "The client always resends its whole history, so each first message has its own conversation"}
+        - {name: Psych-Context-End, in: header, schema: {type: string}, description: "The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message"}
         - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Disconnect"}
         - {$ref: "#/components/parameters/TimeZone"}

@@ -6321,6 +6321,8 @@ export interface operations {
                 "Psych-Thread"?: string;
                 /** @description The client always resends its whole history, so each first message has its own conversation */
                 "Psych-History"?: "full";
+                /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message */
+                "Psych-Context-End"?: string;
                 /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
                 "Idempotency-Key"?: components["parameters"]["IdempotencyKey"];
                 /** @description What happens to the Run if the client disconnects. The default is cancel, or continue with an Idempotency-Key */

@@ -431,9 +431,9 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/models/{spec}", path={"spec": spec})
         return cast(types.OpenAIModel, response.json())
 
-    async def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> dict[str, Any]:
+    async def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, psych_context_end: str | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> dict[str, Any]:
         """Send a message with the OpenAI chat completions protocol."""
-        response = await self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone})
+        response = await self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Psych-Context-End": psych_context_end, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone})
         return cast(dict[str, Any], response.json())
 
     async def run_ag_ui(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> bytes:
@@ -913,9 +913,9 @@ class Operations:
         response = self._send("GET", "/v1/models/{spec}", path={"spec": spec})
         return cast(types.OpenAIModel, response.json())
 
-    def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> dict[str, Any]:
+    def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, psych_context_end: str | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> dict[str, Any]:
         """Send a message with the OpenAI chat completions protocol."""
-        response = self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone})
+        response = self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Psych-Context-End": psych_context_end, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone})
         return cast(dict[str, Any], response.json())
 
     def run_ag_ui(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> bytes:
