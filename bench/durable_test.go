@@ -56,7 +56,10 @@ func measureDurable(t testing.TB, _ effort) []row {
 	cpu.detail += fmt.Sprintf("; the database's part is %.1f ms, and %.1f ms on DBOS", busy[0][databaseMS], busy[2][databaseMS])
 	latency := guarded("Latency of one Run alone against the last release", alone, elapsedMS, "ms")
 	latency.detail += fmt.Sprintf("; %.0f commits, and %.0f on DBOS", alone[0][commits], alone[2][commits])
-	return []row{cpu, latency, guarded("WAL bytes per Run against the last release, 32 concurrent Runs", busy, walKB, "KB")}
+	return []row{
+		cpu, latency, guarded("WAL bytes per Run against the last release, 32 concurrent Runs", busy, walKB, "KB"),
+		atMost("The same against DBOS", busy[0][walKB]/busy[2][walKB], 0.9, times).with("%.1f KB against %.1f KB", busy[0][walKB], busy[2][walKB]),
+	}
 }
 
 // durableFigures holds the figures of this tree, the last release and DBOS.

@@ -120,7 +120,7 @@ func writeVersions(t *testing.T, s store) (v1, v2 string) {
 	child.Parent, draft.Draft, call.Client = &journal.Parent{RunID: "new", Root: "new"}, true, "ide"
 
 	check(write(t, s, "old", 0, epoch, first, turn, refund, refund))
-	check(write(t, s, "old", 4, epoch.Add(2*time.Second), turn, journal.RunFinished{State: journal.StateCompleted, Text: "Your ÜBERWEISUNG\x00 is done"}))
+	check(write(t, s, "old", 4, epoch.Add(2*time.Second), turn, refund, journal.RunFinished{State: journal.StateCompleted, Text: "Your ÜBERWEISUNG\x00 is done"}))
 	check(write(t, s, "broken", 0, minute(1), first, journal.ToolCallFinished{Name: "shop__drop", Outcome: journal.OutcomeRefused},
 		journal.RunFinished{State: journal.StateFailed}))
 	check(write(t, s, "call", 0, minute(2), call, refund, completed))

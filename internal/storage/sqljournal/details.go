@@ -18,7 +18,9 @@ type detailRows struct {
 const (
 	addLabels = `INSERT INTO psych_journal.run_labels (run, label, tenant, started_at)
 		SELECT own.id, pair.value->>1, own.tenant, own.started_at FROM `
-	addLabelsEnd = ` WHERE TRUE ON CONFLICT DO NOTHING`
+	// With ON CONFLICT, PostgreSQL would write a second log record for each row. No other transaction can add the label
+	// meanwhile: an append has taken the Run's next sequence number, and a backfill has locked the Run.
+	onlyNewLabels = ` WHERE pair.value->>1 NOT IN (SELECT label FROM psych_journal.run_labels WHERE run = own.id) GROUP BY 1, 2, 3, 4`
 
 	addEndings = `INSERT INTO psych_journal.run_endings (run, turns, answer)
 		SELECT own.id, (SELECT count(*) FROM psych_journal.records WHERE run = own.id AND type LIKE 'model_call_finished%'), pair.value->>1 FROM `
@@ -53,7 +55,7 @@ func (r *detailRows) add(runID string, details runindex.Details) {
 func (r *detailRows) statements(d Dialect) (statements []Statement) {
 	if len(r.labels) > 0 {
 		statements = append(statements, Statement{
-			d.Pick(addLabels+sqlitePairs+addLabelsEnd, addLabels+postgresPairs+addLabelsEnd), []any{pairsArg(r.labels)},
+			d.Pick(addLabels+sqlitePairs+` WHERE TRUE ON CONFLICT DO NOTHING`, addLabels+postgresPairs+onlyNewLabels), []any{pairsArg(r.labels)},
 		})
 	}
 	if len(r.endings) > 0 {
