@@ -118,11 +118,19 @@ func (w *watcher) charge(ctx context.Context, record journal.Record) error {
 }
 
 func (h *Hub) watch(ctx context.Context, id string, w *watcher) error {
+	// changed carries every reason to wake up, because a select for each delta would cost more.
 	changed := make(chan struct{}, 1)
-	run := h.subscribe(id, func() {
+	wake := func() {
 		select {
 		case changed <- struct{}{}:
 		default:
+		}
+	}
+	run := h.subscribe(id, func(mayWait bool) {
+		if mayWait {
+			h.batch.add(wake)
+		} else {
+			wake()
 		}
 	})
 	defer h.unsubscribe(run)
@@ -148,8 +156,9 @@ func (h *Hub) watch(ctx context.Context, id string, w *watcher) error {
 	defer run.watchers.Add(-1)
 	interval := minPoll
 	w.activeAt = time.Now()
-	poll := time.NewTimer(interval)
+	poll := time.AfterFunc(interval, wake)
 	defer poll.Stop()
+	defer context.AfterFunc(ctx, wake)()
 	for err == nil {
 		active, open := w.deliver(ctx, records, now)
 		if !open {
@@ -161,16 +170,16 @@ func (h *Hub) watch(ctx context.Context, id string, w *watcher) error {
 		if now.seq == w.seq && !w.suspended {
 			interval = backupPoll
 		}
-		poll.Reset(interval)
 		idle := false
 		if !more {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-changed:
-			case <-poll.C:
-				idle, interval = true, min(interval*5/4, maxPoll)
+			poll.Reset(interval)
+			<-changed
+			if idle = !poll.Stop(); idle {
+				interval = min(interval*5/4, maxPoll)
 			}
+		}
+		if ctx.Err() != nil {
+			return nil
 		}
 		now = current()
 		if records = w.fromMemory(now.log); len(records) > 0 {

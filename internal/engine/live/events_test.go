@@ -189,3 +189,47 @@ func TestEvents_EndWhenTheStoreHasLostTheLastRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestEvents_BatchOnlyTheLaterDeltasOfABusyHub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newLocalRun()
+		expect := r.watch(t, r.hub)
+		// after publishes a change once the watcher is waiting, and checks how long its event takes.
+		after := func(pause, want time.Duration, publish func(), kind journal.Type, text string) {
+			t.Helper()
+			published := time.Now().Add(pause)
+			time.AfterFunc(pause, publish)
+			if expect(kind, text); time.Since(published) != want {
+				t.Errorf("%s %q took %v, want %v", kind, text, time.Since(published), want)
+			}
+		}
+		say := func(text string) func() { return func() { r.Text(text) } }
+		const soon = time.Millisecond
+		after(soon, 0, say("first"), TextDelta, "first")
+		after(soon, 0, say("alone"), TextDelta, "alone")
+		time.AfterFunc(2*soon, say("c"))
+		after(soon, batchInterval-soon, say("b"), TextDelta, "bc")
+		after(soon, 0, r.Reset, TextReset, "")
+		after(soon, 0, say("again"), TextDelta, "again")
+		after(soon, 0, func() { r.record(journal.ModelCallFinished{Text: "again"}) }, journal.TypeModelCallFinished, "")
+	})
+}
+
+func TestEvents_EndAsSoonAsTheContextIsCancelled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, started := newLocalRun(), time.Now()
+		read := func(_ context.Context, after int64, _ journal.Detail) ([]journal.Record, bool, error) {
+			return r.log[after:], false, nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 1234*time.Millisecond)
+		defer cancel()
+		for _, err := range r.hub.Events(ctx, read, runID, 0, journal.DetailWhole) {
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		if took := time.Since(started); took != 1234*time.Millisecond {
+			t.Errorf("the stream ended after %v", took)
+		}
+	})
+}

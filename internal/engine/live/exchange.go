@@ -56,7 +56,7 @@ func (e *exchange) onRequest(peer string, request *messages.WatchRun) (first boo
 	watch, known := e.watches[key]
 	if !known {
 		watch = &peerWatch{}
-		watch.run = e.hub.subscribe(key.run, func() {
+		watch.run = e.hub.subscribe(key.run, func(bool) {
 			if watch.armed.Swap(false) {
 				e.wake(key)
 			}

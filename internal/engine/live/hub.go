@@ -1,8 +1,10 @@
 package live
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Hub connects the publishers and watchers of one process. The zero value is ready to use.
@@ -11,6 +13,7 @@ type Hub struct {
 	topics map[string]*topic
 	// onWatch, if set, is called when a Run gets its first watcher in this process.
 	onWatch atomic.Pointer[func(id string)]
+	batch   batch
 }
 
 // topic is the shared state of one Run. It exists while it has references.
@@ -28,13 +31,13 @@ type topic struct {
 	// local is set if a publisher in this process has updated the state. Otherwise the state is a copy from a
 	// peer, and is not relayed again.
 	local     bool
-	listeners map[*subscription]struct{}
+	listeners []*subscription
 }
 
 // subscription is a reference to a topic whose notify function is called after each change.
 type subscription struct {
 	*topic
-	notify func()
+	notify func(mayWait bool)
 }
 
 func (h *Hub) acquire(id string) *topic {
@@ -45,7 +48,7 @@ func (h *Hub) acquire(id string) *topic {
 		if h.topics == nil {
 			h.topics = map[string]*topic{}
 		}
-		t = &topic{id: id, listeners: map[*subscription]struct{}{}}
+		t = &topic{id: id}
 		h.topics[id] = t
 	}
 	t.references++
@@ -88,18 +91,18 @@ func (h *Hub) Watched() (ids []string) {
 	return ids
 }
 
-// subscribe registers notify, which must neither block nor use the topic.
-func (h *Hub) subscribe(id string, notify func()) *subscription {
+// subscribe registers notify, which must neither block nor use the topic. mayWait is set if a response's text has continued.
+func (h *Hub) subscribe(id string, notify func(mayWait bool)) *subscription {
 	s := &subscription{h.acquire(id), notify}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.listeners[s] = struct{}{}
+	s.listeners = append(s.listeners, s)
 	return s
 }
 
 func (h *Hub) unsubscribe(s *subscription) {
 	s.mu.Lock()
-	delete(s.listeners, s)
+	s.listeners = slices.DeleteFunc(s.listeners, func(one *subscription) bool { return one == s })
 	s.mu.Unlock()
 	h.release(s.topic)
 }
@@ -108,12 +111,11 @@ func (h *Hub) unsubscribe(s *subscription) {
 func (t *topic) update(local bool, change func(*state)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	before := t.state.text.Len()
 	change(&t.state)
-	if t.local = t.local || local; len(t.listeners) == 0 { // cheaper than starting an iteration
-		return
-	}
-	for listener := range t.listeners {
-		listener.notify()
+	t.local = t.local || local
+	for _, listener := range t.listeners {
+		listener.notify(0 < before && before < t.state.text.Len())
 	}
 }
 
@@ -121,4 +123,34 @@ func (t *topic) snapshot() snapshot {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.state.snapshot()
+}
+
+// batchInterval is the time between batches, and so the longest delay that they add.
+const batchInterval = 5 * time.Millisecond
+
+// batch wakes the watchers of a busy process together, because waking a thread for each text delta costs more than
+// sending the delta. For example, 300 Runs with 40 deltas per second wake 60 watchers at a time.
+type batch struct {
+	mu sync.Mutex
+	// due is the earliest time of the next batch. It has passed if no Run has been streaming.
+	due     time.Time
+	waiting []func()
+}
+
+// add makes the next batch call wake, which must not block.
+func (b *batch) add(wake func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting = append(b.waiting, wake); len(b.waiting) == 1 {
+		time.AfterFunc(time.Until(b.due), b.flush)
+	}
+}
+
+func (b *batch) flush() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, wake := range b.waiting {
+		wake()
+	}
+	b.due, b.waiting = time.Now().Add(batchInterval), b.waiting[:0]
 }
