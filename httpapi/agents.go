@@ -155,7 +155,7 @@ func (a *API) streamA2A(w http.ResponseWriter, r request, call *a2aserver.Call, 
 				_, shown := a.prepareA2AError(w, r, err)
 				*event = call.Failure(shown)
 			}
-			stream.printf("data: %s\n\n", visible.JSON(*event))
+			fmt.Fprintf(stream, "data: %s\n\n", visible.JSON(*event))
 			*event = nil
 		}
 	})

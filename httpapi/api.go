@@ -201,7 +201,7 @@ func New(options Options) *API {
 	a.streaming, a.endStreams = context.WithCancel(context.Background())
 	a.listings, a.errorWriters = newLimits(listingRate, listingBurst), map[string]errorWriter{}
 	a.validating, a.prefix = newValidationTurns(), a.pathPrefix()
-	a.authority = accesswatch.Authority{Authenticate: a.identify, Refuse: a.writeError}
+	a.authority = accesswatch.Authority{Authenticate: a.identify, OnlyReads: true, Refuse: a.writeError}
 	if stored, ok := options.Access.(registry.Authenticator); ok {
 		a.authority.Erasures = stored.Registry
 	}

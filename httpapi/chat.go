@@ -195,7 +195,7 @@ func (a *API) followChat(w http.ResponseWriter, r request, turn *chatTurn) (end 
 		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
 			end, err = turn.Follow(ctx, turn.cursor, turn.encoder, func() {
 				if events := turn.events.Take(); len(events) > 0 {
-					stream.printf("%s", events)
+					_, _ = stream.Write(events) // a failed write cancels ctx
 				}
 			})
 		})

@@ -42,13 +42,13 @@ func (a *API) serveSSE(ctx context.Context, w http.ResponseWriter, produce func(
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // disables nginx's response buffering
 	stream := &sseWriter{w: w, cancel: cancel}
-	stream.printf(comment)
+	fmt.Fprint(stream, comment)
 	beats := time.Tick(heartbeat)
 	beating.Go(func() {
 		for {
 			select {
 			case <-beats:
-				stream.printf(comment)
+				fmt.Fprint(stream, comment)
 			case <-ctx.Done():
 				return
 			}
@@ -65,18 +65,20 @@ func (s *sseWriter) record(record journal.Record) {
 func (s *sseWriter) event(idLine string, name journal.Type, value any) {
 	data, err := json.Marshal(value) // has no line breaks
 	if err != nil {
-		s.printf(": cannot encode an event\n\n")
+		fmt.Fprint(s, ": cannot encode an event\n\n")
 		return
 	}
-	s.printf("%sevent: %s\ndata: %s\n\n", idLine, name, visible.JSON(data))
+	fmt.Fprintf(s, "%sevent: %s\ndata: %s\n\n", idLine, name, visible.JSON(data))
 }
 
-func (s *sseWriter) printf(format string, arguments ...any) {
+// Write sends whole events.
+func (s *sseWriter) Write(events []byte) (n int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	controller := http.NewResponseController(s.w)
 	_ = controller.SetWriteDeadline(time.Now().Add(streamWriteTimeout)) // not every writer supports it
-	if _, err := fmt.Fprintf(s.w, format, arguments...); err != nil || controller.Flush() != nil {
+	if n, err = s.w.Write(events); err != nil || controller.Flush() != nil {
 		s.cancel()
 	}
+	return n, err
 }

@@ -54,30 +54,17 @@ func (e *Endpoint) attempt(ctx context.Context, call *Call) *Fault {
 	}
 	used := account.Used()
 	pausing, _ := answer.(pauser)
-	answer = limitedAnswer{answer, account, used}
-	if observer := provider.ObserverFrom(ctx); observer != nil {
+	observer := provider.ObserverFrom(ctx)
+	if observer != nil {
 		address, _, _ := strings.Cut(e.url, "?") // the query may hold a key
 		observer.Sending(address)
-		answer = observedAnswer{answer, observer}
 	}
-	failed = e.exchange(ctx, call, key, answer, pausing)
+	failed = e.exchange(ctx, call, key, &limitedAnswer{answer, account, used, observer}, pausing)
 	if failed != nil {
 		account.RefundTo(used)
 		e.redact(failed, key.Reveal())
 	}
 	return failed
-}
-
-// observedAnswer reports each event before decoding it.
-type observedAnswer struct {
-	Answer
-	observer provider.Observer
-}
-
-// Take implements [Answer].
-func (a observedAnswer) Take(data []byte, onText func(string)) (over bool, failed *Fault) {
-	a.observer.Chunk(data)
-	return a.Answer.Take(data, onText)
 }
 
 func (e *Endpoint) credential(ctx context.Context) (secret.Text, *Fault) {
@@ -330,10 +317,15 @@ type limitedAnswer struct {
 	account *memory.Account
 	// used is what account had used before the response.
 	used int64
+	// observer, which may be nil, receives each event before it is decoded.
+	observer provider.Observer
 }
 
 // Take implements [Answer].
-func (a limitedAnswer) Take(data []byte, onText func(string)) (over bool, failed *Fault) {
+func (a *limitedAnswer) Take(data []byte, onText func(string)) (over bool, failed *Fault) {
+	if a.observer != nil {
+		a.observer.Chunk(data)
+	}
 	over, failed = a.Answer.Take(data, onText)
 	content := 0
 	if metered, ok := a.Answer.(interface{ ContentBytes() int }); ok {

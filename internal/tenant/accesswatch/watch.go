@@ -56,6 +56,8 @@ type Authority struct {
 	// Authenticate is called repeatedly for one request; see [IsRecheck]. An error of kind
 	// [failure.KindAccessDenied] is final, and any other is retried.
 	Authenticate func(*http.Request) (access.Caller, error)
+	// OnlyReads specifies that Authenticate never changes the request, so that each check needs no copy.
+	OnlyReads bool
 	// Refuse writes an error response.
 	Refuse func(http.ResponseWriter, *http.Request, error)
 	// Erasures may be nil.
@@ -201,7 +203,7 @@ func (w *watch) verify(a *admission) error {
 	defer time.AfterFunc(outageLimit, func() { w.end(errUnverified) }).Stop()
 	for w.detached.Err() == nil {
 		start := time.Now()
-		switch err := a.recheck(a.request.Clone(a.request.Context())); {
+		switch err := a.recheck(a.request); {
 		case err == nil:
 			a.checkedAt = time.Now()
 			a.fastest = min(a.fastest, a.checkedAt.Sub(start))
@@ -220,6 +222,9 @@ func (a *admission) recheck(r *http.Request) (err error) {
 			err = errors.New("the authenticator panicked")
 		}
 	}()
+	if !a.OnlyReads {
+		r = r.Clone(r.Context())
+	}
 	caller, err := a.Authenticate(r)
 	switch {
 	case failure.KindOf(err) == failure.KindAccessDenied:
