@@ -42,6 +42,7 @@ func TestPostgres(t *testing.T) {
 		TestResult_PrecedesNextMessage,
 		TestResult_ReplacesContextAndTools,
 		TestFullHistory_SeparatesTitlesAndRegeneratesAfterDelivery,
+		TestFullHistory_ContinuesResponseThatClientShows,
 		TestNotice_ContinuesConversationWithoutThread,
 		TestNotice_OfAnotherScopeOrSpecIsPlainText,
 	} {
