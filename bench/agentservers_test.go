@@ -155,29 +155,21 @@ func (m *agentModel) turnOf(body []byte) (turn int, err error) {
 	return turn, nil
 }
 
-// stream flushes each chunk separately. A chunk has the members that OpenAI sends.
 func (m *agentModel) stream(w http.ResponseWriter, turn int) {
-	w.Header().Set("Content-Type", "text/event-stream")
-	send := func(usage, choice string) {
-		fmt.Fprintf(w, `data: {"id":"chatcmpl-0123456789abcdefghijklmnopqrs","object":"chat.completion.chunk","created":1780000000,"model":"none",`+
-			`"service_tier":"default","system_fingerprint":null,"usage":%s,"choices":[%s],"obfuscation":"0123456"}`+"\n\n", usage, choice)
-		w.(http.Flusher).Flush()
-	}
-	delta := func(members string) { send("null", `{"index":0,"delta":{`+members+`},"finish_reason":null}`) }
-	delta(`"role":"assistant","content":""`)
+	chunks := newChunkWriter(w)
 	for i := range m.chunks {
 		time.Sleep(m.interval)
 		token := agentToken
 		if m.tokens != nil {
 			token = m.tokens[i]
 		}
-		delta(`"content":"` + token + `"`)
+		chunks.delta(`"content":"` + token + `"`)
 	}
 	reason := "stop"
 	if turn < m.turns {
 		reason = "tool_calls"
 		for i := range m.calls {
-			delta(fmt.Sprintf(`"tool_calls":[{"index":%d,"id":"call_%d_%d","type":"function","function":{"name":"s__find_%d","arguments":%q}}]`,
+			chunks.delta(fmt.Sprintf(`"tool_calls":[{"index":%d,"id":"call_%d_%d","type":"function","function":{"name":"s__find_%d","arguments":%q}}]`,
 				i, turn, i, (turn*m.calls+i)%m.tools, fmt.Sprintf(agentArguments, turn*m.calls+i)))
 		}
 		time.Sleep(m.pause)
@@ -185,7 +177,31 @@ func (m *agentModel) stream(w http.ResponseWriter, turn int) {
 	m.mu.Lock()
 	m.responded = time.Now()
 	m.mu.Unlock()
-	send("null", `{"index":0,"delta":{},"finish_reason":"`+reason+`"}`)
-	send(`{"prompt_tokens":6000,"completion_tokens":300,"total_tokens":6300}`, "")
-	fmt.Fprint(w, "data: [DONE]\n\n")
+	chunks.finish(reason, 6000)
+}
+
+// chunkWriter streams a chat completion. It flushes each chunk separately, and a chunk has the members that OpenAI sends.
+type chunkWriter struct{ w http.ResponseWriter }
+
+func newChunkWriter(w http.ResponseWriter) chunkWriter {
+	w.Header().Set("Content-Type", "text/event-stream")
+	c := chunkWriter{w}
+	c.delta(`"role":"assistant","content":""`)
+	return c
+}
+
+func (c chunkWriter) send(usage, choice string) {
+	fmt.Fprintf(c.w, `data: {"id":"chatcmpl-0123456789abcdefghijklmnopqrs","object":"chat.completion.chunk","created":1780000000,"model":"none",`+
+		`"service_tier":"default","system_fingerprint":null,"usage":%s,"choices":[%s],"obfuscation":"0123456"}`+"\n\n", usage, choice)
+	c.w.(http.Flusher).Flush()
+}
+
+func (c chunkWriter) delta(members string) {
+	c.send("null", `{"index":0,"delta":{`+members+`},"finish_reason":null}`)
+}
+
+func (c chunkWriter) finish(reason string, promptTokens int) {
+	c.send("null", `{"index":0,"delta":{},"finish_reason":"`+reason+`"}`)
+	c.send(fmt.Sprintf(`{"prompt_tokens":%d,"completion_tokens":300,"total_tokens":%d}`, promptTokens, promptTokens+300), "")
+	fmt.Fprint(c.w, "data: [DONE]\n\n")
 }

@@ -1,0 +1,261 @@
+package bench_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+)
+
+var _ = registerGroup("servers", measureServers)
+
+// measureServers compares runtime serve with Python servers on one job, a durable, streamed chat.
+func measureServers(tb testing.TB, _ effort) []row {
+	t := tb.(*testing.T)
+	all, variants := contestants(t)
+	database := startDatabase(t)
+	var cpu, memory, firstText, stored, crashes []row
+	t.Run("cpu", func(t *testing.T) { cpu = measureJobCPU(t, all) })
+	t.Run("memory", func(t *testing.T) { memory = measureJobMemory(t, database, all) })
+	t.Run("first", func(t *testing.T) { firstText = measureFirstText(t, database, all) })
+	var untimed sync.WaitGroup
+	untimed.Go(func() {
+		t.Run("stored", func(t *testing.T) { stored = measureJobStorage(t, database, slices.Concat(all, variants)) })
+	})
+	if len(all) > 1 { // CI does not wait for leases to expire
+		untimed.Go(func() { t.Run("crashes", func(t *testing.T) { crashes = measureCrashes(t, database, all) }) })
+	}
+	untimed.Wait()
+	return slices.Concat(cpu, memory, firstText, stored, crashes)
+}
+
+// againstBest returns the row of the first contestant's value against the lowest of the others'. Without others, it returns none.
+func againstBest(measure string, target float64, all []contestant, figures func(side int) (value float64, detail string)) []row {
+	values, details := make([]float64, len(all)), make([]string, len(all))
+	for i, c := range all {
+		values[i], details[i] = figures(i)
+		details[i] = c.name + ": " + details[i]
+	}
+	if len(all) == 1 {
+		return nil
+	}
+	return []row{atMost(measure, values[0]/slices.Min(values[1:]), target, times).with("%s", strings.Join(details, "<br>"))}
+}
+
+// eachContestant measures all contestants concurrently.
+func eachContestant(t *testing.T, all []contestant, measure func(t *testing.T, side int)) {
+	var running sync.WaitGroup
+	for i, c := range all {
+		running.Go(func() { t.Run(c.name, func(t *testing.T) { measure(t, i) }) })
+	}
+	running.Wait()
+}
+
+func measureJobCPU(t testing.TB, all []contestant) []row {
+	chats, interval := sized(2, 20), sized(0, deltaInterval)
+	var sides []func() []float64
+	for _, c := range all {
+		database := startDatabase(t) // in a shared one, an idle side's polls would count as another's
+		s := c.on(t, database.Database(), newJobPeers(t))
+		s.load(chats, 2, 0) // warm-up
+		s.peers.pace(func(jobStep, int) { time.Sleep(interval) })
+		sides = append(sides, func() []float64 {
+			own, postgres := s.cpu(), database.cpu(t)
+			kilobytes, deltas := s.load(chats, 2, 20*interval)
+			own, postgres = s.cpu()-own, database.cpu(t)-postgres
+			return []float64{(own + postgres).Seconds() * 1000 / float64(chats), postgres.Seconds() * 1000 / float64(chats), kilobytes, deltas}
+		})
+	}
+	medians := effort{rounds: sized(1, 3)}.alternateAll(sides...)
+	return againstBest("CPU per chat, including the database's, against the best Python server", 0.1, all, func(side int) (float64, string) {
+		m := medians[side]
+		if math.Abs(m[2]/medians[0][2]-1) > 0.05 {
+			t.Errorf("model requests differ by more than 5%%: %.1f KB per chat on %s against %.1f KB", m[2], all[side].name, medians[0][2])
+		}
+		return m[0], fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f KB of model requests, %.0f text events", m[0], m[1], m[2], m[3])
+	})
+}
+
+// measureJobMemory holds each chat in the middle of its first answer, until all have reached that point.
+func measureJobMemory(t *testing.T, database *databaseServer, all []contestant) []row {
+	chats := sized(3, 200)
+	idle, busy := make([]float64, len(all)), make([]float64, len(all))
+	for i, c := range all {
+		t.Run(c.name, func(t *testing.T) { // one at a time, so that they share no pages
+			s := c.on(t, database.Database(), newJobPeers(t))
+			s.load(1, 2, 0)
+			var err error
+			idle[i], err = s.memory()
+			must(t, err)
+			var waiting atomic.Int64
+			measured := make(chan struct{})
+			s.peers.pace(func(step jobStep, delta int) {
+				if step.turn != jobTurns || delta != 50 {
+					return
+				}
+				if waiting.Add(1) == int64(chats) {
+					time.Sleep(sized(0, time.Second)) // the server reads the deltas that were sent
+					busy[i], err = s.memory()
+					close(measured)
+				}
+				select {
+				case <-measured:
+				case <-t.Context().Done():
+				}
+			})
+			s.load(chats, 2, 0)
+			<-measured
+			must(t, err)
+		})
+	}
+	return againstBest("Memory at 200 concurrent chats, against the best", 0.25, all, func(side int) (float64, string) {
+		return busy[side], fmt.Sprintf("%.0f MB, and %.0f MB after one chat", busy[side], idle[side])
+	})
+}
+
+func measureFirstText(t testing.TB, database *databaseServer, all []contestant) []row {
+	var sides []func() []float64
+	for _, c := range all {
+		relay := nettest.NewPostgresRelay(t, database.Database())
+		s := c.on(t, relay.URL, newJobPeers(t))
+		s.load(sized(1, 10), 2, 0) // opens connections and prepares statements
+		relay.SetRoundTrip(5 * time.Millisecond)
+		s.peers.pace(func(step jobStep, delta int) {
+			if step.turn == 0 && delta == 1 { // later deltas do not compete with the first
+				time.Sleep(sized(0, deltaInterval))
+			}
+		})
+		sides = append(sides, func() []float64 {
+			replies, err := s.chat(t.Context(), 2)
+			must(t, err)
+			s.peers.expectWork(1)
+			return []float64{replies[0].firstText.Seconds() * 1000, replies[1].firstText.Seconds() * 1000}
+		})
+	}
+	medians := effort{rounds: sized(1, 9)}.alternateAll(sides...)
+	return againstBest("Time until the first text with the database 5 ms away, against the best", 0.33, all, func(side int) (float64, string) {
+		first, followUp := medians[side][0], medians[side][1]
+		return first + followUp, fmt.Sprintf("%.1f ms for the first message, %.1f ms for the follow-up", first, followUp)
+	})
+}
+
+func measureJobStorage(t *testing.T, database *databaseServer, all []contestant) []row {
+	chats := sized(1, 2)
+	kilobytes := make([]float64, len(all))
+	eachContestant(t, all, func(t *testing.T, side int) {
+		s := all[side].on(t, database.Database(), newJobPeers(t))
+		db, err := sql.Open("pgx", s.database)
+		must(t, err)
+		defer db.Close()
+		size := func() (bytes float64) {
+			var tables string
+			must(t, db.QueryRowContext(t.Context(), `SELECT string_agg(relid::regclass::text, ',') FROM pg_stat_user_tables`).Scan(&tables))
+			_, err := db.ExecContext(t.Context(), `VACUUM FULL `+tables)
+			must(t, err)
+			must(t, db.QueryRowContext(t.Context(), `SELECT sum(pg_total_relation_size(relid))::float8 FROM pg_stat_user_tables`).Scan(&bytes))
+			return bytes
+		}
+		s.load(1, 2, 0) // stores what all chats share, such as tool definitions
+		before := size()
+		s.load(chats, sized(4, 50), 0)
+		kilobytes[side] = (size() - before) / 1000 / float64(chats)
+	})
+	return againstBest("Bytes stored by a chat of 50 messages, against the best", 0.5, all, func(side int) (float64, string) {
+		return kilobytes[side], fmt.Sprintf("%.0f KB", kilobytes[side])
+	})
+}
+
+const chatsPerCrash = 8
+
+func measureCrashes(t *testing.T, database *databaseServer, all []contestant) []row {
+	kills := sized(1, 10)
+	faults, details := make([]int, len(all)), make([]string, len(all))
+	eachContestant(t, all, func(t *testing.T, side int) {
+		// The peers count model responses and calls, and the server is killed during a seeded one of them.
+		var countdown atomic.Int64
+		due := make(chan struct{}, 1)
+		count := func() {
+			if countdown.Add(-1) == 0 {
+				due <- struct{}{}
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		peers := newJobPeers(t)
+		peers.crashes, peers.duringCall = true, count
+		peers.pace(func(_ jobStep, delta int) {
+			if delta == 10 {
+				count()
+			}
+		})
+		s, random, lost := all[side].on(t, database.Database(), peers), rand.New(rand.NewPCG(1, 2)), 0
+		for range kills {
+			countdown.Store(1 + random.Int64N(chatsPerCrash*(2*jobTurns+2)))
+			lost += s.crashOnce(due, time.Duration(random.Int64N(int64(100*time.Millisecond))))
+		}
+		peers.mu.Lock()
+		defer peers.mu.Unlock()
+		chats, repeated := kills*chatsPerCrash, peers.repeatedCalls()
+		faults[side] = repeated + lost
+		details[side] = fmt.Sprintf("%s: %d of %d writes repeated, %d of %d chats lost; %d outcomes unknown, %d writes never sent",
+			s.name, repeated, chats*jobTurns, lost, chats, len(peers.unknown), chats*jobTurns-len(peers.calls))
+	})
+	return []row{{
+		measure: "Writes repeated and chats lost over ten `kill -9`", value: float64(faults[0]), unit: "in all", target: "none",
+		load: float64(1 + faults[0]), detail: strings.Join(details, "<br>"),
+	}}
+}
+
+// crashOnce starts chats, kills the server a delay after it is due, and starts it again. It returns how many chats did not finish.
+func (s *jobSide) crashOnce(due <-chan struct{}, delay time.Duration) int {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 90*time.Second)
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	defer cancel()
+	var lost atomic.Int64
+	for i := range chatsPerCrash {
+		clients.Go(func() {
+			time.Sleep(time.Duration(i) * 25 * time.Millisecond)
+			if err := s.chatWithRetries(ctx); err != nil {
+				s.t.Logf("%s lost a chat: %v", s.name, err)
+				lost.Add(1)
+			}
+		})
+	}
+	select {
+	case <-due:
+	case <-ctx.Done():
+		s.t.Fatalf("%s stalled before it was killed", s.name)
+	}
+	time.Sleep(delay)
+	s.kill()
+	s.launch()
+	clients.Wait()
+	return int(lost.Load())
+}
+
+// chatWithRetries is a client that sends a message again, with the same idempotency key, if its response is interrupted.
+func (s *jobSide) chatWithRetries(ctx context.Context) error {
+	number, previous := int(s.chats.Add(1)), ""
+	for message, retry := 0, false; message < 2; {
+		switch reply, err := sendJobMessage(ctx, s.server.Load(), jobStep{chat: number, message: message}, previous, retry); {
+		case err == nil:
+			message, previous, retry = message+1, reply.run, false
+		case errors.Is(err, errInterrupted) && ctx.Err() == nil:
+			retry = true
+			time.Sleep(100 * time.Millisecond)
+		default:
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,169 @@
+package bench_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/venv"
+)
+
+var pythonServers = flag.Bool("python", false, "include the Python servers in the group servers, even without -table")
+
+// benchPython is the conda-forge package of the interpreter. psych-runtime needs a newer one than Debian's, and a build from a
+// version manager often lacks profile-guided optimization.
+const benchPython = "python=3.13.16"
+
+// contestant is a server that can do the job.
+type contestant struct {
+	name string
+	// start returns the server and any further processes of it.
+	start func(t testing.TB, database string, peers *jobPeers) (*hop, []*process)
+}
+
+// contestants returns the runtime, followed by the Python servers unless this is a check on small inputs. The variants
+// are configurations that only save storage.
+func contestants(t testing.TB) (all, variants []contestant) {
+	binary := runtimeBinary(t)
+	t.Setenv("GOGC", "") // the server would inherit a setting that is meant for the compiler
+	all = []contestant{{"Psych", func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
+		return startServer(t, binary, fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\napprovals: {selectors: []}", database, peers.model),
+			fmt.Sprintf("instructions: %s\nmcp_servers: [{name: s, url: %q, preload: true}]", jobInstructions, peers.tools)), nil
+	}}}
+	if !*measuring && !*pythonServers {
+		return all, nil
+	}
+	langgraph := installPython(t, "langgraph")
+	all = append(all,
+		pythonContestant("LangGraph", langgraph, "langgraph_server.py", "default"),
+		pythonContestant("`psych-runtime`", installPython(t, "psych-runtime"), "psych_runtime_server.py", "web", "worker"))
+	return all, []contestant{pythonContestant("LangGraph with `DeltaChannel`", langgraph, "langgraph_server.py", "delta")}
+}
+
+// pythonContestant runs a script once for each role. The first one serves HTTP.
+func pythonContestant(name string, env venv.Env, script string, roles ...string) contestant {
+	return contestant{name, func(t testing.TB, database string, peers *jobPeers) (server *hop, others []*process) {
+		for _, role := range roles {
+			command := env.Command(t, "python", "-B", filepath.Join("frameworks", "python", script), database, peers.model, peers.tools, role)
+			command.Env = append(command.Env, "LANGSMITH_TRACING=false", "LANGGRAPH_STRICT_MSGPACK=true")
+			p := startProcess(t, command)
+			if line := p.readLine(t); server == nil {
+				server = newHop(t, p, line, "", "unused")
+			} else {
+				others = append(others, p)
+			}
+		}
+		return server, others
+	}}
+}
+
+// installPython returns an environment in the user's cache directory, with exactly the packages in frameworks/python/NAME.txt.
+func installPython(t testing.TB, name string) venv.Env {
+	cache, err := os.UserCacheDir()
+	must(t, err)
+	run := func(program string, arguments ...string) {
+		if output, err := exec.CommandContext(t.Context(), program, arguments...).CombinedOutput(); err != nil {
+			t.Fatalf("installing %s needs micromamba, conda-forge and PyPI: %v\n%s", name, err, output)
+		}
+	}
+	env := venv.Env(filepath.Join(cache, "psych-go", "python", name+"-"+strings.ReplaceAll(benchPython, "=", "")))
+	if _, err := os.Stat(env.Program("python")); err != nil {
+		run("micromamba", "create", "-qy", "-p", string(env), "-c", "conda-forge", benchPython)
+	}
+	run(venv.UV(t), "pip", "sync", "--no-config", "--compile-bytecode", "--python", env.Program("python"), "frameworks/python/"+name+".txt")
+	return env
+}
+
+// jobSide is a running contestant, with its own database, model and MCP server.
+type jobSide struct {
+	contestant
+	t        testing.TB
+	database string
+	peers    *jobPeers
+	server   atomic.Pointer[hop]
+	// processes includes the server's.
+	processes []*process
+	// chats is the number of the latest chat.
+	chats atomic.Int64
+}
+
+func (c contestant) on(t testing.TB, database string, peers *jobPeers) *jobSide {
+	s := &jobSide{contestant: c, t: t, database: database, peers: peers}
+	s.launch()
+	return s
+}
+
+func (s *jobSide) launch() {
+	server, others := s.start(s.t, s.database, s.peers)
+	s.processes = append(others, server.process)
+	s.server.Store(server)
+}
+
+func (s *jobSide) kill() {
+	for _, p := range s.processes {
+		must(s.t, syscall.Kill(p.pid, syscall.SIGKILL))
+	}
+}
+
+// chat sends the messages of a new chat, one after another.
+func (s *jobSide) chat(ctx context.Context, messages int) (replies []jobReply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	number, reply := int(s.chats.Add(1)), jobReply{}
+	for message := range messages {
+		if reply, err = sendJobMessage(ctx, s.server.Load(), jobStep{chat: number, message: message}, reply.run, false); err != nil {
+			return nil, fmt.Errorf("%s: %w", s.name, err)
+		}
+		replies = append(replies, reply)
+	}
+	return replies, nil
+}
+
+// load runs concurrent chats, which start at random within a period. It returns the KB of model requests and the streamed deltas
+// per pair of messages.
+func (s *jobSide) load(chats, messages int, period time.Duration) (kilobytes, deltas float64) {
+	var streamed atomic.Int64
+	concurrently(s.t, chats, 1, func(ctx context.Context) error {
+		time.Sleep(rand.N(period + 1))
+		replies, err := s.chat(ctx, messages)
+		for _, reply := range replies {
+			streamed.Add(int64(reply.deltas))
+		}
+		return err
+	})
+	pairs := chats * messages / 2
+	return s.peers.expectWork(pairs), float64(streamed.Load()) / float64(pairs)
+}
+
+func (s *jobSide) cpu() (total time.Duration) {
+	for _, p := range s.processes {
+		total += p.cpu(s.t)
+	}
+	return total
+}
+
+// memory returns the MB that are resident in the processes. It counts a shared page once, if no other process maps it.
+func (s *jobSide) memory() (total float64, err error) {
+	for _, p := range s.processes {
+		rollup, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", p.pid))
+		if err != nil {
+			return 0, err
+		}
+		_, after, _ := strings.Cut(string(rollup), "\nPss:")
+		var kilobytes float64
+		if _, err := fmt.Sscan(after, &kilobytes); err != nil {
+			return 0, err
+		}
+		total += kilobytes / 1024
+	}
+	return total, nil
+}
