@@ -247,7 +247,11 @@ func (s *jobSide) crashOnce(due <-chan struct{}, delay time.Duration) int {
 func (s *jobSide) chatWithRetries(ctx context.Context) error {
 	number, previous := int(s.chats.Add(1)), ""
 	for message, retry := 0, false; message < 2; {
-		switch reply, err := sendJobMessage(ctx, s.server.Load(), jobStep{chat: number, message: message}, previous, retry); {
+		reply, err := jobReply{}, errInterrupted
+		if server := s.server.Load(); server != nil {
+			reply, err = sendJobMessage(ctx, server, jobStep{chat: number, message: message}, previous, retry)
+		}
+		switch {
 		case err == nil:
 			message, previous, retry = message+1, reply.run, false
 		case errors.Is(err, errInterrupted) && ctx.Err() == nil:

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
 )
 
@@ -71,8 +71,8 @@ func installPython(t testing.TB, name string) venv.Env {
 	cache, err := os.UserCacheDir()
 	must(t, err)
 	run := func(program string, arguments ...string) {
-		if output, err := exec.CommandContext(t.Context(), program, arguments...).CombinedOutput(); err != nil {
-			t.Fatalf("installing %s needs micromamba, conda-forge and PyPI: %v\n%s", name, err, output)
+		if err := testenv.RunInstaller(10*time.Minute, "", program, arguments...); err != nil {
+			t.Fatalf("installing %s needs micromamba, conda-forge and PyPI: %v", name, err)
 		}
 	}
 	env := venv.Env(filepath.Join(cache, "psych-go", "python", name+"-"+strings.ReplaceAll(benchPython, "=", "")))
@@ -109,6 +109,7 @@ func (s *jobSide) launch() {
 }
 
 func (s *jobSide) kill() {
+	s.server.Store(nil) // another process may get its port
 	for _, p := range s.processes {
 		must(s.t, syscall.Kill(p.pid, syscall.SIGKILL))
 	}

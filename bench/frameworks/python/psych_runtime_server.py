@@ -15,6 +15,7 @@ from serving import INSTRUCTIONS, Message, announce, run_finished, serve, text_d
 SCOPE = psych.Scope(tenant="acme", principal="ann")
 # The defaults, 4 Runs and 100 connections, would queue some of the 200 chats.
 CONCURRENCY = 256
+ATTEMPTS = 3
 
 
 async def web(store: PostgresStore, tools: str) -> None:
@@ -29,13 +30,21 @@ async def web(store: PostgresStore, tools: str) -> None:
     version = await psych.publish(store, spec)
 
     async def events(message: Message) -> AsyncIterator[str]:
-        run = await psych.dispatch(
-            store, version, SCOPE, input={"message": message.text}, idempotency_key=message.key, continues=message.follows
-        )
-        text = ""
-        async for text in psych.stream_text(store, run.run_id, scope=SCOPE):  # each is a whole response
-            yield text_delta(text)
-        yield run_finished(run.run_id, text)
+        for attempt in range(ATTEMPTS):
+            key, text = f"{message.key}/{attempt}", ""
+            run = await psych.dispatch(
+                store, version, SCOPE, input={"message": message.text}, idempotency_key=key, continues=message.follows
+            )
+            try:
+                async for text in psych.stream_text(store, run.run_id, scope=SCOPE):  # each is a whole response
+                    yield text_delta(text)
+            except psych.RunFailed as failure:
+                # dispatch writes a Run and then its first record. If the worker claims the Run in between, it fails.
+                if "was given no records" not in str(failure) or attempt == ATTEMPTS - 1:
+                    raise
+            else:
+                yield run_finished(run.run_id, text)
+                return
 
     await serve(events)
 

@@ -43,10 +43,17 @@ def announce(line: str) -> None:
 
 
 async def serve(events: Callable[[Message], AsyncIterator[str]]) -> None:
+    async def stream(message: Message) -> AsyncIterator[str]:
+        try:
+            async for event in events(message):
+                yield event
+        except Exception as error:  # the client would retry a broken stream
+            yield run_finished("", repr(error))
+
     async def post(request: Request) -> StreamingResponse:
         body, headers = await request.json(), request.headers
         message = Message(body["input"], headers["Idempotency-Key"], request.path_params.get("follows"), "Retry" in headers)
-        return StreamingResponse(events(message), media_type="text/event-stream")
+        return StreamingResponse(stream(message), media_type="text/event-stream")
 
     app = Starlette(routes=[Route(path, post, methods=["POST"]) for path in ("/v1/runs", "/v1/conversations/{follows}/messages")])
     listener = socket.create_server(("127.0.0.1", 0), backlog=2048)
