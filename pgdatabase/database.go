@@ -211,10 +211,8 @@ func (d *Database) Write(ctx context.Context, change func(context.Context, pgx.T
 		if err := change(ctx, tx); err != nil {
 			return err
 		}
-		if err = tx.Commit(ctx); err == nil {
-			outage.Accept(ctx)
-		}
-		return err
+		outage.Accept(ctx)
+		return tx.Commit(ctx)
 	})
 }
 

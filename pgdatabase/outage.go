@@ -158,9 +158,6 @@ func (d *Database) Submit(ctx context.Context, write func() error) error {
 			return err
 		}
 	}
-	err := write()
-	if err == nil {
-		outage.Accept(ctx)
-	}
-	return err
+	outage.Accept(ctx)
+	return write()
 }

@@ -48,10 +48,11 @@ func (a adapter) WriteBatch(ctx context.Context, statements []sqljournal.Stateme
 		for _, statement := range statements {
 			batch.Queue(statement.SQL, statement.Args...)
 		}
-		s.failed = pool.SendBatch(ctx, batch).Close()
-		if s.returned = connshare.Locked(s.failed); s.returned == nil {
+		s.failed = pool.AcquireFunc(ctx, func(connection *pgxpool.Conn) error {
 			outage.Accept(ctx)
-		}
+			return connection.SendBatch(ctx, batch).Close()
+		})
+		s.returned = connshare.Locked(s.failed)
 		return s.returned
 	}))
 }

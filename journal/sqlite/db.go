@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/sqlitefile"
@@ -34,7 +35,9 @@ func (d database) Write(ctx context.Context, write func(context.Context, sqljour
 	var s session
 	return s.result(d.file.Write(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		s = session{conn: &cachedTx{tx: tx}}
-		s.returned = write(ctx, &s)
+		if s.returned = write(ctx, &s); s.returned == nil {
+			outage.Accept(ctx)
+		}
 		return s.returned
 	}))
 }

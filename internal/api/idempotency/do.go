@@ -55,10 +55,12 @@ type storedReceipt struct {
 	Receipt
 
 	Digest []byte `json:"digest"`
+	// Unknown means that the request failed, but may have taken effect.
+	Unknown bool `json:"unknown,omitempty"`
 }
 
 // Do calls execute for the first request with this key, and returns nil and its error. For a repeat, it returns the first
-// request's receipt. An error frees the key, unless it is internal and may therefore have followed the effect.
+// request's receipt. An error frees the key, unless it may have followed the effect.
 //
 // digest identifies the request's content. It is called once, after execute or instead of it.
 func (k Key) Do(ctx context.Context, digest func() []byte, execute func(context.Context) (Receipt, error)) (*Receipt, error) {
@@ -85,14 +87,30 @@ func (k Key) Do(ctx context.Context, digest func() []byte, execute func(context.
 func (k Key) execute(ctx context.Context, own claim, digest func() []byte, execute func(context.Context) (Receipt, error)) error {
 	limited, cancel := context.WithTimeout(ctx, maxExecution)
 	defer cancel()
+	commits := outage.Accepted(ctx)
 	receipt, err := execute(limited)
 	switch ctx = context.WithoutCancel(ctx); {
 	case err == nil:
-		k.settle(ctx, own, &storedReceipt{receipt, k.Sealer.SealDigest(digest())})
-	case failure.KindOf(err) != failure.KindInternal, errors.Is(err, outage.ErrDatabase):
+		k.settle(ctx, own, &storedReceipt{Receipt: receipt, Digest: k.Sealer.SealDigest(digest())})
+	case mayFollowEffect(err, outage.Accepted(ctx) > commits):
+		k.settle(ctx, own, &storedReceipt{Unknown: true})
+	default:
 		k.settle(ctx, own, nil)
 	}
 	return err
+}
+
+// mayFollowEffect reports whether a failed request may have taken effect. For example, an outage is a refusal if it precedes
+// the request's first commit, but not if it interrupts that commit or a later read.
+func mayFollowEffect(err error, sentCommit bool) bool {
+	switch failure.KindOf(err) {
+	case failure.KindBusy, failure.KindCancelled, failure.KindDeadlineExceeded:
+		return sentCommit
+	case failure.KindInternal:
+		return sentCommit || !errors.Is(err, outage.ErrDatabase)
+	default:
+		return false
+	}
 }
 
 // settle stores the receipt of a claim, or deletes the claim if receipt is nil. If the store fails, it keeps trying in the
@@ -138,7 +156,7 @@ func (k Key) replay(ctx context.Context, first claim, digest func() []byte) (*Re
 	switch {
 	case err != nil:
 		return nil, err
-	case stored == nil && time.Since(first.At) > abandonedAfter:
+	case stored == nil && time.Since(first.At) > abandonedAfter, stored != nil && stored.Unknown:
 		return nil, failure.New(failure.KindOutcomeUnknown,
 			"the first request with this idempotency key was interrupted; check whether it took effect, and if not, use a new key", errcode.OutcomeUnknown)
 	case stored == nil:

@@ -19,20 +19,27 @@ type key struct{}
 
 // WithRequest returns the context of a request that has just arrived.
 func WithRequest(ctx context.Context) context.Context {
-	return context.WithValue(ctx, key{}, new(atomic.Bool))
+	return context.WithValue(ctx, key{}, new(atomic.Int64))
 }
 
 // FailsFast reports whether an operation should fail instead of waiting for the database. That is the case for a
 // request that has not been accepted, because its client can safely repeat it.
 func FailsFast(ctx context.Context) bool {
-	accepted, isRequest := ctx.Value(key{}).(*atomic.Bool)
-	return isRequest && !accepted.Load()
+	return ctx.Value(key{}) != nil && Accepted(ctx) == 0
 }
 
-// Accept records that the context's request, if any, has stored something or started a stream. From then on it waits
-// for the database as a Run does.
+// Accept records that the context's request, if any, has sent a commit, whatever its outcome, or started a stream. From
+// then on it waits for the database as a Run does.
 func Accept(ctx context.Context) {
-	if accepted, isRequest := ctx.Value(key{}).(*atomic.Bool); isRequest {
-		accepted.Store(true)
+	if accepted, isRequest := ctx.Value(key{}).(*atomic.Int64); isRequest {
+		accepted.Add(1)
 	}
+}
+
+// Accepted counts the calls of [Accept] for the context's request. An operation that leaves it unchanged has stored nothing.
+func Accepted(ctx context.Context) int64 {
+	if accepted, isRequest := ctx.Value(key{}).(*atomic.Int64); isRequest {
+		return accepted.Load()
+	}
+	return 0
 }
