@@ -200,6 +200,7 @@ func New(options Options) (*Runtime, error) {
 	}
 	r.spawn(mcp)
 	r.schedules = r.newSchedules()
+	r.conversationHolder = conversation.Hold(&conversation.Service{Admitter: r.admitter, Tokens: r.schedules.Sources})
 	r.admin.Start()
 	return r, nil
 }
@@ -250,7 +251,6 @@ func (r *Runtime) spawn(mcp MCP) {
 	r.scheduler = r.newScheduler()
 	r.admitter.Scheduler = r.scheduler
 	r.commits.Start(r.scheduler)
-	r.conversationHolder = conversation.Hold(&conversation.Service{Admitter: r.admitter})
 	if r.cluster != nil {
 		r.cluster.SpawnRelay(&r.events, r.scheduler.Poll, r.options.OnSupervision)
 	}

@@ -52,7 +52,7 @@ func (a *API) startDraft(r request) (response, error) {
 		return response{}, err
 	}
 	draft := agentrun.Draft{Version: version, Owner: r.managedTenant()}
-	to := r.draftTarget(client, draft)
+	to := a.draftTarget(r, draft)
 	if _, err := body.request(r, to); err != nil { // a bad message must not store skills
 		return response{}, err
 	}
@@ -99,8 +99,13 @@ func (r request) parseDraft(definition json.RawMessage) (spec.Version, error) {
 	return r.parseNamedSpec(body, skills)
 }
 
-func (r request) draftTarget(client admin.Client, draft agentrun.Draft) target {
-	to := target{version: draft.Version, draft: func(ctx context.Context, runID string) error { return client.RecordDraft(ctx, draft.Version, runID) }}
+func (a *API) draftTarget(r request, draft agentrun.Draft) target {
+	to := target{version: draft.Version, draft: func(ctx context.Context, runID string) error {
+		if err := a.admin(r).RecordDraft(ctx, draft.Version, runID); err != nil {
+			return err
+		}
+		return a.service(r).RecordAuthor(ctx, runID, r.token())
+	}}
 	if r.caller.Is(access.Operator) {
 		to.owner = draft.Owner
 	}
@@ -170,12 +175,11 @@ func (a *API) ownDraft(r request, runID string) (target, error) {
 	if started == nil || !started.Draft || started.Scope != r.caller.Scope || started.Parent != nil {
 		return target{}, err
 	}
-	client := a.admin(r)
-	draft, err := a.service(r).AuthorizeDraft(r.Context(), client, started, nil)
+	draft, err := a.service(r).AuthorizeDraft(r.Context(), a.admin(r), started, nil)
 	if err == nil && started.Conversation != "" {
 		err = a.checkDraftConversation(r, started.Conversation, draft, nil)
 	}
-	return r.draftTarget(client, draft), err
+	return a.draftTarget(r, draft), err
 }
 
 func readSpecReach(c admin.Client, r request) (response, error) {

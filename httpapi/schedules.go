@@ -14,9 +14,12 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-func (a *API) schedules(r request) psych.Schedules {
+func (a *API) schedules(r request) psych.Schedules { return a.Runtime.SchedulesAs(r.caller, r.token()) }
+
+// token returns the bearer token that has authenticated the request.
+func (r request) token() secret.Text {
 	_, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	return a.Runtime.SchedulesAs(r.caller, secret.NewText(strings.TrimSpace(token)))
+	return secret.NewText(strings.TrimSpace(token))
 }
 
 // readSchedule decodes the settings in a request's body.

@@ -98,7 +98,7 @@ func (s Service) Decide(ctx context.Context, id string, owner messages.Scope, de
 	if err := s.Check(owner, decisions...); err != nil {
 		return err
 	}
-	if owner == s.Caller.Scope && slices.ContainsFunc(decisions, func(d Decision) bool { return d.Action != waitkind.Cancel }) {
+	if slices.ContainsFunc(decisions, func(d Decision) bool { return d.Action != waitkind.Cancel }) {
 		if err := s.CheckAuthor(ctx, id); err != nil {
 			return err
 		}

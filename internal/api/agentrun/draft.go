@@ -10,8 +10,13 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/schedule"
+	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -56,14 +61,51 @@ func (s Service) AuthorizeDraft(ctx context.Context, client admin.Client, starte
 	return draft, cmp.Or(err, client.CheckDraft(ctx, draft.Owner, version))
 }
 
-// CheckAuthor fails if a Run belongs to a draft of the caller that the caller could no longer publish.
+// RecordAuthor stores the digest of the token with which the caller starts a draft's Run, for [Service.CheckAuthor].
+func (s Service) RecordAuthor(ctx context.Context, id string, token secret.Text) error {
+	authority, err := s.engine().Tokens.Bind(ctx, schedules.Client{Caller: s.Caller, Token: token})
+	if err != nil || authority.Digest == "" {
+		return err
+	}
+	note, _ := json.Marshal(authority) // it has only strings, booleans and a time
+	return runstore.Failure(s.Features().Notes.PutNote(ctx, s.Caller.Scope, inventory.DraftAuthor.Name(id), note, inventory.DraftAuthor.Lifetime))
+}
+
+// CheckAuthor fails if a Run belongs to a draft that its author could no longer publish. For any other caller, the token that
+// started the Run decides. If that cannot be checked, like an OIDC token, the caller must be able to publish the draft.
 func (s Service) CheckAuthor(ctx context.Context, id string) error {
 	for runstore.ParentID(id) != "" {
 		id = runstore.ParentID(id)
 	}
 	started, err := runstore.Start(ctx, s.engine().Store, id)
-	if started != nil && started.Draft && started.Scope == s.Caller.Scope {
+	if started == nil || !started.Draft {
+		return err
+	}
+	if started.Scope != s.Caller.Scope {
+		s.Caller, err = s.author(ctx, id, started.Scope)
+	}
+	if err == nil {
 		_, err = s.AuthorizeDraft(ctx, s.Runtime.Admin().As(s.Caller), started, nil)
 	}
+	if failure.KindOf(err) == failure.KindAccessDenied { // the cause must not give the caller a 401
+		return failure.New(failure.KindAccessDenied, "the run tries a draft, and its author's right to publish that cannot be confirmed; cancel the run: "+err.Error(), nil)
+	}
 	return err
+}
+
+// author returns the present caller of the token that started a draft's Run, or the service's caller if that token is not recorded.
+func (s Service) author(ctx context.Context, id string, owner messages.Scope) (access.Caller, error) {
+	note, err := s.Features().Notes.Note(ctx, owner, inventory.DraftAuthor.Name(id))
+	if note == nil {
+		return s.Caller, runstore.Failure(err)
+	}
+	var authority schedule.Authority
+	if err := cmp.Or(json.Unmarshal(note, &authority), s.engine().Tokens.Sync(ctx)); err != nil {
+		return access.Caller{}, err
+	}
+	author, err := s.engine().Tokens.Recheck(ctx, authority)
+	if err == nil && author.Scope != owner {
+		err = &access.Unknown{Why: "it now belongs to another principal"}
+	}
+	return author, err
 }

@@ -51,6 +51,8 @@ var (
 	ShownWait = &Note{prefix: "shown-waits", Lifetime: 7 * day, Fallback: Memory}
 	// DraftSkills holds the Version of a draft with skills that a principal has tried, so that an erasure finds them.
 	DraftSkills = &Note{prefix: "draft-skills", Lifetime: 2 * day, Fallback: Memory}
+	// DraftAuthor identifies the token with which a draft's Run was started.
+	DraftAuthor = &Note{prefix: "draft-authors", Lifetime: 30 * day, Fallback: Memory}
 	// ClientLabel holds a label of a gateway client.
 	ClientLabel = &Note{prefix: "labels", Lifetime: 60 * day}
 	// SessionCall holds the ID of one of a gateway session's Runs, if rules depend on the results of earlier ones.

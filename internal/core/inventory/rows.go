@@ -177,6 +177,7 @@ var Rows = []Row{
 	note("A2A decisions", A2ADecision, export{Why: onlyDigests}, Limit{Quota: NoteQuota}),
 	note("shown waits", ShownWait, export{Why: onlyDigests}, Limit{By: "each wait adds at most one for its owner and for each approver, for a week"}),
 	note("drafts with skills", DraftSkills, export{Why: onlyDigests}, Limit{By: "the rate of administrative requests"}),
+	note("authors of drafts", DraftAuthor, export{Why: onlyDigests}, Limit{By: "the rate of administrative requests"}),
 	note("client labels", ClientLabel, export{Step: ExportNotes}, Limit{Quota: NoteQuota}),
 	note("calls of gateway sessions", SessionCall, export{Why: "it holds only the ID of a Run, which the export has"}, Limit{Quota: NoteQuota}),
 	note("ended sessions", EndedSession, export{Why: "it holds only part of a session ID"}, Limit{Quota: NoteQuota}),

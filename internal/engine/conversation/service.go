@@ -8,12 +8,17 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 // Service operates on the conversations of one runtime. It is safe for concurrent use.
-type Service struct{ *admission.Admitter }
+type Service struct {
+	*admission.Admitter
+	// Tokens checks the token of a draft's author, as it does that of a schedule's owner.
+	Tokens *schedules.Sources
+}
 
 // Holder is embedded in psych.Runtime. It has no exported fields or methods, so it adds nothing to the public API.
 type Holder struct{ held *Service }

@@ -150,7 +150,7 @@ func (c Client) prepare(ctx context.Context, settings *journal.ScheduleSettings)
 	if err := c.Service.Admitter.Precheck(ctx, request(c.Caller.Scope, *settings, version, "")); err != nil {
 		return nil, err
 	}
-	authority, err := c.Service.Sources.bind(ctx, c)
+	authority, err := c.Service.Sources.Bind(ctx, c)
 	return func(state *schedule.State) { state.Authority, state.StoredSpec = authority, stored }, err
 }
 

@@ -108,8 +108,8 @@ func delegation(caller access.Caller) schedule.Authority {
 	return schedule.Authority{Delegate: delegate.Name, NoUser: delegate.NoUser}
 }
 
-// bind returns the authority that a client gives to a schedule.
-func (s *Sources) bind(ctx context.Context, client Client) (schedule.Authority, error) {
+// Bind returns the authority that a client gives to a schedule or a draft.
+func (s *Sources) Bind(ctx context.Context, client Client) (schedule.Authority, error) {
 	authority := delegation(client.Caller)
 	if client.Trusted {
 		return authority, nil
@@ -148,7 +148,7 @@ func (s *Sources) check(ctx context.Context, state *schedule.State) (schedule.Au
 	} else if authority.Digest == "" {
 		return authority, nil
 	}
-	caller, err := s.recheck(ctx, authority)
+	caller, err := s.Recheck(ctx, authority)
 	holder := messages.Scope{Tenant: state.Scope.Tenant, Principal: cmp.Or(authority.Delegate, state.Scope.Principal)}
 	switch {
 	case isUnknown(err):
@@ -164,7 +164,8 @@ func (s *Sources) check(ctx context.Context, state *schedule.State) (schedule.Au
 	return authority, nil
 }
 
-func (s *Sources) recheck(ctx context.Context, authority schedule.Authority) (access.Caller, error) {
+// Recheck returns the present caller of the token of an authority that has a digest.
+func (s *Sources) Recheck(ctx context.Context, authority schedule.Authority) (access.Caller, error) {
 	if authority.Stored {
 		digest, _ := hex.DecodeString(authority.Digest) // a malformed digest matches no token
 		caller, stored, err := s.StoredToken(ctx, digest)

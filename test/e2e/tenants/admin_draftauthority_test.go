@@ -182,3 +182,31 @@ func testDraftErasure(n *adminNode, isStored func(text string) bool) {
 	n.want(404, "root", "GET /v1/runs/"+foreign, "")
 	erase("ops", "?principal=root", []string{"shared"}, []string{"published"})
 }
+
+func TestDraft_OthersDecideOnlyWhileTheAuthorHasAuthority(t *testing.T) {
+	t.Parallel()
+	n := newDraftPlatform(t, "sqlite:psych.db").start()
+	author := n.want(201, "root", "POST /v1/tenants/acme/tokens", `{"name":"author","principal":"dana","roles":["admin"]}`).Get("token").Str
+	colleague := n.want(201, "root", "POST /v1/tenants/acme/tokens", `{"principal":"eli","roles":["admin","approver"]}`).Get("token").Str
+	start := func() string {
+		return "POST /v1/runs/" + n.want(200, author, "POST /v1/specs/desk/drafts", draftBody(askingDraft, draftQuestion, nil)).Get("run_id").Str
+	}
+	wantText(t, n.want(200, "approver", start()+"/answer", draftAnswer), "red")
+	run, unrecorded := start(), start()
+	n.want(200, "root", "DELETE /v1/tenants/acme/tokens/author", "")
+	for _, token := range []string{"approver", colleague} {
+		for action, body := range map[string]string{"/answer": draftAnswer, "/approve": "{}", "/deny": "{}"} {
+			wantText(t, n.want(403, token, run+action, body), "author's right")
+		}
+	}
+	n.want(200, "approver", run+"/cancel", "{}")
+
+	// Without a token to check, as for OIDC or an earlier release, the approver needs the authority.
+	db, err := sql.Open("sqlite", filepath.Join(n.dir, "psych.db")+"?_pragma=busy_timeout(20000)")
+	check(t, err)
+	_, err = db.ExecContext(t.Context(), `DELETE FROM notes WHERE name LIKE 'draft-authors/%'`)
+	check(t, err)
+	check(t, db.Close())
+	n.want(403, "approver", unrecorded+"/answer", draftAnswer)
+	wantText(t, n.want(200, colleague, unrecorded+"/answer", draftAnswer), "red")
+}
