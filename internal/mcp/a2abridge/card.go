@@ -78,7 +78,7 @@ func ParseCard(raw []byte, peer *url.URL) (card Card, err error) {
 	if len(card.Endpoints) == 0 {
 		return Card{}, fmt.Errorf("lists no %s or %s interface for A2A %s or %s", bindingJSONRPC, bindingREST, Version, LegacyVersion)
 	}
-	// In HTTP+JSON of A2A 0.3, peers disagree on the encoding of a file; see encodedOnce. In JSON-RPC they do not.
+	// In HTTP+JSON of A2A 0.3, peers disagree on the encoding of a file; see innerBase64. In JSON-RPC they do not.
 	isAmbiguous := func(e Endpoint) bool { return e.Legacy && e.REST }
 	card.Endpoints = slices.Concat(slices.DeleteFunc(slices.Clone(card.Endpoints), isAmbiguous),
 		slices.DeleteFunc(card.Endpoints, func(e Endpoint) bool { return !isAmbiguous(e) }))

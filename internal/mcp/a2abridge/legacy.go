@@ -2,7 +2,9 @@ package a2abridge
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
+	"net/http"
 	"path"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	filecontent "github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 )
 
@@ -119,23 +122,32 @@ func appendPart(out, part []byte) []byte {
 		data = member(data, "value")
 	}
 	out = appendField(openWith(out, part, "text"), "data", data, appendSame)
-	if content := member(file, "fileWithBytes"); content != nil {
-		out = appendField(out, "raw", encodedOnce(content, text(file, "name"), text(file, "mimeType")), appendSame)
+	sent, name, mediaType := either(file, "fileWithBytes", "bytes"), text(file, "name"), text(file, "mimeType")
+	inner, certain := innerBase64(text(file, "fileWithBytes"), name, mediaType)
+	if inner != nil {
+		out = rawjson.AppendQuoted(rawjson.AppendMember(out, "raw", nil), string(inner))
 	} else {
-		out = appendField(out, "raw", member(file, "bytes"), appendSame)
+		out = appendField(out, "raw", sent, appendSame)
 	}
 	out = appendField(out, "url", either(file, "uri", "fileWithUri"), appendSame)
 	out = appendField(out, "mediaType", member(file, "mimeType"), appendSame)
-	return append(appendField(out, "filename", member(file, "name"), appendSame), '}')
+	out = append(appendField(out, "filename", member(file, "name"), appendSame), '}')
+	if !certain { // its media type keeps this part from being shown to the model as text
+		out = append(append(out, ','), encode(object{"raw": text(sent), "mediaType": "application/base64", "filename": cmp.Or(name, "file") + ".base64"})...)
+	}
+	return out
 }
 
-// encodedOnce returns a file's content in base64, as a JSON string. In HTTP+JSON the specification encodes it once, but the
-// Go and Python SDKs encode it twice, and nothing in the response says which. It is therefore decoded again only if the result
-// fits the file's type: a PNG image cannot be the text "iVBORw0K…", whereas a text file can be "test" or a hexadecimal digest.
-func encodedOnce(value []byte, name, mediaType string) []byte {
-	once, err := base64.StdEncoding.DecodeString(text(value))
-	if err != nil || bytes.ContainsAny(once, "\r\n") || slices.Contains([]string{".b64", ".base64"}, strings.ToLower(path.Ext(name))) {
-		return value // the SDK writes no line breaks
+// innerBase64 decodes a file's content once if it may have been encoded twice, and otherwise returns nil. In HTTP+JSON the
+// specification encodes it once, but the Go and Python SDKs twice, and nothing in the response says which. The second
+// reading must fit the file's type: a text file can be "test" or a hexadecimal digest, but not the bytes that those encode.
+//
+// Unless certain is true, the caller must also keep the specification's reading. For example, a PNG image cannot be the
+// text "iVBORw0K…", but a text file can be "aGVsbG8=" as well as "hello".
+func innerBase64(sent, name, mediaType string) (inner []byte, certain bool) {
+	once, err := base64.StdEncoding.DecodeString(sent)
+	if err != nil || len(once) == 0 || bytes.ContainsAny(once, "\r\n") || slices.Contains([]string{".b64", ".base64"}, strings.ToLower(path.Ext(name))) {
+		return nil, true // the SDK writes no line breaks
 	}
 	twice, err := base64.StdEncoding.Strict().AppendDecode(nil, once)
 	if mediaType == "" || mediaType == "application/octet-stream" {
@@ -143,11 +155,12 @@ func encodedOnce(value []byte, name, mediaType string) []byte {
 	}
 	switch isText := strings.HasPrefix(mediaType, "text/") || strings.HasSuffix(mediaType, "json"); {
 	case err != nil, isText && !looksLikeText(twice):
-		return value
+		return nil, true
 	case mediaType == "" && len(bytes.Trim(once, "0123456789abcdefABCDEF")) == 0 && !looksLikeText(twice):
-		return value
+		return nil, true
+	default:
+		return once, !isText && mediaType == cmp.Or(filecontent.OfficeType(twice), http.DetectContentType(twice))
 	}
-	return rawjson.AppendQuoted(nil, string(once))
 }
 
 // looksLikeText reports whether data is text. A few arbitrary bytes are text in some legacy encoding, so short data must be UTF-8.
