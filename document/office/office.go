@@ -52,6 +52,7 @@ type reader struct {
 	// opened holds the entries that have been read.
 	opened map[*zip.File]bool
 	text   []byte
+	lists  lists
 	// charged is the length of text that has been charged to the memory budget.
 	charged int
 	// chargedForTokens is the memory that has been charged for decoding one XML token.

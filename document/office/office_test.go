@@ -51,7 +51,10 @@ func TestRead_FilesOfOtherPrograms(t *testing.T) {
 
 // edited returns a fixture in which the first occurrence of old in one entry is replaced.
 func edited(t testing.TB, name, entry, old, replacement string) []byte {
-	data := fixture(t, name)
+	return replaced(t, fixture(t, name), entry, old, replacement)
+}
+
+func replaced(t testing.TB, data []byte, entry, old, replacement string) []byte {
 	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
 	if err != nil {
 		t.Fatal(err)
@@ -119,5 +122,33 @@ func TestRead_LimitsTheText(t *testing.T) {
 	got, err := read(t.Context(), edited(t, "python.docx", "word/document.xml", "The end.", strings.Repeat(strings.Repeat("é", maxText/64)+"</w:t><w:t>", 33)))
 	if err != nil || len(got) > maxText+100 || !strings.HasSuffix(string(got), "é\n[truncated: the text exceeds 16 MiB]\n") {
 		t.Errorf("got %d bytes, %v", len(got), err)
+	}
+}
+
+func TestRead_NumbersLists(t *testing.T) {
+	item := func(properties string) string {
+		return `<w:p><w:pPr>` + properties + `</w:pPr><w:r><w:t>x</w:t></w:r></w:p>`
+	}
+	in := func(list, level string) string {
+		return item(`<w:numPr><w:ilvl w:val="` + level + `"/><w:numId w:val="` + list + `"/></w:numPr>`)
+	}
+	styled := item(`<w:pStyle w:val="ListNumber"/>`)
+	body := styled + item(`<w:pStyle w:val="ListNumber"/><w:numPr><w:numId w:val="0"/></w:numPr>`) +
+		`<w:p><w:pPr><w:pStyle w:val="ListNumber"/><w:rPr><w:del/></w:rPr></w:pPr></w:p>` + styled +
+		in("90", "0") + in("90", "1") + in("90", "1") + in("90", "0") + in("90", "1") + in("91", "0") + in("92", "0") + in("92", "0") + in("99", "0") +
+		`<w:tbl><w:tr><w:tc>` + styled + `</w:tc></w:tr></w:tbl>`
+	const definitions = `<w:abstractNum w:abstractNumId="50">` +
+		`<w:lvl w:ilvl="0"><w:start w:val="3"/><w:numFmt w:val="upperRoman"/><w:lvlText w:val="%1."/></w:lvl>` +
+		`<w:lvl w:ilvl="1"><w:start w:val="1"/><w:numFmt w:val="lowerLetter"/><w:lvlText w:val="%1(%2)"/></w:lvl></w:abstractNum>` +
+		`<w:num w:numId="90"><w:abstractNumId w:val="50"/></w:num><w:num w:numId="91"><w:abstractNumId w:val="50"/></w:num>` +
+		`<w:num w:numId="92"><w:abstractNumId w:val="50"/><w:lvlOverride w:ilvl="0"><w:startOverride w:val="1"/></w:lvlOverride></w:num>`
+	data := edited(t, "python.docx", "word/document.xml", "<w:body>", "<w:body>"+body)
+	got, err := read(t.Context(), replaced(t, data, "word/numbering.xml", "</w:numbering>", definitions+"</w:numbering>"))
+	const want = "1. x\nx\n2. x\nIII. x\nIII(a) x\nIII(b) x\nIV. x\nIV(a) x\nV. x\nI. x\nII. x\n- x\n| 3. x |\n# Report"
+	if err != nil || !strings.HasPrefix(string(got), want) {
+		t.Errorf("got %q, %v", got, err)
+	}
+	if got, err = read(t.Context(), replaced(t, data, "word/numbering.xml", "<w:abstractNum ", "<< ")); err != nil || !strings.HasPrefix(string(got), "- x\n") {
+		t.Errorf("with damaged definitions: %q, %v", got, err)
 	}
 }

@@ -1,6 +1,7 @@
 package office
 
 import (
+	"cmp"
 	"context"
 	"encoding/xml"
 	"fmt"
@@ -13,6 +14,9 @@ import (
 func (r *reader) document(ctx context.Context, main string) error {
 	links, err := r.links(ctx, main)
 	if err != nil {
+		return err
+	}
+	if err := r.readLists(ctx, links); err != nil {
 		return err
 	}
 	if err := r.prose(ctx, main, ""); err != nil {
@@ -65,7 +69,7 @@ func (r *reader) slide(ctx context.Context, number int, name string) error {
 
 // prose writes the paragraphs and tables of an entry. It writes the title first, unless the entry has no text.
 func (r *reader) prose(ctx context.Context, name, title string) error {
-	p := &proseWriter{pending: title}
+	p := &proseWriter{pending: title, lists: r.lists}
 	return r.walk(ctx, name, func(token xml.Token) error {
 		if text := p.next(token); text != "" {
 			return r.write(ctx, text)
@@ -83,6 +87,9 @@ var skippedElements = []string{"del", "moveFrom", "pPrChange", "tcPrChange", "Fa
 type proseWriter struct {
 	// pending is written before the next text, and marker after it. marker is "# " in a heading and "- " in a list.
 	pending, marker string
+	// item is the current paragraph's place in one of the lists.
+	item  listItem
+	lists lists
 	// skipped is the depth within a skipped element, and cells the number of enclosing table cells.
 	skipped, cells int
 	// span is the number of columns of the current cell.
@@ -96,7 +103,9 @@ func (p *proseWriter) next(token xml.Token) string {
 	switch token := token.(type) {
 	case xml.StartElement:
 		if p.skipped > 0 || slices.Contains(skippedElements, token.Name.Local) || attribute(token, "type") == "slidenum" {
-			p.skipped++
+			if p.skipped++; token.Name.Local == "del" || token.Name.Local == "moveFrom" { // a deleted paragraph has no number
+				p.item = listItem{}
+			}
 			return ""
 		}
 		return p.start(token)
@@ -142,15 +151,12 @@ func (p *proseWriter) start(element xml.StartElement) string {
 		p.marker = fmt.Sprintf("[%s %.10s] ", name, attribute(element, "id"))
 	case "pStyle":
 		style := attribute(element, "val")
+		p.item = p.lists.styles[style]
 		if level, err := strconv.Atoi(strings.TrimPrefix(style, "Heading")); err == nil && strings.HasPrefix(style, "Heading") {
 			p.marker = strings.Repeat("#", min(max(level, 1), 6)) + " "
-		} else if strings.HasPrefix(style, "ListBullet") || strings.HasPrefix(style, "ListNumber") {
-			p.marker = "- "
 		}
-	case "numId":
-		if p.marker == "" && attribute(element, "val") != "0" {
-			p.marker = "- "
-		}
+	case "numId", "ilvl":
+		p.item.set(element)
 	case "tr":
 		if p.cells == 0 {
 			p.marker = ""
@@ -172,6 +178,13 @@ func (p *proseWriter) end(name string) string {
 	switch {
 	case name == "t":
 		p.inText = false
+	case name == "pPr" && p.item.list != "":
+		label := p.lists.next(p.item)
+		if p.item = (listItem{}); label == bullet {
+			p.marker = cmp.Or(p.marker, bullet)
+		} else if label != "" {
+			return p.text(label + " ")
+		}
 	case name == "p" && p.cells > 0: // a row stays on one line, also with a table within it
 		p.pending = " "
 	case name == "tc":
