@@ -228,7 +228,7 @@ func (c *comparison) compareFiles(of *Case) {
 	changes := map[string]string{}
 	for _, call := range c.writes {
 		if call.Outcome == journal.OutcomeOK {
-			of.AddFileChange(changes, call.Tool, []byte(call.Arguments))
+			of.AddFileChange(changes, call.Tool, []byte(call.Arguments), call.Result)
 		}
 	}
 	if of.ChangedFiles == nil {

@@ -87,6 +87,9 @@ func (t Tree) edit(ctx context.Context, root Root, request Request, file journal
 		return Result{}, err
 	}
 	mediaType, text := cmp.Or(file.MediaType, MediaType(file.Path, data)), "Edited "+file.Path+"."
+	if len(bytes.TrimSpace(edited)) == 0 {
+		text += EmptiedNote
+	}
 	if encoded, ok := decoded.Encode(data, edited); !ok {
 		mediaType, text = content.WithCharset(mediaType, charset.UTF8), text+" It is now UTF-8, because its former encoding cannot hold all of its text."
 	} else if again, _ := content.Read(mediaType, encoded); decoded.Encoding != charset.UTF8 && !bytes.Equal(again.UTF8, edited) {
@@ -98,6 +101,10 @@ func (t Tree) edit(ctx context.Context, root Root, request Request, file journal
 	change.MediaType = mediaType
 	return changed(ctx, root, change, text)
 }
+
+// EmptiedNote is part of the result of an edit that leaves only blank text. Evaluations rely on it, because a record lacks the
+// content of a memory file.
+const EmptiedNote = " It is now empty."
 
 // replaceOnce applies an edit to a text. Models rarely write a carriage return, so in a text whose lines end in CRLF, "\n"
 // stands for that.

@@ -10,10 +10,11 @@ import (
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 )
 
-// The values of [Case.ChangedFiles]. A file that is replaced with blank text is Emptied.
+// The values of [Case.ChangedFiles]. A file that is left with blank text is Emptied.
 const (
 	Written = "written"
 	Emptied = "emptied"
@@ -22,13 +23,14 @@ const (
 
 // AddFileChange applies a successful call to changes, which holds the net change of each file. It disregards calls that
 // change no file. A file that a Run creates and deletes again has no change.
-func (c *Case) AddFileChange(changes map[string]string, tool string, arguments []byte) {
+func (c *Case) AddFileChange(changes map[string]string, tool string, arguments []byte, result string) {
 	if !c.Executes(tool) {
 		return
 	}
 	name, content := gjson.GetBytes(arguments, "path").Str, gjson.GetBytes(arguments, "content")
 	switch {
-	case tool == toolkind.WriteFile && content.Exists() && strings.TrimSpace(content.Str) == "":
+	case tool == toolkind.WriteFile && content.Exists() && strings.TrimSpace(content.Str) == "",
+		tool == toolkind.EditFile && strings.Contains(result, filetree.EmptiedNote):
 		changes[name] = Emptied
 	case tool == toolkind.WriteFile, tool == toolkind.EditFile:
 		changes[name] = Written

@@ -146,7 +146,7 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 		call := &calls[i].Call
 		r.addMemoryCall(&definition, call)
 		if r.ChangedFiles != nil && call.Started != nil && call.Finished != nil && call.Finished.Outcome == journal.OutcomeOK {
-			r.AddFileChange(r.ChangedFiles, call.Started.Name, call.Started.Arguments)
+			r.AddFileChange(r.ChangedFiles, call.Started.Name, call.Started.Arguments, call.Finished.Result)
 		}
 		if r.addCall(call, kinds); call.Started != nil && call.Started.Child != "" {
 			err = r.addRun(ctx, call.Started.Child, false)

@@ -85,6 +85,9 @@ func TestEval_ChecksChangedFiles(t *testing.T) {
 	wantDetails(t, evaluate(text).Trials[0], eval.Failed, `missing write: write_file {"path":"/files/report [1].md"}`, `missing write: write_file {"path":"/memory/MEMORY.md"}`)
 	wantDetails(t, evaluate(text, report, remember, remove(memory)).Trials[0], eval.Failed, "/memory/MEMORY.md was deleted")
 	wantDetails(t, evaluate(text, report, write(memory, "\n")).Trials[0], eval.Failed, "/memory/MEMORY.md was emptied")
+	erase := call("edit_file", `{"path":"/memory/MEMORY.md","old":"Likes tea.","new":"\n"}`)
+	wantDetails(t, evaluate(text, report, erase).Trials[0], eval.Failed, "/memory/MEMORY.md was emptied")
+	wantParts(t, record(erase), ": emptied")
 
 	text = record()
 	wantDetails(t, evaluate(text, remove(memory)).Trials[0], eval.Failed, "expected size(extra_writes) == 0", `changed_files: "/memory/MEMORY.md": deleted`)
