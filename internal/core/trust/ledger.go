@@ -164,8 +164,10 @@ type View struct {
 	// n is the number of the ledger's entries that precede the call.
 	n            int
 	instructions string
-	// oldest is the ID of the first Run of the conversation that the store has.
-	oldest string
+	// runID is the call's Run, and oldest the first Run of the conversation that the store has.
+	runID, oldest string
+	// concurrent holds the arguments of the calls that ran beside a sub-agent, or is nil.
+	concurrent *ledger
 }
 
 // Find looks up a value; see [gate.Sources].
@@ -197,6 +199,10 @@ func (s *search) visit(v *View) {
 	defer l.mu.RUnlock()
 	s.Trusted = s.Trusted || occurs(s.forms, v.instructions, &s.Cost) || l.firstWhole(typed, v.n, s.keys[0], s.forms, &s.Cost) != never
 	if s.Trusted || s.argued {
+		return
+	}
+	if c := v.concurrent; c != nil && (c.blind > 0 || c.firstWith(argued, len(c.entries), s.keys, &s.Cost) != never) {
+		s.argued = true
 		return
 	}
 	end := l.firstWith(argued, v.n, s.keys, &s.Cost)

@@ -37,7 +37,7 @@ type Position struct {
 	// those up to the record Seq.
 	Turn int
 	Seq  int64
-	// Until, if not zero, excludes what the other calls of a gateway session recorded later.
+	// Until, if not zero, excludes what parallel sub-agents or the other calls of a gateway session recorded later.
 	Until time.Time
 
 	// child is set for the call that started the sub-agent with this ID.
@@ -134,7 +134,26 @@ func (r Reader) View(ctx context.Context, at Position) (view *View, _ error) {
 		}
 		return err
 	})
+	if err == nil && at.child == "" && len(r.Rules.TrustedTools()) > 0 {
+		err = r.addConcurrent(ctx, view, at.Until)
+	}
 	return view, err
+}
+
+// addConcurrent completes the view of a sub-agent, because one sub-agent may store a planted address that a trusted tool then
+// returns to another. The arguments are read after that result, and a call is recorded before it is sent, so none is missed.
+func (r Reader) addConcurrent(ctx context.Context, view *View, until time.Time) error {
+	for ; view.parent != nil; view = view.parent {
+		view.parent, view.concurrent = new(*view.parent), &ledger{} // the parent's view is cached
+		added, err := r.argumentsOf(ctx, view.parent.runID, view.runID, until)
+		if err != nil {
+			return err
+		}
+		for _, e := range added {
+			view.concurrent.add(e)
+		}
+	}
+	return nil
 }
 
 // dropIfDeleted empties a slot if any process may have deleted one of its Runs, so that a cached index never differs from a
@@ -225,7 +244,7 @@ func (r Reader) lineView(ctx context.Context, s *slot, at Position) (*View, erro
 	if !found {
 		return nil, fmt.Errorf("the journal of run %s does not reach the call", at.RunID)
 	}
-	return &View{parent: l.parent, ledger: l.ledger, n: n, instructions: l.tip.spec.instructions, oldest: s.oldest}, nil
+	return &View{parent: l.parent, ledger: l.ledger, n: n, instructions: l.tip.spec.instructions, runID: at.RunID, oldest: s.oldest}, nil
 }
 
 // start returns the position of a Run's first record. Its Run is nil if the store has no such Run.

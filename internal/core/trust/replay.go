@@ -143,7 +143,7 @@ func (r Reader) finish(ctx context.Context, c *cursor, e journal.ToolCallFinishe
 		return nil, nil
 	}
 	if call.child != "" {
-		if added, err = r.argumentsOf(ctx, call.child); err != nil {
+		if added, err = r.argumentsOf(ctx, call.child, "", time.Time{}); err != nil {
 			return nil, err
 		}
 	}
@@ -170,19 +170,37 @@ func (r Reader) finish(ctx context.Context, c *cursor, e journal.ToolCallFinishe
 	return added, nil
 }
 
-// argumentsOf returns the arguments of the calls of a finished sub-agent and its descendants.
-func (r Reader) argumentsOf(ctx context.Context, id string) (added []entry, _ error) {
+// argumentsOf returns the arguments of the calls of a Run and its descendants, up to the time until unless that is zero. If beside
+// is one of the Run's sub-agents, it omits that one's calls, and those that had finished when it started.
+func (r Reader) argumentsOf(ctx context.Context, id, beside string, until time.Time) (added []entry, _ error) {
 	size := 0
-	for ids := []string{id}; len(ids) > 0; ids = ids[1:] {
+	for ids, early := []string{id}, beside != ""; len(ids) > 0; ids, early = ids[1:], false {
+		var calls []journal.ToolCallStarted
 		for record, err := range runlog.Each(ctx, r.Store, ids[0], 0, journal.DetailOutline) {
 			if err = unlessDeleted(err); err != nil {
 				return nil, err
+			} else if !until.IsZero() && record.At.After(until) || size > maxKindBytes { // more would not fit either
+				break
 			}
-			if call, ok := record.Entry.(journal.ToolCallStarted); ok && size <= maxKindBytes { // more would not fit either
-				added = append(added, entry{kind: argued, text: flatten(string(call.Arguments))})
-				if size += len(added[len(added)-1].text); call.Child != "" {
-					ids = append(ids, call.Child)
+			switch e := record.Entry.(type) {
+			case journal.ToolCallStarted:
+				if beside != "" && e.Child == beside {
+					early = false
+				} else {
+					calls, size = append(calls, e), size+len(e.Arguments)
 				}
+			case journal.ToolCallFinished:
+				for i := len(calls) - 1; early && i >= 0; i-- {
+					if calls[i].CallID == e.CallID {
+						size -= len(calls[i].Arguments)
+						calls = slices.Delete(calls, i, i+1)
+					}
+				}
+			}
+		}
+		for _, call := range calls {
+			if added = append(added, entry{kind: argued, text: flatten(string(call.Arguments)), lost: size > maxKindBytes}); call.Child != "" {
+				ids = append(ids, call.Child)
 			}
 		}
 	}
