@@ -140,14 +140,7 @@ func (a *API) deleteConversation(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	if err := a.deleteRuns(r, found); err != nil {
-		return response{}, err
-	}
-	// A SQL store has deleted the title with the last Run, but other stores have not.
-	if err = a.service(r).Features().Notes.DeleteNote(r.Context(), found.Scope, inventory.Title.Name(found.ID)); errors.Is(err, errors.ErrUnsupported) {
-		err = nil
-	}
-	return response{body: struct{}{}}, runstore.Failure(err)
+	return response{body: struct{}{}}, a.deleteRuns(r, found)
 }
 
 // deleteRuns searches until no Run remains, because a message that arrives meanwhile copies the conversation into its Run.

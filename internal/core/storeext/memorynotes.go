@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -95,6 +96,20 @@ func (m *memoryNotes) DeleteNote(_ context.Context, scope messages.Scope, name s
 	defer m.mu.Unlock()
 	m.drop(noteKey{scope, name})
 	return nil
+}
+
+// list returns the scopes and names of a tenant's notes, or of all notes for the empty tenant.
+func (m *memoryNotes) list(tenant string) (all []journal.Note) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for owner, notes := range m.byTenant {
+		if tenant == "" || owner == tenant {
+			for key := range notes {
+				all = append(all, journal.Note{Scope: key.scope, Name: key.name})
+			}
+		}
+	}
+	return all
 }
 
 // deleteAll selects notes as [Notes.DeleteNotes] does.

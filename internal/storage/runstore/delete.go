@@ -1,6 +1,7 @@
 package runstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -39,8 +40,14 @@ func Delete(ctx context.Context, store journal.Store, features storeext.Features
 			if err := markDeleted(deleting, store, record.Tenant, id); err != nil {
 				return err
 			}
-			_, err := features.Deleter.DeleteRun(deleting, id)
-			return err
+			started, err := Start(deleting, store, id)
+			if err == nil {
+				_, err = features.Deleter.DeleteRun(deleting, id)
+			}
+			if err != nil || started == nil {
+				return err
+			}
+			return features.DropTitle(deleting, started.Scope, cmp.Or(started.Conversation, id))
 		})
 	}
 	if errors.Is(err, journal.ErrUnfinished) {

@@ -106,7 +106,7 @@ func (m *Manager) expireByAge(ctx context.Context) (failed error) {
 			failed = cmp.Or(failed, expirers[step](pass{Manager: m}, ctx))
 		}
 	}
-	return failed
+	return cmp.Or(failed, m.Features.DropTitles(ctx, "")) // the memory store evicts Runs by itself
 }
 
 // expireRuns deletes expired Runs, one batch per tenant in round-robin order. One tenant's error does not stop the
@@ -141,6 +141,8 @@ func (m *Manager) expireRuns(ctx context.Context, speed pace) (total int, failed
 		}
 		if total, failed = total+deleted, cmp.Or(failed, err); deleted > 0 {
 			queue = append(queue, next)
+		} else if next.Kind == journal.KindAgent {
+			failed = cmp.Or(failed, m.Features.DropTitles(ctx, next.Tenant))
 		}
 		speed.pause(ctx, start)
 	}
