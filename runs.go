@@ -49,29 +49,17 @@ func (r Runs) List(ctx context.Context, query journal.Query) ([]journal.Summary,
 // Search lists the Runs that match filter, newest first. The store must implement
 // [journal.Searcher], as the built-in stores do.
 func (r Runs) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-	if err := r.features.CheckFilter(filter); err != nil {
-		return nil, err
-	}
-	found, err := r.features.Searcher.Search(ctx, filter)
-	return found, runstore.Failure(err)
+	return filtered(r, filter, func() ([]journal.RunInfo, error) { return r.features.Searcher.Search(ctx, filter) })
 }
 
 // Conversations lists conversations; see [journal.Searcher].
 func (r Runs) Conversations(ctx context.Context, filter journal.Filter) ([]journal.Conversation, error) {
-	if err := r.features.CheckFilter(filter); err != nil {
-		return nil, err
-	}
-	found, err := r.features.Searcher.Conversations(ctx, filter)
-	return found, runstore.Failure(err)
+	return filtered(r, filter, func() ([]journal.Conversation, error) { return r.features.Searcher.Conversations(ctx, filter) })
 }
 
 // Stats totals Runs by start time; see [journal.Searcher].
 func (r Runs) Stats(ctx context.Context, filter journal.Filter, step time.Duration) ([]journal.Bucket, error) {
-	if err := r.features.CheckFilter(filter); err != nil {
-		return nil, err
-	}
-	found, err := r.features.Searcher.Stats(ctx, filter, step)
-	return found, runstore.Failure(err)
+	return filtered(r, filter, func() ([]journal.Bucket, error) { return r.features.Searcher.Stats(ctx, filter, step) })
 }
 
 // Groups totals the stored Runs by Version or by user; see [journal.Grouper]. For example, this compares the Versions
@@ -79,10 +67,15 @@ func (r Runs) Stats(ctx context.Context, filter journal.Filter, step time.Durati
 //
 //	versions, err := runtime.Runs().Groups(ctx, journal.Filter{Spec: "support"}, journal.ByVersion)
 func (r Runs) Groups(ctx context.Context, filter journal.Filter, by journal.Grouping) ([]journal.Group, error) {
+	return filtered(r, filter, func() ([]journal.Group, error) { return r.features.Grouper.Groups(ctx, filter, by) })
+}
+
+// filtered runs a query, unless the store would ignore a part of its filter.
+func filtered[T any](r Runs, filter journal.Filter, query func() ([]T, error)) ([]T, error) {
 	if err := r.features.CheckFilter(filter); err != nil {
 		return nil, err
 	}
-	found, err := r.features.Grouper.Groups(ctx, filter, by)
+	found, err := query()
 	return found, runstore.Failure(err)
 }
 

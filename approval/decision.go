@@ -3,11 +3,13 @@ package approval
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
 )
 
 // Decision is a user's response to a suspended Run.
@@ -103,14 +105,9 @@ func find(state *journal.State, decision Decision) (journal.Call, error) {
 
 // wasRequested reports whether the model requested a call with this ID in any turn.
 func wasRequested(state *journal.State, id string) bool {
-	for _, message := range state.Conversation {
-		for _, call := range message.ToolCalls {
-			if call.ID == id {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(state.Conversation, func(message model.Message) bool {
+		return slices.ContainsFunc(message.ToolCalls, func(call model.ToolCall) bool { return call.ID == id })
+	})
 }
 
 func describeReason(reason journal.Reason) string {

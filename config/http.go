@@ -2,7 +2,6 @@ package config
 
 import (
 	"net"
-	"net/url"
 	"regexp"
 	"strings"
 
@@ -102,15 +101,8 @@ func (h HTTP) validate(found *document.Problems) {
 	}
 }
 
-// isSecureURL reports whether raw is an https URL, or an http URL on loopback, without user, query or
-// fragment.
-func isSecureURL(raw string) bool {
-	parsed, err := url.Parse(raw)
-	if err != nil || parsed.Host == "" || parsed.User != nil || strings.ContainsAny(raw, "?#") {
-		return false
-	}
-	return parsed.Scheme == "https" || parsed.Scheme == "http" && hostname.IsLoopback(parsed.Hostname())
-}
+// isSecureURL is like [hostname.IsSecureURL], but also rejects a query.
+func isSecureURL(raw string) bool { return hostname.IsSecureURL(raw) && !strings.Contains(raw, "?") }
 
 func isLoopback(address string) bool {
 	host, _, _ := net.SplitHostPort(address)

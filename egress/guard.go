@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"unicode"
 
 	"go.uber.org/zap"
 
@@ -162,7 +163,7 @@ func method(request *http.Request) string {
 // withASCIIHost rewrites a non-ASCII host to the form that was checked. If net/http converted it differently,
 // the request would go to an unchecked host.
 func withASCIIHost(request *http.Request, to origin) *http.Request {
-	if isASCII(request.URL.Host) {
+	if !strings.ContainsFunc(request.URL.Host, func(r rune) bool { return r > unicode.MaxASCII }) {
 		return request
 	}
 	target, sent := *request.URL, *request

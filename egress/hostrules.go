@@ -133,12 +133,10 @@ func patternOf(text string) (host, error) {
 // isDomain reports whether name is a valid DNS name (RFC 1123 section 2.1). It allows underscores, which occur
 // in practice.
 func isDomain(name string) bool {
-	for label := range strings.SplitSeq(name, ".") {
-		if label == "" || len(label) > 63 || strings.ContainsFunc(label, notInLabel) {
-			return false
-		}
+	isInvalid := func(label string) bool {
+		return label == "" || len(label) > 63 || strings.ContainsFunc(label, notInLabel)
 	}
-	return len(name) <= 253
+	return len(name) <= 253 && !slices.ContainsFunc(strings.Split(name, "."), isInvalid)
 }
 
 func notInLabel(r rune) bool {
@@ -154,12 +152,3 @@ type host = hostname.Host
 
 // plain returns an address without IPv4 mapping and zone.
 func plain(address netip.Addr) netip.Addr { return hostname.FromAddr(address).Addr }
-
-func isASCII(text string) bool {
-	for i := range len(text) {
-		if text[i] >= 0x80 {
-			return false
-		}
-	}
-	return true
-}

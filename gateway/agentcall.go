@@ -43,12 +43,12 @@ func (c *toolCall) executeAgent(ctx context.Context) ([]byte, error) {
 	if c.message.Name != c.name {
 		return nil, unknownTool(c.message.Name, nil)
 	}
-	if !c.agentCalls.acquire(c.caller.Scope.Tenant, maxAgentCalls) {
+	if !c.agentCalls.Acquire(c.caller.Scope.Tenant, maxAgentCalls) {
 		return nil, &mcpserver.Error{
 			Code: mcpserver.CodeInternal, Message: "the tenant has too many calls of agents in progress; try again later", Status: http.StatusTooManyRequests,
 		}
 	}
-	defer c.agentCalls.release(c.caller.Scope.Tenant)
+	defer c.agentCalls.Release(c.caller.Scope.Tenant)
 	a := &agentCall{toolCall: c, agent: c.service().Agent(c.version)}
 	run, err := a.open(ctx)
 	if run == nil {

@@ -68,7 +68,7 @@ func askForMissingRun(t *testing.T, g *Gateway, tenant string) *httptest.Respons
 func TestAgentCall_LimitsEachTenant(t *testing.T) {
 	g := newAgentGateway(t, memory.New(0), nil)
 	for range maxAgentCalls {
-		g.agentCalls.acquire("acme", maxAgentCalls)
+		g.agentCalls.Acquire("acme", maxAgentCalls)
 	}
 	expect := func(tenant string, status int, text string) {
 		t.Helper()
@@ -78,7 +78,7 @@ func TestAgentCall_LimitsEachTenant(t *testing.T) {
 	}
 	expect("acme", http.StatusTooManyRequests, "too many calls")
 	expect("globex", http.StatusOK, "has no run")
-	g.agentCalls.release("acme")
+	g.agentCalls.Release("acme")
 	for range 2 { // a call frees its slot
 		expect("acme", http.StatusOK, "has no run")
 	}

@@ -9,6 +9,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -52,9 +53,9 @@ type Gateway struct {
 	// authority admits requests, and ends them when their caller loses access.
 	authority accesswatch.Authority
 	// listeners counts each caller's open subscriptions.
-	listeners slots[messages.Scope]
+	listeners fair.Slots[messages.Scope]
 	// agentCalls counts each tenant's calls of agents in progress.
-	agentCalls slots[string]
+	agentCalls fair.Slots[string]
 	logger     *zap.Logger
 	// listening is done once EndListening has been called.
 	listening    context.Context

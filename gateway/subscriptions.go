@@ -29,10 +29,10 @@ func (v *clientRequest) listen(ctx context.Context, m *mcpserver.Message) ([]byt
 	if rawjson.FirstByte(wanted) != '{' {
 		return nil, mcpserver.Errorf(mcpserver.CodeInvalidParams, "notifications must be an object")
 	}
-	if !v.listeners.acquire(v.caller.Scope, maxListeners) {
+	if !v.listeners.Acquire(v.caller.Scope, maxListeners) {
 		return nil, failure.New(failure.KindBusy, fmt.Sprintf("the caller already has %d listening clients", maxListeners), nil)
 	}
-	defer v.listeners.release(v.caller.Scope)
+	defer v.listeners.Release(v.caller.Scope)
 	var first *offer.Offer
 	if !v.asAgent {
 		var err error

@@ -110,14 +110,11 @@ func (k *Keeper) claimExpired(of ownership) bool {
 
 // wait sleeps between polls of another owner's claim. It fails if the caller's context is done.
 func (k *Keeper) wait(ctx context.Context, pause time.Duration) error {
-	caller := callerContext(ctx)
-	select {
-	case <-time.After(pause/2 + rand.N(pause/2)):
-		return nil
-	case <-caller.Done():
+	if err := backoff.Sleep(callerContext(ctx), pause/2+rand.N(pause/2)); err != nil {
 		return failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
-			"timed out waiting for another process to obtain the token for server %q", k.Server), caller.Err())
+			"timed out waiting for another process to obtain the token for server %q", k.Server), err)
 	}
+	return nil
 }
 
 // send makes the token request for a claimed grant. On failure it releases the claim, unless the refresh token

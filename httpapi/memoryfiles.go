@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -48,12 +49,7 @@ func (a *API) listMemory(r request) (response, error) {
 		return response{}, err
 	}
 	all, err := memory.List(r.Context())
-	files := []journal.MemoryFile{}
-	for _, file := range all {
-		if strings.HasPrefix(file.Path, r.PathValue("path")) {
-			files = append(files, file)
-		}
-	}
+	files := slices.DeleteFunc(append([]journal.MemoryFile{}, all...), func(file journal.MemoryFile) bool { return !strings.HasPrefix(file.Path, r.PathValue("path")) })
 	return response{body: map[string]any{"files": files}}, err
 }
 

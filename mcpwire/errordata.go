@@ -1,8 +1,6 @@
 package mcpwire
 
 import (
-	"bytes"
-	"encoding/json"
 	"net/url"
 	"strings"
 	"unicode"
@@ -51,13 +49,4 @@ func isWebURL(link string) bool {
 	}
 	parsed, err := url.Parse(link)
 	return err == nil && parsed.Host != "" && (parsed.Scheme == "https" || parsed.Scheme == "http")
-}
-
-// plainJSON encodes a decoded value without optional escapes.
-func plainJSON(value any) string {
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(value) // a decoded value always encodes
-	return strings.TrimSpace(out.String())
 }

@@ -123,10 +123,5 @@ func fitsField(text string) bool {
 	if strings.HasPrefix(text, base64Begin) && strings.HasSuffix(text, base64End) {
 		return false
 	}
-	for i := range len(text) {
-		if text[i] < ' ' || text[i] > '~' {
-			return false
-		}
-	}
-	return text[0] != ' ' && text[len(text)-1] != ' '
+	return !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) && text[0] != ' ' && text[len(text)-1] != ' '
 }

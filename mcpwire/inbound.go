@@ -6,6 +6,7 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
@@ -131,7 +132,8 @@ func decodeServerError(raw []byte) *ServerError {
 		case "message":
 			var isText bool
 			if found.Message, isText = rawjson.String(value); !isText && !rawjson.Absent(value) {
-				found.Message = plainJSON(rawjson.Decode(value))
+				plain, _ := plainjson.Marshal(rawjson.Decode(value)) // a decoded value always encodes
+				found.Message = string(plain)
 			}
 		case "data":
 			found.Data = bytes.Clone(value)

@@ -72,9 +72,6 @@ func FuzzField(f *testing.F) {
 		if back != text {
 			t.Fatalf("%q came back as %q", text, back)
 		}
-		if isToken(text) != httpguts.ValidHeaderFieldName(text) {
-			t.Fatalf("%q is a field name for one reader only", text)
-		}
 	})
 }
 

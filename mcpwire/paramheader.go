@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/net/http/httpguts"
+
 	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
@@ -199,7 +201,7 @@ func (b *binder) annotate(annotation, kind []byte, at *pathNode, reachable bool)
 	switch {
 	case !ok || name == "":
 		return fmt.Errorf("x-mcp-header of %q is not a name", where)
-	case !isToken(name):
+	case !httpguts.ValidHeaderFieldName(name):
 		return fmt.Errorf("x-mcp-header of %q is not a valid header name", where)
 	case !reachable || len(path) == 0:
 		return fmt.Errorf("x-mcp-header of %q is not on a single argument", where)
@@ -215,16 +217,4 @@ func (b *binder) annotate(annotation, kind []byte, at *pathNode, reachable bool)
 		path: path, field: textproto.CanonicalMIMEHeaderKey(fieldParamPrefix + name),
 	})
 	return nil
-}
-
-// isToken reports whether text is a valid HTTP field name (RFC 9110 section 5.6.2).
-func isToken(text string) bool {
-	for i := range len(text) {
-		c := text[i]
-		if c < '0' && !strings.ContainsRune("!#$%&'*+-.", rune(c)) || c > '9' && c < 'A' ||
-			c > 'Z' && c < 'a' && !strings.ContainsRune("^_`", rune(c)) || c > 'z' && c != '|' && c != '~' {
-			return false
-		}
-	}
-	return text != ""
 }

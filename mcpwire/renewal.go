@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -271,12 +272,7 @@ func (w *wire) parseAgreement(reply Reply) (*negotiated, *Fault) {
 
 // isVisibleASCII reports whether text has only the characters that the protocol allows in a session ID.
 func isVisibleASCII(text string) bool {
-	for i := range len(text) {
-		if text[i] <= ' ' || text[i] > '~' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 // deleteSession asks the server to terminate the session, if there is one.

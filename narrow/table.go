@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/spelling"
 )
 
 // Entry is one tool of a [Table].
@@ -87,10 +89,7 @@ func (t *Table[T]) Near(name string, limit int) []string {
 	var found []candidate
 	wanted, bound := strings.ToLower(name), max(2, len(name)/3)
 	for _, entry := range t.order {
-		if apart := len(name) - len(entry.Public); apart > bound || -apart > bound {
-			continue
-		}
-		distance := editDistance(wanted, strings.ToLower(entry.Public))
+		distance := spelling.Distance(wanted, strings.ToLower(entry.Public), bound)
 		if distance <= bound {
 			found = append(found, candidate{entry.Public, distance})
 		}
@@ -103,25 +102,4 @@ func (t *Table[T]) Near(name string, limit int) []string {
 		names = append(names, near.public)
 	}
 	return names
-}
-
-// editDistance is the Levenshtein distance of two short texts, in bytes.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			substituted := diagonal
-			if a[i] != b[j] {
-				substituted++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(substituted, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -37,12 +37,7 @@ func (c Challenge) Error() string { return codeOf(c.Params["error"], nil) }
 // Bearer returns the Bearer challenge (RFC 6750) in WWW-Authenticate fields. It prefers
 // one with resource metadata, then one with an error, then the first.
 func Bearer(fields []string) (Challenge, bool) {
-	var found []Challenge
-	for _, challenge := range ParseChallenges(fields) {
-		if challenge.Scheme == "bearer" {
-			found = append(found, challenge)
-		}
-	}
+	found := slices.DeleteFunc(ParseChallenges(fields), func(challenge Challenge) bool { return challenge.Scheme != "bearer" })
 	if len(found) == 0 {
 		return Challenge{}, false
 	}

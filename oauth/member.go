@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -87,14 +88,7 @@ func (m members) unixTime(name string) time.Time {
 
 // scopeTokens returns the words that are valid in a scope parameter (RFC 6749 section 3.3).
 func scopeTokens(words []string) []string {
-	if words == nil {
-		return nil
-	}
-	kept := make([]string, 0, len(words))
-	for _, word := range words {
-		if word != "" && !strings.ContainsFunc(word, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '\\' }) {
-			kept = append(kept, word)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(slices.Clone(words), func(word string) bool {
+		return word == "" || strings.ContainsFunc(word, func(r rune) bool { return r <= ' ' || r > '~' || r == '"' || r == '\\' })
+	})
 }

@@ -6,6 +6,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // Eval runs evaluation cases, as "runtime eval" does, and reports each trial that fails, is inconclusive or has an
@@ -27,9 +28,7 @@ func EvalFaults(t testing.TB, version psych.Version, options psych.Options, path
 func evaluate(t testing.TB, suite eval.Suite, paths []string) {
 	t.Helper()
 	cases, err := eval.Load(paths...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	if len(cases) == 0 {
 		t.Fatal("no case was given")
 	}

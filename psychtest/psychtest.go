@@ -18,6 +18,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model/scripted"
@@ -35,13 +36,9 @@ const (
 func Load(t testing.TB, file string) psych.Version {
 	t.Helper()
 	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	version, err := spec.ParseWithFiles(file, data, os.ReadFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	return version
 }
 
@@ -88,15 +85,11 @@ func New(t testing.TB, version psych.Version, options psych.Options) *Agent {
 		registered = names
 		return simulate(version, hosts, names)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
-		if err := runtime.Close(ctx); err != nil {
-			t.Errorf("cannot close the agent: %v", err)
-		}
+		testfail.Note(t, runtime.Close(ctx), "cannot close the agent:")
 	})
 	for _, one := range version.Tree() {
 		for _, tool := range one.Spec().Tools {
@@ -141,9 +134,7 @@ func (a *Agent) Run(input string, options ...psych.StartOption) *Run {
 
 func (a *Agent) wait(handle *psych.Run, err error) *Run {
 	a.t.Helper()
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	testfail.On(a.t, err)
 	r := &Run{ID: handle.ID(), agent: a}
 	if r.Result, r.Err = handle.Wait(a.t.Context()); r.Err != nil {
 		a.t.Logf("the Run did not complete: %v", r.Err)
@@ -209,8 +200,6 @@ func (r *Run) decide(reason journal.Reason, record func(ctx context.Context, run
 	if i < 0 {
 		a.t.Fatalf("the Run does not wait for %s; its state is %s", reason, r.State)
 	}
-	if err := record(a.t.Context(), a.runtime.Runs(), r.Waits[i].CallID); err != nil {
-		a.t.Fatal(err)
-	}
+	testfail.On(a.t, record(a.t.Context(), a.runtime.Runs(), r.Waits[i].CallID))
 	return a.wait(a.runtime.Resume(a.t.Context(), r.ID))
 }

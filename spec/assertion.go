@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 
 // IdentityProvider is the enterprise identity provider that decides whether a user may
@@ -58,7 +59,7 @@ func (o OAuth) validateAssertion(path string, found *document.Problems) {
 }
 
 func (p IdentityProvider) validate(path string, found *document.Problems) {
-	if !secureURL(p.Issuer) || strings.Contains(p.Issuer, "?") {
+	if !hostname.IsSecureURL(p.Issuer) || strings.Contains(p.Issuer, "?") {
 		found.Add(path+".issuer", "issuer must be an https URL, or http to loopback, without user information, query or fragment")
 	}
 	if p.ClientID == "" || !printable(p.ClientID, "") {

@@ -3,6 +3,7 @@ package spec
 import (
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
@@ -22,7 +23,7 @@ func (o OAuth) validate(path string, found *document.Problems) {
 		}
 	}
 	for i, uri := range o.RedirectURIs {
-		if !secureURL(uri) {
+		if !hostname.IsSecureURL(uri) {
 			found.Add(document.Index(path+".redirect_uris", i), "the redirect URI %.80q must be https, or http to loopback, without user information and fragment", uri)
 		}
 	}
@@ -52,7 +53,7 @@ func (o OAuth) validateFields(path string, found *document.Problems) {
 	if o.PrivateKeyCredential != nil && CredentialFault(*o.PrivateKeyCredential) != "" {
 		found.Add(path+".private_key_credential", "private_key_credential %s", CredentialFault(*o.PrivateKeyCredential))
 	}
-	if o.Issuer != "" && (!secureURL(o.Issuer) || strings.Contains(o.Issuer, "?")) {
+	if o.Issuer != "" && (!hostname.IsSecureURL(o.Issuer) || strings.Contains(o.Issuer, "?")) {
 		found.Add(path+".issuer", "the issuer must be an https URL, or http to loopback, without user information, query and fragment (RFC 8414 section 2)")
 	}
 	if o.CIMDURL != "" && !clientIDURL(o.CIMDURL) {
@@ -114,27 +115,12 @@ func (o OAuth) method() string {
 	return *o.TokenEndpointAuthMethod
 }
 
-// secureURL reports whether a URL is https, or http to loopback, without user
-// information and fragment.
-func secureURL(raw string) bool {
-	parsed, err := url.Parse(raw)
-	if err != nil || parsed.Hostname() == "" || parsed.User != nil || strings.Contains(raw, "#") {
-		return false
-	}
-	return parsed.Scheme == "https" || parsed.Scheme == "http" && hostname.IsLoopback(parsed.Hostname())
-}
-
 // clientIDURL reports whether a URL is a valid client ID (draft-ietf-oauth-client-id-metadata-document-00,
 // section 3).
 func clientIDURL(raw string) bool {
 	parsed, err := url.Parse(raw)
-	if err != nil || !secureURL(raw) || strings.Trim(parsed.Path, "/") == "" {
+	if err != nil || !hostname.IsSecureURL(raw) || strings.Trim(parsed.Path, "/") == "" {
 		return false
 	}
-	for segment := range strings.SplitSeq(parsed.Path, "/") {
-		if segment == "." || segment == ".." {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(strings.Split(parsed.Path, "/"), func(segment string) bool { return segment == "." || segment == ".." })
 }

@@ -53,11 +53,7 @@ func (s Server) isPeer() bool { return s.Transport == messages.TransportA2A }
 // no check of its servers can miss a peer.
 func (s Spec) withPeersAsServers() Spec {
 	servers := slices.DeleteFunc(slices.Clone(s.MCPServers), Server.isPeer)
-	for _, server := range s.MCPServers {
-		if server.isPeer() {
-			servers = append(servers, server)
-		}
-	}
+	servers = append(servers, slices.DeleteFunc(slices.Clone(s.MCPServers), func(server Server) bool { return !server.isPeer() })...)
 	for _, peer := range s.Peers {
 		servers = append(servers, peer.server())
 	}

@@ -171,12 +171,7 @@ func partsOf(one model.Message) []part {
 
 func textPart(text string) part { return part{"type": "text", "content": shorten(text)} }
 
-func shorten(text string) string {
-	if len(text) <= maxText {
-		return text
-	}
-	return truncate.Bytes(text, maxText) + "…"
-}
+func shorten(text string) string { return truncate.MarkedBytes(text, maxText) }
 
 // shortenArguments replaces long arguments with an object that holds their start, because a cut object is not JSON.
 func shortenArguments(text string) string {

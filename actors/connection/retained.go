@@ -2,6 +2,7 @@ package connection
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -86,11 +87,7 @@ func (c *connection) sweep() {
 }
 
 func (c *connection) onSwept(ctx actor.Context, ended map[string]bool) {
-	for key, request := range c.retained.tasks {
-		if ended[request.GetRunId()] {
-			delete(c.retained.tasks, key)
-		}
-	}
+	maps.DeleteFunc(c.retained.tasks, func(_ string, request *messages.CallTool) bool { return ended[request.GetRunId()] })
 	held := map[string]bool{}
 	for _, request := range c.retained.tasks {
 		held[request.GetTarget().GetSession()] = true

@@ -1,6 +1,8 @@
 package run
 
 import (
+	"slices"
+
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -56,13 +58,8 @@ func (c Client) Needs(servers []spec.Server) []spec.Server {
 	if len(servers) == 1 {
 		return servers
 	}
-	var needed []spec.Server
-	for _, server := range servers {
-		if narrow.CanBeOf(c.Tool, server.Name) {
-			needed = append(needed, server)
-		}
-	}
-	if needed == nil {
+	needed := slices.DeleteFunc(slices.Clone(servers), func(server spec.Server) bool { return !narrow.CanBeOf(c.Tool, server.Name) })
+	if len(needed) == 0 {
 		return servers
 	}
 	return needed

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -80,13 +81,11 @@ func (p *program) outcome(tookEffect []string, files []changedFile, hasFiles boo
 		finished.Error = &journal.Error{Kind: failure.KindProgramError, Message: why}
 		report.TookEffect = tookEffect
 	}
-	var written strings.Builder
-	encoder := json.NewEncoder(&written)
-	encoder.SetEscapeHTML(false) // the text is for a model, and is never embedded in HTML
-	if err := encoder.Encode(report); err != nil {
+	written, err := plainjson.Marshal(report)
+	if err != nil {
 		return failed(failure.New(failure.KindInternal, "cannot encode the program's result", err))
 	}
-	finished.Result = strings.TrimSuffix(written.String(), "\n")
+	finished.Result = string(written)
 	return finished
 }
 
@@ -110,8 +109,5 @@ func lastLine(text string) string {
 // shortened truncates text that a program controls.
 func shortened(text string) string {
 	const maxBytes = 300
-	if len(text) <= maxBytes {
-		return text
-	}
-	return strings.ToValidUTF8(truncate.Bytes(text, maxBytes), "") + "…"
+	return strings.ToValidUTF8(truncate.MarkedBytes(text, maxBytes), "")
 }

@@ -168,12 +168,7 @@ func (o origins) key() any {
 // expect reports whether the condition is prepared for a value with the actual type at a path of keys below the origins.
 // It does not modify them, so evaluations can call it concurrently.
 func (o origins) expect(path []ref.Val, actual typeSet, m *meter) bool {
-	for _, one := range o {
-		if !one.expects(path, actual, m) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(o, func(one *origin) bool { return !one.expects(path, actual, m) })
 }
 
 func (o *origin) expects(path []ref.Val, actual typeSet, m *meter) bool {

@@ -4,13 +4,14 @@ import (
 	"crypto/sha256"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/asynkron/protoactor-go/remote"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/psych-systems/psych-go/internal/base/fair"
 )
 
 const (
@@ -36,37 +37,22 @@ type interceptor struct {
 	member  atomic.Pointer[string]
 	pending pendingRequests
 
-	mu      sync.Mutex
-	streams map[[sha256.Size]byte]int
+	streams fair.Slots[[sha256.Size]byte]
 }
 
 func newInterceptor(options resolvedOptions) *interceptor {
-	return &interceptor{
-		options: options, kinds: kindsFor(options.Types), logger: rateLimited(options.Logger),
-		streams: map[[sha256.Size]byte]int{},
-	}
+	return &interceptor{options: options, kinds: kindsFor(options.Types), logger: rateLimited(options.Logger)}
 }
 
 // enter counts a peer's new stream against maxStreams. Call leave when the stream closes.
 func (d *interceptor) enter(from *peer) *refusal {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	key := from.key()
-	if d.streams[key] == maxStreams {
+	if !d.streams.Acquire(from.key(), maxStreams) {
 		return reject(ReasonStreams, "the peer has %d streams already", maxStreams)
 	}
-	d.streams[key]++
 	return nil
 }
 
-func (d *interceptor) leave(from *peer) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	key := from.key()
-	if d.streams[key]--; d.streams[key] == 0 {
-		delete(d.streams, key)
-	}
-}
+func (d *interceptor) leave(from *peer) { d.streams.Release(from.key()) }
 
 // rejected counts and logs a rejection, and returns the status to send to the peer.
 func (d *interceptor) rejected(r *refusal, from string) error {

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -319,8 +320,8 @@ func TestInterceptor_LimitsStreamsPerPeer(t *testing.T) {
 	for range maxStreams {
 		checks.leave(from)
 	}
-	if len(checks.streams) != 0 {
-		t.Errorf("%d peers are remembered", len(checks.streams))
+	if n := reflect.ValueOf(&checks.streams).Elem().FieldByName("count").Len(); n != 0 {
+		t.Errorf("%d peers are remembered", n)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // run feeds timers, renewal results and change hints to the machine until the membership ends.
@@ -122,9 +124,6 @@ func (m *Membership) watch() {
 			return
 		}
 		m.log.Warn("the members of the cluster cannot be watched", zap.Error(err))
-		select {
-		case <-m.alive.Done():
-		case <-time.After(m.rules.period()/2 + rand.N(m.rules.period())):
-		}
+		_ = backoff.Sleep(m.alive, m.rules.period()/2+rand.N(m.rules.period())) // the loop's condition notices a cancellation
 	}
 }

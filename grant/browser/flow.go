@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
@@ -100,8 +101,6 @@ func (r *Redirect) update(ctx context.Context, key tokenstore.Key, proof string,
 // await polls a flow until the wanted function returns true for it or the flow finishes. It returns
 // errFlowGone if the flow expires or is replaced first.
 func (r *Redirect) await(ctx context.Context, key tokenstore.Key, proof string, wanted func(record) bool) (record, error) {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	for {
 		found, _, err := r.load(ctx, key)
 		switch {
@@ -112,10 +111,8 @@ func (r *Redirect) await(ctx context.Context, key tokenstore.Key, proof string, 
 		case wanted(found) || found.Ended:
 			return found, nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return record{}, ctx.Err()
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
+			return record{}, err
 		}
 	}
 }

@@ -20,9 +20,8 @@ type appender struct {
 	checkWritten func(ctx context.Context, one *group.Append, at int64) error
 
 	mu sync.RWMutex
-	// locked counts each tenant's appends that are waiting for a lock, and total is their sum.
-	locked map[string]int
-	total  int
+	// locked counts each tenant's appends that are waiting for a lock.
+	locked fair.Counter
 }
 
 // lockedError is the result of an append that found its tenant's rows locked.
@@ -37,7 +36,7 @@ func (*lockedError) Unwrap() error { return connshare.ErrLocked }
 func newAppender(database *pgdatabase.Database, features *features) *appender {
 	isolated := newWriter(database, features)
 	return &appender{
-		shared: group.NewQueue(newWriter(database, features).commit), isolated: group.NewQueue(isolated.commit), locked: map[string]int{},
+		shared: group.NewQueue(newWriter(database, features).commit), isolated: group.NewQueue(isolated.commit),
 		checkWritten: func(ctx context.Context, one *group.Append, at int64) error {
 			var refused error
 			err := database.Patiently(ctx, func(ctx context.Context) (err error) {
@@ -81,7 +80,7 @@ func (a *appender) append(ctx context.Context, runID string, expected int64, rec
 func (a *appender) queueOf(tenant string) *group.Queue {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
-	if a.locked[tenant] > 0 {
+	if a.locked.Held(tenant) > 0 {
 		return a.isolated
 	}
 	return a.shared
@@ -90,10 +89,7 @@ func (a *appender) queueOf(tenant string) *group.Queue {
 func (a *appender) count(tenant string, change int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.total += change
-	if a.locked[tenant] += change; a.locked[tenant] == 0 {
-		delete(a.locked, tenant)
-	}
+	a.locked.Add(tenant, change)
 }
 
 // close waits for the queued appends, and reports whether this was the first call.
@@ -108,5 +104,5 @@ func (a *appender) close() (first bool) {
 func (s *Store) LockedAppends() int {
 	s.appends.mu.RLock()
 	defer s.appends.mu.RUnlock()
-	return s.appends.total
+	return s.appends.locked.Total()
 }

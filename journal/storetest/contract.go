@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -41,9 +42,7 @@ func runEach(t *testing.T, open func(t *testing.T) journal.Store, tests map[stri
 			t.Parallel()
 			store := open(t)
 			t.Cleanup(func() {
-				if err := store.Close(); err != nil {
-					t.Error(err)
-				}
+				testfail.Note(t, store.Close())
 			})
 			test(t, store)
 		})
@@ -77,9 +76,7 @@ func Numbered(run string, after int64, entries ...journal.Entry) []journal.Recor
 // write appends entries to a Run's log and fails the test on error.
 func write(t *testing.T, store journal.Store, run string, after int64, entries ...journal.Entry) {
 	t.Helper()
-	if err := store.Append(t.Context(), run, after, Numbered(run, after, entries...)); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, store.Append(t.Context(), run, after, Numbered(run, after, entries...)))
 }
 
 // everyEntry returns a log with an entry of each basic type and unusual characters.
@@ -115,9 +112,7 @@ func everyEntry() []journal.Entry {
 func testRoundTrip(t *testing.T, store journal.Store) {
 	want := Numbered("run", 0, everyEntry()...)
 	for i, record := range want {
-		if err := store.Append(t.Context(), "run", int64(i), []journal.Record{record}); err != nil {
-			t.Fatal(err)
-		}
+		testfail.On(t, store.Append(t.Context(), "run", int64(i), []journal.Record{record}))
 	}
 	for _, after := range []int64{-1, 0, 1, 7, 11, 12, 99} {
 		got, err := store.Read(t.Context(), "run", after)
@@ -167,9 +162,7 @@ func testExpectedSeq(t *testing.T, store journal.Store) {
 			t.Errorf("%s: got %+v", name, conflict)
 		}
 	}
-	if err := store.Append(t.Context(), "run", 2, nil); err != nil {
-		t.Errorf("empty append: %v", err)
-	}
+	testfail.Note(t, store.Append(t.Context(), "run", 2, nil), "empty append:")
 	if got, err := store.Read(t.Context(), "run", 0); err != nil || len(got) != 2 {
 		t.Errorf("the log has %d records (%v)", len(got), err)
 	}
@@ -223,9 +216,7 @@ func testConcurrentRuns(t *testing.T, store journal.Store) {
 				if seq == 0 {
 					entry = started(id)
 				}
-				if err := store.Append(t.Context(), id, seq, Numbered(id, seq, entry)); err != nil {
-					t.Error(err)
-				}
+				testfail.Note(t, store.Append(t.Context(), id, seq, Numbered(id, seq, entry)))
 				// A conflicting append must not affect the other Runs.
 				var conflict *journal.Conflict
 				if err := store.Append(t.Context(), id, seq, Numbered(id, seq, entry)); !errors.As(err, &conflict) {
@@ -386,9 +377,7 @@ func testOrphans(t *testing.T, store journal.Store) {
 	wants("one was claimed", noon.Add(-1), "admitted")
 	living("q", true)
 	living("nobody", false)
-	if err := store.Leave(t.Context(), "q"); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, store.Leave(t.Context(), "q"))
 	living("q", false)
 	wants("an owner has left", noon.Add(-1), "admitted", "qs", "gone")
 	renew("p", time.Nanosecond)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -28,9 +29,8 @@ func RunExtended(t *testing.T, open func(t *testing.T) journal.Store) {
 }
 
 func scheduledRetries(t *testing.T, store journal.Store) {
-	if _, err := store.Renew(t.Context(), "p", time.Hour); err != nil {
-		t.Fatal(err)
-	}
+	_, err := store.Renew(t.Context(), "p", time.Hour)
+	testfail.On(t, err)
 	released := journal.RetryScheduled{Dependency: journal.DependencyModel, RetryAt: noon}
 	var want journal.Standing
 	var seq int64

@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -45,9 +46,7 @@ func memoryFiles(t *testing.T, store journal.Store) {
 	}
 	for i, key := range keys {
 		change := memoryChange(key, "", strings.Repeat("\x00", i))
-		if err := files.ChangeMemory(ctx, change); err != nil {
-			t.Fatal(err)
-		}
+		testfail.On(t, files.ChangeMemory(ctx, change))
 		if got, err := files.MemoryFile(ctx, key); err != nil || got == nil || len(got.Content) != i || i > 0 && !reflect.DeepEqual(*got, change.MemoryFile) {
 			t.Errorf("MemoryFile = %+v, %v; want %+v", got, err, change.MemoryFile)
 		}
@@ -108,9 +107,7 @@ func memoryCommitsWithRecord(t *testing.T, store journal.Store) {
 	write(t, store, "run", 0, started("p"))
 	first := memoryChange(memoryKey, "", "one")
 	second := memoryChange(memoryKey, first.Version, "two")
-	if err := outcomes(1, first, second); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, outcomes(1, first, second))
 	check("two", 3)
 	third := memoryChange(memoryKey, second.Version, "three")
 	if err := outcomes(3, third, second); !isMemoryConflict(err) {
@@ -121,16 +118,13 @@ func memoryCommitsWithRecord(t *testing.T, store journal.Store) {
 	}
 	check("two", 3)
 	deletion := journal.MemoryChange{MemoryFile: journal.MemoryFile{MemoryKey: memoryKey}, Replaces: second.Version}
-	if err := outcomes(3, deletion); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, outcomes(3, deletion))
 	check("", 4)
 
 	if deleter := storeext.Find[journal.Deleter](store); deleter != nil {
 		write(t, store, "run", 4, journal.RunFinished{State: journal.StateAborted})
-		if _, err := deleter.DeleteRun(ctx, "run"); err != nil {
-			t.Fatal(err)
-		}
+		_, err := deleter.DeleteRun(ctx, "run")
+		testfail.On(t, err)
 		if err := outcomes(4, first); err == nil {
 			t.Error("a deleted Run wrote a file")
 		}

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -93,9 +94,7 @@ func (m *storeModel) read(t *rapid.T) {
 func (m *storeModel) list(t *rapid.T) {
 	status := rapid.SampledFrom([]journal.Status{"", journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling, "failed"}).Draw(t, "status")
 	found, err := m.store(t).Runs(t.Context(), journal.Query{Status: status, Limit: 1 << 30})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	var got, want []string
 	for _, one := range found {
 		if _, mine := m.logs[one.RunID]; mine {

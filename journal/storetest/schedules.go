@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -61,8 +62,6 @@ func schedules(t *testing.T, plain journal.Store) {
 		t.Errorf("deleted %d: %v", deleted, err)
 	}
 	expectListed(messages.Scope{Tenant: "acme"}, "", "b")
-	if err := store.DeleteSchedule(ctx, "d"); err != nil {
-		t.Error(err)
-	}
+	testfail.Note(t, store.DeleteSchedule(ctx, "d"))
 	expectListed(messages.Scope{Tenant: "globex"}, "")
 }

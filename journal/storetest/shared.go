@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -24,9 +25,7 @@ func RunShared(t *testing.T, open func(t *testing.T) (first, second journal.Stor
 			t.Parallel()
 			first, second := open(t)
 			t.Cleanup(func() {
-				if err := errors.Join(first.Close(), second.Close()); err != nil {
-					t.Error(err)
-				}
+				testfail.Note(t, errors.Join(first.Close(), second.Close()))
 			})
 			test(t, first, second)
 		})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest/npm"
 )
 
@@ -93,21 +94,15 @@ func (p *Page) Violations() (found []Violation) {
 func (p *Page) send(order map[string]any, into any) {
 	p.tb.Helper()
 	body, err := json.Marshal(order)
-	if err != nil {
-		p.tb.Fatal(err)
-	}
+	testfail.On(p.tb, err)
 	response, err := p.browser.client.Post(p.browser.driver, "application/json", bytes.NewReader(body))
-	if err != nil {
-		p.tb.Fatalf("the browser is gone: %v", err)
-	}
+	testfail.On(p.tb, err, "the browser is gone:")
 	defer response.Body.Close()
 	var result struct {
 		Value json.RawMessage
 		Error string
 	}
-	if err := json.NewDecoder(response.Body).Decode(&result); err != nil {
-		p.tb.Fatal(err)
-	}
+	testfail.On(p.tb, json.NewDecoder(response.Body).Decode(&result))
 	if result.Error != "" {
 		p.tb.Fatalf("%s", result.Error)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 const (
@@ -69,9 +70,7 @@ func install(name string, folder fs.FS) (string, error) {
 func Scripts(tb testing.TB, directory string, folder fs.FS) string {
 	tb.Helper()
 	name, err := scripts(directory, folder)
-	if err != nil {
-		tb.Fatalf("the scripts cannot be written: %v", err)
-	}
+	testfail.On(tb, err, "the scripts cannot be written:")
 	return name
 }
 

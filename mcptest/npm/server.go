@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
@@ -169,16 +170,10 @@ func (s *Server) Start() {
 	command.Dir, command.Stderr = s.directory, &s.output
 	command.Env = append(os.Environ(), fmt.Sprint("MCPTEST_PORT=", s.port))
 	orders, err := command.StdinPipe()
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, err)
 	stdout, err := command.StdoutPipe()
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-	if err := command.Start(); err != nil {
-		s.tb.Fatalf("node cannot be started: %v", err)
-	}
+	testfail.On(s.tb, err)
+	testfail.On(s.tb, command.Start(), "node cannot be started:")
 	s.running = &process{command: command, stdin: orders, done: make(chan string, 1), ended: make(chan struct{})}
 	origin := make(chan string, 1)
 	go s.read(stdout, origin, s.running) // exits when the server closes its stdout

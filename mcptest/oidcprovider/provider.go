@@ -19,6 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest/npm"
 )
 
@@ -53,13 +54,9 @@ func Start(tb testing.TB, lifetime time.Duration, clients ...Client) *Provider {
 	}
 	p := &Provider{tb: tb, Server: npm.Serve(tb, directory, npm.Scripts(tb, directory, scripts)+"/provider.mjs", arguments...)}
 	response, err := browser(nil).Get(p.Origin() + "/jwks")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	defer func() { _ = response.Body.Close() }()
-	if err := json.NewDecoder(response.Body).Decode(&p.keys); err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, json.NewDecoder(response.Body).Decode(&p.keys))
 	return p
 }
 

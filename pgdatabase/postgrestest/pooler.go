@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // PgBouncer starts PgBouncer in transaction mode in front of the server. It returns a
@@ -28,9 +29,7 @@ func (s *Server) PgBouncer() func(url string) string {
 		users:  fmt.Sprintf("%q %q\n", User, Password),
 		config: fmt.Sprintf(poolerConfig, s.host, s.port, pooler.port, users),
 	} {
-		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-			s.tb.Fatal(err)
-		}
+		testfail.On(s.tb, os.WriteFile(path, []byte(content), 0o644))
 	}
 	s.tb.Cleanup(func() {
 		if pooler.running != nil {

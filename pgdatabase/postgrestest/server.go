@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 const (
@@ -68,17 +69,13 @@ func StartAt(tb testing.TB, host string) *Server {
 	tb.Helper()
 	programs := find(tb)
 	data, err := os.MkdirTemp("", "postgrestest")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	s := &Server{tb: tb, programs: programs, data: filepath.Join(data, "data"), host: host, port: int(testenv.ReservePort(tb, host).Port())}
 	tb.Cleanup(func() {
 		if s.running != nil {
 			s.Crash()
 		}
-		if err := os.RemoveAll(data); err != nil {
-			tb.Error(err)
-		}
+		testfail.Note(tb, os.RemoveAll(data))
 		if tb.Failed() {
 			tb.Logf("PostgreSQL printed:\n%s", s.output.String())
 		}
@@ -110,13 +107,9 @@ func find(tb testing.TB) string {
 func (s *Server) appendHBA(line string) {
 	s.tb.Helper()
 	file, err := os.OpenFile(filepath.Join(s.data, "pg_hba.conf"), os.O_APPEND|os.O_WRONLY, 0)
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, err)
 	_, err = file.WriteString(line)
-	if err := errors.Join(err, file.Close()); err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, errors.Join(err, file.Close()))
 }
 
 // command returns the command line for a PostgreSQL program, which must not run as root.
@@ -142,12 +135,8 @@ func (s *Server) start(script string, server []string) {
 	command := exec.Command("sh", append([]string{"-c", script, "postgrestest"}, server...)...)
 	command.Stdout, command.Stderr = &s.output, &s.output
 	guard, err := command.StdinPipe()
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-	if err := command.Start(); err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, err)
+	testfail.On(s.tb, command.Start())
 	s.running = &process{command, guard}
 	s.await()
 }
@@ -191,13 +180,10 @@ func (s *Server) Do(database, statement string) {
 	s.tb.Helper()
 	ctx := s.tb.Context()
 	connection, err := pgx.Connect(ctx, s.url(database))
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, err)
 	defer func() { _ = connection.Close(ctx) }()
-	if _, err := connection.Exec(ctx, statement); err != nil {
-		s.tb.Fatal(err)
-	}
+	_, err = connection.Exec(ctx, statement)
+	testfail.On(s.tb, err)
 }
 
 // Hold executes a statement in a transaction and then closes the held channel. It keeps the transaction open
@@ -216,18 +202,15 @@ func (s *Server) Hold(database, statement string, held chan<- struct{}, release 
 		return
 	}
 	<-release
-	if _, err := connection.Exec(ctx, "ROLLBACK"); err != nil {
-		s.tb.Error(err)
-	}
+	_, err = connection.Exec(ctx, "ROLLBACK")
+	testfail.Note(s.tb, err)
 }
 
 // Dump returns a database as SQL statements that [Server.Do] can execute.
 func (s *Server) Dump(database string) string {
 	s.tb.Helper()
 	dump, err := exec.CommandContext(s.tb.Context(), "pg_dump", "--inserts", "--no-owner", s.url(database)).Output()
-	if err != nil {
-		s.tb.Fatalf("pg_dump: %v", err)
-	}
+	testfail.On(s.tb, err, "pg_dump:")
 	// Remove comments, blank lines and psql's own commands.
 	return regexp.MustCompile(`(?m)^(--.*|\\.*)?\n`).ReplaceAllString(string(dump), "")
 }
@@ -237,13 +220,9 @@ func (s *Server) Count(database, query string) (n int) {
 	s.tb.Helper()
 	ctx := s.tb.Context()
 	connection, err := pgx.Connect(ctx, s.url(database))
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, err)
 	defer func() { _ = connection.Close(ctx) }()
-	if err := connection.QueryRow(ctx, query).Scan(&n); err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, connection.QueryRow(ctx, query).Scan(&n))
 	return n
 }
 

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/rogpeppe/go-internal/lockedfile"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 var initdbFlags = []string{"--username=" + User, "--auth=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync"}
@@ -65,9 +67,7 @@ func (s *Server) useTemplate(template, directory string) {
 func (s *Server) initdb(directory string) {
 	s.tb.Helper()
 	password := filepath.Join(directory, "password")
-	if err := os.WriteFile(password, []byte(Password+"\n"), 0o644); err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, os.WriteFile(password, []byte(Password+"\n"), 0o644))
 	if os.Getuid() == 0 {
 		s.run("chown", serverUser, password)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/sqlitefile"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -45,14 +46,10 @@ func startScrubber(ctx context.Context, file *sqlitefile.File) *scrubber {
 	s := &scrubber{file: file, staleLog: true} // a process may have crashed just after a deletion
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.running.Go(func() {
-		for wait := scrubInterval; ctx.Err() == nil; {
-			select {
-			case <-ctx.Done():
-			case <-time.After(wait):
-				start := time.Now()
-				s.scrub(ctx)
-				wait = max(scrubInterval, pauseFactor*time.Since(start))
-			}
+		for wait := scrubInterval; backoff.Sleep(ctx, wait) == nil; {
+			start := time.Now()
+			s.scrub(ctx)
+			wait = max(scrubInterval, pauseFactor*time.Since(start))
 		}
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -27,9 +28,7 @@ func testGuards(t *testing.T, store tokenstore.Store) {
 	}
 	none := tokenstore.Guard{Key: fence}
 	first, err := store.Swap(ctx, grant, 0, []byte("one"), none)
-	if err != nil {
-		t.Fatalf("Swap guarded by a record's absence: %v", err)
-	}
+	testfail.On(t, err, "Swap guarded by a record's absence:")
 	_, err = store.Swap(ctx, grant, first, []byte("x"), tokenstore.Guard{Key: fence, Version: first})
 	wantConflict("missing guard record", fence, first, 0, err)
 	wantConflict("Delete with a missing guard record", fence, first, 0, store.Delete(ctx, grant, first, tokenstore.Guard{Key: fence, Version: first}))
@@ -51,9 +50,7 @@ func testGuards(t *testing.T, store tokenstore.Store) {
 	wantConflict("replaced owner", fence, owned, next, err)
 	wantConflict("Delete by a replaced owner", fence, owned, next, store.Delete(ctx, grant, 0, held))
 	checkRecord(t, store, grant, second, "two")
-	if err := store.Delete(ctx, grant, second, tokenstore.Guard{Key: fence, Version: next}); err != nil {
-		t.Errorf("Delete by the new owner: %v", err)
-	}
+	testfail.Note(t, store.Delete(ctx, grant, second, tokenstore.Guard{Key: fence, Version: next}), "Delete by the new owner:")
 	checkRecord(t, store, grant, 0, "")
 	nameless := tokenstore.Guard{Key: tokenstore.Key{Owner: grant.Owner}}
 	if _, err := store.Swap(ctx, grant, 0, nil, nameless); !errors.Is(err, tokenstore.ErrKey) {
@@ -108,9 +105,7 @@ func testFencing(t *testing.T, store tokenstore.Store) {
 	working.Wait()
 	newest := uint64(0)
 	last, err := store.Load(ctx, grant)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	for version := uint64(1); version <= last.Version; version++ {
 		switch epoch, made := wrote[version]; {
 		case made && epoch < newest:

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -42,9 +43,7 @@ func Run(t *testing.T, open func(t *testing.T) tokenstore.Store) {
 		t.Run(name, func(t *testing.T) {
 			store := open(t)
 			t.Cleanup(func() {
-				if err := store.Close(); err != nil {
-					t.Errorf("Close: %v", err)
-				}
+				testfail.Note(t, store.Close(), "Close:")
 			})
 			scenario(t, store)
 		})
@@ -88,16 +87,12 @@ func testReadWrite(t *testing.T, store tokenstore.Store) {
 	if first == 0 || second <= first || third <= second {
 		t.Errorf("the versions are %d, %d and %d", first, second, third)
 	}
-	if err := store.Delete(testContext(t), grant, third); err != nil {
-		t.Errorf("Delete: %v", err)
-	}
+	testfail.Note(t, store.Delete(testContext(t), grant, third), "Delete:")
 	checkRecord(t, store, grant, 0, "")
 	if keys, err := store.List(testContext(t), grant.Owner); err != nil || len(keys) != 0 {
 		t.Errorf("List after Delete = %v, %v", keys, err)
 	}
-	if err := store.Delete(testContext(t), grant, third); err != nil {
-		t.Errorf("Delete of a missing record: %v", err)
-	}
+	testfail.Note(t, store.Delete(testContext(t), grant, third), "Delete of a missing record:")
 }
 
 func testConflicts(t *testing.T, store tokenstore.Store) {
@@ -123,9 +118,7 @@ func testConflicts(t *testing.T, store tokenstore.Store) {
 	wantConflict(first, second, err)
 	wantConflict(first, second, store.Delete(ctx, grant, first))
 	checkRecord(t, store, grant, second, "two")
-	if err := store.Delete(ctx, grant, 0); err != nil {
-		t.Errorf("Delete of any version: %v", err)
-	}
+	testfail.Note(t, store.Delete(ctx, grant, 0), "Delete of any version:")
 	checkRecord(t, store, grant, 0, "")
 }
 
@@ -140,9 +133,7 @@ func testVersions(t *testing.T, store tokenstore.Store) {
 				t.Errorf("version %d is used again", version)
 			}
 			seen[version] = true
-			if err := store.Delete(testContext(t), key, version); err != nil {
-				t.Fatal(err)
-			}
+			testfail.On(t, store.Delete(testContext(t), key, version))
 		}
 	}
 	// A writer that read a since-deleted record must not overwrite its successor.
@@ -227,9 +218,7 @@ func testConcurrentCreates(t *testing.T, store tokenstore.Store) {
 func testCopies(t *testing.T, store tokenstore.Store) {
 	value := []byte("one")
 	version, err := store.Swap(testContext(t), grant, 0, value)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	copy(value, "two")
 	checkRecord(t, store, grant, version, "one")
 	got, err := store.Load(testContext(t), grant)
@@ -281,9 +270,7 @@ func testCancellation(t *testing.T, store tokenstore.Store) {
 func testClosed(t *testing.T, store tokenstore.Store) {
 	version := swap(t, store, grant, 0, "one")
 	for range 2 {
-		if err := store.Close(); err != nil {
-			t.Errorf("closing fails: %v", err)
-		}
+		testfail.Note(t, store.Close(), "closing fails:")
 	}
 	for i, err := range callAll(testContext(t), store, version) {
 		if !errors.Is(err, tokenstore.ErrClosed) {
@@ -321,9 +308,7 @@ func testCloseInUse(t *testing.T, store tokenstore.Store) {
 	case <-ctx.Done():
 		t.Error("nothing was written")
 	}
-	if err := store.Close(); err != nil {
-		t.Errorf("closing fails: %v", err)
-	}
+	testfail.Note(t, store.Close(), "closing fails:")
 	working.Wait()
 	if _, err := store.List(ctx, tokenstore.Owner{Tenant: grant.Tenant}); !errors.Is(err, tokenstore.ErrClosed) {
 		t.Errorf("List after Close = %v, want ErrClosed", err)

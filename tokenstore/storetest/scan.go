@@ -21,9 +21,7 @@ func testScan(t *testing.T, store tokenstore.Store) {
 		} else {
 			want = append(want, key.Name)
 		}
-		if _, err := store.Swap(ctx, key, 0, []byte(key.Name)); err != nil {
-			t.Fatal(err)
-		}
+		swap(t, store, key, 0, key.Name)
 	}
 	if count, err := tokenstore.Count(ctx, store, "acme", 2*records); err != nil || count != records-1 {
 		t.Errorf("Count = %d, %v; want %d", count, err, records-1)
@@ -50,9 +48,7 @@ func testTenants(t *testing.T, store tokenstore.Store) {
 	ctx := testContext(t)
 	for i, tenant := range []string{"globex", "acme", "globex"} {
 		key := tokenstore.Key{Owner: tokenstore.Owner{Tenant: tenant}, Name: "grant/" + strconv.Itoa(i)}
-		if _, err := store.Swap(ctx, key, 0, []byte("value")); err != nil {
-			t.Fatal(err)
-		}
+		swap(t, store, key, 0, "value")
 	}
 	tenants, err := tokenstore.Tenants(ctx, store)
 	if errors.Is(err, errors.ErrUnsupported) {

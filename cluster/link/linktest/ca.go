@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/certgen"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // CA is a certificate authority for one test. It is safe for concurrent use, and its
@@ -35,9 +36,7 @@ type Certificate struct {
 func NewCA(tb testing.TB) *CA {
 	tb.Helper()
 	pair, err := certgen.New(certgen.Request{Name: "nodes of a test", CA: true}, nil)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	return &CA{tb: tb, pair: &pair}
 }
 
@@ -63,9 +62,7 @@ func (a *CA) Write(tb testing.TB, directory string, c Certificate) (ca, cert, ke
 	node := a.issue(c)
 	ca, cert, key = filepath.Join(directory, "ca.pem"), filepath.Join(directory, "node.pem"), filepath.Join(directory, "node.key")
 	err := errors.Join(os.WriteFile(ca, a.pair.CertPEM, 0o600), os.WriteFile(cert, node.CertPEM, 0o600), os.WriteFile(key, node.KeyPEM, 0o600))
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	return ca, cert, key
 }
 
@@ -78,8 +75,6 @@ func (a *CA) issue(c Certificate) certgen.Pair {
 		c.Usage = certgen.PeerUsage
 	}
 	pair, err := certgen.New(certgen.Request{Name: c.Node, Hosts: c.Hosts, Usage: c.Usage, NotAfter: c.NotAfter}, &a.pair.TLS)
-	if err != nil {
-		a.tb.Fatal(err)
-	}
+	testfail.On(a.tb, err)
 	return pair
 }

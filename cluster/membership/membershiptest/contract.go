@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 func testWatch(t *testing.T, open func() membership.Leases) {
@@ -51,13 +52,9 @@ func testWatch(t *testing.T, open func() membership.Leases) {
 	sees("a")
 	join(t, store, named("b"), long)
 	sees("a b")
-	if err := other.Drain(ctx, a.ID); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, other.Drain(ctx, a.ID))
 	sees("a! b")
-	if err := other.Leave(ctx, a.ID); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, other.Leave(ctx, a.ID))
 	sees("b")
 	cancel()
 	if err := <-ended; err != nil {
@@ -74,12 +71,8 @@ func testEpochs(t *testing.T, open func() membership.Leases) {
 			t.Errorf("the epoch %d follows %d", joined.Epoch, last)
 		}
 		last = joined.Epoch
-		if err := store.Drain(testContext(t), joined.ID); err != nil {
-			t.Fatal(err)
-		}
-		if err := store.Leave(testContext(t), joined.ID); err != nil {
-			t.Fatal(err)
-		}
+		testfail.On(t, store.Drain(testContext(t), joined.ID))
+		testfail.On(t, store.Leave(testContext(t), joined.ID))
 	}
 }
 
@@ -123,9 +116,7 @@ func testUnusualNames(t *testing.T, open func() membership.Leases) {
 		t.Errorf("the members are %+v, want %+v", got, want)
 	}
 	for i, one := range want {
-		if err := store.Leave(testContext(t), one.ID); err != nil {
-			t.Fatal(err)
-		}
+		testfail.On(t, store.Leave(testContext(t), one.ID))
 		if got := list(t, store); !slices.Equal(got, want[i+1:]) {
 			t.Errorf("after %q has left, the members are %+v", one.Node, got)
 		}
@@ -154,9 +145,7 @@ func testClosed(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a := join(t, store, named("a"), long)
 	for range 2 {
-		if err := store.Close(); err != nil {
-			t.Error(err)
-		}
+		testfail.Note(t, store.Close())
 	}
 	ctx := testContext(t)
 	_, joining := store.Join(ctx, named("b"), long)
@@ -206,8 +195,6 @@ func testCloseInUse(t *testing.T, open func() membership.Leases) {
 	for range cap(begun) {
 		<-begun
 	}
-	if err := store.Close(); err != nil {
-		t.Error(err)
-	}
+	testfail.Note(t, store.Close())
 	using.Wait()
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 const (
@@ -73,16 +74,10 @@ func startProcess(t *testing.T, address string) *process {
 	command.Env = append(os.Environ(), nodeEnv+"="+address)
 	command.Stderr = os.Stderr
 	in, err := command.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	out, err := command.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := command.Start(); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
+	testfail.On(t, command.Start())
 	p := &process{command: command, in: in, out: bufio.NewScanner(out)}
 	if p.id = p.readLine(); p.id == "" {
 		t.Fatalf("the process exited with %v", command.Wait())
@@ -99,18 +94,15 @@ func (p *process) readLine() string {
 // work sends one line of input.
 func (p *process) work(t *testing.T) {
 	t.Helper()
-	if _, err := fmt.Fprintln(p.in, "work"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := fmt.Fprintln(p.in, "work")
+	testfail.On(t, err)
 }
 
 // stop sends SIGSTOP and waits until the process has stopped.
 func (p *process) stop(t *testing.T) {
 	t.Helper()
 	pid := p.command.Process.Pid
-	if err := p.command.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, p.command.Process.Signal(syscall.SIGSTOP))
 	var status syscall.WaitStatus
 	if _, err := syscall.Wait4(pid, &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
 		t.Fatalf("the process did not stop: %v (%v)", status, err)
@@ -120,9 +112,7 @@ func (p *process) stop(t *testing.T) {
 // resume sends SIGCONT and waits for the process to exit.
 func (p *process) resume(t *testing.T) (output []string, code int) {
 	t.Helper()
-	if err := p.command.Process.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, p.command.Process.Signal(syscall.SIGCONT))
 	return p.wait()
 }
 

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"sync"
 	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // proxy is a TCP proxy between a node and its store that can simulate partitions.
@@ -26,13 +28,9 @@ type proxy struct {
 func newProxy(t *testing.T, address string) (*proxy, string) {
 	t.Helper()
 	at, err := url.Parse(address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	open := make(chan struct{})
 	close(open)
 	l := &proxy{listener: listener, target: at.Host, open: open, connections: map[net.Conn]bool{}}

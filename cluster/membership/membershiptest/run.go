@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 const (
@@ -48,9 +49,7 @@ func Run(t *testing.T, cluster func(t *testing.T) func() membership.Leases) {
 			scenario(t, func() membership.Leases {
 				store := open()
 				t.Cleanup(func() {
-					if err := store.Close(); err != nil {
-						t.Errorf("Close: %v", err)
-					}
+					testfail.Note(t, store.Close(), "Close:")
 				})
 				return store
 			})
@@ -82,9 +81,7 @@ func join(t *testing.T, store membership.Leases, m membership.Member, lease time
 func list(t *testing.T, store membership.Leases) []membership.Member {
 	t.Helper()
 	members, err := store.Members(testContext(t))
-	if err != nil {
-		t.Fatalf("the members cannot be listed: %v", err)
-	}
+	testfail.On(t, err, "the members cannot be listed:")
 	return members
 }
 
@@ -159,9 +156,7 @@ func testUniqueNames(t *testing.T, open func() membership.Leases) {
 	if got := list(t, store); !slices.Equal(got, []membership.Member{a}) {
 		t.Errorf("after joins that failed the members are %+v", got)
 	}
-	if err := store.Leave(testContext(t), a.ID); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, store.Leave(testContext(t), a.ID))
 	b := join(t, store, next, short)
 	awaitGone(t, store, b.ID)
 	if c := join(t, store, named("a"), long); c.Epoch <= b.Epoch || b.Epoch <= a.Epoch {
@@ -236,9 +231,7 @@ func testExpiry(t *testing.T, open func() membership.Leases) {
 	if err := store.Drain(testContext(t), a.ID); !isLost(err, a.ID) {
 		t.Errorf("Drain after expiry = %v, want Lost", err)
 	}
-	if err := store.Leave(testContext(t), a.ID); err != nil {
-		t.Errorf("Leave after expiry: %v", err)
-	}
+	testfail.Note(t, store.Leave(testContext(t), a.ID), "Leave after expiry:")
 	if _, err := store.Renew(testContext(t), "nobody", long); !isLost(err, "nobody") {
 		t.Errorf("Renew of an unknown ID = %v, want Lost", err)
 	}
@@ -257,9 +250,7 @@ func testDrain(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a, b := join(t, store, named("a"), long), join(t, store, named("b"), long)
 	for range 2 {
-		if err := open().Drain(testContext(t), a.ID); err != nil {
-			t.Fatal(err)
-		}
+		testfail.On(t, open().Drain(testContext(t), a.ID))
 	}
 	a.Draining = true
 	want := []membership.Member{a, b}
@@ -275,9 +266,7 @@ func testLeave(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a, b := join(t, store, named("a"), long), join(t, store, named("b"), long)
 	for range 2 {
-		if err := store.Leave(testContext(t), a.ID); err != nil {
-			t.Fatal(err)
-		}
+		testfail.On(t, store.Leave(testContext(t), a.ID))
 		if got := list(t, open()); !slices.Equal(got, []membership.Member{b}) {
 			t.Errorf("the members are %+v", got)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 const (
@@ -95,9 +96,7 @@ func (s Store) start(t *testing.T, address, node string, lease time.Duration, se
 		return nil, err
 	}
 	t.Cleanup(func() {
-		if err := leases.Close(); err != nil {
-			t.Error(err)
-		}
+		testfail.Note(t, leases.Close())
 	})
 	one := &localNode{}
 	one.Membership, err = membership.Start(t.Context(), membership.Options{
@@ -126,13 +125,9 @@ func (s Store) start(t *testing.T, address, node string, lease time.Duration, se
 func (s Store) open(t *testing.T, address string) membership.Leases {
 	t.Helper()
 	leases, err := s.Open(t.Context(), address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	t.Cleanup(func() {
-		if err := leases.Close(); err != nil {
-			t.Error(err)
-		}
+		testfail.Note(t, leases.Close())
 	})
 	return leases
 }
@@ -198,9 +193,7 @@ func (s Store) kill(t *testing.T) {
 	first := startProcess(t, address)
 	await(t, "the node is listed", func() bool { return observer.members() == "observer process " })
 	next, leases := named("process"), s.open(t, address)
-	if err := first.command.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, first.command.Process.Kill())
 	first.wait()
 	_, err := leases.Join(testContext(t), next, quick)
 	if taken, ok := errors.AsType[*membership.Taken](err); !ok || taken.By != first.id {
@@ -269,9 +262,7 @@ func (s Store) concurrentStarts(t *testing.T) {
 	}
 	close(begin)
 	starting.Wait()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, errors.Join(errs...))
 	want := nodes(list(t, s.open(t, address)))
 	for _, one := range started {
 		await(t, "all have one list", func() bool { return one.members() == want })
@@ -293,16 +284,12 @@ func (s Store) gracefulLeave(t *testing.T) {
 	leaves = s.mustStart(t, address, "a", long, nil)
 	others := []*localNode{s.mustStart(t, address, "b", long, see), s.mustStart(t, address, "c", long, see)}
 	await(t, "all have the list", func() bool { return leaves.members() == "a b c " && others[0].members() == "a b c " })
-	if err := leaves.Drain(testContext(t)); err != nil {
-		t.Error(err)
-	}
+	testfail.Note(t, leaves.Drain(testContext(t)))
 	for _, one := range others {
 		await(t, "all see that it drains", func() bool { return one.Members()[0].Draining })
 	}
 	began := time.Now()
-	if err := leaves.Leave(testContext(t)); err != nil {
-		t.Error(err)
-	}
+	testfail.Note(t, leaves.Leave(testContext(t)))
 	for _, one := range others {
 		await(t, "all see that it is gone", func() bool { return one.members() == "b c " })
 	}

@@ -1,7 +1,6 @@
 package agentrun
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -13,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/idempotency"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -127,11 +127,9 @@ func (s Service) findDecision(ctx context.Context, id string, seen int64, matche
 
 // canonical returns JSON without optional spaces and with sorted members, or "" if it is absent or invalid.
 func canonical(data []byte) string {
-	var value any
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	if decoder.UseNumber(); decoder.Decode(&value) != nil {
+	if !json.Valid(data) {
 		return ""
 	}
-	sorted, _ := json.Marshal(value) // it was decoded from JSON
+	sorted, _ := json.Marshal(rawjson.Decode(data)) // it was decoded from JSON
 	return string(sorted)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/api/chat"
-	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -149,14 +148,7 @@ func addMessage(r *chat.Request, raw json.RawMessage) error {
 }
 
 func parseContent(content json.RawMessage) (text string, files []chat.File, err error) {
-	if text, ok := rawjson.String(content); ok || rawjson.Absent(content) {
-		return text, nil, nil
-	}
-	var parts []part
-	if json.Unmarshal(content, &parts) != nil {
-		return "", nil, agentrun.Invalid("content must be a string or an array of parts")
-	}
-	var texts []string
+	texts, parts, err := chat.DecodeContent[part](content)
 	for _, p := range parts {
 		switch {
 		case p.Type == "text":
@@ -169,7 +161,7 @@ func parseContent(content json.RawMessage) (text string, files []chat.File, err 
 			return "", nil, agentrun.Invalid("content of type %.40q needs a source of type data", p.Type)
 		}
 	}
-	return strings.Join(texts, "\n\n"), files, nil
+	return strings.Join(texts, "\n\n"), files, err
 }
 
 func addResume(r *chat.Request, entry json.RawMessage) error {

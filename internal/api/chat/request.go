@@ -247,3 +247,14 @@ func (f *File) data() ([]byte, error) {
 	}
 	return base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "=\r\n"))
 }
+
+// DecodeContent decodes a message's content, which is a string or an array of parts of the type P.
+func DecodeContent[P any](raw json.RawMessage) (texts []string, parts []P, err error) {
+	if text, ok := rawjson.String(raw); ok || rawjson.Absent(raw) {
+		return []string{text}, nil, nil
+	}
+	if json.Unmarshal(raw, &parts) != nil {
+		return nil, nil, agentrun.Invalid("content must be a string or an array of parts")
+	}
+	return nil, parts, nil
+}

@@ -138,14 +138,7 @@ func (r *Request) add(m message) error {
 }
 
 func parseContent(content json.RawMessage) (text string, files []chat.File, err error) {
-	if text, ok := rawjson.String(content); ok || rawjson.Absent(content) {
-		return text, nil, nil
-	}
-	var parts []part
-	if json.Unmarshal(content, &parts) != nil {
-		return "", nil, agentrun.Invalid("content must be a string or an array of parts")
-	}
-	var texts []string
+	texts, parts, err := chat.DecodeContent[part](content)
 	for _, p := range parts {
 		switch {
 		case p.Type == "text":
@@ -161,5 +154,5 @@ func parseContent(content json.RawMessage) (text string, files []chat.File, err 
 			return "", nil, agentrun.Invalid("content of type %.40q is not supported", p.Type)
 		}
 	}
-	return strings.Join(texts, "\n\n"), files, nil
+	return strings.Join(texts, "\n\n"), files, err
 }

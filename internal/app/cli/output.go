@@ -1,14 +1,13 @@
 package cli
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 )
 
@@ -43,12 +42,9 @@ func (o *output) check(err error) error {
 
 // printJSON writes a value as one line of JSON to standard output, with invisible characters escaped.
 func (p *program) printJSON(value any) error {
-	var line bytes.Buffer
-	encoder := json.NewEncoder(&line)
-	encoder.SetEscapeHTML(false)
-	err := encoder.Encode(value)
+	line, err := plainjson.Marshal(value)
 	if err == nil {
-		_, err = p.out.Write(visible.JSON(line.Bytes()))
+		_, err = p.out.Write(visible.JSON(append(line, '\n')))
 	}
 	if err != nil {
 		return failure.New(failure.KindInternal, "cannot write to standard output", err)

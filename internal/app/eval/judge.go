@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -135,9 +136,6 @@ func transcriptOf(c *Case, o *observed, compared comparison) string {
 	if o.runErr != nil {
 		end.Text = o.runErr.Error()
 	}
-	var out strings.Builder
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(append(events, end)) // the arguments are valid
-	return out.String()
+	out, _ := plainjson.Marshal(append(events, end)) // the arguments are valid
+	return string(out) + "\n"
 }

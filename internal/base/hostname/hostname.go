@@ -146,3 +146,12 @@ func Origin(u *url.URL) string {
 
 // SameOrigin reports whether two URLs have the same [Origin].
 func SameOrigin(a, b *url.URL) bool { return Origin(a) == Origin(b) }
+
+// IsSecureURL reports whether a URL is https, or http to loopback, without user information and fragment.
+func IsSecureURL(raw string) bool {
+	parsed, err := url.Parse(raw)
+	if err != nil || parsed.Hostname() == "" || parsed.User != nil || strings.Contains(raw, "#") {
+		return false
+	}
+	return parsed.Scheme == "https" || parsed.Scheme == "http" && IsLoopback(parsed.Hostname())
+}

@@ -22,6 +22,14 @@ func Bytes(text string, limit int) string {
 	return text[:limit]
 }
 
+// MarkedBytes is like [Bytes], but appends an ellipsis if it removed anything.
+func MarkedBytes(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return Bytes(text, limit) + ellipsis
+}
+
 // Runes returns the first limit characters of text.
 func Runes(text string, limit int) string {
 	for offset := range text {

@@ -1,7 +1,6 @@
 package filetree
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -57,11 +57,8 @@ func (s Save) Call(maxBytes int) (tool string, arguments json.RawMessage, descri
 }
 
 func encode(arguments any) json.RawMessage {
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)  // an approver reads them
-	_ = encoder.Encode(arguments) // they have only strings and numbers
-	return bytes.TrimSpace(out.Bytes())
+	out, _ := plainjson.Marshal(arguments) // they have only strings and numbers
+	return out
 }
 
 func sum(data []byte) string {

@@ -20,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
 	"github.com/psych-systems/psych-go/internal/engine/live"
@@ -149,8 +150,6 @@ func (c *Node) Drain(ctx context.Context) error {
 
 // WaitIdle waits until no request from another node is in flight.
 func (c *Node) WaitIdle(ctx context.Context) error {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		carrierPID := c.carrier.Load()
 		if carrierPID == nil {
@@ -160,10 +159,8 @@ func (c *Node) WaitIdle(ctx context.Context) error {
 		if err != nil || open == 0 {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
+		if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
 		}
 	}
 }

@@ -50,12 +50,9 @@ func (j *Jar) all() []*http.Cookie {
 
 // Cookies returns the cookies for a URL, longest path first. Callers must not modify them.
 func (j *Jar) Cookies(target *url.URL) []*http.Cookie {
-	var selected []*http.Cookie
-	for _, cookie := range j.all() {
-		if !expired(cookie) && pathMatches(target.EscapedPath(), cookie.Path) {
-			selected = append(selected, cookie)
-		}
-	}
+	selected := slices.DeleteFunc(slices.Clone(j.all()), func(cookie *http.Cookie) bool {
+		return expired(cookie) || !pathMatches(target.EscapedPath(), cookie.Path)
+	})
 	slices.SortStableFunc(selected, func(a, b *http.Cookie) int { return len(b.Path) - len(a.Path) })
 	return selected
 }

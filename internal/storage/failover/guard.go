@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -268,11 +269,7 @@ func (g *Guard) poll(ctx context.Context) {
 	known := g.server
 	if current == known {
 		g.history.expire(start)
-		for id, run := range g.vanished {
-			if start.After(run.until) {
-				delete(g.vanished, id)
-			}
-		}
+		maps.DeleteFunc(g.vanished, func(_ string, run vanishedRun) bool { return start.After(run.until) })
 	}
 	g.mu.Unlock()
 	if current != known {

@@ -36,7 +36,7 @@ func (d Delegation) explain(child *journal.State, work childWork) string {
 	case end.State != journal.StateCompleted:
 		message += fmt.Sprintf(" did not finish its task (%s, %s): %s", end.State, cause.Kind, cause.Message)
 	case child.Refusal != "":
-		message += " gave no answer, because its model declined: " + shorten(child.Refusal, maxWriteBytes)
+		message += " gave no answer, because its model declined: " + truncate.MarkedBytes(child.Refusal, maxWriteBytes)
 	default:
 		message += " finished, but gave no answer."
 	}
@@ -71,7 +71,7 @@ type childWork struct {
 func (w *childWork) observe(entry journal.Entry, state *journal.State) {
 	switch entry := entry.(type) {
 	case journal.ModelCallFinished:
-		w.lastText = cmp.Or(shorten(strings.TrimSpace(entry.Text), maxLastText), w.lastText)
+		w.lastText = cmp.Or(truncate.MarkedBytes(strings.TrimSpace(entry.Text), maxLastText), w.lastText)
 	case journal.ChildFinished:
 		w.add(entry.Writes...)
 	case journal.ToolCallFinished:
@@ -83,7 +83,7 @@ func (w *childWork) observe(entry journal.Entry, state *journal.State) {
 		case started.Class == string(narrow.ReadOnly):
 		default:
 			// A call that failed may have taken effect in part, so it is listed too.
-			w.add(fmt.Sprintf("%s %s (outcome %s)", started.Name, shorten(string(started.Arguments), maxWriteBytes), entry.Outcome))
+			w.add(fmt.Sprintf("%s %s (outcome %s)", started.Name, truncate.MarkedBytes(string(started.Arguments), maxWriteBytes), entry.Outcome))
 		}
 	}
 }
@@ -92,11 +92,4 @@ func (w *childWork) add(writes ...string) {
 	if w.writes = append(w.writes, writes...); len(w.writes) > maxWrites {
 		w.writes = append(w.writes[:maxWrites], "and others")
 	}
-}
-
-func shorten(text string, maxBytes int) string {
-	if len(text) <= maxBytes {
-		return text
-	}
-	return truncate.Bytes(text, maxBytes) + "…"
 }

@@ -286,12 +286,7 @@ func (m *Manager) exportContext(ctx context.Context, record journal.Record, part
 }
 
 func appendBinaries(binaries, parts []model.Part) []model.Part {
-	for _, part := range parts {
-		if part.Digest != "" {
-			binaries = append(binaries, part)
-		}
-	}
-	return binaries
+	return append(binaries, slices.DeleteFunc(slices.Clone(parts), func(part model.Part) bool { return part.Digest == "" })...)
 }
 
 // unlessDeleted returns err, or nil if the Run has been deleted in the meantime, which must not fail the

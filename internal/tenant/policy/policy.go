@@ -26,48 +26,23 @@ const (
 	DefaultModel = "default"
 )
 
-// Tenant is one tenant's settings. It is the underlying type of psych.Tenant, so its fields are
-// public API. config.Tenant is its file form.
+// Tenant is one tenant's settings. psych.Tenant converts to it, and documents the fields. config.Tenant is its file form.
 type Tenant struct {
-	// Servers reserves aliases: a Spec may use such an alias only for the given URL.
-	Servers map[string]string
-	// Allow lists patterns of permitted tools, by alias. Nil permits everything. Otherwise
-	// a server without patterns is closed: it offers no tools and receives no request.
-	Allow map[string][]string
-	// DenyHosts narrows the process's egress for this tenant.
-	DenyHosts []string
-	// Describe tells the model what each server is for, by alias.
-	Describe map[string]string
-	// Credentials binds secrets, by name, to the URLs of the MCP servers that they may be
-	// used for. It covers bearer tokens, OAuth client secrets and private keys. The entry
-	// "*" applies to unlisted secrets, which are otherwise unrestricted.
-	Credentials map[string][]string
-	// Specs lists patterns of the Specs that the tenant may see and start. Nil permits all.
-	Specs []string
-	// Models lists patterns of the model endpoints that the tenant may use, where "default"
-	// is Options.Model. Nil permits all.
-	Models []string
-	// ModelCredentials names the tenant's own key for a model endpoint, by endpoint name.
-	// These secrets are never sent to an MCP server or an authorization server.
+	Servers          map[string]string
+	Allow            map[string][]string
+	DenyHosts        []string
+	Describe         map[string]string
+	Credentials      map[string][]string
+	Specs            []string
+	Models           []string
 	ModelCredentials map[string]string
-	// Launchers lists patterns of the Options.Launchers that the tenant may use. Nil permits
-	// none. In Servers and Credentials, a launcher's URL is "stdio:NAME".
-	Launchers []string
-	// MaxProcesses limits the tenant's stdio servers on each node. The default is 32.
-	MaxProcesses int
-	// Budget limits the tenant's model usage across all processes. It requires the SQLite or
-	// PostgreSQL store.
-	Budget model.Budget
-	// Webhooks, by name, are notified when a Run suspends or finishes. They require the SQLite
-	// or PostgreSQL store, and Runtime.Serve delivers them.
-	Webhooks map[string]journal.Webhook
-	// Retention overrides Options.Retention, field by field.
-	Retention journal.Retention
-	// DeleteRuns is who may delete a Run through the API: "owner", which is the default and includes
-	// admins, or "admin".
-	DeleteRuns string
-	// Rules allow, hold or deny the tenant's calls, in addition to those of Options.Approvals.
-	Rules []approval.Rule
+	Launchers        []string
+	MaxProcesses     int
+	Budget           model.Budget
+	Webhooks         map[string]journal.Webhook
+	Retention        journal.Retention
+	DeleteRuns       string
+	Rules            []approval.Rule
 }
 
 // Policy holds the rules of all tenants. It is immutable.

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -104,14 +105,7 @@ func (r *Registry) Start() {
 func (r *Registry) Close() { r.stop() }
 
 func (r *Registry) poll(ctx context.Context) {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
-	for failing := false; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for failing := false; backoff.Sleep(ctx, pollInterval) == nil; {
 		err := r.Sync(ctx)
 		if err != nil && !failing && ctx.Err() == nil && r.revision.Load() > 0 {
 			r.logger.Warn("cannot refresh the stored tenant policies; new requests are rejected until the store responds", zap.Error(errors.Unwrap(err)))

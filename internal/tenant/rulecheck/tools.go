@@ -94,12 +94,7 @@ func permittedNames(alias string, own []string, permitted func(alias string) nar
 	// A pattern that matches another pattern as if it were a name covers all of its names.
 	tenant, grant := permitted(alias), narrow.Of(own...)
 	names = slices.DeleteFunc(slices.Clone(own), func(one string) bool { return !tenant.Permits(one) })
-	for _, other := range tenant.Patterns() {
-		if grant.Permits(other) {
-			names = append(names, other)
-		}
-	}
-	return names
+	return append(names, slices.DeleteFunc(slices.Clone(tenant.Patterns()), func(other string) bool { return !grant.Permits(other) })...)
 }
 
 func orAll(patterns []string) []string {

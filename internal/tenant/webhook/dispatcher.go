@@ -57,13 +57,12 @@ type Dispatcher struct {
 
 	slots   *fair.Semaphore
 	running sync.WaitGroup
-	mu      sync.Mutex
-	workers map[journal.WebhookQueue]int
+	workers fair.Slots[journal.WebhookQueue]
 }
 
 // Run delivers events until ctx is done, and then releases the deliveries that it has claimed. Call it once.
 func (d *Dispatcher) Run(ctx context.Context) {
-	d.slots, d.workers = fair.New(fair.Limits{Total: storeSlots}), map[journal.WebhookQueue]int{}
+	d.slots = fair.New(fair.Limits{Total: storeSlots})
 	writes, stopWrites := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWrites()
 	for healthy := true; ctx.Err() == nil; {
@@ -102,20 +101,13 @@ func (d *Dispatcher) claimCutoff(queue journal.WebhookQueue) time.Time {
 
 // addWorker starts a worker unless the queue has enough.
 func (d *Dispatcher) addWorker(ctx, writes context.Context, queue journal.WebhookQueue) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.workers[queue] == workersPerQueue {
+	if !d.workers.Acquire(queue, workersPerQueue) {
 		return
 	}
-	d.workers[queue]++
 	d.running.Go(func() {
+		defer d.workers.Release(queue)
 		if err := d.work(ctx, writes, queue); err != nil && ctx.Err() == nil {
 			d.Logger.Warn("cannot update the webhook outbox; a delivery may be repeated", zap.String("tenant", queue.Tenant), zap.Error(err))
-		}
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		if d.workers[queue]--; d.workers[queue] == 0 {
-			delete(d.workers, queue)
 		}
 	})
 }

@@ -132,7 +132,7 @@ func (slowOutbox) ClaimDelivery(context.Context, journal.WebhookQueue, time.Time
 func TestDispatcher_TenantsTakeTurnsAtTheOutbox(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDispatcher(nil)
-		d.Outbox, d.slots, d.workers = slowOutbox{}, fair.New(fair.Limits{Total: storeSlots}), map[journal.WebhookQueue]int{}
+		d.Outbox, d.slots = slowOutbox{}, fair.New(fair.Limits{Total: storeSlots})
 		defer d.running.Wait()
 		for i := range 100 {
 			d.addWorker(t.Context(), t.Context(), journal.WebhookQueue{Tenant: "acme", Webhook: strconv.Itoa(i)})

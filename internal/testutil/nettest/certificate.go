@@ -5,15 +5,14 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/base/certgen"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // ClientCertificate returns a self-signed certificate for a common name, and its key, as PEM.
 func ClientCertificate(t testing.TB, name string) (certificate, key string) {
 	t.Helper()
 	pair, err := certgen.New(certgen.Request{Name: name}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	return string(pair.CertPEM), string(pair.KeyPEM)
 }
 

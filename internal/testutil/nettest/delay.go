@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // DelayRelay is a loopback TCP relay that simulates a distant server. It delays data and
@@ -24,9 +26,7 @@ type DelayRelay struct {
 func NewDelayRelay(t testing.TB, serverURL string, roundTrip time.Duration) *DelayRelay {
 	t.Helper()
 	target, err := url.Parse(serverURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	r := &DelayRelay{}
 	r.URL = target.Scheme + "://" + acceptAll(t, "127.0.0.1", func(client net.Conn) {
 		r.accepted.Add(1)
@@ -40,9 +40,7 @@ func NewDelayRelay(t testing.TB, serverURL string, roundTrip time.Duration) *Del
 func acceptAll(t testing.TB, host string, serve func(net.Conn)) string {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(host, "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for {

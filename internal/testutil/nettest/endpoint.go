@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // Endpoint is a TCP relay whose target can change, like the address of a managed database. Open connections stay with
@@ -22,9 +24,7 @@ type Endpoint struct {
 func NewEndpoint(t testing.TB, serverURL string) *Endpoint {
 	t.Helper()
 	parsed, err := url.Parse(serverURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	e := &Endpoint{}
 	e.Point(parsed.Host)
 	// The test's context ends before its cleanups, which may still need the server.

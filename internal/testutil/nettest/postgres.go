@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // PostgresRelay is a loopback relay in front of PostgreSQL. It has an adjustable delay, and records each round trip.
@@ -37,9 +39,7 @@ type Trip struct {
 func NewPostgresRelay(t testing.TB, databaseURL string) *PostgresRelay {
 	t.Helper()
 	target, err := url.Parse(databaseURL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	address, query, r := target.Host, target.Query(), &PostgresRelay{}
 	query.Set("sslmode", "disable")
 	target.RawQuery = query.Encode()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/launcher"
 )
 
@@ -31,9 +32,7 @@ const (
 func Launcher(tb testing.TB, credential string, args ...string) launcher.Config {
 	tb.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	return launcher.Config{
 		Command: append([]string{self, serveFlag}, args...), Sandbox: new(false),
 		Env: map[string]launcher.Value{"TOKEN": {Credential: credential}},

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
@@ -81,9 +82,7 @@ func (p Paths[D]) Recordings(t *testing.T, api string) {
 	events, fast := 0, 0
 	for _, file := range files {
 		recording, err := fs.ReadFile(recorded, file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testfail.On(t, err)
 		var stream strings.Builder
 		for line := range strings.Lines(string(recording)) {
 			if data, ok := strings.CutPrefix(line, "data:"); ok {

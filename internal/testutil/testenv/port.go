@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // ReservePort returns an unused address on host. Connections to it are refused unless
@@ -14,9 +16,7 @@ import (
 func ReservePort(tb testing.TB, host string) netip.AddrPort {
 	tb.Helper()
 	resolved, err := net.ResolveIPAddr("ip", host)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	ip, _ := netip.AddrFromSlice(resolved.IP)
 	ip = ip.Unmap().WithZone(resolved.Zone)
 	port, err := reserve(tb, ip)

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // LastRelease is the commit of the newest release.
@@ -32,9 +34,7 @@ func ReleasedBinary(tb testing.TB, commit string) string {
 		}
 		return buildRelease(tb, commit, binary)
 	})
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	return binary
 }
 
@@ -46,12 +46,8 @@ func ReleasedSource(tb testing.TB, commit string) string {
 	}
 	source := tb.TempDir()
 	archive := filepath.Join(source, "source.tar")
-	if err := execute(tb, root, "git", "archive", "-o", archive, commit); err != nil {
-		tb.Fatal(err)
-	}
-	if err := execute(tb, source, "tar", "-xf", archive); err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, execute(tb, root, "git", "archive", "-o", archive, commit))
+	testfail.On(tb, execute(tb, source, "tar", "-xf", archive))
 	return source
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/lockedfile"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // These are located at startup, because tests may change the working directory.
@@ -38,9 +40,7 @@ func Path(elements ...string) string {
 func RuntimeBinary(tb testing.TB) string {
 	tb.Helper()
 	binary, err := buildRuntime()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	return binary
 }
 
@@ -49,9 +49,7 @@ func RuntimeBinary(tb testing.TB) string {
 func SelfWithoutRace(tb testing.TB) string {
 	tb.Helper()
 	binary, err := buildSelf()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	return binary
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // Offline returns environment variables that turn off the telemetry and update checks of the peers that we test.
@@ -40,9 +41,7 @@ func Isolate(t *testing.T) bool {
 	}
 	unshare, ip := testenv.Program(t, "unshare"), testenv.Program(t, "ip")
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	pattern := "^" + regexp.QuoteMeta(t.Name()) + "$"
 	if _, subtests, found := strings.Cut(flag.Lookup("test.run").Value.String(), "/"); found {
 		pattern += "/" + subtests

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 const (
@@ -36,9 +37,7 @@ func Install(tb testing.TB, requirements string, flags ...string) Env {
 	tb.Helper()
 	uv := UV(tb)
 	pinned, err := os.ReadFile(requirements)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, err)
 	name := strings.TrimSuffix(filepath.Base(requirements), ".txt")
 	directory, err := cached(name, fmt.Sprint(string(pinned), flags), func(directory string) error {
 		if err := testenv.RunInstaller(installTimeout, "", uv, "venv", "--no-config", "--python", interpreter, directory); err != nil {

@@ -170,13 +170,11 @@ func (t Tool) resolve(schema gjson.Result) gjson.Result {
 }
 
 // UnknownIgnores returns the entries of c.Ignore that name nothing in c's arguments or in its tool's input schema.
-func (c Call) UnknownIgnores(tool Tool) (paths []string) {
-	for _, path := range c.Ignore {
-		if schema, _ := tool.property(dotted(path)); !schema.Exists() && !HasPath([]byte(c.Arguments), path) && !HasPath([]byte(c.Edited), path) {
-			paths = append(paths, path)
-		}
-	}
-	return paths
+func (c Call) UnknownIgnores(tool Tool) []string {
+	return slices.DeleteFunc(slices.Clone(c.Ignore), func(path string) bool {
+		schema, _ := tool.property(dotted(path))
+		return schema.Exists() || HasPath([]byte(c.Arguments), path) || HasPath([]byte(c.Edited), path)
+	})
 }
 
 // IgnoreLine returns the line of a case file with which c matches a call, such as "ignore: [note, details.reason]".

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -46,13 +47,7 @@ func sourceOf(tool journal.OfferedTool) string {
 func canonical(schema json.RawMessage) json.RawMessage {
 	value := rawjson.Decode(schema)
 	sortSets(value)
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	if value == nil || encoder.Encode(value) != nil {
-		return schema
-	}
-	if encoded := bytes.TrimSpace(out.Bytes()); !bytes.Equal(encoded, schema) {
+	if encoded, err := plainjson.Marshal(value); value != nil && err == nil && !bytes.Equal(encoded, schema) {
 		return bytes.Clone(encoded)
 	}
 	return schema

@@ -7,15 +7,14 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 // ReadFile returns a file, given its path from the repository root.
 func ReadFile(t testing.TB, name string) string {
 	t.Helper()
 	data, err := os.ReadFile(testenv.Path(name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	return string(data)
 }
 

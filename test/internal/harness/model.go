@@ -7,6 +7,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/spec"
@@ -67,9 +68,7 @@ var NoApprovals = approval.Rules{Selectors: []string{}}
 func RunAgent(t testing.TB, runtime *psych.Runtime, version spec.Version) Transcript {
 	t.Helper()
 	run, err := runtime.Start(t.Context(), Acme, version, "go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	return Follow(t, run)
 }
 

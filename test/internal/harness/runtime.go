@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/net/dialhook"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -86,15 +87,11 @@ func Start(t testing.TB, options psych.Options) *psych.Runtime {
 		options = testhook.With(options, settings)
 	}
 	runtime, err := psych.New(options)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		if err := runtime.Close(ctx); err != nil {
-			t.Errorf("cannot close the runtime: %v", err)
-		}
+		testfail.Note(t, runtime.Close(ctx), "cannot close the runtime:")
 	})
 	return runtime
 }
@@ -107,9 +104,7 @@ func Agent(t testing.TB, change func(*spec.Spec), servers ...spec.Server) spec.V
 		change(&definition)
 	}
 	version, err := spec.New(definition)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testfail.On(t, err)
 	return version
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/certgen"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
 const (
@@ -102,18 +102,14 @@ func (s *Server) Resume() {
 	if s.guard, err = s.command.StdinPipe(); err != nil {
 		s.tb.Fatal(err)
 	}
-	if err := s.command.Start(); err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, s.command.Start())
 	s.await()
 }
 
 func (s *Server) await() {
 	s.tb.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{s.clientURL}, TLS: s.tls, Logger: zap.NewNop()})
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, err)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(s.tb.Context(), startTimeout)
 	defer cancel()
@@ -139,13 +135,9 @@ func (s *Server) Crash() {
 func (s *Server) Do(change func(context.Context, *clientv3.Client) error) {
 	s.tb.Helper()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{s.clientURL}, TLS: s.tls, Logger: zap.NewNop()})
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	testfail.On(s.tb, err)
 	defer client.Close()
-	if err := change(s.tb.Context(), client); err != nil {
-		s.tb.Fatal(fmt.Errorf("manual change: %w", err))
-	}
+	testfail.On(s.tb, change(s.tb.Context(), client), "manual change:")
 }
 
 // certify creates one self-signed certificate for both client and server. It returns the
@@ -155,9 +147,7 @@ func certify(tb testing.TB) (client *tls.Config, server []string) {
 	pair, err := certgen.New(certgen.Request{Name: "etcdtest", Hosts: []string{"127.0.0.1"}, Usage: certgen.PeerUsage, CA: true}, nil)
 	directory := tb.TempDir()
 	cert, key := filepath.Join(directory, "certificate.pem"), filepath.Join(directory, "key.pem")
-	if err := errors.Join(err, os.WriteFile(cert, pair.CertPEM, 0o600), os.WriteFile(key, pair.KeyPEM, 0o600)); err != nil {
-		tb.Fatal(err)
-	}
+	testfail.On(tb, errors.Join(err, os.WriteFile(cert, pair.CertPEM, 0o600), os.WriteFile(key, pair.KeyPEM, 0o600)))
 	return &tls.Config{RootCAs: pair.Pool(), Certificates: []tls.Certificate{pair.TLS}, MinVersion: tls.VersionTLS12},
 		[]string{"--cert-file=" + cert, "--key-file=" + key, "--trusted-ca-file=" + cert, "--client-cert-auth"}
 }
