@@ -42,7 +42,8 @@ type Notes struct {
 	deleter noteDeleter
 	memory  memoryNotes
 
-	canStore, canReplace bool
+	// inSQL means that a built-in SQL store handles the notes itself.
+	canStore, canReplace, inSQL bool
 }
 
 func newNotes(store journal.Store) *Notes {
@@ -55,7 +56,8 @@ func newNotes(store journal.Store) *Notes {
 	stored.noteRemover, n.canReplace = lookup[noteRemover](store)
 	n.NoteLister, _ = lookup[journal.NoteLister](store)
 	n.deleter, _ = lookup[noteDeleter](store)
-	n.stored = stored
+	p, isBuiltIn := stored.NoteStore.(provider)
+	n.stored, n.inSQL = stored, isBuiltIn && any(p.provided().outer) == any(stored.NoteStore)
 	return n
 }
 
@@ -98,9 +100,8 @@ func (n *Notes) ReplaceNote(ctx context.Context, scope messages.Scope, name stri
 	if err != nil {
 		return err
 	}
-	keeper := Find[journal.NoteStore](n.store)
-	if p, ok := keeper.(provider); ok && any(p.provided().outer) == any(keeper) {
-		return p.provided().methods.ReplaceNote(ctx, scope, name, value, ttl)
+	if n.inSQL {
+		return Find[journal.NoteStore](n.store).(provider).provided().methods.ReplaceNote(ctx, scope, name, value, ttl)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout) // a disconnect must not separate the two writes
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 
 // DropTitle deletes the title of a conversation if no Run is left. The SQL stores do so when they delete the last one.
 func (f *Features) DropTitle(ctx context.Context, owner messages.Scope, conversation string) error {
-	if _, isSQL := Find[journal.NoteStore](f.Notes.store).(provider); isSQL || !f.Has.Searcher || !f.Notes.Supports(inventory.Title) {
+	if f.Notes.inSQL || !f.Has.Searcher || !f.Notes.Supports(inventory.Title) {
 		return nil
 	}
 	query := journal.Query{Tenant: owner.Tenant, Principal: owner.Principal, Limit: 1}
@@ -24,8 +24,7 @@ func (f *Features) DropTitle(ctx context.Context, owner messages.Scope, conversa
 // DropTitles is like [Features.DropTitle] for all conversations of a tenant. The empty tenant selects all titles in memory.
 func (f *Features) DropTitles(ctx context.Context, tenant string) error {
 	const pageSize = 200
-	_, isSQL := Find[journal.NoteStore](f.Notes.store).(provider)
-	for page, after := f.Notes.memory.list(tenant), (journal.Note{}); !isSQL; after = page[len(page)-1] {
+	for page, after := f.Notes.memory.list(tenant), (journal.Note{}); !f.Notes.inSQL; after = page[len(page)-1] {
 		var err error
 		for _, note := range page {
 			if id, isTitle := strings.CutPrefix(note.Name, inventory.Title.Name("")); isTitle && err == nil {
