@@ -217,7 +217,7 @@ func measureCrashes(t *testing.T, database *databaseServer, all []contestant) []
 
 // crashOnce starts chats, kills the server a delay after it is due, and starts it again. It returns how many chats did not finish.
 func (s *jobSide) crashOnce(due <-chan struct{}, delay time.Duration) int {
-	ctx, cancel := context.WithTimeout(s.t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer cancel()

@@ -15,7 +15,7 @@ from serving import INSTRUCTIONS, Message, announce, run_finished, serve, text_d
 SCOPE = psych.Scope(tenant="acme", principal="ann")
 # The defaults, 4 Runs and 100 connections, would queue some of the 200 chats.
 CONCURRENCY = 256
-ATTEMPTS = 3
+ATTEMPTS = 10
 
 
 async def web(store: PostgresStore, tools: str) -> None:
