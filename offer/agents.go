@@ -31,7 +31,7 @@ func AgentTools(definition spec.Spec) (tools []HostTool) {
 		for _, tool := range row.Tools {
 			if !row.Reserved && granted[tool.Name] == row.Kind {
 				if row.Kind == toolkind.File {
-					tool.Description += describeRoots(definition.FileRoots(), tool.Class)
+					tool.Description += describeRoots(definition.FileRoots(), tool)
 				}
 				tools = append(tools, HostTool{Name: tool.Name, Description: tool.Description, InputSchema: tool.InputSchema, Class: tool.Class, Kind: row.Kind})
 			}
@@ -42,17 +42,20 @@ func AgentTools(definition spec.Spec) (tools []HostTool) {
 
 var rootPurposes = map[string]string{
 	filename.Files:  "this conversation's attachments and results; the user can download them",
-	filename.Memory: "kept between conversations",
+	filename.Memory: "kept between conversations; to remember a fact, add it to /memory/MEMORY.md, which you are shown in each one",
 	filename.Skills: "the files of skills",
 }
 
-// describeRoots tells the model which paths a file tool of the given class accepts.
-func describeRoots(roots []string, class narrow.Class) string {
+// describeRoots tells the model which paths a file tool accepts. Without the example, a small model omits the file's name.
+func describeRoots(roots []string, tool toolkind.Tool) string {
 	var described []string
 	for _, root := range roots {
-		if root != filename.Skills || class == narrow.ReadOnly {
+		if root != filename.Skills || tool.Class == narrow.ReadOnly {
 			described = append(described, root+" ("+rootPurposes[root]+")")
 		}
+	}
+	if tool.Name == toolkind.WriteFile {
+		return " A path starts with " + strings.Join(described, " or ") + ", and ends with the file's name, as in " + roots[0] + "NAME.md."
 	}
 	return " A path starts with " + strings.Join(described, " or ") + "."
 }

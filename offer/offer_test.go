@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 func snapshot(etag string, names ...string) *messages.Snapshot {
@@ -234,5 +235,36 @@ func TestResolve_OmitsToolListedWithoutSchema(t *testing.T) {
 	_, err = made.Route("a__y", `{}`, all)
 	if failure.KindOf(err) != failure.KindUnknownTool || !strings.Contains(fmt.Sprint(err), "in the next one") {
 		t.Errorf("a call of it ends with %v", err)
+	}
+}
+
+// A model that guesses a name must get a suggestion that call_tool accepts, which the public name is not.
+func TestRoute_SuggestsNamesThatCallToolAccepts(t *testing.T) {
+	shop := server("shop", snapshot("1", "get_stock"))
+	shop.Preload = new(false)
+	made, err := offer.Resolve(nil, []offer.Server{shop}, nil, 1000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tool := range []string{narrow.CallTool, narrow.GetToolInfo} {
+		_, err := made.Route(tool, `{"server":"shop","tool":"check_stock"}`, all)
+		if err == nil || !strings.HasSuffix(err.Error(), "similar names: get_stock; use list_tools to find the right name") {
+			t.Errorf("%s: %v", tool, err)
+		}
+	}
+}
+
+// An agent without instructions about its files learns the paths only from these descriptions.
+func TestAgentTools_WriteFileShowsWholePaths(t *testing.T) {
+	for want, definition := range map[string]spec.Spec{
+		"as in /files/NAME.md": {Files: true, Memory: &spec.Memory{}},
+		"/memory/MEMORY.md":    {Memory: &spec.Memory{}},
+	} {
+		tools := offer.AgentTools(definition)
+		if !slices.ContainsFunc(tools, func(tool offer.HostTool) bool {
+			return tool.Name == "write_file" && strings.Contains(tool.Description, want)
+		}) {
+			t.Errorf("write_file does not mention %q: %+v", want, tools)
+		}
 	}
 }

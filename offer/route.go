@@ -153,7 +153,7 @@ func (o *Offer) unknownTool(name string, tenant TenantPlane) error {
 			return unavailable(server)
 		}
 	}
-	return failure.New(failure.KindUnknownTool, o.noTool(name), nil)
+	return failure.New(failure.KindUnknownTool, o.noTool(name, ""), nil)
 }
 
 // missing returns the error for a server's tool that is not among the offer's callable tools.
@@ -172,7 +172,7 @@ func (o *Offer) missing(server Server, name, public string, tenant TenantPlane) 
 	if server.Snapshot == nil {
 		return unavailable(server)
 	}
-	return failure.New(failure.KindUnknownTool, o.noTool(public), nil)
+	return failure.New(failure.KindUnknownTool, o.noTool(public, server.Alias)+"; use list_tools to find the right name", nil)
 }
 
 func unavailable(server Server) error {
@@ -181,9 +181,15 @@ func unavailable(server Server) error {
 		server.Unreachable)
 }
 
-func (o *Offer) noTool(name string) string {
+// noTool suggests the tools of the server alias by the names that call_tool accepts, such as "find" for crm__find.
+func (o *Offer) noTool(name, alias string) string {
 	message := fmt.Sprintf("the tool %q does not exist", shorten(name, 80))
 	if near := o.table.Near(name, 3); len(near) > 0 {
+		for i, public := range near {
+			if tool, _ := o.table.Lookup(public); alias != "" && tool.Server == alias {
+				near[i] = tool.Name
+			}
+		}
 		message += "; similar names: " + strings.Join(near, ", ")
 	}
 	return message

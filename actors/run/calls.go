@@ -55,7 +55,7 @@ func (c *callRunner) dispatch(logged journal.Call) []effect {
 		// The model's response was cut short, so the arguments may be incomplete. A tool that is called with
 		// missing arguments may do more than intended.
 		return c.refuse(call, logged.Name, failure.New(failure.KindInvalidArguments,
-			c.log.Cut+", so none of its calls was made; request them again, a few at a time", nil))
+			c.log.Cut+", so none of its calls was made; request them again, with shorter arguments or a few at a time", nil))
 	}
 	route, repaired, err := c.routeRequested(logged)
 	call.attempt = attempt{route: route, repaired: repaired}

@@ -86,7 +86,7 @@ func check(p string) error {
 	case len(p) > MaxPathBytes:
 		return fmt.Errorf("exceeds %d bytes", MaxPathBytes)
 	case strings.HasSuffix(p, "/"):
-		return errors.New("names a directory, not a file")
+		return errors.New("names a directory; append the name of a file")
 	case !utf8.ValidString(p) || strings.ContainsFunc(p, isForbidden):
 		return errors.New("must not contain backslashes, control characters or invisible characters")
 	}

@@ -65,11 +65,11 @@ var Table = []*Row{
 		// These texts are short, because every request of a Run with a deferred server carries them.
 		Tools: []Tool{{
 			Name: narrow.ListTools, Class: narrow.ReadOnly,
-			Description: "List server tools, or search them (best match first).",
+			Description: "Call this first to find a tool for a task. Lists server tools, best match first.",
 			InputSchema: json.RawMessage(`{"type":"object","properties":{"server":{"type":"string"},"search":{"type":"string"},"offset":{"type":"integer","minimum":0}},"additionalProperties":false}`),
 		}, {
 			Name: narrow.GetToolInfo, Class: narrow.ReadOnly,
-			Description: "Read a tool's description and input schema.",
+			Description: "Read the input schema of a tool from list_tools.",
 			InputSchema: json.RawMessage(`{"type":"object","properties":{"server":{"type":"string"},"tool":{"type":"string"}},"required":["server","tool"],"additionalProperties":false}`),
 		}, {
 			Name: narrow.CallTool, Class: narrow.Write, ModelOnly: true,
