@@ -47,12 +47,7 @@ func isolated(t *testing.T, name string, test func(program string)) {
 	}
 	testenv.Heavy(t, "needs "+name)
 	t.Parallel()
-	program, err := exec.LookPath(testenv.Path(".cache", "model-servers", name, "bin", name))
-	if err != nil {
-		if program, err = exec.LookPath(name); err != nil {
-			t.Skip("NOT TESTED: " + name + " is not installed; run make test-models")
-		}
-	}
+	program := findServer(t, name)
 	self, err := os.Executable()
 	check(t, err)
 	var output bytes.Buffer
@@ -72,6 +67,17 @@ func isolated(t *testing.T, name string, test func(program string)) {
 	err = child.Wait()
 	t.Logf("\n%s", &output)
 	check(t, err)
+}
+
+// findServer returns the path of a model server, or skips the test.
+func findServer(t *testing.T, name string) string {
+	program, err := exec.LookPath(testenv.Path(".cache", "model-servers", name, "bin", name))
+	if err != nil {
+		if program, err = exec.LookPath(name); err != nil {
+			t.Skip("NOT TESTED: " + name + " is not installed; run make test-models")
+		}
+	}
+	return program
 }
 
 func enableLoopback(t *testing.T) {

@@ -1,0 +1,158 @@
+//go:build linux && !race
+
+package modelservers_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/venv"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// Both contestants have these limits for each message.
+const (
+	maxTurns        = 5
+	maxOutputTokens = 120
+	// comparableScore is the number of tasks that one contestant must solve for the scores to mean anything.
+	comparableScore = 5
+)
+
+// contestant performs a task in dir, which holds the agent's project, and writes what happens to transcript.
+type contestant func(t *testing.T, a agent, k task, dir string, transcript io.Writer) outcome
+
+// TestTrainedModel gives the same tasks to the runtime and to pydantic-ai, on SmolLM2-1.7B-Instruct. A task that the model
+// does not solve is no failure. The transcripts are in .cache/transcripts. To repeat one:
+//
+//	PSYCH_LARGE_PEERS=1 go test ./test/modelservers -v -run TestTrainedModel/psych/files/edit
+func TestTrainedModel(t *testing.T) {
+	testenv.LargePeer(t, "downloads a model of 3.4 GB")
+	program := findServer(t, "llama-server")
+	model, python := trainedModel(t), venv.Install(t, "testdata/pydantic-ai.txt")
+	testenv.RuntimeBinary(t) // the build may need the network
+	if !venv.Isolate(t) {
+		return
+	}
+	startTrainedModel(t, program, model)
+	var ours, theirs score
+	t.Run("psych", func(t *testing.T) { ours = compete(t, runWithPsych) })
+	t.Run("pydantic-ai", func(t *testing.T) { theirs = compete(t, startPydanticAI(t, python)) })
+	t.Logf("psych solved %d of %d tasks, and pydantic-ai %d of %d", ours.solved, ours.tried, theirs.solved, theirs.tried)
+	switch {
+	case ours.tried != theirs.tried: // -run selected one contestant
+	case max(ours.solved, theirs.solved) < comparableScore:
+		t.Log("the model is too weak to compare them")
+	case ours.solved < theirs.solved:
+		t.Error("psych solved fewer tasks than pydantic-ai")
+	}
+}
+
+type score struct{ solved, tried int }
+
+func compete(t *testing.T, perform contestant) (total score) {
+	for _, a := range agents {
+		t.Run(a.name, func(t *testing.T) {
+			files, server := a.start(t)
+			for _, k := range a.tasks {
+				t.Run(k.name, func(t *testing.T) {
+					transcript := createTranscript(t)
+					server.take()
+					got := perform(t, a, k, writeProject(t, files), transcript)
+					got.calls = server.take()
+					for _, call := range got.calls {
+						if call.malformed != nil && strings.Contains(t.Name(), "/psych/") {
+							t.Errorf("the server received the malformed call %s: %v", call.text, call.malformed)
+						}
+					}
+					verdict := "solved"
+					if flaws := k.flaws(got); len(flaws) > 0 {
+						verdict = "not solved: " + strings.Join(flaws, "; ")
+					} else {
+						total.solved++
+					}
+					total.tried++
+					t.Log(verdict)
+					_, err := fmt.Fprintln(transcript, "=>", verdict)
+					check(t, err)
+				})
+			}
+		})
+	}
+	return total
+}
+
+func createTranscript(t *testing.T) *os.File {
+	_, name, _ := strings.Cut(t.Name(), "/")
+	path := testenv.Path(".cache", "transcripts", name+".txt")
+	check(t, os.MkdirAll(filepath.Dir(path), 0o750))
+	file, err := os.Create(path)
+	check(t, err)
+	t.Cleanup(func() { check(t, file.Close()) })
+	return file
+}
+
+// writeProject writes an agent's files into a new directory, and changes only their model and limits.
+func writeProject(t *testing.T, files map[string]string) string {
+	dir, modelLine := t.TempDir(), regexp.MustCompile(`(?m)^model:.*$`)
+	for name, content := range files {
+		switch name {
+		case "agent.yaml":
+			content = modelLine.ReplaceAllString(content, fmt.Sprintf(
+				"model: {model: smollm2, temperature: 0, max_output_tokens: %d}\nlimits: {max_turns: %d, deadline: 1h}", maxOutputTokens, maxTurns))
+		case "runtime.yaml":
+			content = modelLine.ReplaceAllString(content, "model: {base_url: 'http://"+address+"/v1'}")
+		}
+		writeFile(t, filepath.Join(dir, name), content)
+	}
+	return dir
+}
+
+func writeFile(t *testing.T, path, content string) {
+	check(t, os.MkdirAll(filepath.Dir(path), 0o750))
+	check(t, os.WriteFile(path, []byte(content), 0o600))
+}
+
+// trainedModel returns the path of the GGUF file in the user's cache directory, and creates it if necessary.
+func trainedModel(t *testing.T) string {
+	const converter = "examples/localmodel/convert.py"
+	cache, err := os.UserCacheDir()
+	check(t, err)
+	digest := sha256.Sum256([]byte(harness.ReadFile(t, converter)))
+	path := filepath.Join(cache, "psych-go", "models", fmt.Sprintf("smollm2-%x.gguf", digest[:6]))
+	if _, err := os.Stat(path); err == nil {
+		return path
+	}
+	check(t, os.MkdirAll(filepath.Dir(path), 0o750))
+	python := venv.Install(t, testenv.Path("examples", "localmodel", "requirements.txt")).Program("python")
+	if output, err := exec.CommandContext(t.Context(), python, testenv.Path(converter), path).CombinedOutput(); err != nil {
+		t.Fatalf("cannot download and convert the model: %v\n%s", err, output)
+	}
+	return path
+}
+
+// startTrainedModel starts llama.cpp with one slot, so that each prompt reuses the prefix of the previous one.
+func startTrainedModel(t *testing.T, program, model string) {
+	host, port, _ := net.SplitHostPort(address)
+	server := command(t, t.TempDir(), program, "--model", model, "--host", host, "--port", port, "--offline", "--no-ui",
+		"--chat-template-file", testenv.Path("examples", "localmodel", "template.jinja"),
+		"--ctx-size", "8192", "--parallel", "1", "--cache-ram", "0", "--seed", "1", "--no-warmup")
+	server.Env = append(server.Env, "MKL_NUM_THREADS=1")
+	if threads := os.Getenv("LLAMA_ARG_THREADS"); threads != "" {
+		server.Env = append(server.Env, "LLAMA_ARG_THREADS="+threads)
+	}
+	// tools/need-model-servers builds this library.
+	kernels := filepath.Join(filepath.Dir(program), "..", "native", "libggml-cpu.so")
+	if _, err := os.Stat(kernels); err == nil {
+		server.Env = append(server.Env, "LD_PRELOAD="+kernels)
+	}
+	serve(t, server, "/health")
+}
