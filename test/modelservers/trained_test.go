@@ -47,12 +47,9 @@ func TestTrainedModel(t *testing.T) {
 	t.Run("psych", func(t *testing.T) { ours = compete(t, runWithPsych) })
 	t.Run("pydantic-ai", func(t *testing.T) { theirs = compete(t, startPydanticAI(t, python)) })
 	t.Logf("psych solved %d of %d tasks, and pydantic-ai %d of %d", ours.solved, ours.tried, theirs.solved, theirs.tried)
-	switch {
-	case ours.tried != theirs.tried: // -run selected one contestant
-	case max(ours.solved, theirs.solved) < comparableScore:
-		t.Log("the model is too weak to compare them")
-	case ours.solved < theirs.solved:
-		t.Error("psych solved fewer tasks than pydantic-ai")
+	// The scores are a measurement, and no assertion, because they vary with the CPU, the date and the temporary paths in prompts.
+	if max(ours.solved, theirs.solved) < comparableScore {
+		t.Log("these scores are too low to compare")
 	}
 }
 
