@@ -40,11 +40,8 @@ func Delete(ctx context.Context, store journal.Store, features storeext.Features
 			if err := markDeleted(deleting, store, record.Tenant, id); err != nil {
 				return err
 			}
-			started, err := Start(deleting, store, id)
-			if err == nil {
-				_, err = features.Deleter.DeleteRun(deleting, id)
-			}
-			if err != nil || started == nil {
+			started, _ := Start(deleting, store, id) // a Run whose records cannot be read must still be deleted
+			if _, err := features.Deleter.DeleteRun(deleting, id); err != nil || started == nil {
 				return err
 			}
 			return features.DropTitle(deleting, started.Scope, cmp.Or(started.Conversation, id))
