@@ -81,8 +81,8 @@ func (r *reader) readLists(ctx context.Context, links linkList) error {
 			current.levels[level].format = value
 		case "lvlText":
 			current.levels[level].label = fmt.Sprintf("%.40s", value)
-		case "style":
-			style, item = attribute(element, "styleId"), listItem{}
+		case "style": // a table style has elements named start too, which must not change the last list
+			current, style, item = &list{}, attribute(element, "styleId"), listItem{}
 		case "basedOn":
 			item = r.lists.styles[value]
 		case "numId", "ilvl":

@@ -143,6 +143,7 @@ func TestRead_NumbersLists(t *testing.T) {
 		`<w:num w:numId="90"><w:abstractNumId w:val="50"/></w:num><w:num w:numId="91"><w:abstractNumId w:val="50"/></w:num>` +
 		`<w:num w:numId="92"><w:abstractNumId w:val="50"/><w:lvlOverride w:ilvl="0"><w:startOverride w:val="1"/></w:lvlOverride></w:num>`
 	data := edited(t, "python.docx", "word/document.xml", "<w:body>", "<w:body>"+body)
+	data = replaced(t, data, "word/styles.xml", "</w:styles>", `<w:style><w:tblPr><w:tblBorders><w:start w:val="single"/></w:tblBorders></w:tblPr></w:style></w:styles>`)
 	got, err := read(t.Context(), replaced(t, data, "word/numbering.xml", "</w:numbering>", definitions+"</w:numbering>"))
 	const want = "1. x\nx\n2. x\nIII. x\nIII(a) x\nIII(b) x\nIV. x\nIV(a) x\nV. x\nI. x\nII. x\n- x\n| 3. x |\n# Report"
 	if err != nil || !strings.HasPrefix(string(got), want) {
