@@ -108,6 +108,7 @@ export async function pickTenant(page) {
  */
 export async function openFailures(page) {
   await visit(page, "overview");
+  await see(page, "% of finished Runs, including drafts, sub-agents and gateway calls");
   const chart = page.locator(".chart", { has: page.getByRole("img", { name: "Failures over time" }) });
   const plot = chart.locator(".u-over");
   await plot.scrollIntoViewIfNeeded();

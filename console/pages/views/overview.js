@@ -76,10 +76,12 @@ function charts(buckets, step) {
   /** @param {boolean} [failed] */
   const intervals = (failed) => ({ times, step, open: (/** @type {number} */ i) => location.assign(bucketLink(buckets[i], step, failed)) });
   const latest = buckets.findLast((bucket) => bucket.p50_ms > 0);
+  const rate = failureRate({ failed: total("failed"), finished: total("finished") });
+  const counted = "including drafts, sub-agents and gateway calls";
   return h("div", { class: "columns" },
-    chartPanel("Runs", number(total("runs")), "including sub-agents and gateway calls",
+    chartPanel("Runs", number(total("runs")), counted,
       { ...intervals(), series: [series("Runs", "blue", "runs")], format: compact, integers: true }),
-    chartPanel("Failures", number(total("failed")), `${failureRate({ failed: total("failed"), finished: total("finished") })} of finished Runs`,
+    chartPanel("Failures", number(total("failed")), `${rate} of finished Runs, ${counted}`,
       { ...intervals(true), series: [series("Failed or refused", "red", "failed")], format: compact, integers: true }),
     chartPanel("Latency", latest ? duration(latest.p50_ms) : none, "latest median, including waits",
       { ...intervals(), series: [series("p50", "blue", "p50_ms"), series("p95", "violet", "p95_ms")], format: duration, lines: true }),

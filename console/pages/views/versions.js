@@ -28,7 +28,9 @@ export function Versions({ caller, params: { tenant, spec, range: chosen } }) {
   // An admin gets the totals of all users, but a list would have only the admin's own Runs.
   const totalsOnly = !seesAll && caller.roles.includes("admin");
   const whose = seesAll || totalsOnly ? "stored Runs" : "your stored Runs";
-  return h(Page, { title: "Versions", subtitle: `Computed from ${whose}, without drafts. Tokens and cost include sub-agents.`, actions },
+  const subtitle = `Computed from ${whose}. Unlike on the Overview, drafts, sub-agents and gateway calls do not count as Runs or failures. `
+    + "Tokens and cost include sub-agents.";
+  return h(Page, { title: "Versions", subtitle, actions },
     loaded(groups, (rows) => [
       rows.length === 0 && empty("No agent ran in this period.", "Choose a longer time range or another Spec."),
       rows.length > 0 && totalsOnly && notice("These totals cover all users. Listing their Runs needs the approver role."),
