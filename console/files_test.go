@@ -45,4 +45,15 @@ func TestRun_OffersItsFiles(t *testing.T) {
 		t.Errorf("the preview is %q", got)
 	}
 	checkAccessible(t, page)
+	const onePixelGIF = `GIF89a\u0001\u0000\u0001\u0000\u0000\u0000\u0000,\u0000\u0000\u0000\u0000\u0001\u0000\u0001\u0000\u0000\u0002\u0002D\u0001\u0000;`
+	run, err = s.runtime.Start(t.Context(), ann.Scope, version, `write_file {"path":"/files/dot.gif","content":"`+onePixelGIF+`"}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	page.Do(`
+		await page.keyboard.press("Escape");
+		await page.evaluate((id) => { location.hash = "#/run/" + id; }, given);
+		await page.getByRole("button", { name: "Preview dot.gif" }).click();
+		await page.waitForFunction(() => document.querySelector("dialog img")?.naturalWidth === 1);
+	`, run.ID(), nil)
 }

@@ -16,8 +16,10 @@ func TestSchedules_CreatePauseAndEdit(t *testing.T) {
 		await page.getByRole("combobox", { name: "Spec" }).selectOption("support");
 		await page.getByRole("textbox", { name: "Input" }).fill("hello");
 		await page.getByRole("textbox", { name: "Cron" }).fill("0 0 1 1 *");
+		await page.getByRole("textbox", { name: "Time zone" }).fill("Asia/Tokyo");
 		await page.getByRole("combobox", { name: "Overlap" }).selectOption("queue");
 		await page.getByRole("button", { name: "Save" }).click();
+		await page.getByText(/^Jan 1, .*00:00 Asia.Tokyo$/).waitFor();
 		await page.getByRole("button", { name: "Pause sch_" }).click();
 		await page.getByText("paused by ann").waitFor();
 		await page.getByRole("button", { name: "Run now sch_" }).click();

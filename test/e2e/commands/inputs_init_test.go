@@ -236,4 +236,6 @@ func TestInit_CommandsActAsTheTokensUser(t *testing.T) {
 	contains(t, p.run(0, "run"), "warning", "bad: skipped")
 	p.write("cases/hello.yaml", "input: Hi\nexpect: ['true']\n")
 	contains(t, p.run(0, "eval", "cases"), "hello")
+	_, output := p.serve()
+	contains(t, output, "warning", "bad: skipped")
 }
