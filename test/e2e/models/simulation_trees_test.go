@@ -45,9 +45,15 @@ func treeViolations(runs [][]journal.Record, states map[string]*journal.State) (
 	recorded, children := map[call]string{}, map[call]int{}
 	// spent holds the tokens of each tree, and size its number of Runs.
 	spent, size := map[string]int64{}, map[string]int64{}
+	// Each Run may exceed the limit by one request. One that was interrupted is charged an estimate, which interrupted holds.
+	overshoot, interrupted := map[string]int64{}, map[string]int64{}
 	for _, records := range runs {
 		for _, record := range records {
 			switch entry := record.Entry.(type) {
+			case journal.ModelCallDiscarded:
+				if entry.UsageEstimated && entry.Usage.Input != nil {
+					interrupted[record.RunID] = *entry.Usage.Input
+				}
 			case journal.ToolCallStarted:
 				recorded[call{record.RunID, entry.CallID}] = entry.Child
 			case journal.ToolCallFinished:
@@ -69,12 +75,13 @@ func treeViolations(runs [][]journal.Record, states map[string]*journal.State) (
 				found = append(found, fmt.Sprintf("%s: run %s outlived its parent", noOrphan, id))
 			}
 		}
+		overshoot[root] += max(requestTokens, interrupted[id])
 		if size[root]++; state.Usage.Input != nil {
 			spent[root] += *state.Usage.Input
 		}
 	}
 	for root, tokens := range spent {
-		if tokens > treeTokens+size[root]*requestTokens {
+		if tokens > treeTokens+overshoot[root] {
 			found = append(found, fmt.Sprintf("%s: the %d runs of tree %s used %d tokens", withinBudget, size[root], root, tokens))
 		}
 	}
