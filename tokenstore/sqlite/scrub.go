@@ -35,15 +35,16 @@ type scrubber struct {
 	// rounds counts the deletions that have begun to empty the log.
 	rounds atomic.Uint64
 
-	// mu is held during each checkpoint, because SQLite rejects a concurrent one without waiting.
-	mu sync.Mutex
+	// lock is held during each checkpoint, because SQLite rejects a concurrent one without waiting. A checkpoint may
+	// sleep, and waiting for a mutex meanwhile would stop the clock of a testing/synctest bubble.
+	lock chan struct{}
 	// staleLog is like stalePages. logInUse means that the last attempt to empty the log has failed.
 	staleLog, logInUse bool
 }
 
 // startScrubber returns a scrubber that runs until it is closed.
 func startScrubber(ctx context.Context, file *sqlitefile.File) *scrubber {
-	s := &scrubber{file: file, staleLog: true} // a process may have crashed just after a deletion
+	s := &scrubber{file: file, lock: make(chan struct{}, 1), staleLog: true} // a process may have crashed just after a deletion
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.running.Go(func() {
 		for wait := scrubInterval; backoff.Sleep(ctx, wait) == nil; {
@@ -70,8 +71,8 @@ func (s *scrubber) deleted(ctx context.Context, key tokenstore.Key) {
 		s.stalePages.Store(true)
 	}
 	seen := s.rounds.Load()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	if !s.rounds.CompareAndSwap(seen, seen+1) {
 		return // a round that began after this deletion has covered it
 	}
@@ -85,8 +86,8 @@ func (s *scrubber) deleted(ctx context.Context, key tokenstore.Key) {
 }
 
 func (s *scrubber) scrub(ctx context.Context) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	if s.stalePages.Swap(false) {
 		s.stalePages.CompareAndSwap(false, !s.rebuild(ctx))
 		s.staleLog = true
@@ -107,7 +108,7 @@ func (s *scrubber) rebuild(ctx context.Context) bool {
 	}) == nil
 }
 
-// truncateLog reports whether it has emptied the log. s.mu is held.
+// truncateLog reports whether it has emptied the log. s.lock is held.
 func (s *scrubber) truncateLog(ctx context.Context) bool {
 	var blocked bool
 	err := s.file.Read(ctx, func(ctx context.Context, db *sql.DB) error {
