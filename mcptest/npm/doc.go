@@ -1,7 +1,7 @@
 // Package npm installs and runs pinned npm packages for tests. Embedders do not need this package: use package
 // mcptest or package psychtest.
 //
-// [Install] installs what a package-lock.json pins into the module's .cache
+// [Install] installs what a package-lock.json pins into the user's cache
 // directory, once per version of the lock file. [Scripts] copies scripts there. [Serve]
 // runs one as a restartable server that records its requests and stops with the test.
 //

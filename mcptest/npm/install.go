@@ -3,7 +3,6 @@ package npm
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -23,7 +22,7 @@ const (
 )
 
 // Install installs the packages that folder's package.json and package-lock.json pin, if necessary, and
-// returns the directory that contains node_modules. Concurrent tests and processes share one installation.
+// returns the directory that contains node_modules. Checkouts, tests and processes share one installation.
 // Install scripts are not run.
 func Install(tb testing.TB, name string, folder fs.FS) string {
 	tb.Helper()
@@ -40,12 +39,12 @@ func install(name string, folder fs.FS) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	root, err := moduleRoot()
+	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
 	digest := sha256.Sum256(pinned)
-	directory := filepath.Join(root, ".cache", "npm", name+"-"+hex.EncodeToString(digest[:6]))
+	directory := filepath.Join(cache, "psych-go", "npm", name+"-"+hex.EncodeToString(digest[:6]))
 	// npm writes node_modules in several steps, so a marker file records completion.
 	installed := filepath.Join(directory, "installed")
 	return directory, testenv.Once(filepath.Join(directory, "lock"), installed, func() error {
@@ -101,22 +100,4 @@ func scripts(directory string, folder fs.FS) (string, error) {
 		}
 		return os.WriteFile(written, nil, 0o644)
 	})
-}
-
-// moduleRoot returns the directory of the module that contains the working directory.
-func moduleRoot() (string, error) {
-	directory, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for {
-		if _, err := os.Stat(filepath.Join(directory, "go.mod")); err == nil {
-			return directory, nil
-		}
-		parent := filepath.Dir(directory)
-		if parent == directory {
-			return "", errors.New("no go.mod in the working directory or any parent")
-		}
-		directory = parent
-	}
 }
