@@ -396,7 +396,14 @@ func newSurvivor(t *testing.T, c failoverCase, url string) *survivor {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	core, logs := observer.New(zap.ErrorLevel)
+	core, logs := observer.New(zap.InfoLevel)
+	t.Cleanup(func() {
+		if t.Failed() {
+			for _, entry := range logs.All() {
+				t.Log(entry.Time.Format(time.StampMilli), entry.Message, entry.ContextMap())
+			}
+		}
+	})
 	s := &survivor{
 		model: &paced{lagging: make(chan struct{}), promoted: make(chan struct{})}, store: store, slow: &slowToNotice{Store: store}, logs: logs,
 	}
