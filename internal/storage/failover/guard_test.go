@@ -48,3 +48,27 @@ func TestGuard_RemembersWriteWhoseAppendTimedOut(t *testing.T) {
 		}
 	}
 }
+
+// A check is repeated after any error, also if its append has committed.
+func TestGuard_RepeatedCheckStillReportsTheRunAsFailed(t *testing.T) {
+	call := journal.ToolCallStarted{CallID: "c", Name: "crm__send", Class: "write"}
+	for name, lost := range map[string]loss{
+		"its start was lost":   {writes: []journal.ToolCallStarted{call}},
+		"its outcome was lost": {byOwner: true},
+	} {
+		store := memory.New(0)
+		g, err := New(identified{store}, Options{Owner: "this"})
+		if err := errors.Join(err, store.Append(t.Context(), "run", 0, storetest.Numbered("run", 0,
+			journal.RunStarted{Scope: messages.Scope{Tenant: "acme"}, Owner: "this"}, journal.TurnStarted{Turn: 1},
+			journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "c", Name: "crm__send", Arguments: "{}"}}}, call))); err != nil {
+			t.Fatal(err)
+		}
+		for attempt := range 2 {
+			one := lost
+			one.runID = "run"
+			if err := g.resolve(t.Context(), &one); err != nil || one.action != actionFailed || !one.hasWrites() {
+				t.Errorf("%s, attempt %d: the action is %q and the writes are %q; %v", name, attempt, one.action, one.names(), err)
+			}
+		}
+	}
+}

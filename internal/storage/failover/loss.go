@@ -91,9 +91,13 @@ func (l *loss) names() (names []string) {
 	return names
 }
 
+func (l *loss) headline() string {
+	return "the database lost records of run " + l.runID + " in a failover"
+}
+
 // cause returns the error with which the Run fails, or which the caller that waits for it receives.
 func (l *loss) cause() *journal.Error {
-	switch lost := "the database lost records of run " + l.runID + " in a failover"; {
+	switch lost := l.headline(); {
 	case l.hasWrites():
 		return &journal.Error{Kind: failure.KindOutcomeUnknown,
 			Message: lost + "; these calls may have taken effect, so verify them before you retry: " + strings.Join(l.names(), ", ")}
