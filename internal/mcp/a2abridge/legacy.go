@@ -142,8 +142,8 @@ func appendPart(out, part []byte) []byte {
 // specification encodes it once, but the Go and Python SDKs twice, and nothing in the response says which. The second
 // reading must fit the file's type: a text file can be "test" or a hexadecimal digest, but not the bytes that those encode.
 //
-// Unless certain is true, the caller must also keep the specification's reading. For example, a PNG image, a CSV table or
-// text with line breaks is not meant to be one line of base64, but a plain text file can be "aGVsbG8=" as well as "hello".
+// Unless certain is true, the caller must also keep the specification's reading. For example, a PNG image cannot be the
+// text "iVBORw0K…", but a text file can be "aGVsbG8=" as well as "hello".
 func innerBase64(sent, name, mediaType string) (inner []byte, certain bool) {
 	once, err := base64.StdEncoding.DecodeString(sent)
 	if err != nil || len(once) == 0 || bytes.ContainsAny(once, "\r\n") || slices.Contains([]string{".b64", ".base64"}, strings.ToLower(path.Ext(name))) {
@@ -158,8 +158,6 @@ func innerBase64(sent, name, mediaType string) (inner []byte, certain bool) {
 		return nil, true
 	case mediaType == "" && len(bytes.Trim(once, "0123456789abcdefABCDEF")) == 0 && !looksLikeText(twice):
 		return nil, true
-	case isText && !strings.HasPrefix(mediaType, "text/plain"), bytes.ContainsRune(twice, '\n') && looksLikeText(twice):
-		return once, true
 	default:
 		return once, !isText && mediaType == cmp.Or(filecontent.OfficeType(twice), http.DetectContentType(twice))
 	}

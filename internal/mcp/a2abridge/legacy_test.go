@@ -37,10 +37,6 @@ func TestUpgrade_KeepsBothReadingsOfAnAmbiguousFile(t *testing.T) {
 		{"a.txt", "text/plain", "aGVsbG8=", []string{"a.txt", "hello", "a.txt.base64", "aGVsbG8="}},
 		{"", "application/x-key", encode(png), []string{"", png, "file.base64", encode(png)}},
 		{"a.png", "image/png", encode(png), []string{"a.png", png}},
-		{"a.txt", "text/plain", encode("hello\n"), []string{"a.txt", "hello\n"}},
-		{"a.yaml", "application/yaml", encode("a: 1\nb: 2"), []string{"a.yaml", "a: 1\nb: 2"}},
-		{"a.json", "application/json", encode(`{"a":1}`), []string{"a.json", `{"a":1}`}},
-		{"a.csv", "", encode("a,b"), []string{"a.csv", "a,b"}},
 		{"a.txt", "text/plain", "test", []string{"a.txt", "test"}},
 		{"a.txt", "text/plain", "hello", []string{"a.txt", "hello"}},
 	} {
