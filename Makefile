@@ -23,7 +23,8 @@ NO_RACE := ./internal/app/cli ./console ./examples/... ./model ./tools/... ./san
 	./test/scale ./test/storage ./test/e2e/commands ./test/e2e/policy
 # These packages have their own targets, and no test that runs without them.
 OWN_TARGET := ./test/clustertest ./test/memory ./test/modelservers
-except = $$(comm -23 <(go list ./... | sort) <(go list $(1) | sort))
+# The black-box tests take longest, so they start first.
+except = $$(go list ./test/... ./httpapi ./... | grep -vxFf <(go list $(1)))
 
 # ALL=1 makes "make test" a stage of test-all. It then leaves out the packages that test-slow runs in full, and adds
 # the tests that are too slow for the race detector.
@@ -73,7 +74,7 @@ test-jitter: ## run "make test" with random delays in the actors' jobs, to find 
 # The cluster test mostly waits for leases to expire, so the static checks run beside it, at a lower priority.
 .PHONY: test-all
 test-all: ## run "make test", the slow tests and all checks; as root on Debian, installs the programs they need
-	@ALL=1 tools/stages peers test test-cluster+static test-race test-slow test-memory test-bench
+	@ALL=1 tools/stages peers test test-cluster+static test-race test-slow test-memory+test-bench
 
 .PHONY: test-peers
 test-peers: ## run the tests against large outside programs: model servers, Kubernetes, large Python peers and old releases
@@ -98,7 +99,7 @@ test-releases: peers ## run rolling upgrades from every release, each built from
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -run '^TestMemory$$/ReleasedRun' ./test/memory
 
 .PHONY: test-python
-test-python: peers ## run LiteLLM and schemathesis, installed from PyPI
+test-python: peers ## run LiteLLM, Open WebUI and schemathesis, installed from PyPI
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -timeout 30m -run '^TestLargePeer' ./test/interop
 
 # No race detector: Proto.Actor's remote package has data races.
@@ -113,9 +114,9 @@ test-memory: ## measure runtime serve under memory caps; needs a writable memory
 
 # No race detector: the clients have it in other tests, and this package would cost another link.
 .PHONY: test-models
-test-models: ## run agents on real Ollama and llama.cpp servers; installs them with micromamba
+test-models: ## run agents on Ollama and llama.cpp, also with a trained model; installs them and downloads 3.4 GB
 	@tools/need-model-servers
-	$(GOTEST) -count=1 -v ./test/modelservers
+	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -v -timeout 60m ./test/modelservers
 
 # No race detector: only Helm and Kubernetes run here.
 .PHONY: test-kubernetes
