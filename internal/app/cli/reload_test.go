@@ -169,7 +169,7 @@ func TestServe_ReloadsOnSIGHUPAndDrainsOnSIGTERM(t *testing.T) {
 		hangUp()
 		time.Sleep(100 * time.Millisecond)
 	}
-	if told := s.request("GET", "/readyz", ""); told.Get("ready").Raw != "false" {
+	if told := s.request("GET", "/readyz", ""); told.Get("ready").Raw != "false" || told.Get("warnings").Exists() {
 		t.Errorf("/readyz while stopping = %s", told.Raw)
 	}
 	answer()

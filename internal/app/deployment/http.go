@@ -26,7 +26,7 @@ type HTTPServer struct {
 	api     *httpapi.API
 }
 
-// Listen starts the HTTP server. The configuration must have an http section.
+// Listen starts the HTTP server, which does not warn while the caller has yet to call Serve. The configuration must have an http section.
 func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs) (*HTTPServer, error) {
 	settings, logger := d.Config.HTTP, runtime.logger
 	callers, err := authenticators(*settings, logger)
@@ -39,7 +39,7 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 	}
 	api := httpapi.New(httpapi.Options{
 		Runtime: runtime.Runtime, Access: callers, Specs: specs.source(), Consents: runtime.consents, Metrics: runtime.telemetry.Handler(runtime.Runtime),
-		Rate: settings.Rate, Burst: settings.Burst, CORSOrigins: origins, Logger: logger,
+		Rate: settings.Rate, Burst: settings.Burst, CORSOrigins: origins, Logger: logger, AdmitOnly: true,
 		PrincipalHeader: settings.PrincipalHeader, Currency: d.Config.Currency, PublicURL: settings.PublicURL, Proxied: settings.BehindProxy,
 	})
 	provider := cmp.Or(settings.OIDC, &config.OIDC{})
