@@ -66,8 +66,8 @@ func TestGuard_RepeatedCheckStillReportsTheRunAsFailed(t *testing.T) {
 		for attempt := range 2 {
 			one := lost
 			one.runID = "run"
-			if err := g.resolve(t.Context(), &one); err != nil || one.action != actionFailed || !one.hasWrites() {
-				t.Errorf("%s, attempt %d: the action is %q and the writes are %q; %v", name, attempt, one.action, one.names(), err)
+			if err := g.resolve(t.Context(), &one); err != nil || one.action != actionFailed || !one.hasWrites() || one.scope.Tenant != "acme" {
+				t.Errorf("%s, attempt %d: the action is %q for %+v, and the writes are %q; %v", name, attempt, one.action, one.scope, one.names(), err)
 			}
 		}
 	}

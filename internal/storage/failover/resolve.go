@@ -30,8 +30,8 @@ func (g *Guard) resolve(ctx context.Context, l *loss) (err error) {
 		case errors.Is(err, runlog.ErrUnknownRun):
 			l.action, err = g.classifyMissing(ctx, l)
 		case err == nil && summary.Finished != nil && summary.Finished.Error != nil && strings.HasPrefix(summary.Finished.Error.Message, l.headline()):
-			l.action = actionFailed // by an earlier attempt, whose commit may not have been acknowledged
-			if !l.hasWrites() {     // that attempt has closed the open ones, and the parent must still fail
+			l.action, l.scope = actionFailed, summary.Started.Scope // by an earlier attempt, whose commit may not have been acknowledged
+			if !l.hasWrites() {                                     // that attempt has closed the open ones, and the parent must still fail
 				l.inherited = []string{"the calls of run " + l.runID}
 			}
 		case isUnreadable(err), err == nil && summary.Finished != nil:
