@@ -210,7 +210,7 @@ func measureCrashes(t *testing.T, database *databaseServer, all []contestant) []
 			s.name, repeated, chats*jobTurns, lost, chats, len(peers.unknown), chats*jobTurns-len(peers.calls))
 	})
 	return []row{{
-		measure: "Writes repeated and chats lost over ten `kill -9`", value: float64(faults[0]), unit: "in all", target: "none",
+		measure: "Writes repeated and chats lost over ten `kill -9`", value: float64(faults[0]), unit: "in all", target: "0",
 		load: float64(1 + faults[0]), detail: strings.Join(details, "<br>"),
 	}}
 }
