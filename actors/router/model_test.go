@@ -104,9 +104,9 @@ func (m *model) changeLifecycle(one step, l *testNode, living int) {
 	switch one.What {
 	case "stall":
 		l.stall()
-		time.AfterFunc(time.Duration(one.Some*2)*time.Second, func() { l.wake(time.Duration(one.Some*2) * time.Second) })
+		time.AfterFunc(time.Duration(one.Some*2)*time.Second, l.wake)
 	case "wake":
-		l.wake(0)
+		l.wake()
 	case "die":
 		if living > 2 {
 			l.die()
@@ -153,7 +153,8 @@ func (m *model) last(back int) (*sentRequest, bool) {
 
 // check verifies all requests after the cluster has settled.
 func (m *model) check() {
-	for id, one := range m.asked {
+	for _, id := range slices.Sorted(maps.Keys(m.asked)) { // a stable order lets rapid shrink a failure
+		one := m.asked[id]
 		m.mu.Lock()
 		gone, executed := one.by.dead || one.by.lapsed, m.executed[id]
 		m.mu.Unlock()

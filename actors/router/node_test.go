@@ -149,8 +149,8 @@ func (l *testNode) stall() {
 	if l.stalled || l.dead {
 		return
 	}
-	l.stalled = true
 	began := time.Now()
+	l.stalled, l.stalledAt = true, began
 	still := func() bool { return l.stalled && time.Since(began) >= fence }
 	time.AfterFunc(fence, func() {
 		w.mu.Lock()
@@ -172,7 +172,7 @@ func (w *world) removeMember(l *testNode, really bool) {
 }
 
 // wake resumes a stalled node, which exits if its lease has expired.
-func (l *testNode) wake(after time.Duration) {
+func (l *testNode) wake() {
 	w := l.world
 	w.mu.Lock()
 	if !l.stalled {
@@ -180,7 +180,7 @@ func (l *testNode) wake(after time.Duration) {
 		return
 	}
 	l.stalled = false
-	l.downtime += after
+	l.downtime += time.Since(l.stalledAt)
 	held := l.held
 	l.held = nil
 	lapsed := l.lapsed

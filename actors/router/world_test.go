@@ -76,8 +76,9 @@ type testNode struct {
 	view []router.Peer
 	// lapsed is true if its lease has expired.
 	member, dead, stalled, lapsed bool
-	// downtime is the approximate time that it was stalled or partitioned.
-	downtime time.Duration
+	// downtime is the total time that it was stalled or partitioned. stalledAt is the start of its last stall.
+	downtime  time.Duration
+	stalledAt time.Time
 	// held holds the actions that are deferred while it is stalled.
 	held []func()
 	// running holds its pool's calls.
