@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tidwall/gjson"
 )
@@ -120,7 +121,7 @@ func export(t *testing.T, directory, binary string, r release) (lines string) {
 
 // checkExport checks that each line of the release's export is still exported, with at least
 // the same fields. Only the time of the export and its number of lines may differ.
-func checkExport(t *testing.T, released, current string) {
+func checkExport(t *testing.T, released, current string, notesExtended time.Duration) {
 	var lines []any
 	for line := range strings.Lines(current) {
 		lines = append(lines, gjson.Parse(line).Value())
@@ -132,6 +133,10 @@ func checkExport(t *testing.T, released, current string) {
 			delete(data, "at")
 		case "end":
 			delete(data, "lines")
+		case "note":
+			if at := gjson.Get(line, "data.expires_at"); at.Exists() {
+				data["expires_at"] = at.Time().Add(notesExtended).Format(time.RFC3339Nano)
+			}
 		}
 		if !slices.ContainsFunc(lines, func(got any) bool { return includes(got, want) }) {
 			t.Errorf("the export lacks %.1000s", line)

@@ -50,12 +50,22 @@ func generateFixture(t *testing.T, db *database, r release) {
 	db.save(r)
 }
 
-// moveToPresent shifts a fixture's times, so that its deadlines, waits and notes have not
+// age returns the time since a fixture's last record.
+func (d *database) age() time.Duration {
+	return time.Since(time.Unix(0, column[int64](d, `SELECT max(at) FROM records`)[0]))
+}
+
+// extendNotes postpones the expiry of a fixture's notes. An export omits the expired ones.
+func (d *database) extendNotes(r release, by time.Duration) {
+	if r.format >= 3 {
+		d.exec(`UPDATE notes SET expires_at = expires_at + $1 WHERE expires_at < $2`, int64(by), int64(math.MaxInt64))
+	}
+}
+
+// moveToPresent shifts the times of a fixture's Runs, so that their deadlines and waits have not
 // expired, and ends the killed process's lease.
-func moveToPresent(t *testing.T, db *database, r release) {
-	var last int64
-	check(t, db.QueryRow(`SELECT max(at) FROM records`).Scan(&last))
-	age := time.Since(time.Unix(0, last))
+func moveToPresent(db *database, r release) {
+	age := db.age()
 	for _, body := range column[[]byte](db, `SELECT body FROM records`) {
 		for _, member := range []string{"expires_at", "retry_at", "parent.deadline"} {
 			if at := gjson.GetBytes(body, member); at.Exists() {
@@ -71,7 +81,6 @@ func moveToPresent(t *testing.T, db *database, r release) {
 	}
 	if r.format >= 3 {
 		db.exec(`UPDATE runs SET retry_at = retry_at + $1 WHERE retry_at > 0`, int64(age))
-		db.exec(`UPDATE notes SET expires_at = expires_at + $1 WHERE expires_at < $2`, int64(age), int64(math.MaxInt64))
 		// The name of a session's label ends with the number of its period of 30 days.
 		for _, name := range column[string](db, `SELECT name FROM notes WHERE name LIKE 'labels/%'`) {
 			db.exec(`UPDATE notes SET name = $1 WHERE name = $2`, fmt.Sprint(path.Dir(name), "/", time.Now().Unix()/(30*24*3600)), name)
@@ -97,10 +106,12 @@ func testFixture(t *testing.T, r release) {
 		db.restore(r)
 		// The server rejects the stored access token, so calls need the stored refresh token.
 		peers := startPeers(t, r.address, "second-token", mcptest.Tool{Name: addedTool})
+		age := db.age()
+		db.extendNotes(r, age)
 		if r.format >= 2 {
-			checkExport(t, readCompressed(t, db.fixture(r, "export.jsonl.gz")), export(t, configure(t, db, peers), binary, r))
+			checkExport(t, readCompressed(t, db.fixture(r, "export.jsonl.gz")), export(t, configure(t, db, peers), binary, r), age)
 		}
-		moveToPresent(t, db, r)
+		moveToPresent(db, r)
 		runs, err := db.open().Runs(t.Context(), journal.Query{Tenant: "acme"})
 		if err != nil || len(runs) != 3 || runs[0].Owner == "" || runs[1].ExpiresAt.IsZero() {
 			t.Fatalf("Runs = %+v, %v", runs, err)

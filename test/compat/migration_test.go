@@ -82,7 +82,8 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 
 // readAndDecide checks the commands on a release's store, which that release must still be able to use.
 func readAndDecide(t *testing.T, db *database, r release, run func(...string) string) {
-	moveToPresent(t, db, r)
+	db.extendNotes(r, db.age())
+	moveToPresent(db, r)
 	waiting := column[string](db, `SELECT run_id FROM runs WHERE status = 'suspended' AND reason = 'approval' AND kind = 'agent' ORDER BY id`)
 	if len(waiting) < 2 {
 		t.Fatalf("the fixture has %d Runs that wait for an approval", len(waiting))
