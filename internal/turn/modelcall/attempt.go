@@ -50,13 +50,7 @@ func (a *attempt) try(ctx context.Context) (journal.Entry, error) {
 		return a.simplify(ctx, started, nil)
 	}
 	if overflow, ok := errors.AsType[*model.ContextOverflow](err); ok {
-		if entry, failed := a.compact(ctx, overflow, err); entry != nil || failed != nil {
-			if _, again := errors.AsType[*model.ContextOverflow](failed); !again {
-				failed = withEarlier(failed, err, "while the history was compacted")
-			}
-			return entry, failed
-		}
-		return nil, tooLarge(err)
+		return a.compactOrFail(ctx, overflow, err)
 	}
 	if err != nil {
 		return nil, err

@@ -183,6 +183,17 @@ func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow, 
 	return entry, nil
 }
 
+// compactOrFail handles a request that has failed with err, which wraps overflow.
+func (a *attempt) compactOrFail(ctx context.Context, overflow *model.ContextOverflow, err error) (journal.Entry, error) {
+	if entry, failed := a.compact(ctx, overflow, err); entry != nil || failed != nil {
+		if _, again := errors.AsType[*model.ContextOverflow](failed); !again {
+			failed = withEarlier(failed, err, "while the history was compacted")
+		}
+		return entry, failed
+	}
+	return nil, tooLarge(err)
+}
+
 func tooLarge(err error) error {
 	return failure.New(failure.KindModelError, fmt.Sprintf("the request exceeds the model's context window and its history cannot be "+
 		"compacted further; shorten the input or instructions, offer fewer tools, "+

@@ -75,8 +75,8 @@ func symptomOf(err error) symptom {
 type simplification struct {
 	*attempt
 	symptom symptom
-	// cause is the error of the full request, or nil after an empty response.
-	cause error
+	// cause is the error of the full request, or nil after an empty response. last is that of the latest simpler request.
+	cause, last error
 	// full is the request that had the symptom.
 	full model.Request
 	// noThinking and outputLimit are the changes so far. Those to the history are in the step's compaction.
@@ -91,7 +91,7 @@ type remedy struct {
 }
 
 // simplify sends simpler requests after the current one has failed with cause, or has had an empty response if cause is
-// nil. It returns the entry of the first usable response.
+// nil. It returns the entry of the first usable response, or a compaction.
 func (a *attempt) simplify(ctx context.Context, started time.Time, cause error) (journal.Entry, error) {
 	s := &simplification{attempt: a, symptom: emptyResponse, cause: cause, full: a.request}
 	reason, empty, before := "the model's response was empty", a.response, a.step.History.Compaction
@@ -121,6 +121,10 @@ func (a *attempt) simplify(ctx context.Context, started time.Time, cause error) 
 			a.response.Warnings = append(warnings, a.response.Warnings...)
 			return a.record(started), nil
 		}
+	}
+	// For example, a proxy returns status 500 for a huge request, and the model behind it reports that the shortest is too long.
+	if overflow, ok := errors.AsType[*model.ContextOverflow](s.last); ok && s.symptom != uncompactable {
+		return a.compactOrFail(ctx, overflow, s.last)
 	}
 	if s.symptom == serverError && s.failsOnlyWithInput(ctx) {
 		return nil, failure.New(failure.KindModelError, fmt.Sprintf("the model responds to a short message, but not to this one, "+
@@ -164,12 +168,11 @@ func (s *simplification) changes() [3]any {
 // send sends the simpler request, and reports whether it was answered. It fails if no further request can help.
 func (s *simplification) send(ctx context.Context) (bool, error) {
 	s.request = s.simpler()
-	err := s.respond(ctx)
-	if err != nil {
-		if _, overflow := errors.AsType[*model.ContextOverflow](err); overflow || symptomOf(err) != noSymptom {
+	if s.last = s.respond(ctx); s.last != nil {
+		if _, overflow := errors.AsType[*model.ContextOverflow](s.last); overflow || symptomOf(s.last) != noSymptom {
 			return false, nil
 		}
-		return false, err
+		return false, s.last
 	}
 	// A response that the lower limit cut would fail a Run that can still wait for the full one.
 	if isEmpty(&s.response) || s.symptom <= serverError && s.outputLimit > 0 && s.response.Cut == provider.CutLength {

@@ -134,6 +134,32 @@ func TestSimplify_TellsLongMessageFromOutage(t *testing.T) {
 	}
 }
 
+// A proxy gives no reason for a large request, and the model's window is below the shortest history.
+func TestSimplify_CompactsAfterOverflowOfShortestHistory(t *testing.T) {
+	for _, status := range []int{200, 400, 500} {
+		for window, fits := range map[int]bool{1500: true, 1: false} {
+			c := newConversation(0, false)
+			for range 20 {
+				c.add(100, 2000)
+			}
+			c.step.Attempts = 1
+			response, _, err := do(&c.step, func(request model.Request) (model.Response, error) {
+				switch size := history.Size(request.Messages...); {
+				case strings.HasPrefix(request.System, "Summarize"), size <= window:
+					return model.Response{Text: "ok"}, nil
+				case size > 10_000:
+					return model.Response{}, statusError(status, "nope")
+				}
+				return model.Response{}, &model.ContextOverflow{}
+			})
+			_, outage := errors.AsType[*Outage](err)
+			if outage || fits != (response.Text == "ok") || !fits && (err == nil || !strings.Contains(err.Error(), "exceeds the model's context window")) {
+				t.Errorf("status %d, window %d: text %q, outage %t, error %v", status, window, response.Text, outage, err)
+			}
+		}
+	}
+}
+
 func TestSimplify_PrefersFallback(t *testing.T) {
 	step := longStep()
 	step.Spec.Model.Fallback = &[]spec.Fallback{{Model: "other"}}
