@@ -62,12 +62,13 @@ func TestEvents_CrossNodesBesideTheRelease(t *testing.T) {
 	}
 	const unfinished, final = "This response never ends.", "A second node responds in full."
 	respond(mcptest.Say(unfinished).IdlesAfter(2))
-	old := join(released, "old", "127.0.0.21")
-	old.authorize()
+	// Any node may claim a new Run, so the others join once it has started.
 	owner := join(binary, "owner", "127.0.0.22")
+	owner.authorize()
 	id := owner.start("hello")
 	owner.watch(id)("text_delta")
 
+	old := join(released, "old", "127.0.0.21")
 	streams := []func(string) string{join(binary, "b", "127.0.0.23").watch(id), join(binary, "c", "127.0.0.24").watch(id)}
 	// The released binary receives live text too.
 	if text := old.watch(id)("text_delta"); !strings.HasPrefix(unfinished, text) {
