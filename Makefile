@@ -27,8 +27,11 @@ OWN_TARGET := ./test/clustertest ./test/memory ./test/modelservers
 except = $$(go list ./test/... ./httpapi ./... | grep -vxFf <(go list $(1)))
 
 # ALL=1 makes "make test" a stage of test-all. It then leaves out the packages that test-slow runs in full, and adds
-# the tests that are too slow for the race detector.
+# the tests that are too slow for the race detector. All stages use one seed, so that a commit's result can be repeated.
 ifdef ALL
+SEED ?= 1
+export RAPID_SEED ?= $(SEED)
+export PSYCH_CHAOS_SEED ?= $(SEED)
 test: export PSYCH_COMPUTING := 1
 test: PACKAGES ?= $(call except,$(NO_RACE) $(OWN_TARGET))
 else
@@ -73,7 +76,7 @@ test-jitter: ## run "make test" with random delays in the actors' jobs, to find 
 
 # The cluster test mostly waits for leases to expire, so the static checks run beside it, at a lower priority.
 .PHONY: test-all
-test-all: ## run "make test", the slow tests and all checks; as root on Debian, installs the programs they need
+test-all: ## run "make test", the slow tests and all checks; as root on Debian, installs the programs they need (SEED=n)
 	@ALL=1 tools/stages peers test test-cluster+static test-race test-slow test-memory+test-bench
 
 .PHONY: test-peers

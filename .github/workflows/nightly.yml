@@ -6,12 +6,16 @@ on:
 permissions:
   contents: read
 jobs:
-  peers:
+  test:
     runs-on: ubuntu-24.04
     container:
       image: debian:bookworm
       options: --privileged --init
     timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-peers, test-all]
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
       - uses: actions/checkout@v6
@@ -19,4 +23,4 @@ jobs:
           fetch-depth: 0 # the compatibility tests build every release
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: make test-peers
+      - run: make ${{ matrix.target }} SEED="$GITHUB_RUN_ID"
