@@ -99,6 +99,9 @@ func (b *oauthFixture) awaitRecovery() {
 func TestOIDCProvider_GrantsSurviveOutage(t *testing.T) {
 	t.Parallel()
 	b, start := newOAuthFixture(t, tenants), time.Now()
+	for tenant := range tenants { // every grant exists before the outage, however slow the machine is
+		b.run(tenant)
+	}
 	var outage *standIn
 	b.busy(6*lifetime, func() {
 		time.Sleep(lifetime)
