@@ -122,7 +122,7 @@ func (a *attempt) simplify(ctx context.Context, started time.Time, cause error) 
 			return a.record(started), nil
 		}
 	}
-	// For example, a proxy returns status 500 for a huge request, and the model behind it reports that the shortest is too long.
+	// An overflow reveals the cause. For example, a proxy returns status 500 for the full request, and passes on the shortest.
 	if overflow, ok := errors.AsType[*model.ContextOverflow](s.last); ok && s.symptom != uncompactable {
 		return a.compactOrFail(ctx, overflow, s.last)
 	}

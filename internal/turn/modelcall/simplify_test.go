@@ -160,6 +160,24 @@ func TestSimplify_CompactsAfterOverflowOfShortestHistory(t *testing.T) {
 	}
 }
 
+// No compaction can help if the user's text alone is too long, so follow-ups must keep the earlier messages.
+func TestSimplify_KeepsHistoryIfTaskOverflows(t *testing.T) {
+	for _, status := range []int{200, 400, 500} {
+		step := longStep()
+		step.History.InputAt = step.History.TaskFrom
+		step.History.Messages[step.History.TaskFrom].Text = strings.Repeat("x", 3000)
+		_, _, err := do(&step, func(request model.Request) (model.Response, error) {
+			if history.Size(request.Messages...) > 10_000 {
+				return model.Response{}, statusError(status, "nope")
+			}
+			return model.Response{}, &model.ContextOverflow{}
+		})
+		if _, outage := errors.AsType[*Outage](err); err == nil || outage || step.History.Compaction != (journal.Compaction{}) {
+			t.Errorf("status %d: compaction %+v, error %v", status, step.History.Compaction, err)
+		}
+	}
+}
+
 func TestSimplify_PrefersFallback(t *testing.T) {
 	step := longStep()
 	step.Spec.Model.Fallback = &[]spec.Fallback{{Model: "other"}}
