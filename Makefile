@@ -27,7 +27,7 @@ OWN_TARGET := ./test/clustertest ./test/memory ./test/modelservers
 except = $$(go list ./test/... ./httpapi ./... | grep -vxFf <(go list $(1)))
 
 # ALL=1 makes "make test" a stage of test-all. It then leaves out the packages that test-slow runs in full, and adds
-# the tests that are too slow for the race detector. All stages use one seed, so that a commit's result can be repeated.
+# the tests that are too slow for the race detector. All stages use one seed, so that every run tries the same cases.
 ifdef ALL
 SEED ?= 1
 export RAPID_SEED ?= $(SEED)
