@@ -101,21 +101,27 @@ func (p pass) eraseTokenRecords(ctx context.Context) error {
 	return cmp.Or(p.Disconnect(ctx, p.Scope), p.deleteTokenRecords(ctx))
 }
 
+// cancelRuns cancels in an order that makes no other Run proceed. Newer Runs come first, because a queued Run starts when
+// the one before it ends. Sub-agents come after their parents, which would otherwise continue without them.
 func (p pass) cancelRuns(ctx context.Context) (failed error) {
-	for _, status := range []journal.Status{journal.StatusSuspended, journal.StatusRunning, journal.StatusCancelling} {
-		runs, err := p.Store.Runs(ctx, journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Status: status, Limit: 1000})
+	var runs []journal.Summary
+	for _, status := range []journal.Status{journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling} { // a queued Run is running
+		found, err := p.Store.Runs(ctx, journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Status: status, Limit: 1000})
 		if err := cmp.Or(err, p.check(ctx)); err != nil {
 			return err
 		}
-		for _, run := range slices.Backward(runs) { // a parent would continue if its child were cancelled first
-			if status != journal.StatusCancelling {
-				err = runstore.Cancel(ctx, p.Store, run.RunID, "erasure")
-			} else if p.afterGrace {
-				err = runstore.AbortOrphan(ctx, p.Store, run.RunID)
-			}
-			if err != nil && p.unfinished(ctx, run.RunID) {
-				failed = cmp.Or(failed, err)
-			}
+		runs = append(runs, found...)
+	}
+	slices.SortStableFunc(runs, func(a, b journal.Summary) int { return len(runstore.ParentID(a.RunID)) - len(runstore.ParentID(b.RunID)) })
+	for _, run := range runs {
+		var err error
+		if run.Status != journal.StatusCancelling {
+			err = runstore.Cancel(ctx, p.Store, run.RunID, "erasure")
+		} else if p.afterGrace {
+			err = runstore.AbortOrphan(ctx, p.Store, run.RunID)
+		}
+		if err != nil && p.unfinished(ctx, run.RunID) {
+			failed = cmp.Or(failed, err)
 		}
 	}
 	return failed

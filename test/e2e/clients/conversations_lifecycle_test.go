@@ -93,6 +93,24 @@ func TestExportAndErasure_CoverUnreadMessages(t *testing.T) {
 	})
 }
 
+// With many conversations, a wrong order of cancellations leaves a queued Run the time to start.
+func TestErasure_StartsNoQueuedRun(t *testing.T) {
+	durable(t, nil, func(f *conversationFixture) {
+		var firsts []string
+		for range 10 {
+			firsts = append(firsts, f.send("", "call pay"), f.send("", "slow"))
+		}
+		for _, first := range firsts {
+			f.send(first, "queued")
+		}
+		f.check(f.Admin().Erase(f.t.Context(), harness.Acme))
+		f.expectRunCount(0)
+		if seen := f.model.request().Messages; len(seen) != 1 {
+			f.t.Errorf("the erasure started a queued Run with %d messages", len(seen))
+		}
+	})
+}
+
 func TestExport_HasHistoryInheritedThroughWithdrawnRun(t *testing.T) {
 	durable(t, nil, func(f *conversationFixture) {
 		first := f.send("", "slow")
