@@ -27,6 +27,7 @@ const (
 	// CountRepeats counts only identical failures and transport failures.
 	CountRepeats
 	// CountCalls counts as CountRepeats does, but identical failures withhold only that call, so a corrected one is made.
+	// A turn's transport failures count once, because one restart or broken connection ends all of its calls.
 	CountCalls
 )
 
@@ -69,7 +70,9 @@ func (l *Ledger) Settled(calls []Call) []string {
 		if times := l.recent.add(call); times >= repeatThreshold {
 			notes[i] = l.Rules.repeatNote(call.Name, times)
 		}
-		l.count(call)
+		if before, ok := last[call.Name]; !ok || l.Rules < CountCalls || !call.failedInTransport() || !calls[before].failedInTransport() {
+			l.count(call)
+		}
 		if call.failed() {
 			last[call.Name] = i
 		}

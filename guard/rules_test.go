@@ -38,3 +38,16 @@ func TestLedger_CountRepeatsWithholdsOnlyRepeatsAndOutages(t *testing.T) {
 		}
 	}
 }
+
+func TestCountCalls_CountsParallelTransportFailuresOnce(t *testing.T) {
+	lost := func() guard.Call { return uniqueCall("crm__find", guard.Unknown) }
+	for rules, turns := range map[guard.Rules]int{guard.CountRepeats: 1, guard.CountCalls: 3} {
+		ledger := guard.Ledger{Rules: rules}
+		for turn := 1; turn <= turns; turn++ {
+			ledger.Settled([]guard.Call{lost(), lost(), uniqueCall("crm__list", guard.OK), lost()})
+			if _, withheld := ledger.Withheld("crm__find"); withheld != (turn == turns) {
+				t.Errorf("rules %d, turn %d: withheld is %v", rules, turn, withheld)
+			}
+		}
+	}
+}
