@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/faults"
@@ -32,6 +33,26 @@ var labels = map[string][]string{
 	"gen_ai_token_type": {"input", "output"}, "mcp_method_name": {"tools/call"}, "error_type": {"", "tool_error"},
 	"part": {"limit", "in_flight", "histories", "cached"},
 	"le":   {"#", "+Inf"}, "quantile": {"#"}, "dependency": {"model", "mcp_server", "secrets", "token_store", "lease", "task", "memory", "agent"},
+}
+
+// awaitReports waits until the connections have reported their state, which they do shortly after a change. A scrape cannot
+// be repeated instead, because its gauges are cached.
+func (p *process) awaitReports(wantReady, wantTools int) {
+	p.t.Helper()
+	for start := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+		held, err := p.Held(p.t.Context())
+		ready, tools := 0, 0
+		for _, one := range held {
+			if tools += one.Tools; one.State == "ready" && one.CallsInFlight == 0 {
+				ready++
+			}
+		}
+		if ready == wantReady && tools == wantTools {
+			return
+		} else if time.Since(start) > 20*time.Second {
+			p.t.Fatalf("the connections are %+v (%v)", held, err)
+		}
+	}
 }
 
 // The set of series does not depend on tenants, tools or errors, and no label holds their content.
@@ -65,6 +86,7 @@ func TestMetrics_LabelsHoldNoTenantContent(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	p.awaitReports(6, 9)
 	text := p.metrics()
 	if strings.Contains(text, canary) || strings.Contains(text, "127.0.0.1") {
 		t.Errorf("the metrics leak content:\n%s", text)

@@ -228,6 +228,8 @@ func (d *flakyDeployment) forward(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 		return
 	}
+	body, _ := io.ReadAll(r.Body) // net/http closes the body if the response starts before the proxy has read its end
+	r.Body = io.NopCloser(bytes.NewReader(body))
 	(&httputil.ReverseProxy{
 		Rewrite:       func(request *httputil.ProxyRequest) { request.SetURL(node) },
 		FlushInterval: -1,

@@ -3,6 +3,7 @@ package runs_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -140,10 +141,20 @@ func testBadResponses(t testing.TB, name string, options []mcptest.Option) {
 	oneConnection(t, runtime)
 }
 
+// reportedConnections waits until each of the tenant's connections has reported its first session.
+func reportedConnections(t testing.TB, runtime *psych.Runtime) (connections []psych.Connection, err error) {
+	t.Helper()
+	harness.WaitFor(t, func() bool {
+		connections, err = runtime.Connections(t.Context(), "acme")
+		return !slices.ContainsFunc(connections, func(c psych.Connection) bool { return c.Revision == "" })
+	})
+	return connections, err
+}
+
 // oneConnection checks that the test's only connection has never been restarted.
 func oneConnection(t testing.TB, runtime *psych.Runtime) {
 	t.Helper()
-	connections, err := runtime.Connections(t.Context(), "acme")
+	connections, err := reportedConnections(t, runtime)
 	if err != nil || len(connections) != 1 || connections[0].Restarts != 0 || connections[0].State != "ready" {
 		t.Errorf("the connections are %+v (%v)", connections, err)
 	}

@@ -85,7 +85,7 @@ func (c *fleet) awaitNewTools(t *testing.T, between func()) {
 		shown, err := c.runtime.Tools(t.Context(), harness.Acme, c.version)
 		return err == nil && len(shown.Tools) == 2*len(c.servers)
 	})
-	connections, err := c.runtime.Connections(t.Context(), "acme")
+	connections, err := reportedConnections(t, c.runtime)
 	if err != nil || len(connections) != len(c.servers) {
 		t.Errorf("there are %d connections (%v)", len(connections), err)
 	}

@@ -1,7 +1,9 @@
 package servers_test
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -145,6 +147,8 @@ func TestCookies_KeepEachSessionOnItsBackend(t *testing.T) {
 				w.Header().Set("Set-Cookie", fmt.Sprint("route=", backend))
 			}
 			to, _ := url.Parse(backends[backend].Origin())
+			body, _ := io.ReadAll(r.Body) // net/http closes the body if the response starts before the proxy has read its end
+			r.Body = io.NopCloser(bytes.NewReader(body))
 			(&httputil.ReverseProxy{Rewrite: func(p *httputil.ProxyRequest) { p.SetURL(to) }}).ServeHTTP(w, r)
 		}))
 		t.Cleanup(balancer.Close)

@@ -1,8 +1,10 @@
 package servers_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -37,7 +39,8 @@ func sdkServer(t *testing.T) (*npm.Server, spec.Server) {
 			http.NotFound(w, r)
 			return
 		}
-		_ = http.NewResponseController(w).EnableFullDuplex() // the response may start before the proxy has read the request's end
+		body, _ := io.ReadAll(r.Body) // net/http closes the body if the response starts before the proxy has read its end
+		r.Body = io.NopCloser(bytes.NewReader(body))
 		proxy.ServeHTTP(w, r)
 	}))
 	t.Cleanup(balancer.Close)
