@@ -115,13 +115,13 @@ func (b *breaker) state() string { return b.gate.State().String() }
 // example a rejected credential, comes from a server's response.
 func transportFailed(err error) bool {
 	unreachable, ok := errors.AsType[failure.Failure](err)
-	return ok && !errors.Is(err, messages.ErrOwnFault) && unreachable.Kind() == failure.KindMcpServerUnreachable && (unreachable.Unwrap() != nil || wasSent(err))
+	return ok && !isInconclusive(err) && unreachable.Kind() == failure.KindMcpServerUnreachable && (unreachable.Unwrap() != nil || wasSent(err))
 }
 
 // isInconclusive reports whether err originated in this process or the caller, and so indicates nothing about
 // the server's health.
 func isInconclusive(err error) bool {
-	if errors.Is(err, messages.ErrOwnFault) {
+	if errors.Is(err, messages.ErrOwnFault) || errors.Is(err, messages.ErrStaleKey) {
 		return true
 	}
 	switch failure.KindOf(err) {

@@ -35,6 +35,7 @@ func TestBreaker_OpensOnlyOnTransportFailures(t *testing.T) {
 		"the caller cancelled":       {exchange{failure.New(failure.KindCancelled, "stop", refused), true}, false},
 		"credential not found":       {failure.New(failure.KindCredentialNotFound, "none", nil), false},
 		"the credential was rotated": {messages.ErrStaleKey, false},
+		"a consent replaced the key": {messages.FailureOf(messages.ErrStaleKey).Err(), false},
 		"egress denied":              {failure.New(failure.KindEgressDenied, "no", refused), false},
 		"invalid arguments":          {exchange{failure.New(failure.KindInvalidArguments, "no", nil), false}, false},
 		"the request panicked":       {failure.New(failure.KindInternal, "oh", refused), false},
