@@ -59,6 +59,8 @@ type Keeper struct {
 	proofs      proofState
 	// current is the grant whose token is in use, or nil.
 	current atomic.Pointer[record]
+	// moved is set before current is dropped for a newer consent, so that no request is sent without a token.
+	moved atomic.Bool
 	// restored is closed when the first call to Restore returns.
 	restored chan struct{}
 	once     sync.Once
@@ -138,7 +140,7 @@ const (
 
 // Value returns the current token and its version, or zero values if there is none. It
 // waits for [Keeper.Restore]. It returns [messages.TokenSpentError] if the token has
-// expired.
+// expired, and [messages.ErrStaleKey] if a newer consent has replaced the grant.
 func (k *Keeper) Value(ctx context.Context) (secret.Text, uint64, error) {
 	select {
 	case <-k.restored:
@@ -151,6 +153,8 @@ func (k *Keeper) Value(ctx context.Context) (secret.Text, uint64, error) {
 	}
 	current := k.current.Load()
 	switch {
+	case current == nil && k.moved.Load():
+		return secret.Text{}, 0, messages.ErrStaleKey
 	case current == nil:
 		return secret.Text{}, 0, nil
 	case current.expired(time.Now()):
@@ -341,6 +345,7 @@ func (k *Keeper) consentChanged(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	k.Consents.forget(key)
+	k.moved.Store(true)
 	k.clearCurrent()
 	return true, messages.ErrStaleKey
 }

@@ -353,6 +353,7 @@ func (k *Keeper) saveConsent(ctx context.Context, next *record) error {
 	if err := k.Consents.renew(ctx, k.whileOwned(ctx, k.Consents.store), consentKey(k.Key.Scope(), k.Key.URL(), k.Key.Transport(), k.Config), moved.Consent); err != nil {
 		return k.storeFailure(err)
 	}
+	k.moved.Store(true)
 	if former := k.current.Swap(nil); former != nil {
 		if err := k.Store.Delete(ctx, keyOf(k.Key, former.server.Issuer), 0); err != nil {
 			k.Logger.Info("cannot delete a replaced grant", zap.String("server", k.Server), zap.Error(err))
