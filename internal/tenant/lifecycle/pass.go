@@ -112,7 +112,9 @@ func (p pass) cancelRuns(ctx context.Context) (failed error) {
 		}
 		runs = append(runs, found...)
 	}
-	slices.SortStableFunc(runs, func(a, b journal.Summary) int { return len(runstore.ParentID(a.RunID)) - len(runstore.ParentID(b.RunID)) })
+	slices.SortStableFunc(runs, func(a, b journal.Summary) int {
+		return len(runstore.ParentID(a.RunID)) - len(runstore.ParentID(b.RunID))
+	})
 	for _, run := range runs {
 		var err error
 		if run.Status != journal.StatusCancelling {
