@@ -74,7 +74,8 @@ type UsageTotal struct {
 }
 
 // Reservation sets aside part of a tenant's budget for a model request in flight. It ends when the lease of
-// Owner expires, or when the Run's log has a record after Seq other than [CancelRequested] or [Resumed].
+// Owner expires, or when the Run's log has a record after Seq other than [CancelRequested], [Resumed], [ChildChanged] or
+// [MessageReceived], which can arrive during the request.
 type Reservation struct {
 	Tenant, RunID, Owner string
 	Seq                  int64

@@ -298,9 +298,5 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 
 // isExternal reports whether a process that does not own the Run may write the record.
 func isExternal(record journal.Record) bool {
-	switch record.Entry.(type) {
-	case journal.CancelRequested, journal.Resumed, journal.ChildChanged, journal.MessageReceived:
-		return true
-	}
-	return false
+	return slices.Contains(runlog.External, record.Entry.Type())
 }

@@ -1,10 +1,12 @@
 package failover
 
 import (
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
@@ -74,12 +76,7 @@ func newAck(tenant string, records []journal.Record, follows int64) ack {
 
 // isByOwner reports whether only a Run's owner writes records of a type.
 func isByOwner(kind journal.Type) bool {
-	switch kind {
-	case journal.TypeCancelRequested, journal.TypeResumed, journal.TypeChildChanged, journal.TypeMessageReceived, journal.TypeHistoryJoined:
-		return false
-	default:
-		return true
-	}
+	return kind != journal.TypeHistoryJoined && !slices.Contains(runlog.External, kind)
 }
 
 // isWrite reports whether a call may change something. Sub-agents and programs do not: their own calls are recorded.

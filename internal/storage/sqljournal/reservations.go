@@ -2,8 +2,10 @@ package sqljournal
 
 import (
 	"context"
+	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -16,12 +18,21 @@ const lockBudget = `SELECT set_config('idle_in_transaction_session_timeout', '10
 // dropReservations deletes a tenant's budget reservations that have ended. dropStatement appends the dialect's
 // expression for the current time and the closing parentheses. Whether a reservation has ended is derived from
 // the Run's records, so it ends atomically when its usage is recorded, and Append does no extra work.
-const dropReservations = `DELETE FROM psych_journal.usage_reservations AS held WHERE tenant = $1 AND (
+var dropReservations = `DELETE FROM psych_journal.usage_reservations AS held WHERE tenant = $1 AND (
 	run_id = $2 AND seq <= $3
 	OR coalesce((SELECT EXISTS (SELECT 1 FROM psych_journal.records
-			WHERE run = runs.id AND seq > held.seq AND type NOT IN ('cancel_requested', 'resumed'))
+			WHERE run = runs.id AND seq > held.seq AND ` + isByOwner() + `)
 		FROM psych_journal.runs WHERE run_id = held.run_id), true)
 	OR NOT EXISTS (SELECT 1 FROM psych_journal.owners WHERE owner = held.owner AND until > `
+
+// isByOwner returns the condition that a row of records has none of the [runlog.External] types, with or without a tag.
+func isByOwner() string {
+	var conditions []string
+	for _, kind := range runlog.External {
+		conditions = append(conditions, `type NOT LIKE '`+string(kind)+`%'`)
+	}
+	return strings.Join(conditions, " AND ")
+}
 
 // selectBalance sums a tenant's usage and reservations. It runs after dropReservations, so the usage of a
 // concurrent Append may be counted twice but is never missed.

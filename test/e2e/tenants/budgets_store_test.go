@@ -92,7 +92,11 @@ func testReservations(t *testing.T, open opener) {
 	}
 	write(t, store, "r1", 1, january30, journal.CancelRequested{})
 	expect(january30, 0, 0, 200)
-	write(t, store, "r1", 2, january30, journal.ModelCallDiscarded{Model: "m", Usage: tokens(3, 4)})
+	// Other processes write these records while the request is in flight. Their types have a format's tag.
+	write(t, store, "r1", 2, january30, journal.MessageReceived{Input: "also this"}, journal.ChildChanged{Child: "c"},
+		journal.Resumed{CallID: "a", Arguments: []byte("{}")})
+	expect(january30, 0, 0, 200)
+	write(t, store, "r1", 5, january30, journal.ModelCallDiscarded{Model: "m", Usage: tokens(3, 4)})
 	expect(january30, 7, 7, 100)
 	check(t, store.Leave(ctx, "r2"))
 	expect(january31, 0, 7, 0)
