@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	neturl "net/url"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -155,7 +156,8 @@ func TestAppend_DetectsCommitWithLostResponse(t *testing.T) {
 		for run := range runs {
 			appending.Go(func() {
 				id := fmt.Sprint("run", run)
-				records := storetest.Numbered(id, 1+2*round, journal.RunContinued{Owner: "p"}, journal.RunContinued{Owner: "p"})
+				compressed := journal.CancelRequested{By: strings.Repeat("ann", 200)}
+				records := storetest.Numbered(id, 1+2*round, journal.RunContinued{Owner: "p"}, compressed)
 				if err := store.Append(t.Context(), id, 1+2*round, records); err != nil {
 					t.Error(err)
 				}

@@ -57,7 +57,12 @@ func open(ctx context.Context, url string, oldest int) (*Store, error) {
 	store.features = sqljournal.New(sqljournal.Shared{
 		DB: adapter{reading: database, writing: store.writing}, Reads: database.InTurn, Writes: store.writing.InTurn,
 	}, database.SchemaVersion())
-	store.appends, store.backfill = newAppender(store.appending, store.features), sqljournal.StartBackfill(ctx, store.features)
+	compress, err := sqljournal.Compresses(ctx, store.features)
+	if err != nil {
+		store.pools.close()
+		return nil, err
+	}
+	store.appends, store.backfill = newAppender(store.appending, store.features, compress), sqljournal.StartBackfill(ctx, store.features)
 	store.open = new(openness)
 	store.open.Context, store.open.end = context.WithCancel(context.WithoutCancel(ctx))
 	sqljournal.Identify(store.features, store)

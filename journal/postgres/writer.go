@@ -67,6 +67,8 @@ const findRecords = `SELECT split_part(type, '@', 1), at, body FROM psych_journa
 type writer struct {
 	database *pgdatabase.Database
 	features *features
+	// compressor is nil while a process of record format 4 may share the store.
+	compressor *journalformat.Compressor
 	// server is the ID of the server that the caches describe, or 0 if it is unknown.
 	server int64
 
@@ -91,11 +93,15 @@ func keyOf(digest string) documentKey {
 	return documentKey{maphash.String(documentSeeds[0], digest), maphash.String(documentSeeds[1], digest)}
 }
 
-func newWriter(database *pgdatabase.Database, features *features) *writer {
-	return &writer{
+func newWriter(database *pgdatabase.Database, features *features, compress bool) *writer {
+	w := &writer{
 		database: database, features: features, seqs: map[string]int64{}, documents: map[documentKey]struct{}{},
 		offers: map[string]string{},
 	}
+	if compress {
+		w.compressor = new(journalformat.Compressor)
+	}
+	return w
 }
 
 // commit is the store's [group.Commit]. An append that the server rejects does not fail the others, and a tenant whose
@@ -221,7 +227,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	if len(accepted) == 0 {
 		return refused, nil
 	}
-	rows := &rows{known: w.documents, offers: w.offers, standings: map[string]standing{}}
+	rows := &rows{compressor: w.compressor, known: w.documents, offers: w.offers, standings: map[string]standing{}}
 	for _, i := range accepted {
 		rows.add(appends[i])
 	}
@@ -299,7 +305,7 @@ func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) 
 		return nil, err
 	}
 	same := slices.EqualFunc(stored, one.Records, func(a, b journal.Stored) bool {
-		return a.Type == b.Type && a.At == b.At && bytes.Equal(a.Body, padded(b.Body))
+		return a.Type == b.Type && a.At == b.At && bytes.Equal(journalformat.Expand(a.Body), b.Body)
 	})
 	if !same {
 		return one.Conflict(at), nil
@@ -309,7 +315,8 @@ func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) 
 
 // rows holds what one commit writes.
 type rows struct {
-	known map[documentKey]struct{}
+	compressor *journalformat.Compressor
+	known      map[documentKey]struct{}
 	// offers is the writer's cache of that name, which is cleared if the commit fails.
 	offers    map[string]string
 	first     []*group.Append
@@ -417,7 +424,11 @@ func (r *rows) queueRecords(batch *pgx.Batch) {
 		for i, record := range one.Records {
 			continues = append(continues, one.Expected > 0 && (len(ids) == 0 || ids[len(ids)-1] != one.RunID))
 			ids, seqs = append(ids, one.RunID), append(seqs, one.Expected+int64(i)+1)
-			ats, types, bodies = append(ats, record.At), append(types, one.Types[i]), append(bodies, padded(record.Body))
+			tag, body := one.Types[i], record.Body
+			if r.compressor != nil {
+				tag, body = r.compressor.Compress(tag, body)
+			}
+			ats, types, bodies = append(ats, record.At), append(types, tag), append(bodies, body)
 		}
 	}
 	batch.Queue(addRecords, ids, seqs, ats, types, bodies, continues)

@@ -10,7 +10,8 @@ import (
 )
 
 func (p *program) migrateCommand() *cobra.Command {
-	return p.configurable(&cobra.Command{
+	var finish bool
+	cmd := &cobra.Command{
 		Use:   "migrate",
 		Short: "Create or upgrade the tables of the stores",
 		Long: `Create or upgrade the tables of the journal, the token store and cluster membership.
@@ -20,7 +21,10 @@ A migration cannot be undone, so back up first. Processes of the previous releas
 running, but cannot start again. See docs/guides/upgrading.md.
 
 Commands that execute Runs, such as serve and run, also migrate. On PostgreSQL, no other
-command does.`,
+command does.
+
+Use --finish when the last process of the previous release has stopped. Processes that
+start afterwards compress their records in PostgreSQL, and that release cannot read those.`,
 		Example: "  runtime migrate --config runtime.yaml",
 		Args:    cobra.NoArgs,
 		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
@@ -34,7 +38,16 @@ command does.`,
 			default:
 				fmt.Fprintf(p.out, "migrated the journal from schema %d to %d\n", from, to)
 			}
+			if !finish {
+				return nil
+			}
+			if err := d.FinishUpgrade(ctx); err != nil {
+				return err
+			}
+			fmt.Fprintln(p.out, "finished the upgrade; it takes effect in each process when that restarts")
 			return nil
 		}),
-	})
+	}
+	cmd.Flags().BoolVar(&finish, "finish", false, "declare that no process of an older release uses the stores")
+	return p.configurable(cmd)
 }

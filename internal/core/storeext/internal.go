@@ -17,6 +17,9 @@ import (
 type Internal interface {
 	// SchemaVersion returns the version of a SQL store's tables, which is old if it was opened without a migration.
 	SchemaVersion() int
+	// FinishUpgrade records that no process of an older release shares the store. Processes that open it afterwards
+	// write in ways that such a process cannot read.
+	FinishUpgrade(ctx context.Context) error
 	// CollectGarbage deletes the documents that nothing references.
 	CollectGarbage(ctx context.Context) error
 	// ReleaseDraft deletes the skills and the definition that are held for a Version, unless a Run or a publication has it.
@@ -34,6 +37,9 @@ type NoInternal struct{}
 
 // SchemaVersion returns 0.
 func (NoInternal) SchemaVersion() int { return 0 }
+
+// FinishUpgrade does nothing.
+func (NoInternal) FinishUpgrade(context.Context) error { return nil }
 
 // CollectGarbage does nothing.
 func (NoInternal) CollectGarbage(context.Context) error { return nil }

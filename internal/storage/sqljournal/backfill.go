@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -170,7 +171,7 @@ func eachRecord(ctx context.Context, tx Tx, id int64, suffix string, visit func(
 			return err
 		}
 		name, _, _ := strings.Cut(tagged, "@")
-		visit(journal.Stored{Type: journal.Type(name), Body: body})
+		visit(journal.Stored{Type: journal.Type(name), Body: journalformat.Expand(body)})
 		return nil
 	}, `SELECT run_id, type, body FROM psych_journal.records JOIN psych_journal.runs ON id = run WHERE run = $1 `+suffix, id)
 	return runID, err

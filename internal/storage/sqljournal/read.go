@@ -20,7 +20,7 @@ const (
 	pageBytes   = 1 << 20
 	// maxInline is the size of the largest body that a query returns before memory is reserved for it. Larger
 	// bodies are read one at a time, each after its memory is reserved.
-	maxInline = 64 << 10
+	maxInline = journalformat.MaxCompressed
 
 	ofRun = `run = (SELECT id FROM psych_journal.runs WHERE run_id = $1)`
 )
@@ -161,6 +161,8 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 				return errPageFull
 			}
 			one, err := r.scanRow(result, after <= 0)
+			one.Body = journalformat.Expand(one.Body)
+			one.size = max(one.size, int64(len(one.Body)))
 			rows, total = append(rows, one), total+int64(len(one.Body))
 			return err
 		}, query, r.runID, after, limit, maxInline)

@@ -30,7 +30,7 @@ func TestAdministration_TwoProcessesOnPostgreSQL(t *testing.T) {
 	onboardAndErase(t, database, func(absent ...string) {
 		dump := server.Dump(path.Base(database))
 		for _, text := range absent {
-			if strings.Contains(dump, text) || strings.Contains(dump, fmt.Sprintf("%x", text)) {
+			if inDump(dump, text) {
 				t.Errorf("the database contains %q", text)
 			}
 		}

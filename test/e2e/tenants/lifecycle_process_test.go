@@ -9,12 +9,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/test/internal/harness"
@@ -26,8 +28,16 @@ func writeFile(t testing.TB, path, content string) {
 	check(t, os.WriteFile(path, []byte(content), 0o600))
 }
 
-// inDump reports whether a database dump contains text, either literally or hex-encoded as in a binary column.
+var compressedValue = regexp.MustCompile(`\\x(78[0-9a-f]+)`)
+
+// inDump reports whether a database dump contains text, either literally, hex-encoded as in a binary column, or in a
+// compressed record.
 func inDump(dump, text string) bool {
+	for _, match := range compressedValue.FindAllStringSubmatch(dump, -1) {
+		if body, _ := hex.DecodeString(match[1]); strings.Contains(string(journalformat.Expand(body)), text) {
+			return true
+		}
+	}
 	return strings.Contains(dump, text) || strings.Contains(strings.ToLower(dump), hex.EncodeToString([]byte(text)))
 }
 

@@ -1,0 +1,70 @@
+package journalformat
+
+import (
+	"bytes"
+	"compress/zlib"
+	"io"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+const (
+	// minCompressed is the smallest body for which compression saves enough to repay its CPU time.
+	minCompressed = 512
+	// MaxCompressed is the largest body that is compressed, so that a reader can expand one before it reserves memory.
+	MaxCompressed = 64 << 10
+	// compressedFormat is the oldest format that reads a compressed body.
+	compressedFormat = 5
+	// zlibHeader is the first byte of a compressed body. JSON never starts with it.
+	zlibHeader = 0x78
+)
+
+// Compressor compresses the bodies of records. The zero value is ready to use, by one goroutine at a time.
+type Compressor struct{ writer *zlib.Writer }
+
+// Compress returns a record's body in the zlib format, and its tag for that format. It returns the arguments unchanged
+// if the body is too small or too large, or would shrink by less than an eighth. The tag is a result of [Tag].
+func (c *Compressor) Compress(tag string, body []byte) (string, []byte) {
+	if len(body) < minCompressed || len(body) > MaxCompressed {
+		return tag, body
+	}
+	if c.writer == nil {
+		c.writer, _ = zlib.NewWriterLevel(nil, zlib.BestSpeed) // the level is valid
+	}
+	compressed := bytes.NewBuffer(make([]byte, 0, len(body)/2))
+	c.writer.Reset(compressed)
+	if _, err := c.writer.Write(body); err != nil || c.writer.Close() != nil || compressed.Len() > len(body)-len(body)/8 {
+		return tag, body
+	}
+	name, number, _ := strings.Cut(tag, "@")
+	format, _ := strconv.Atoi(number) // format 1 has no number
+	return name + "@" + strconv.Itoa(max(format, compressedFormat)), compressed.Bytes()
+}
+
+// readers holds zlib readers, each of which has 40 KB of buffers.
+var readers sync.Pool
+
+// Expand reverses [Compressor.Compress]. It returns any other body unchanged, including a damaged one, which the
+// decoder then rejects.
+func Expand(body []byte) []byte {
+	if len(body) == 0 || body[0] != zlibHeader {
+		return body
+	}
+	var err error
+	reader, pooled := readers.Get().(io.ReadCloser)
+	if pooled {
+		err = reader.(zlib.Resetter).Reset(bytes.NewReader(body), nil)
+	} else {
+		reader, err = zlib.NewReader(bytes.NewReader(body))
+	}
+	if err != nil {
+		return body
+	}
+	defer readers.Put(reader)
+	expanded, err := io.ReadAll(io.LimitReader(reader, MaxCompressed+1))
+	if err != nil || len(expanded) > MaxCompressed {
+		return body
+	}
+	return expanded
+}

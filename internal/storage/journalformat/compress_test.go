@@ -1,0 +1,57 @@
+package journalformat_test
+
+import (
+	"bytes"
+	"compress/zlib"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+)
+
+func bodyOf(size int) []byte {
+	return []byte(`{"text":"` + strings.Repeat("a", size-len(`{"text":""}`)) + `"}`)
+}
+
+func TestCompress_TagsOnlyWhatItCompresses(t *testing.T) {
+	noise := make([]byte, 2000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise[1:])
+	var compressor journalformat.Compressor
+	for name, test := range map[string]struct {
+		tag, want string
+		body      []byte
+	}{
+		"small":          {"resumed", "resumed", bodyOf(511)},
+		"smallest":       {"resumed", "resumed@5", bodyOf(512)},
+		"largest":        {"resumed@3", "resumed@5", bodyOf(journalformat.MaxCompressed)},
+		"large":          {"resumed@3", "resumed@3", bodyOf(journalformat.MaxCompressed + 1)},
+		"incompressible": {"resumed", "resumed", noise},
+		"later format":   {"resumed@6", "resumed@6", bodyOf(1000)},
+	} {
+		tag, stored := compressor.Compress(test.tag, test.body)
+		compressed := test.want == "resumed@5" || test.want == "resumed@6"
+		if tag != test.want || len(stored) < len(test.body) != compressed || !bytes.Equal(journalformat.Expand(stored), test.body) {
+			t.Errorf("%s: got %s with %d of %d bytes, want %s", name, tag, len(stored), len(test.body), test.want)
+		}
+	}
+}
+
+func TestExpand_LeavesDamagedBodiesToTheDecoder(t *testing.T) {
+	_, whole := new(journalformat.Compressor).Compress("resumed", bodyOf(1000))
+	flipped := bytes.Clone(whole)
+	flipped[len(flipped)-1]++
+	var oversized bytes.Buffer
+	writer := zlib.NewWriter(&oversized)
+	if _, err := writer.Write(bodyOf(journalformat.MaxCompressed + 1)); err != nil || writer.Close() != nil {
+		t.Fatal(err)
+	}
+	for _, body := range [][]byte{nil, whole[:1], whole[:len(whole)-1], flipped, oversized.Bytes()} {
+		if got := journalformat.Expand(body); !bytes.Equal(got, body) {
+			t.Errorf("Expand(%x) has %d bytes", body, len(got))
+		}
+		if !bytes.Equal(journalformat.Expand(whole), bodyOf(1000)) {
+			t.Errorf("a reader that failed on %x also fails on the next body", body)
+		}
+	}
+}

@@ -1,0 +1,43 @@
+package compat_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+)
+
+func TestRollingUpgrade_CompressesOnlyAfterItIsFinished(t *testing.T) {
+	t.Parallel()
+	released, binary := lastRelease.binary(t), testenv.RuntimeBinary(t)
+	eachDatabase(t, func(t *testing.T, db *database) {
+		peers := startPeers(t, "127.0.0.1:0", "access-token")
+		old := serve(t, released, db, peers)
+		old.authorize()
+		note := strings.Repeat("a long argument ", 100)
+		// complete executes a Run on a new process, and returns how the release reads its long call.
+		complete := func() (string, error) {
+			current := serve(t, binary, db, peers)
+			defer current.kill()
+			id := current.start(`shop__lookup {"note": "` + note + `"}`)
+			current.await(id, "completed")
+			const argument = `records.#(type=="tool_call_started").arguments.note`
+			if got := current.get("runs/" + id + "/records").Get(argument).Str; got != note {
+				t.Errorf("this build read the argument %q", got)
+			}
+			records, err := old.request("GET", "runs/"+id+"/records", "")
+			return records.Get(argument).Str, err
+		}
+		execute(t, old.directory, binary, "migrate")
+		if got, err := complete(); got != note || err != nil {
+			t.Errorf("during the upgrade, the release read %q: %v", got, err)
+		}
+		execute(t, old.directory, binary, "migrate", "--finish")
+		switch got, err := complete(); {
+		case db.server != nil && !lastRelease.rejected(err):
+			t.Errorf("the release did not reject a compressed Run: %v", err)
+		case db.server == nil && got != note:
+			t.Errorf("SQLite does not compress, but the release read %q: %v", got, err)
+		}
+	})
+}
