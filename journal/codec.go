@@ -54,52 +54,41 @@ func (r *Record) UnmarshalJSON(data []byte) error {
 }
 
 func decodeEntry(kind Type, data []byte, unmarshal func([]byte, any) error) (Entry, error) {
-	switch kind {
-	case TypeRunStarted:
-		return decode[RunStarted](data, unmarshal)
-	case TypeTurnStarted:
-		return decode[TurnStarted](data, unmarshal)
-	case TypeModelCallFinished:
-		return decode[ModelCallFinished](data, unmarshal)
-	case TypeToolCallStarted:
-		return decode[ToolCallStarted](data, unmarshal)
-	case TypeToolCallFinished:
-		var finished ToolCallFinished
-		err := unmarshal(data, &finished)
-		return finished.Rendered(), err
-	case TypeSuspended:
-		return decode[Suspended](data, unmarshal)
-	case TypeResumed:
-		return decode[Resumed](data, unmarshal)
-	case TypeCancelRequested:
-		return decode[CancelRequested](data, unmarshal)
-	case TypeRunContinued:
-		return decode[RunContinued](data, unmarshal)
-	case TypeTakeoverStarted:
-		return decode[TakeoverStarted](data, unmarshal)
-	case TypeRunFinished:
-		return decode[RunFinished](data, unmarshal)
-	case TypeContextCompacted:
-		return decode[ContextCompacted](data, unmarshal)
-	case TypeModelCallDiscarded:
-		return decode[ModelCallDiscarded](data, unmarshal)
-	case TypeOutputRejected:
-		return decode[OutputRejected](data, unmarshal)
-	case TypeChildFinished:
-		return decode[ChildFinished](data, unmarshal)
-	case TypeChildChanged:
-		return decode[ChildChanged](data, unmarshal)
-	case TypeMessageReceived:
-		return decode[MessageReceived](data, unmarshal)
-	case TypeHistoryJoined:
-		return decode[HistoryJoined](data, unmarshal)
-	case TypeTaskStarted:
-		return decode[TaskStarted](data, unmarshal)
-	case TypeRetryScheduled:
-		return decode[RetryScheduled](data, unmarshal)
-	default:
+	decoder, known := decoders[kind]
+	if !known {
 		return nil, fmt.Errorf("unknown record type %q", string(kind))
 	}
+	return decoder(data, unmarshal)
+}
+
+// decoders has a row for each type of record.
+var decoders = map[Type]func(data []byte, unmarshal func([]byte, any) error) (Entry, error){
+	TypeRunStarted:         decode[RunStarted],
+	TypeTurnStarted:        decode[TurnStarted],
+	TypeModelCallFinished:  decode[ModelCallFinished],
+	TypeToolCallStarted:    decode[ToolCallStarted],
+	TypeToolCallFinished:   decodeResult,
+	TypeSuspended:          decode[Suspended],
+	TypeResumed:            decode[Resumed],
+	TypeCancelRequested:    decode[CancelRequested],
+	TypeRunContinued:       decode[RunContinued],
+	TypeTakeoverStarted:    decode[TakeoverStarted],
+	TypeRunFinished:        decode[RunFinished],
+	TypeContextCompacted:   decode[ContextCompacted],
+	TypeModelCallDiscarded: decode[ModelCallDiscarded],
+	TypeOutputRejected:     decode[OutputRejected],
+	TypeChildFinished:      decode[ChildFinished],
+	TypeChildChanged:       decode[ChildChanged],
+	TypeMessageReceived:    decode[MessageReceived],
+	TypeHistoryJoined:      decode[HistoryJoined],
+	TypeTaskStarted:        decode[TaskStarted],
+	TypeRetryScheduled:     decode[RetryScheduled],
+}
+
+func decodeResult(data []byte, unmarshal func([]byte, any) error) (Entry, error) {
+	var finished ToolCallFinished
+	err := unmarshal(data, &finished)
+	return finished.Rendered(), err
 }
 
 func decode[E Entry](data []byte, unmarshal func([]byte, any) error) (Entry, error) {

@@ -52,41 +52,37 @@ func (d *Decoder) Log(runID string, after int64, stored []StoredAt) ([]Record, e
 
 // Decode decodes one record. It returns [*Contradiction] if the record is corrupt.
 func (d *Decoder) Decode(runID string, seq int64, stored Stored) (Record, error) {
-	record := Record{RunID: runID, Seq: seq, At: time.Unix(0, stored.At).UTC()}
-	if err := d.decode(&record, stored); d.storeErr != nil {
+	entry, err := d.decode(stored)
+	if d.storeErr != nil {
 		return Record{}, d.storeErr
 	} else if err != nil {
 		return Record{}, &Contradiction{RunID: runID, Seq: seq, Why: "it cannot be read: " + err.Error()}
 	}
-	return record, nil
+	return Record{RunID: runID, Seq: seq, At: time.Unix(0, stored.At).UTC(), Entry: entry}, nil
 }
 
-func (d *Decoder) decode(record *Record, stored Stored) (err error) {
+func (d *Decoder) decode(stored Stored) (Entry, error) {
 	switch stored.Type {
 	case TypeTurnStarted:
-		record.Entry, err = d.turn(stored.Body)
-		return err
+		return d.turn(stored.Body)
 	case TypeRunStarted:
-		record.Entry, err = d.start(stored.Body)
-		return err
+		return d.start(stored.Body)
 	case TypeHistoryJoined:
-		record.Entry, err = d.join(stored.Body)
-		return err
+		return d.join(stored.Body)
 	case TypeToolCallFinished:
-		record.Entry, err = d.result(stored.Body)
-		return err
+		return d.result(stored.Body)
 	}
-	if record.Entry, err = decodeEntry(stored.Type, stored.Body, d.unmarshal); err != nil {
-		return err
+	entry, err := decodeEntry(stored.Type, stored.Body, d.unmarshal)
+	if err != nil {
+		return nil, err
 	}
-	switch entry := record.Entry.(type) {
+	switch entry := entry.(type) {
 	case ModelCallFinished:
-		return d.loadParts(entry.Parts)
+		err = d.loadParts(entry.Parts)
 	case MessageReceived:
-		return d.loadParts(entry.Attachments)
-	default:
-		return nil
+		err = d.loadParts(entry.Attachments)
 	}
+	return entry, err
 }
 
 // unmarshal decodes a stored body. Outlines are read for every status check and sub-agent, so they use a faster decoder.

@@ -78,16 +78,11 @@ func (s *State) addLabels(labels []Label, calls []Call) []Label {
 // AddLabels returns labels followed by those of more that have a new name. It does not modify labels.
 func AddLabels(labels []Label, more ...Label) []Label {
 	for _, label := range more {
-		labels = addLabel(labels, label)
+		if !slices.ContainsFunc(labels, func(known Label) bool { return known.Name == label.Name }) {
+			labels = append(slices.Clip(labels), label)
+		}
 	}
 	return labels
-}
-
-func addLabel(labels []Label, label Label) []Label {
-	if slices.ContainsFunc(labels, func(known Label) bool { return known.Name == label.Name }) {
-		return labels
-	}
-	return append(slices.Clip(labels), label)
 }
 
 // maxEditNote limits the edited arguments that the model is shown for one call, in bytes.

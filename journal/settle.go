@@ -4,21 +4,15 @@ package journal
 // given [RunFinished]. The outcome is [OutcomeRefused] for a call that never started, [OutcomeError] for one
 // that is known not to have executed, and [OutcomeUnknown] otherwise.
 func Settle(state *State, end RunFinished) []Entry {
-	entries := settleOpen(state, end.Error)
-	end.Webhooks = state.webhooks
-	return append(entries, end)
-}
-
-func settleOpen(state *State, why *Error) []Entry {
 	var entries []Entry
 	for _, call := range state.Calls {
-		if call.Finished != nil {
-			continue
+		if call.Finished == nil {
+			entries = append(entries, SettlePrograms(call, end.Error)...)
+			entries = append(entries, finalOutcome(call, end.Error))
 		}
-		entries = append(entries, SettlePrograms(call, why)...)
-		entries = append(entries, finalOutcome(call, why))
 	}
-	return entries
+	end.Webhooks = state.webhooks
+	return append(entries, end)
 }
 
 // SettlePrograms returns an outcome, as [Settle] does, for each unfinished call of a program.

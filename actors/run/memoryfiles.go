@@ -91,11 +91,7 @@ func (a *memoryAppender) append(ctx context.Context, store *runJournal, expected
 	} else if err != nil {
 		return err
 	}
-	for i, record := range records { // the Run must not keep the content
-		if finished, ok := record.Entry.(journal.ToolCallFinished); ok && finished.Memory != nil {
-			records[i].Entry = memories.AsStored(finished)
-		}
-	}
+	memories.DropContent(records) // the Run must not keep the content
 	return nil
 }
 

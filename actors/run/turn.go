@@ -190,10 +190,8 @@ func (t *turnRunner) onListingRetryDue(turn, index int) []effect {
 
 // finishResolving builds the set of tools to offer the model in this turn, once every listing is done.
 func (t *turnRunner) finishResolving() []effect {
-	for i := range t.listings {
-		if !t.listings[i].done {
-			return nil
-		}
+	if !t.isListed() {
+		return nil
 	}
 	servers := make([]offer.Server, len(t.listings))
 	for i, found := range t.listings {

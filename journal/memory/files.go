@@ -70,16 +70,6 @@ func (f memoryFiles) find(query journal.MemoryQuery) (found []journal.MemoryFile
 	return found[:min(len(found), max(query.Limit, 0))]
 }
 
-// dropMemoryContent removes from records what a durable store does not keep either, so that the earlier versions of a
-// file take no space.
-func dropMemoryContent(records []journal.Record) {
-	for i, record := range records {
-		if finished, ok := record.Entry.(journal.ToolCallFinished); ok && finished.Memory != nil {
-			records[i].Entry = memories.AsStored(finished)
-		}
-	}
-}
-
 // MemoryFile implements [journal.MemoryStore].
 func (s *Store) MemoryFile(ctx context.Context, key journal.MemoryKey) (*journal.MemoryFile, error) {
 	s.mu.Lock()

@@ -19,9 +19,6 @@ func (s *Store) PutSchedule(_ context.Context, one journal.StoredSchedule, _ ...
 	if s.schedules[one.ID].Revision+1 != one.Revision {
 		return journal.ErrScheduleChanged
 	}
-	if s.schedules == nil {
-		s.schedules = map[string]journal.StoredSchedule{}
-	}
 	s.schedules[one.ID] = cloneSchedule(one)
 	return nil
 }

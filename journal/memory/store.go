@@ -82,7 +82,7 @@ func New(kept int) *Store {
 	if kept <= 0 {
 		kept = defaultKept
 	}
-	s := &Store{kept: kept, runs: map[string]*log{}, owners: map[string]time.Time{}, files: memoryFiles{}}
+	s := &Store{kept: kept, runs: map[string]*log{}, owners: map[string]time.Time{}, files: memoryFiles{}, schedules: map[string]journal.StoredSchedule{}}
 	s.provider = storeext.Provide(internal{Store: s}, nil)
 	return s
 }
@@ -117,7 +117,7 @@ func (s *Store) Append(ctx context.Context, runID string, expected int64, record
 		}
 	}
 	run.records = append(run.records, records...)
-	dropMemoryContent(run.records[expected:])
+	memories.DropContent(run.records[expected:])
 	if standing, changed := run.standing.After(records); changed {
 		run.standing, run.changedAt = standing, records[len(records)-1].At
 		if standing.Status.Ended() && s.rootOf(run) == nil {

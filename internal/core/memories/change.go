@@ -82,10 +82,14 @@ func (v Versions) Accept(changes []journal.MemoryChange) error {
 	return nil
 }
 
-// AsStored returns an outcome that has a change in the form in which a store returns it.
-func AsStored(finished journal.ToolCallFinished) journal.ToolCallFinished {
-	change := *finished.Memory
-	change.Scope, change.Content = messages.Scope{}, nil
-	finished.Memory = &change
-	return finished
+// DropContent gives the changes in records the form in which a store returns them, without content or Scope.
+func DropContent(records []journal.Record) {
+	for i, record := range records {
+		if finished, ok := record.Entry.(journal.ToolCallFinished); ok && finished.Memory != nil {
+			change := *finished.Memory
+			change.Scope, change.Content = messages.Scope{}, nil
+			finished.Memory = &change
+			records[i].Entry = finished
+		}
+	}
 }
