@@ -47,11 +47,7 @@ const (
 )
 
 func isSupportedVersion(version string) bool {
-	switch version {
-	case version20260728, version20251125, version20250618, version20250326, version20241105:
-		return true
-	}
-	return false
+	return slices.Contains([]string{version20260728, version20251125, version20250618, version20250326, version20241105}, version)
 }
 
 // header holds a request's header fields. common is shared between requests and must not be modified.

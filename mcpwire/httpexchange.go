@@ -181,13 +181,7 @@ func (x *httpExchange) acceptUnlessRejected(response *http.Response) {
 	if status == http.StatusForbidden {
 		status = x.standardStatus(status, oauth.ChallengeFields(response.Header))
 	}
-	if status != http.StatusUnauthorized {
-		x.accept()
-	}
-}
-
-func (x *httpExchange) accept() {
-	if x.version != 0 && x.wire.Accepted != nil {
+	if status != http.StatusUnauthorized && x.version != 0 && x.wire.Accepted != nil {
 		x.wire.Accepted(x.version)
 	}
 }

@@ -22,12 +22,11 @@ import (
 // requests fail.
 type httpSSE struct {
 	*wire
-	endpoint   *url.URL
-	stream     *httpExchange
-	agreed     atomic.Pointer[negotiated]
-	responding atomic.Int32 // responses in flight
-	lostCtx    context.Context
-	markLost   context.CancelFunc // cancels lostCtx
+	endpoint *url.URL
+	stream   *httpExchange
+	agreed   atomic.Pointer[negotiated]
+	lostCtx  context.Context
+	markLost context.CancelFunc // cancels lostCtx
 
 	mu      sync.Mutex
 	pending map[int64]chan outcome // each channel has capacity 1

@@ -50,7 +50,7 @@ func (h *httpSSE) handleMessage(m *inbound, credential string) {
 	switch {
 	case h.inbox.deliver(m, nil, respond, h.stream.redactor):
 	case m.isRequest():
-		h.handleRequest(m, credential)
+		h.answer(m, respond)
 	case m.method != "":
 		h.mu.Lock()
 		notify := h.notify
@@ -116,19 +116,5 @@ func (h *httpSSE) failAll(loss *Fault) {
 	if h.loss == nil {
 		h.loss = loss
 		h.markLost()
-	}
-}
-
-func (h *httpSSE) handleRequest(m *inbound, credential string) {
-	body := defaultResponse(m)
-	if body == nil || h.responding.Add(1) > maxPendingResponses {
-		h.responding.Add(-1)
-		return
-	}
-	if !h.sendBestEffort("answer", func(ctx context.Context) *Fault {
-		defer h.responding.Add(-1)
-		return h.post(ctx, &Message{Credential: credential}, body)
-	}) {
-		h.responding.Add(-1)
 	}
 }

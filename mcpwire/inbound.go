@@ -2,6 +2,7 @@ package mcpwire
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"math"
 	"strconv"
@@ -63,10 +64,7 @@ func decodeInbound(text []byte, visit func(*inbound)) error {
 			}
 			visit(&m)
 		})
-		if err != nil {
-			return err
-		}
-		return inner
+		return cmp.Or(err, inner)
 	}
 	var m inbound
 	if err := m.decode(text); err != nil {

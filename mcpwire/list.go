@@ -135,16 +135,12 @@ func (s *Session) listParams(cursor []byte) []byte {
 	if s.meta == nil && cursor == nil {
 		return nil
 	}
-	b := make([]byte, 0, len(`{"_meta":,"cursor":}`)+len(s.meta)+len(cursor))
-	b = append(b, '{')
+	b := []byte{'{'}
 	if s.meta != nil {
-		b = append(append(b, `"_meta":`...), s.meta...)
+		b = rawjson.AppendMember(b, "_meta", s.meta)
 	}
 	if cursor != nil {
-		if s.meta != nil {
-			b = append(b, ',')
-		}
-		b = append(append(b, `"cursor":`...), cursor...)
+		b = rawjson.AppendMember(b, "cursor", cursor)
 	}
 	return append(b, '}')
 }

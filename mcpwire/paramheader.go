@@ -47,15 +47,11 @@ func (t *paramTable) hasEtag(etag string) bool {
 	return t.etag == etag
 }
 
-func (t *paramTable) bindingsFor(tool string) []paramBinding {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.tools[tool]
-}
-
 // headers returns the Mcp-Param headers for arguments, which must be a valid JSON object.
 func (t *paramTable) headers(tool string, arguments []byte) []http1.Field {
-	bindings := t.bindingsFor(tool)
+	t.mu.RLock()
+	bindings := t.tools[tool]
+	t.mu.RUnlock()
 	if len(bindings) == 0 {
 		return nil
 	}

@@ -3,7 +3,6 @@ package mcpwire
 import (
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/hostname"
@@ -74,9 +73,12 @@ func (w *wire) redirectRequest(request *http.Request, response *http.Response) *
 
 // sendWithCookies sends one request with the jar's cookies. It does not follow redirects.
 func (x *httpExchange) sendWithCookies(request *http.Request) (*http.Response, error) {
+	if x.jar == nil {
+		return x.transport.RoundTrip(request)
+	}
 	response, err := x.transport.RoundTrip(x.withCookies(request))
-	if err == nil {
-		x.storeCookies(request.URL, response)
+	if err == nil && response.Header["Set-Cookie"] != nil {
+		x.jar.SetCookies(request.URL, response.Cookies())
 	}
 	return response, err
 }
@@ -84,7 +86,7 @@ func (x *httpExchange) sendWithCookies(request *http.Request) (*http.Response, e
 // withCookies adds the jar's cookies to a copy of the request. A configured cookie takes
 // precedence over one with the same name.
 func (x *httpExchange) withCookies(request *http.Request) *http.Request {
-	cookies := x.cookiesFor(request.URL)
+	cookies := x.jar.Cookies(request.URL)
 	if len(cookies) == 0 {
 		return request
 	}
@@ -99,17 +101,4 @@ func (x *httpExchange) withCookies(request *http.Request) *http.Request {
 		}
 	}
 	return request
-}
-
-func (x *httpExchange) cookiesFor(target *url.URL) []*http.Cookie {
-	if x.jar == nil {
-		return nil
-	}
-	return x.jar.Cookies(target)
-}
-
-func (x *httpExchange) storeCookies(from *url.URL, response *http.Response) {
-	if x.jar != nil && response.Header["Set-Cookie"] != nil {
-		x.jar.SetCookies(from, response.Cookies())
-	}
 }

@@ -48,16 +48,21 @@ func (s *streamable) handleMessage(x *httpExchange, m *inbound, agreed *negotiat
 	if agreed == nil || agreed.modern {
 		return
 	}
+	s.answer(m, respond)
+}
+
+// answer sends the default response to a server's request in the background, unless too many are in flight.
+func (w *wire) answer(m *inbound, respond responder) {
 	body := defaultResponse(m)
-	if body == nil || s.responding.Add(1) > maxPendingResponses {
-		s.responding.Add(-1)
+	if body == nil || w.responding.Add(1) > maxPendingResponses {
+		w.responding.Add(-1)
 		return
 	}
-	if !s.sendBestEffort("answer", func(ctx context.Context) *Fault {
-		defer s.responding.Add(-1)
+	if !w.sendBestEffort("answer", func(ctx context.Context) *Fault {
+		defer w.responding.Add(-1)
 		return respond(ctx, body)
 	}) {
-		s.responding.Add(-1)
+		w.responding.Add(-1)
 	}
 }
 

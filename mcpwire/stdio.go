@@ -33,7 +33,6 @@ type stdio struct {
 	status           string
 
 	connected, pinging atomic.Bool
-	responding         atomic.Int32
 	listener           atomic.Pointer[func(*inbound)]
 	// discovered is set if the server supports server/discover, even if its response came too late.
 	discovered atomic.Bool
@@ -138,8 +137,7 @@ func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
 		}
 	}
 	if len(response) > 0 { // the server responded just before it exited
-		f := <-response
-		return s.unpack(ctx, f)
+		return s.unpack(ctx, <-response)
 	}
 	if fault.sent && ctx.Err() != nil && s.connected.Load() {
 		s.sendBestEffort("cancellation", func(ctx context.Context) *Fault { return s.Notify(ctx, cancellation(id, "")) })

@@ -29,7 +29,6 @@ type streamable struct {
 	credential string
 	renewals   renewals
 	reprobe    reprobe
-	responding atomic.Int32
 
 	// changed receives notifications on response streams, which servers before 2026-07-28 may send. It is nil
 	// until Listen is called.

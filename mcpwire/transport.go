@@ -1,6 +1,7 @@
 package mcpwire
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -183,9 +184,5 @@ func wireError(fault *Fault) *jsonrpc.Error {
 	if rpcErr == nil {
 		return &jsonrpc.Error{Code: codeMethodNotFound, Message: fault.Error()}
 	}
-	code := rpcErr.Code
-	if modern := rpcErr.modernCode(); modern != 0 {
-		code = modern
-	}
-	return &jsonrpc.Error{Code: code, Message: rpcErr.Message, Data: rpcErr.Data}
+	return &jsonrpc.Error{Code: cmp.Or(rpcErr.modernCode(), rpcErr.Code), Message: rpcErr.Message, Data: rpcErr.Data}
 }

@@ -23,6 +23,8 @@ type wire struct {
 	// require.
 	ids   atomic.Int64
 	inbox inbox
+	// responding counts the responses to the server's requests that are in flight.
+	responding atomic.Int32
 	// shared is set if one stream carries all responses.
 	shared *sharedStream
 	// latest holds the credentials of the latest request, for redaction only.

@@ -94,7 +94,7 @@ func (r *challengeReader) read() {
 		case !separated && r.continuesValue(name):
 			r.at = after - len(name)
 			word, _ := r.value() // a scope may contain characters that end a token
-			r.appendWord(word)
+			r.found[len(r.found)-1].Params[r.last] += " " + word
 		default:
 			r.at = after
 			r.found = append(r.found, Challenge{Scheme: strings.ToLower(name)})
@@ -119,11 +119,6 @@ func (r *challengeReader) skipSeparators() bool {
 // unquoted value instead of starting a challenge.
 func (r *challengeReader) continuesValue(word string) bool {
 	return r.last != "" && !slices.Contains(knownSchemes, strings.ToLower(word))
-}
-
-func (r *challengeReader) appendWord(word string) {
-	params := r.found[len(r.found)-1].Params
-	params[r.last] += " " + word
 }
 
 func (r *challengeReader) param(name string) {

@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -165,8 +166,5 @@ func (c *Client) transportError(ctx context.Context, what string, where *url.URL
 }
 
 func (c *Client) log() *zap.Logger {
-	if c.Logger == nil {
-		return zap.NewNop()
-	}
-	return c.Logger
+	return cmp.Or(c.Logger, zap.NewNop())
 }

@@ -55,11 +55,7 @@ func (m members) list(name string) []string {
 
 // flag reports whether a member is true or "true".
 func (m members) flag(name string) bool {
-	switch strings.ToLower(strings.Trim(string(m[name]), `"`)) {
-	case "true":
-		return true
-	}
-	return false
+	return strings.ToLower(strings.Trim(string(m[name]), `"`)) == "true"
 }
 
 // maxSeconds fits in a time.Duration and, as a Unix time, has a four-digit year.

@@ -50,13 +50,10 @@ func (c *Client) Register(ctx context.Context, server Server, r Registration) (I
 	}
 	request := registrationBody{
 		Name: r.Name, ApplicationType: r.ApplicationType, RedirectURIs: r.RedirectURIs, GrantTypes: r.GrantTypes,
-		Scope: strings.Join(r.Scopes, " "), AuthMethod: r.AuthMethod,
+		Scope: strings.Join(r.Scopes, " "), AuthMethod: cmp.Or(r.AuthMethod, methodToRequest(server.TokenEndpointAuthMethods)),
 	}
 	if slices.Contains(r.GrantTypes, "authorization_code") {
 		request.ResponseTypes = []string{"code"}
-	}
-	if request.AuthMethod == "" {
-		request.AuthMethod = methodToRequest(server.TokenEndpointAuthMethods)
 	}
 	body, err := json.Marshal(request)
 	if err != nil {
