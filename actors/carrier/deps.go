@@ -51,7 +51,3 @@ type Disowned struct{ Digest string }
 type Load struct{}
 
 const defaultMaxOpen = 4096
-
-func (d Deps) watch() supervision.Watch {
-	return supervision.Watch{Logger: d.Logger, Observe: d.Observe}
-}

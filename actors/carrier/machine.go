@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -19,18 +20,14 @@ const (
 
 // machine is the carrier's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
-	self    string
-	owns    func(digest string) bool
-	valid   func() bool
-	epoch   func() int64
-	maxOpen int
+	deps Deps
 	// requests holds the accepted requests by ID. answered counts those that have a response.
 	requests map[string]*request
 	answered int
 	// finished records the requests that were rejected or removed from requests.
 	finished tombstones
 	// open counts the open requests of each node.
-	open map[string]int
+	open fair.Counter
 }
 
 // routerAddress identifies a router actor.
@@ -53,10 +50,7 @@ type request struct {
 }
 
 func newMachine(deps Deps) *machine {
-	return &machine{
-		self: deps.Self, owns: deps.Owns, valid: deps.Valid, epoch: deps.Epoch, maxOpen: deps.MaxOpen,
-		requests: map[string]*request{}, finished: newTombstones(), open: map[string]int{},
-	}
+	return &machine{deps: deps, requests: map[string]*request{}, finished: newTombstones()}
 }
 
 // targeted is a request for one connection.
@@ -90,7 +84,7 @@ func (m *machine) onCarry(sender routerAddress, carry *messages.Carry, now time.
 	if req := contentOf(carry); req != nil {
 		return m.onRequest(sender, carry, req, now)
 	}
-	forSelf := carry.GetTo() == m.self
+	forSelf := carry.GetTo() == m.deps.Self
 	switch one := carry.GetContent().(type) {
 	case *messages.Carry_CancelCall:
 		if forSelf {
@@ -111,8 +105,8 @@ func (m *machine) onCarry(sender routerAddress, carry *messages.Carry, now time.
 // onRequest accepts or rejects a request. content is nil if this release does not support it.
 func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content proto.Message, now time.Time) []effect {
 	id := carry.GetId()
-	if carry.GetTo() != m.self {
-		return []effect{reply{sender, &messages.Refused{Id: id, By: m.self, Reason: messages.Refused_REASON_ANOTHER_LIFE}}}
+	if carry.GetTo() != m.deps.Self {
+		return []effect{reply{sender, &messages.Refused{Id: id, By: m.deps.Self, Reason: messages.Refused_REASON_ANOTHER_LIFE}}}
 	}
 	if known, found := m.currentReply(sender, id); found {
 		return known
@@ -124,20 +118,20 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 	if to, isTargeted := content.(targeted); isTargeted {
 		tenant = to.GetTarget().GetKey().GetTenant()
 		key, err := messages.PoolKeyOf(to.GetTarget().GetKey())
-		if err != nil || !m.holdsLease(carry.GetToEpoch()) || !m.owns(key.Digest()) {
+		if err != nil || !m.holdsLease(carry.GetToEpoch()) || !m.deps.Owns(key.Digest()) {
 			return m.reject(sender, id, messages.Refused_REASON_NOT_OWNER, now)
 		}
 	}
-	if m.open[carry.GetFrom()] >= m.maxOpen {
+	if m.open.Held(carry.GetFrom()) >= m.deps.MaxOpen {
 		return m.reject(sender, id, messages.Refused_REASON_BUSY, now)
 	}
 	localizeSendBy(carry, now)
-	m.open[carry.GetFrom()]++
+	m.open.Add(carry.GetFrom(), 1)
 	m.requests[id] = &request{
 		sender: sender, from: carry.GetFrom(), tenant: tenant, haveEtag: carry.GetHaveEtag(), view: carry.GetGetCatalogue().GetView(),
 	}
 	return []effect{
-		reply{sender, &messages.Taken{Id: id, By: m.self}},
+		reply{sender, &messages.Taken{Id: id, By: m.deps.Self}},
 		sendToPool{content, time.Duration(carry.GetRemainingMs()) * time.Millisecond},
 	}
 }
@@ -146,7 +140,7 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 // request for an earlier epoch was delayed, by a pause or a partition, until after the node rejoined the
 // cluster. It must not run, because its sender may have abandoned it.
 func (m *machine) holdsLease(epoch int64) bool {
-	return m.valid() && (epoch == 0 || m.epoch == nil || epoch == m.epoch())
+	return m.deps.Valid() && (epoch == 0 || m.deps.Epoch == nil || epoch == m.deps.Epoch())
 }
 
 // localizeSendBy converts a call's send-by time from the sender's clock to this node's.
@@ -175,10 +169,10 @@ func (m *machine) currentReply(sender routerAddress, id string) ([]effect, bool)
 		if known.response != nil {
 			return []effect{reply{sender, known.response}}, true
 		}
-		return []effect{reply{sender, &messages.Taken{Id: id, By: m.self}}}, true
+		return []effect{reply{sender, &messages.Taken{Id: id, By: m.deps.Self}}}, true
 	}
 	if ended, ok := m.finished.byID[id]; ok {
-		return []effect{reply{sender, ended.reply(id, m.self)}}, true
+		return []effect{reply{sender, ended.reply(id, m.deps.Self)}}, true
 	}
 	return nil, false
 }
@@ -186,19 +180,19 @@ func (m *machine) currentReply(sender routerAddress, id string) ([]effect, bool)
 // reject rejects a request, and records its ID so that it never runs here.
 func (m *machine) reject(sender routerAddress, id string, reason messages.Refused_Reason, now time.Time) []effect {
 	m.finished.add(id, tombstone{reason: reason, at: now})
-	return []effect{reply{sender, &messages.Refused{Id: id, By: m.self, Reason: reason}}}
+	return []effect{reply{sender, &messages.Refused{Id: id, By: m.deps.Self, Reason: reason}}}
 }
 
 // onInquire reports the state of each request, and rejects the unknown ones.
 func (m *machine) onInquire(sender routerAddress, inquiry *messages.Inquire, now time.Time) []effect {
-	if inquiry.GetTo() != m.self {
+	if inquiry.GetTo() != m.deps.Self {
 		var effects []effect
 		for _, id := range inquiry.GetIds() {
-			effects = append(effects, reply{sender, &messages.Refused{Id: id, By: m.self, Reason: messages.Refused_REASON_ANOTHER_LIFE}})
+			effects = append(effects, reply{sender, &messages.Refused{Id: id, By: m.deps.Self, Reason: messages.Refused_REASON_ANOTHER_LIFE}})
 		}
 		return effects
 	}
-	effects := []effect{reply{sender, &messages.Heard{By: m.self}}}
+	effects := []effect{reply{sender, &messages.Heard{By: m.deps.Self}}}
 	for _, id := range inquiry.GetIds() {
 		known, found := m.currentReply(sender, id)
 		if !found {
@@ -215,7 +209,7 @@ func (m *machine) onResponse(id string, answer *messages.Answered, now time.Time
 	if !ok || known.response != nil {
 		return nil
 	}
-	answer.Id, answer.By = id, m.self
+	answer.Id, answer.By = id, m.deps.Self
 	if listed := answer.GetCatalogue(); listed.GetSnapshot() != nil {
 		seen := applyView(listed.GetSnapshot(), known.view)
 		if answer.Unchanged = seen.GetEtag() != "" && seen.GetEtag() == known.haveEtag; answer.Unchanged {
@@ -223,7 +217,7 @@ func (m *machine) onResponse(id string, answer *messages.Answered, now time.Time
 		}
 		answer.Content = &messages.Answered_Catalogue{Catalogue: &messages.Catalogue{Snapshot: seen}}
 	}
-	m.close(known)
+	m.open.Add(known.from, -1)
 	known.response, known.at = answer, now
 	if m.answered++; m.answered > maxAnswered {
 		m.forget(m.oldest(), now)
@@ -256,19 +250,12 @@ func (m *machine) oldest() string {
 	return found
 }
 
-// close decrements the sender's count of open requests.
-func (m *machine) close(one *request) {
-	if m.open[one.from]--; m.open[one.from] <= 0 {
-		delete(m.open, one.from)
-	}
-}
-
 // forget replaces a request with a tombstone, so that a duplicate does not run.
 func (m *machine) forget(id string, now time.Time) {
 	one := m.requests[id]
 	delete(m.requests, id)
 	if one.response == nil {
-		m.close(one)
+		m.open.Add(one.from, -1)
 	} else {
 		m.answered--
 	}
@@ -303,7 +290,7 @@ func (m *machine) onRestart(now time.Time) []effect {
 	for id, one := range m.requests {
 		if one.response == nil {
 			m.forget(id, now)
-			effects = append(effects, reply{one.sender, m.finished.byID[id].reply(id, m.self)})
+			effects = append(effects, reply{one.sender, m.finished.byID[id].reply(id, m.deps.Self)})
 		}
 	}
 	return effects

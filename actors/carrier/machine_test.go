@@ -185,8 +185,8 @@ func TestMachine_EveryMessageInEveryState(t *testing.T) {
 			d := newFixture(t, 10)
 			states[row.state](d)
 			expect(t, row.does(d), row.want...)
-			if d.load() != row.open || d.open["n1-1"] != row.open {
-				t.Errorf("%d are open, %d of the node", d.load(), d.open["n1-1"])
+			if d.load() != row.open || d.open.Held("n1-1") != row.open {
+				t.Errorf("%d are open, %d of the node", d.load(), d.open.Held("n1-1"))
 			}
 		})
 	}
@@ -228,7 +228,7 @@ func TestMachine_RejectsRequestForUnownedConnection(t *testing.T) {
 	bad.GetCallTool().Target.Key.Url = "no address"
 	expect(t, d.carry(bad), "refused 2 NOT_OWNER")
 	// After the node becomes the owner, the old ID stays rejected and a new one is accepted.
-	d.owns = func(string) bool { return true }
+	d.machine.deps.Owns = func(string) bool { return true }
 	expect(t, d.carry(foreign), "refused 1 NOT_OWNER")
 	foreign.Id = "3"
 	expect(t, d.carry(foreign), "taken 3", "ask call 3 500ms")

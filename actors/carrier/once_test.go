@@ -72,7 +72,8 @@ func TestMachine_NeverRunsRequestTwiceOrAfterRejection(t *testing.T) {
 					r.Fatalf("%s has both a request and a tombstone", id)
 				}
 			}
-			if fmt.Sprint(open) != fmt.Sprint(d.open) || answered != d.answered || d.load() != open["n1-1"]+open["n2-1"] || len(d.finished.byID) != len(d.finished.order) {
+			counted := d.open.Held("n1-1") == open["n1-1"] && d.open.Held("n2-1") == open["n2-1"] && d.open.Total() == d.load()
+			if !counted || answered != d.answered || d.load() != open["n1-1"]+open["n2-1"] || len(d.finished.byID) != len(d.finished.order) {
 				r.Fatalf("open are %v, counted %v; answered %d, counted %d; %d tombstones, %d ordered IDs", open, d.open, answered, d.answered, len(d.finished.byID), len(d.finished.order))
 			}
 		}

@@ -23,7 +23,7 @@ func Props(deps Deps) *actor.Props {
 	members := &[]Peer{deps.Self}
 	return supervision.Answering(deps.Logger, deps.Delivery, func(ledger *supervision.Ledger) supervision.Answerer {
 		return &router{deps: deps, ledger: ledger, members: members}
-	}, actor.WithGuardian(supervision.Guardian(supervision.Router, deps.watch())), actor.WithReceiverMiddleware(deps.Middleware...))
+	}, actor.WithGuardian(supervision.Guardian(supervision.Router, supervision.Watch{Logger: deps.Logger, Observe: deps.Observe})), actor.WithReceiverMiddleware(deps.Middleware...))
 }
 
 // router runs a machine as an actor and applies its effects.
@@ -180,12 +180,7 @@ func (r *router) End(ctx actor.Context) {
 	}
 	r.work.Close()
 	why := failure.New(failure.KindMcpServerUnreachable, "the connection was closed", messages.ErrOwnFault)
-	r.ledger.Settle(ctx, why, func(asked supervision.Asked) any {
-		if answer := r.machine.onEnd(asked); answer != nil {
-			return answer
-		}
-		return nil
-	})
+	r.ledger.Settle(ctx, why, func(asked supervision.Asked) any { return r.machine.onEnd(asked) })
 }
 
 // askedBy identifies a request by its sender and ID.

@@ -101,7 +101,3 @@ type Moved struct{ Digest string }
 
 // Unreachable reports that the link to an address has closed.
 type Unreachable struct{ Address string }
-
-func (d Deps) watch() supervision.Watch {
-	return supervision.Watch{Logger: d.Logger, Observe: d.Observe}
-}

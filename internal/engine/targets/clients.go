@@ -35,7 +35,7 @@ func (k *keyDialer) clients(ctx context.Context, target *messages.Target) (sessi
 // connections are private to one session.
 func (k *keyDialer) egressClients(ctx context.Context, target *messages.Target) (sessionClients, error) {
 	tenant := k.key.Scope().Tenant
-	client := k.egress.Client(tenant) // with its own TLS session cache
+	client := k.Egress.Client(tenant) // with its own TLS session cache
 	shared := sessionClients{client, client, func() {}}
 	if target.GetHttp().GetClientCertificate() == "" {
 		return shared, nil
@@ -44,7 +44,7 @@ func (k *keyDialer) egressClients(ctx context.Context, target *messages.Target) 
 	if err != nil {
 		return sessionClients{}, err
 	}
-	identity, err := resolved.tlsIdentity(k.egress)
+	identity, err := resolved.tlsIdentity(k.Egress)
 	if err != nil {
 		return sessionClients{}, err
 	}

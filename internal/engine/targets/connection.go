@@ -36,7 +36,7 @@ func (t *Targets) Connection(key messages.PoolKey, options ConnectionOptions) *a
 		Dialer: dialer, Grant: dialer.grantProps(options.Middleware.TokenRefresh, options.Faults.Delivery("tokenrefresh")),
 		Catalog: func(source connection.Source) *actor.Props {
 			return catalog.Props(catalog.Deps{
-				Source: source, TTL: options.CatalogueTTL, Spread: t.population.Spread, Logger: t.logger, Review: t.Pins.Review,
+				Source: source, TTL: options.CatalogueTTL, Spread: t.population.Spread, Logger: t.Logger, Review: t.Pins.Review,
 				Inspect: func(ctx context.Context, listed *messages.Snapshot) bool {
 					return t.Classes == nil || t.Classes.Observe(ctx, key, listed)
 				},
@@ -44,7 +44,7 @@ func (t *Targets) Connection(key messages.PoolKey, options ConnectionOptions) *a
 			})
 		},
 		Dials: t.dials, Listings: t.listings, ConnectTimeout: options.ConnectTimeout, IdleClose: options.IdleClose,
-		Logger: t.logger, Observe: options.OnSupervision, Middleware: options.Middleware.Connection,
+		Logger: t.Logger, Observe: options.OnSupervision, Middleware: options.Middleware.Connection,
 		Delivery: options.Faults.Delivery("connection"), RunEnded: dialer.saved.RunEnded,
 	})
 }

@@ -27,10 +27,10 @@ type serverAccess struct {
 func (a serverAccess) Resolve(ctx context.Context, scope messages.Scope, name string) (secret.Credential, error) {
 	use := a.use
 	use.Credential = name
-	if err := a.targets.planes.Admit(use); err != nil {
+	if err := a.targets.Planes.Admit(use); err != nil {
 		return secret.Credential{}, err
 	}
-	credential, err := a.targets.secrets.ResolveFor(ctx, scope, name, use.URL)
+	credential, err := a.targets.Secrets.ResolveFor(ctx, scope, name, use.URL)
 	if errors.Is(err, secret.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 		err = failure.New(failure.KindMcpServerUnreachable,
 			fmt.Sprintf("cannot read credential %s for server %q: %v", secretname.Quote(name), use.Server, secret.ErrUnavailable),
@@ -46,7 +46,7 @@ func (a serverAccess) Resolve(ctx context.Context, scope messages.Scope, name st
 // of a new restriction yet.
 func (a serverAccess) checkRestricted(ctx context.Context, scope messages.Scope) error {
 	for _, name := range append([]string{a.use.Credential}, a.use.Secrets...) {
-		if a.targets.secrets.Restricted(scope.Tenant, name, a.use.URL) {
+		if a.targets.Secrets.Restricted(scope.Tenant, name, a.use.URL) {
 			if _, err := a.Resolve(ctx, scope, name); err != nil {
 				return err
 			}
@@ -60,10 +60,10 @@ func (a serverAccess) oauthClient() *http.Client { return &http.Client{Transport
 
 // RoundTrip implements [http.RoundTripper].
 func (a serverAccess) RoundTrip(request *http.Request) (*http.Response, error) {
-	if err := a.targets.planes.Admit(a.use); err != nil {
+	if err := a.targets.Planes.Admit(a.use); err != nil {
 		return nil, rejectRequest(request, err)
 	}
-	return a.targets.egress.Client(a.use.Tenant).Transport.RoundTrip(request)
+	return a.targets.Egress.Client(a.use.Tenant).Transport.RoundTrip(request)
 }
 
 // authorize returns a function that resolves a connection's credential for each request. The function returns
@@ -75,7 +75,7 @@ func (t *Targets) authorize(key messages.PoolKey, use policy.Use) func(context.C
 			if key.CredentialIdentity() != "" {
 				return mcpwire.Token{}, messages.ErrStaleKey
 			}
-			return mcpwire.Token{}, t.planes.Admit(use)
+			return mcpwire.Token{}, t.Planes.Admit(use)
 		}
 		resolved, err := serverAccess{t, use}.Resolve(ctx, key.Scope(), credential)
 		if err != nil {

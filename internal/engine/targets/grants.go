@@ -11,7 +11,6 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/actors/tokenrefresh"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
@@ -106,7 +105,7 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 	k.once.Do(func() {
 		override, overridden := k.grants.overrides[k.key.URL()]
 		if overridden {
-			k.logger.Warn("using an authorization override", zap.String("server", server),
+			k.Logger.Warn("using an authorization override", zap.String("server", server),
 				zap.Stringer("scope", k.key.Scope()), zap.Bool("assume_s256", override.AssumeS256),
 				zap.Bool("resource", override.Resource != nil), zap.String("issuer", override.Issuer),
 				zap.Bool("authorization_endpoint", override.AuthorizationEndpoint != ""), zap.Bool("token_endpoint", override.TokenEndpoint != ""),
@@ -115,10 +114,10 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 		access := serverAccess{k.Targets, policy.UseOfTarget(k.key, &messages.Target{Server: server, Grant: config, Http: config.GetHttp()})}
 		k.keeper = grant.NewKeeper(grant.Options{
 			Key: k.baseKey(config.GetHttp()), Config: config, Server: server, HTTP: k.grantClient(access, config, override),
-			Secrets: access, Store: logUnreadable(k.grants.store, k.logger), Registrations: k.grants.registrations, Consents: k.grants.consents,
+			Secrets: access, Store: logUnreadable(k.grants.store, k.Logger), Registrations: k.grants.registrations, Consents: k.grants.consents,
 			Redirect: k.grants.redirect, Override: override,
-			Admit: func() error { return k.quotas.Check(inventory.TokenQuota, k.key.Scope().Tenant) },
-			Node:  k.grants.node, Timeout: k.exchangeTimeout, Enter: k.sessions.enter, Logger: k.logger,
+			Admit: func() error { return k.Quotas.Check(inventory.TokenQuota, k.key.Scope().Tenant) },
+			Node:  k.grants.node, Timeout: k.ExchangeTimeout, Enter: k.sessions.enter, Logger: k.Logger,
 		})
 	})
 	return k.keeper
@@ -129,20 +128,11 @@ func (k *keyDialer) grantProps(middleware, delivery []actor.ReceiverMiddleware) 
 	return func(config *messages.Grant, server string) *actor.Props {
 		return tokenrefresh.Props(tokenrefresh.Deps{
 			Keeper:      keeperAdapter{k.keeperFor(config, server)},
-			Scopes:      scopesOf,
+			Scopes:      func(challenge []string) []string { return oauth.TokenChallenge(challenge).Scopes() },
 			Interactive: config.GetType() == spec.GrantAuthorizationCode, Reachable: k.grants.redirect != nil,
-			Server: server, Logger: k.logger, Middleware: middleware, Delivery: delivery,
+			Server: server, Logger: k.Logger, Middleware: middleware, Delivery: delivery,
 		})
 	}
-}
-
-func scopesOf(challenge []string) []string {
-	return oauth.TokenChallenge(challenge).Scopes()
-}
-
-// Dial implements [connection.Dialer].
-func (k *keyDialer) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {
-	return k.open(ctx, target, k)
 }
 
 // token returns the function that supplies each request's token.
@@ -154,7 +144,7 @@ func (k *keyDialer) token(target *messages.Target) func(context.Context, string)
 	keeper := k.keeperFor(target.GetGrant(), target.GetServer())
 	return func(ctx context.Context, _ string) (mcpwire.Token, error) {
 		value, version, err := keeper.Value(ctx)
-		if denied := k.planes.Admit(use); denied != nil {
+		if denied := k.Planes.Admit(use); denied != nil {
 			return mcpwire.Token{}, denied
 		}
 		return mcpwire.Token{Value: value, Version: version}, err

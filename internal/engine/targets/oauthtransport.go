@@ -65,7 +65,7 @@ func (t oauthTransport) send(request *http.Request, resolved httpSecrets) (*http
 	var transport http.RoundTripper = t.access
 	if t.settings.GetClientCertificate() != "" {
 		// Resolving the certificate has just checked the tenant's policy.
-		out := t.access.targets.egress
+		out := t.access.targets.Egress
 		identity, err := resolved.tlsIdentity(out)
 		if err != nil {
 			return nil, rejectRequest(request, err)
@@ -77,7 +77,7 @@ func (t oauthTransport) send(request *http.Request, resolved httpSecrets) (*http
 	if err != nil {
 		return nil, err
 	}
-	body, err := io.ReadAll(io.LimitReader(response.Body, t.access.targets.egress.MaxResponseBytes()+1))
+	body, err := io.ReadAll(io.LimitReader(response.Body, t.access.targets.Egress.MaxResponseBytes()+1))
 	_ = response.Body.Close()
 	if err != nil {
 		return nil, err

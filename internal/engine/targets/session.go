@@ -10,32 +10,32 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// open opens a session for a pool key, with that key's tokens.
-func (t *Targets) open(ctx context.Context, target *messages.Target, dialer *keyDialer) (connection.Session, error) {
-	clients, err := dialer.clients(ctx, target)
+// Dial implements [connection.Dialer]. It opens a session for the pool key, with that key's tokens.
+func (k *keyDialer) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {
+	clients, err := k.clients(ctx, target)
 	if err != nil {
 		return nil, err
 	}
-	leave, err := t.sessions.enter()
+	leave, err := k.sessions.enter()
 	if err != nil {
 		clients.close()
 		return nil, err
 	}
-	ctx, done := t.memory.Ensure(ctx, dialer.key.Scope().Tenant)
+	ctx, done := k.Memory.Ensure(ctx, k.key.Scope().Tenant)
 	defer done()
-	session, err := t.dial(ctx, target, dialer, clients)
+	session, err := k.dial(ctx, target, clients)
 	if err != nil {
 		clients.close()
 		leave()
 		return nil, err
 	}
-	t.population.Join()
+	k.population.Join()
 	closed := func() {
 		clients.close()
-		t.population.Leave()
+		k.population.Leave()
 		leave()
 	}
-	return &countedSession{Session: session, closed: closed, fenced: t.fenced, planes: t.planes, key: dialer.key}, nil
+	return &countedSession{Session: session, closed: closed, fenced: k.Fenced, planes: k.Planes, key: k.key}, nil
 }
 
 // countedSession is a session that [Targets.Close] waits for. It must be closed exactly once.
@@ -67,27 +67,27 @@ func (s *countedSession) Close() {
 	s.Session.Close()
 }
 
-func (t *Targets) dial(ctx context.Context, target *messages.Target, dialer *keyDialer, clients sessionClients) (*mcpwire.Session, error) {
+func (k *keyDialer) dial(ctx context.Context, target *messages.Target, clients sessionClients) (*mcpwire.Session, error) {
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err != nil {
 		return nil, err
 	}
 	if key.Transport() == messages.TransportStdio {
-		return t.launch(ctx, key, target)
+		return k.launch(ctx, key, target)
 	}
 	session, err := mcpwire.Connect(ctx, mcpwire.Options{
 		URL: key.URL(), Transport: key.Transport(), Server: target.GetServer(),
-		Client: clients.streams, Calls: clients.calls, Jar: dialer.jar.Fork(),
-		Authorize: dialer.credentials(target), Granted: target.GetGrant() != nil, Accepted: dialer.accepted(target),
-		MaxResponseBytes: t.egress.MaxResponseBytes, ConnectTimeout: dialer.connectTimeout, Logger: t.logger,
-		Elicits: t.elicits, Lists: &t.lists, KnownVersion: cmp.Or(preferredRevision(target), t.revisions.get(key)),
+		Client: clients.streams, Calls: clients.calls, Jar: k.jar.Fork(),
+		Authorize: k.credentials(target), Granted: target.GetGrant() != nil, Accepted: k.accepted(target),
+		MaxResponseBytes: k.Egress.MaxResponseBytes, ConnectTimeout: k.connectTimeout, Logger: k.Logger,
+		Elicits: k.Elicitation, Lists: &k.lists, KnownVersion: cmp.Or(preferredRevision(target), k.revisions.get(key)),
 	}, target.GetCredential())
 	if err != nil {
 		return nil, err
 	}
-	t.revisions.set(key, session.ProtocolVersion())
-	if dialer.saved.Journal.Durable() {
-		if err := session.Persist(ctx, dialer.saved, target.GetSession()); err != nil {
+	k.revisions.set(key, session.ProtocolVersion())
+	if k.saved.Journal.Durable() {
+		if err := session.Persist(ctx, k.saved, target.GetSession()); err != nil {
 			session.Close()
 			return nil, err
 		}

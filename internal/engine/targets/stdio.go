@@ -26,7 +26,7 @@ func (t *Targets) AdmitLauncher(use policy.Use) error {
 	for _, value := range config.Env {
 		use.Secrets = append(use.Secrets, value.Credential)
 	}
-	return cmp.Or(t.planes.Admit(use), err)
+	return cmp.Or(t.Planes.Admit(use), err)
 }
 
 // WaitsForStart reports whether a target is a stdio server whose launcher has WaitForStart.
@@ -41,7 +41,7 @@ func (t *Targets) WaitsForStart(target *messages.Target) bool {
 
 // environment checks the policy and resolves a launcher's environment for a scope.
 func (t *Targets) environment(ctx context.Context, scope messages.Scope, use policy.Use) (stdio.Environment, error) {
-	if err := t.planes.Admit(use); err != nil {
+	if err := t.Planes.Admit(use); err != nil {
 		return stdio.Environment{}, err
 	}
 	config, err := t.processes.Launcher(use.URL)
@@ -51,7 +51,7 @@ func (t *Targets) environment(ctx context.Context, scope messages.Scope, use pol
 	return stdio.Resolve(ctx, config, scope, serverAccess{targets: t, use: use})
 }
 
-func (t *Targets) stdioTarget(ctx context.Context, scope messages.Scope, use policy.Use, server spec.Server, runID string) (*messages.Target, error) {
+func (t *Targets) stdioTarget(ctx context.Context, scope messages.Scope, use policy.Use, server spec.Server) (*messages.Target, error) {
 	env, err := t.environment(ctx, scope, use)
 	if err != nil {
 		return nil, err
@@ -63,11 +63,7 @@ func (t *Targets) stdioTarget(ctx context.Context, scope messages.Scope, use pol
 	if err != nil {
 		return nil, err
 	}
-	target := &messages.Target{Key: key.Message(), Server: server.Name}
-	if server.Session == spec.SessionRun {
-		target.Session = runID
-	}
-	return target, nil
+	return &messages.Target{Key: key.Message(), Server: server.Name}, nil
 }
 
 // checkDirectories rejects the use of a launcher with persistent directories if those of the tenant are full.
@@ -76,7 +72,7 @@ func (t *Targets) checkDirectories(use policy.Use) error {
 	if err != nil || config.Home == "" && !slices.ContainsFunc(config.Mounts, func(m launcher.Mount) bool { return m.Writable }) {
 		return err
 	}
-	return t.quotas.Check(inventory.DirectoryQuota, use.Tenant)
+	return t.Quotas.Check(inventory.DirectoryQuota, use.Tenant)
 }
 
 // launch starts a key's process and opens a session with it. Every request rechecks the
@@ -95,15 +91,15 @@ func (t *Targets) launch(ctx context.Context, key messages.PoolKey, target *mess
 		if err != nil {
 			return nil, err
 		}
-		return t.processes.Start(key, env, t.planes.MaxProcesses(use.Tenant))
+		return t.processes.Start(key, env, t.Planes.MaxProcesses(use.Tenant))
 	}
 	revision := t.revisions.get(key)
 	if config, _ := t.processes.Launcher(use.URL); config.LegacyProtocol { // start reports an unknown launcher
 		revision = initializeRevision
 	}
 	session, err := mcpwire.ConnectStdio(ctx, mcpwire.Options{
-		Server: target.GetServer(), Authorize: recheck, MaxResponseBytes: t.egress.MaxResponseBytes,
-		Logger: t.logger, Elicits: t.elicits, Lists: &t.lists, KnownVersion: revision,
+		Server: target.GetServer(), Authorize: recheck, MaxResponseBytes: t.Egress.MaxResponseBytes,
+		Logger: t.Logger, Elicits: t.Elicitation, Lists: &t.lists, KnownVersion: revision,
 	}, start)
 	if err == nil {
 		t.revisions.set(key, session.ProtocolVersion())

@@ -54,7 +54,7 @@ func (t *Targets) Revoke(ctx context.Context, request *messages.Disconnect, exac
 	after, err := t.forget(ctx, store, request)
 	for _, forgotten := range append(before, after...) {
 		access := serverAccess{t, policy.Use{Tenant: forgotten.Tenant(), URL: forgotten.URL()}}
-		forgotten.Revoke(ctx, access.oauthClient(), access, t.logger)
+		forgotten.Revoke(ctx, access.oauthClient(), access, t.Logger)
 	}
 	return closed, errors.Join(err, failed)
 }

@@ -33,20 +33,10 @@ import (
 // Targets derives pool keys and opens their sessions. No other code combines a key with
 // the value of a credential.
 type Targets struct {
-	quotas *quota.Meter
-	// Pins is applied to the tool lists of all connections.
+	Options
+	// Pins is applied to the tool lists of all connections. It starts with Options.Pins.
 	Pins *pins.Reviewer
-	// Classes sees each new tool list.
-	Classes *relabel.Watcher
 
-	secrets Secrets
-	planes  *policy.Planes
-	egress  *egress.Egress
-	// elicits means that servers may request user input.
-	elicits bool
-	// fenced returns an error while this process must not call tools.
-	fenced func() error
-	logger *zap.Logger
 	// revisions avoids offering an old server the newest protocol revision on every connect.
 	revisions revisions
 	grants    *grants
@@ -60,9 +50,7 @@ type Targets struct {
 	// change.
 	population limiter.Crowd
 	// processes starts stdio servers.
-	processes       *stdio.Manager
-	memory          *memory.Budget
-	exchangeTimeout time.Duration
+	processes *stdio.Manager
 }
 
 // Secrets resolves credentials for a server at a canonical URL.
@@ -88,7 +76,7 @@ type Options struct {
 	Launchers map[string]launcher.Config
 	// MaxProcesses limits the stdio processes of all tenants; 0 selects the default.
 	MaxProcesses int
-	// Pins holds the initial pins, if any. Classes reports relabeled tools; it may be nil.
+	// Pins holds the initial pins, if any. Classes sees each new tool list and reports relabeled tools; it may be nil.
 	Pins    *pins.Set
 	Classes *relabel.Watcher
 
@@ -113,9 +101,7 @@ func New(options Options) (*Targets, error) {
 		return nil, err
 	}
 	return &Targets{
-		Pins: pins.NewReviewer(options.Pins, options.Logger), Classes: options.Classes, quotas: options.Quotas,
-		secrets: options.Secrets, planes: options.Planes, egress: options.Egress, logger: options.Logger,
-		elicits: options.Elicitation, fenced: options.Fenced, grants: grants, processes: processes, memory: options.Memory, exchangeTimeout: options.ExchangeTimeout,
+		Options: options, Pins: pins.NewReviewer(options.Pins, options.Logger), grants: grants, processes: processes,
 		dials: limiter.New(limiter.Dials, limiter.DialsPerServer), listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),
 	}, nil
 }
@@ -127,25 +113,28 @@ func (t *Targets) Close(ctx context.Context) error { return t.sessions.close(ctx
 // Target implements [run.Targets]. It checks the tenant's policy before it reads a secret. An optional server counts as
 // unreachable while one of its secrets refers to an unset environment variable.
 func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
-	target, err := t.target(ctx, scope, server, runID)
+	target, err := t.target(ctx, scope, server)
+	if err == nil && server.Session == spec.SessionRun {
+		target.Session = runID
+	}
 	if server.Optional && errors.Is(err, envref.ErrUnset) {
 		return nil, failure.New(failure.KindMcpServerUnreachable, err.Error(), err)
 	}
 	return target, err
 }
 
-func (t *Targets) target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
+func (t *Targets) target(ctx context.Context, scope messages.Scope, server spec.Server) (*messages.Target, error) {
 	use, err := policy.UseOfServer(scope.Tenant, server)
 	if err != nil {
 		return nil, err
 	}
 	if server.Transport == messages.TransportStdio {
-		return t.stdioTarget(ctx, scope, use, server, runID)
+		return t.stdioTarget(ctx, scope, use, server)
 	}
-	if err := t.planes.Admit(use); err != nil {
+	if err := t.Planes.Admit(use); err != nil {
 		return nil, err
 	}
-	if err := t.egress.Judge(scope.Tenant, server.URL); err != nil {
+	if err := t.Egress.Judge(scope.Tenant, server.URL); err != nil {
 		return nil, err
 	}
 	target := &messages.Target{Server: server.Name, Credential: server.Credential, Http: httpSettingsOf(server)}
@@ -175,9 +164,6 @@ func (t *Targets) target(ctx context.Context, scope messages.Scope, server spec.
 		return nil, err
 	}
 	target.Key = key.Message()
-	if server.Session == spec.SessionRun {
-		target.Session = runID
-	}
 	return target, nil
 }
 
