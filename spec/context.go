@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/psych-systems/psych-go/document"
@@ -23,12 +24,7 @@ func (v Version) HasContext(value string) bool {
 }
 
 // TimeZone returns [Spec.TimeZone] without copying the Spec.
-func (v Version) TimeZone() string {
-	if v.spec == nil {
-		return ""
-	}
-	return v.spec.TimeZone
-}
+func (v Version) TimeZone() string { return cmp.Or(v.spec, &Spec{}).TimeZone }
 
 // UsesTime reports whether the Spec or one of its sub-agents, at any depth, has [ContextTime].
 func (v Version) UsesTime() bool {

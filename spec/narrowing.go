@@ -16,10 +16,6 @@ type allowList struct {
 	patterns prefixset.Set
 }
 
-func newAllowList(patterns []string) allowList {
-	return allowList{narrow.Of(patterns...), prefixset.Of(patterns)}
-}
-
 func (a Agent) validateAllow(path string, found *document.Problems) {
 	if a.Allow == nil {
 		return
@@ -74,7 +70,7 @@ func (s Spec) narrowed(patterns []string) Spec {
 	if patterns == nil {
 		return s
 	}
-	allow := newAllowList(patterns)
+	allow := allowList{narrow.Of(patterns...), prefixset.Of(patterns)}
 	s.Tools = slices.DeleteFunc(slices.Clone(s.Tools), func(name string) bool { return !allow.grant.Permits(name) })
 	s.Agents = slices.DeleteFunc(slices.Clone(s.Agents), func(agent Agent) bool { return !allow.grant.Permits(agent.Name) })
 	s.narrowSwitches(allow.grant)

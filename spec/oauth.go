@@ -31,25 +31,17 @@ func (o OAuth) validate(path string, found *document.Problems) {
 
 // validateFields checks each field in isolation.
 func (o OAuth) validateFields(path string, found *document.Problems) {
-	switch o.Grant {
-	case "", GrantClientCredentials, GrantAuthorizationCode, GrantJWTBearer, GrantTokenExchange:
-	default:
+	if !slices.Contains([]string{"", GrantClientCredentials, GrantAuthorizationCode, GrantJWTBearer, GrantTokenExchange}, o.Grant) {
 		found.Add(path+".grant", "the grant %.80q must be client_credentials, authorization_code, jwt_bearer or token_exchange", o.Grant)
 	}
-	switch method := o.method(); {
-	case o.TokenEndpointAuthMethod == nil:
-	case method == methodClientSecretBasic, method == methodClientSecretPost, method == methodPrivateKeyJWT, method == methodNoneAuthentication:
-	default:
+	methods := []string{methodClientSecretBasic, methodClientSecretPost, methodPrivateKeyJWT, methodNoneAuthentication}
+	if method := o.method(); o.TokenEndpointAuthMethod != nil && !slices.Contains(methods, method) {
 		found.Add(path+".token_endpoint_auth_method", "the method %.80q must be client_secret_basic, client_secret_post, private_key_jwt or none; omit it to use the server's metadata", method)
 	}
-	switch o.ApplicationType {
-	case "", applicationNative, applicationWeb:
-	default:
+	if !slices.Contains([]string{"", applicationNative, applicationWeb}, o.ApplicationType) {
 		found.Add(path+".application_type", "the application type %.80q must be native or web", o.ApplicationType)
 	}
-	if fault := CredentialFault(o.ClientSecretCredential); o.ClientSecretCredential != "" && fault != "" {
-		found.Add(path+".client_secret_credential", "client_secret_credential %s", fault)
-	}
+	validateOptionalCredential(path, "client_secret_credential", o.ClientSecretCredential, found)
 	if o.PrivateKeyCredential != nil && CredentialFault(*o.PrivateKeyCredential) != "" {
 		found.Add(path+".private_key_credential", "private_key_credential %s", CredentialFault(*o.PrivateKeyCredential))
 	}

@@ -203,10 +203,6 @@ func checkSkillTotal(root Spec) error {
 	return nil
 }
 
-func sortSkills(skills []Skill) {
-	slices.SortFunc(skills, func(a, b Skill) int { return strings.Compare(a.Name, b.Name) })
-}
-
 func canonicalSkills(skills []Skill) []object {
 	forms := make([]object, len(skills))
 	for i, one := range skills {

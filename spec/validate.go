@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -95,9 +96,7 @@ func (s Server) validate(path string, found *document.Problems) {
 	if s.Timeout < 0 || s.Timeout > maxDeadline {
 		found.Add(path+".timeout", "timeout must be longer than 0 and at most 24h")
 	}
-	switch s.Session {
-	case "", SessionShared, SessionRun:
-	default:
+	if !slices.Contains([]Session{"", SessionShared, SessionRun}, s.Session) {
 		found.Add(path+".session", "the session %.80q is neither shared nor run", string(s.Session))
 	}
 	for i, pattern := range s.Allow {
@@ -118,9 +117,7 @@ func (s Server) validate(path string, found *document.Problems) {
 }
 
 func (c CodeExecution) validate(path string, found *document.Problems) {
-	switch c.Approvals {
-	case "", ApprovalsRefuse, ApprovalsSuspend:
-	default:
+	if !slices.Contains([]Approvals{"", ApprovalsRefuse, ApprovalsSuspend}, c.Approvals) {
 		found.Add(path+".approvals", "code_execution.approvals must be refuse or suspend, not %.80q", string(c.Approvals))
 	}
 	for i, pattern := range c.Bindings {

@@ -84,7 +84,7 @@ func version(written Spec) (Version, error) {
 		return Version{}, err
 	}
 	complete := written.withDefaults()
-	sortSkills(complete.Skills)
+	slices.SortFunc(complete.Skills, func(a, b Skill) int { return strings.Compare(a.Name, b.Name) })
 	hasSkills := len(complete.Skills) > 0
 	complete.Instructions = strings.ReplaceAll(complete.Instructions, "\r\n", "\n")
 	complete.Description = strings.TrimSpace(strings.ReplaceAll(complete.Description, "\r\n", "\n"))

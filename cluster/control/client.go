@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -106,13 +107,11 @@ func (c *Client) do(ctx context.Context, method, path string, into any, statuses
 	if len(text) > maxResponseBytes {
 		return &NotANode{c.address, fmt.Sprintf("the response exceeds %d bytes", maxResponseBytes)}
 	}
-	for _, status := range statuses {
-		if response.StatusCode == status {
-			if json.Unmarshal(text, into) != nil {
-				return &NotANode{c.address, "the response is not the expected JSON"}
-			}
-			return nil
+	if slices.Contains(statuses, response.StatusCode) {
+		if json.Unmarshal(text, into) != nil {
+			return &NotANode{c.address, "the response is not the expected JSON"}
 		}
+		return nil
 	}
 	var body errorResponse
 	if json.Unmarshal(text, &body) != nil || body.Error.Kind == "" {

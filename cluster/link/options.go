@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"net"
 	"strconv"
 	"strings"
@@ -63,9 +64,7 @@ type resolvedOptions struct {
 // resolve validates the options and applies defaults.
 func (o Options) resolve() (resolvedOptions, error) {
 	c := resolvedOptions{Options: o}
-	if o.Advertise == "" {
-		c.Advertise = o.Listen
-	}
+	c.Advertise = cmp.Or(o.Advertise, o.Listen)
 	var err error
 	if c.listenHost, c.port, err = split("listens on", o.Listen); err != nil {
 		return c, err
@@ -90,20 +89,14 @@ func (o Options) resolve() (resolvedOptions, error) {
 			return c, invalid("no message type named " + strconv.Quote(string(name)) + " is registered in this program")
 		}
 	}
-	if o.MaxMessage == 0 {
-		c.MaxMessage = defaultMaxMessage
-	}
+	c.MaxMessage = cmp.Or(o.MaxMessage, defaultMaxMessage)
+	c.Refusals = cmp.Or(o.Refusals, new(Refusals))
+	c.Logger = cmp.Or(o.Logger, zap.NewNop())
 	if o.Valid == nil {
 		c.Valid = func() bool { return true }
 	}
 	if o.Targets == nil {
 		c.Targets = func(string) bool { return false }
-	}
-	if o.Refusals == nil {
-		c.Refusals = new(Refusals)
-	}
-	if o.Logger == nil {
-		c.Logger = zap.NewNop()
 	}
 	return c, nil
 }

@@ -103,10 +103,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	m.release(ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.why != nil {
-		return nil, m.why
-	}
-	return nil, ctx.Err()
+	return nil, cmp.Or(m.why, ctx.Err())
 }
 
 // join acquires the lease. It times out after half the lease duration, because a lease granted later than that

@@ -32,9 +32,6 @@ type marker struct {
 
 func (s *markers) own(kind, identity, about string) {
 	s.mu.Lock()
-	if s.owned == nil {
-		s.owned = map[itemKey]*marker{}
-	}
 	at := itemKey{kind, identity}
 	_, already := s.owned[at]
 	if !already {

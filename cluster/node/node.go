@@ -35,8 +35,9 @@ type Node struct {
 	markers markers
 
 	// joining is done when the join times out or is canceled.
-	joining  context.Context
-	topology *topology
+	joining context.Context
+	// published fingerprints the member list that was last published to Proto.Actor.
+	published string
 }
 
 // joinTimeout limits a join, not counting the wait for a previous process's lease.
@@ -52,9 +53,9 @@ var (
 // its lease to expire.
 func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Options) (cluster.Node, error) {
 	options.Lease = cmp.Or(options.Lease, cluster.DefaultLease)
-	n := &Node{options: options, system: system, topology: &topology{}}
+	n := &Node{options: options, system: system}
 	n.placing.Store(placement.Among(nil))
-	n.markers.node = n
+	n.markers.node, n.markers.owned = n, map[itemKey]*marker{}
 	n.member = rejoin.New(rejoin.Options{Leases: options.Leases, Lease: options.Lease, Changed: n.onMembers, Logger: options.Logger})
 	// The link stays open while the node's membership is invalid, so that results still arrive.
 	configured, err := link.Configure(link.Options{

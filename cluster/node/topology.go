@@ -13,9 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/cluster/placement"
 )
 
-// topology fingerprints the member list that was last published to Proto.Actor.
-type topology struct{ published string }
-
 // onMembers passes a new member list to Proto.Actor and to the node's callbacks. A draining member is
 // published without actor kinds, so that no virtual actor is placed on it.
 func (n *Node) onMembers(members []membership.Member) {
@@ -40,9 +37,9 @@ func (n *Node) onMembers(members []membership.Member) {
 	}
 	n.placing.Store(placement.Among(owners))
 	n.protoactor.MemberList.UpdateClusterTopology(all)
-	if fingerprint.String() != n.topology.published {
+	if fingerprint.String() != n.published {
 		// Proto.Actor publishes joins and departures, but not that a member is draining.
-		n.topology.published = fingerprint.String()
+		n.published = fingerprint.String()
 		n.system.EventStream.Publish(&protoactor.ClusterTopology{TopologyHash: protoactor.TopologyHash(all), Members: all})
 	}
 	for _, at := range n.markers.removeMoved(func(kind, identity string) bool { return n.Locate(kind, identity) == n.system.Address() }) {

@@ -88,15 +88,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if code := status.Code(err); opening.Err() != nil || code == codes.Unavailable || code == codes.DeadlineExceeded {
 		kind = failure.KindInternal
 	}
-	return nil, failure.New(kind, s.name+" cannot be used as the membership store"+errorSuffix(err), err)
-}
-
-// errorSuffix formats err as the suffix of an error message.
-func errorSuffix(err error) string {
-	if st, ok := status.FromError(err); ok {
-		return ": " + st.Message()
-	}
-	return ": " + err.Error()
+	return nil, failure.New(kind, s.name+" cannot be used as the membership store: "+status.Convert(err).Message(), err)
 }
 
 // checkOpen fails if the store is closed or ctx is done.
@@ -120,7 +112,7 @@ func (s *Store) translate(ctx context.Context, verb string, err error) error {
 	case s.closed.Load():
 		return membership.ErrClosed
 	default:
-		return failure.New(failure.KindInternal, "the membership store in "+s.name+" cannot be "+verb+errorSuffix(err), err)
+		return failure.New(failure.KindInternal, "the membership store in "+s.name+" cannot be "+verb+": "+status.Convert(err).Message(), err)
 	}
 }
 

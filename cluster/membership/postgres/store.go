@@ -150,18 +150,13 @@ func (s *Store) Renew(ctx context.Context, id string, lease time.Duration) ([]me
 // Members implements [membership.Leases].
 func (s *Store) Members(ctx context.Context) (members []membership.Member, err error) {
 	err = s.database.Do(ctx, "read", func(ctx context.Context, pool *pgxpool.Pool) error {
-		members, err = list(ctx, pool, `SELECT `+columns+` FROM psych_cluster.members WHERE until > clock_timestamp() ORDER BY epoch`)
+		rows, err := pool.Query(ctx, `SELECT `+columns+` FROM psych_cluster.members WHERE until > clock_timestamp() ORDER BY epoch`)
+		if err == nil {
+			members, err = pgx.CollectRows(rows, scan)
+		}
 		return err
 	})
 	return members, translate(err)
-}
-
-func list(ctx context.Context, pool *pgxpool.Pool, query string) ([]membership.Member, error) {
-	rows, err := pool.Query(ctx, query)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, scan)
 }
 
 // Drain implements [membership.Leases].

@@ -137,15 +137,8 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 		return err
 	}
 	view.pause()
-	var waits []journal.Suspended
-	if state.Wait != nil {
-		waits = append(waits, *state.Wait)
-	}
-	for _, call := range state.Waiting() {
-		waits = append(waits, *call.Wait)
-	}
 	decider := Decider{Recorder: agentrun.NewRecorder(s.Runtime, s.By), RunID: s.LastRun, Seq: state.Seq, Ask: s.ask, Screen: s.Screen, CanAuthorize: s.CanAuthorize}
-	for _, wait := range waits {
+	for _, wait := range state.Waits() {
 		view.print(view.transcript.Lines(journal.Record{Entry: wait}))
 		if err := decider.Decide(ctx, wait); errors.Is(err, errCancelled) {
 			break // resuming finishes the Run
