@@ -100,9 +100,8 @@ func (r *run) stopChildren(e stopChildren) {
 	async.Go(r.work, r.storeRetryTimeout()+stopTimeout,
 		func(ctx context.Context) (stopped runstore.StoppedChildren, err error) {
 			for attempt, start := 1, time.Now(); ; attempt++ {
-				err = store.retry(ctx, func(ctx context.Context) (err error) {
-					stopped, err = runstore.StopChildren(ctx, store.shared, e.open)
-					return err
+				stopped, err = retried(ctx, store, func(ctx context.Context) (runstore.StoppedChildren, error) {
+					return runstore.StopChildren(ctx, store.shared, e.open)
 				})
 				if err != nil || len(stopped.Stopping) == 0 || time.Since(start) > stopTimeout {
 					return stopped, err
@@ -127,12 +126,8 @@ func (r *run) stopChildren(e stopChildren) {
 // tree returns the limits that this Run shares with others.
 func (r *run) tree() budget.Tree {
 	store, searcher := r.store, r.deps.Searcher
-	return budget.NewTree(r.machine.log, r.machine.spec.Limits, func(ctx context.Context, filter journal.Filter) (found []journal.RunInfo, err error) {
-		err = store.retry(ctx, func(ctx context.Context) (err error) {
-			found, err = searcher.Search(ctx, filter)
-			return err
-		})
-		return found, err
+	return budget.NewTree(r.machine.log, r.machine.spec.Limits, func(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
+		return retried(ctx, store, func(ctx context.Context) ([]journal.RunInfo, error) { return searcher.Search(ctx, filter) })
 	})
 }
 

@@ -114,20 +114,12 @@ type retryingMemory struct {
 	journal *runJournal
 }
 
-func (m retryingMemory) MemoryFile(ctx context.Context, key journal.MemoryKey) (file *journal.MemoryFile, err error) {
-	err = m.journal.retry(ctx, func(ctx context.Context) (err error) {
-		file, err = m.MemoryStore.MemoryFile(ctx, key)
-		return err
-	})
-	return file, err
+func (m retryingMemory) MemoryFile(ctx context.Context, key journal.MemoryKey) (*journal.MemoryFile, error) {
+	return retried(ctx, m.journal, func(ctx context.Context) (*journal.MemoryFile, error) { return m.MemoryStore.MemoryFile(ctx, key) })
 }
 
-func (m retryingMemory) MemoryFiles(ctx context.Context, query journal.MemoryQuery) (files []journal.MemoryFile, err error) {
-	err = m.journal.retry(ctx, func(ctx context.Context) (err error) {
-		files, err = m.MemoryStore.MemoryFiles(ctx, query)
-		return err
-	})
-	return files, err
+func (m retryingMemory) MemoryFiles(ctx context.Context, query journal.MemoryQuery) ([]journal.MemoryFile, error) {
+	return retried(ctx, m.journal, func(ctx context.Context) ([]journal.MemoryFile, error) { return m.MemoryStore.MemoryFiles(ctx, query) })
 }
 
 func (m retryingMemory) MemoryUsage(ctx context.Context, scope messages.Scope) (files int, bytes int64, err error) {

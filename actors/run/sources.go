@@ -29,13 +29,11 @@ func (p preparation) sources(ctx context.Context, rules gate.Rules) (gate.Source
 			return nil, failure.New(failure.KindBusy, "cannot add the call to its session; try again", err)
 		}
 	}
-	return trust.Lazily(func() (view *trust.View, err error) {
+	return trust.Lazily(func() (*trust.View, error) {
 		account := p.deps.Memory.Open(p.started.Scope.Tenant, "")
 		defer account.Close()
-		err = p.store.retry(ctx, func(ctx context.Context) (err error) {
-			view, err = reader.View(memory.With(ctx, account), p.position)
-			return err
+		return retried(ctx, p.store, func(ctx context.Context) (*trust.View, error) {
+			return reader.View(memory.With(ctx, account), p.position)
 		})
-		return view, err
 	}), nil
 }

@@ -102,12 +102,8 @@ func (j *runJournal) read(ctx context.Context, after int64) (records []journal.R
 }
 
 // document returns content that an abridged record refers to.
-func (j *runJournal) document(ctx context.Context, digest string) (body []byte, err error) {
-	err = j.retry(ctx, func(ctx context.Context) error {
-		body, err = runlog.Document(ctx, j.shared, digest)
-		return err
-	})
-	return body, err
+func (j *runJournal) document(ctx context.Context, digest string) ([]byte, error) {
+	return retried(ctx, j, func(ctx context.Context) ([]byte, error) { return runlog.Document(ctx, j.shared, digest) })
 }
 
 // result returns the whole tool result in a record.
@@ -190,6 +186,15 @@ func (j *runJournal) retry(ctx context.Context, operation func(context.Context) 
 			return err
 		}
 	}
+}
+
+// retried is [runJournal.retry] for an operation that has a result. It returns the result of the last attempt.
+func retried[T any](ctx context.Context, j *runJournal, operation func(context.Context) (T, error)) (result T, err error) {
+	err = j.retry(ctx, func(ctx context.Context) error {
+		result, err = operation(ctx)
+		return err
+	})
+	return result, err
 }
 
 func (j *runJournal) attempt(ctx context.Context, operation func(context.Context) error) error {
