@@ -128,13 +128,13 @@ func (c *conversation) listen(ctx context.Context) (Result, error) {
 			return protocolViolation(errors.New("duplicate ready frame")), nil
 		}
 		var change *Change
-		if sent := received.Call.Change; sent != nil {
+		if sent := received.Change; sent != nil {
 			var ended Result
-			if change, ended, err = c.readChange(ctx, received.Call.N, *sent); change == nil {
+			if change, ended, err = c.readChange(ctx, *received.Call, *sent); change == nil {
 				return ended, err
 			}
 		}
-		if ended := c.onCall(*received.Call, change); ended != nil {
+		if ended := c.onCall(*received.Call, received, change); ended != nil {
 			return *ended, nil
 		}
 	}
@@ -144,25 +144,25 @@ func protocolViolation(err error) Result {
 	return Result{Died: "the program violated the sandbox protocol: " + err.Error()}
 }
 
-// onCall forwards a call to the host, or returns the Result that terminates the program.
-func (c *conversation) onCall(call callFrame, change *Change) *Result {
+// onCall forwards call n to the host, or returns the Result that terminates the program.
+func (c *conversation) onCall(n int, call frame, change *Change) *Result {
 	c.count++
 	var ended Result
 	switch {
-	case call.N != c.count:
-		ended = protocolViolation(fmt.Errorf("expected call number %d, got %d", c.count, call.N))
+	case n != c.count:
+		ended = protocolViolation(fmt.Errorf("expected call number %d, got %d", c.count, n))
 	case c.count > c.limits.Calls:
 		ended = Result{Limit: LimitCalls}
 	case c.received > c.limits.Arguments:
 		ended = Result{Limit: LimitArguments}
 	case len(call.Arguments) > maxArgumentBytes || len(call.Name) > maxNameBytes:
 		ended = protocolViolation(errors.New("a call's name or arguments are too long"))
-	case !c.tryOpen(call.N):
+	case !c.tryOpen(n):
 		ended = protocolViolation(fmt.Errorf("more than %d calls are in flight", MostOpen))
 	default:
 		c.ask(Call{
-			N: call.N, Name: call.Name, Arguments: call.Arguments, Change: change,
-			AwaitRoom: c.awaitRoom, Answer: func(answer Answer) { c.answer(call.N, answer) },
+			N: n, Name: call.Name, Arguments: call.Arguments, Change: change,
+			AwaitRoom: c.awaitRoom, Answer: func(answer Answer) { c.answer(n, answer) },
 		})
 		return nil
 	}

@@ -8,18 +8,15 @@ import (
 	"unicode/utf8"
 )
 
-// frame is a message from the interpreter. Exactly one field is set.
+// frame is a message from the interpreter. Exactly one of Ready, Call and End is set.
 type frame struct {
-	Ready bool
-	Call  *callFrame
-	End   *endFrame
-}
-
-type callFrame struct {
-	N         int
-	Name      string
-	Arguments json.RawMessage
-	Change    *changeFrame
+	Ready bool `json:"ready"`
+	// Call is the number of a call, which has either a Name and Arguments, or a Change.
+	Call      *int            `json:"call"`
+	Name      string          `json:"name"`
+	Arguments json.RawMessage `json:"arguments"`
+	Change    *changeFrame    `json:"change"`
+	End       *endFrame       `json:"end"`
 }
 
 // changeFrame is the wire form of a [Change]. Size bytes of content follow the frame.
@@ -41,39 +38,31 @@ var errFrame = errors.New("invalid frame")
 
 // parseFrame parses one line. It rejects anything that [Interpreter] would not send.
 func parseFrame(line []byte) (frame, error) {
-	var read struct {
-		Ready     bool            `json:"ready"`
-		Call      *int            `json:"call"`
-		Name      string          `json:"name"`
-		Arguments json.RawMessage `json:"arguments"`
-		Change    *changeFrame    `json:"change"`
-		End       *endFrame       `json:"end"`
-	}
+	var read frame
 	if !utf8.Valid(line) {
 		return frame{}, errFrame
 	}
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&read); err != nil {
+	if err := decoder.Decode(&read); err != nil || !read.valid() {
 		return frame{}, errFrame
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
 		return frame{}, errFrame
 	}
+	return read, nil
+}
+
+func (f *frame) valid() bool {
 	switch {
-	case read.Change != nil:
-		if read.Call == nil || read.Ready || read.End != nil || read.Name != "" || len(read.Arguments) > 0 {
-			return frame{}, errFrame
-		}
-		return frame{Call: &callFrame{N: *read.Call, Change: read.Change}}, nil
-	case read.Ready && read.Call == nil && read.End == nil:
-		return frame{Ready: true}, nil
-	case read.Call != nil && !read.Ready && read.End == nil && read.Name != "" && len(read.Arguments) > 0:
-		return frame{Call: &callFrame{N: *read.Call, Name: read.Name, Arguments: read.Arguments}}, nil
-	case read.End != nil && !read.Ready && read.Call == nil && read.End.Limit.reportable():
-		return frame{End: read.End}, nil
+	case f.Call == nil:
+		return f.Change == nil && f.Ready == (f.End == nil) && (f.End == nil || f.End.Limit.reportable())
+	case f.Ready || f.End != nil:
+		return false
+	case f.Change != nil:
+		return f.Name == "" && len(f.Arguments) == 0
 	default:
-		return frame{}, errFrame
+		return f.Name != "" && len(f.Arguments) > 0
 	}
 }
 

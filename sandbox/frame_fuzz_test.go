@@ -30,8 +30,8 @@ func FuzzParseFrame(f *testing.F) {
 		if set != 1 || !utf8.Valid(line) {
 			t.Fatalf("%d fields set in %q", set, line)
 		}
-		if read.Call != nil && (read.Call.Name == "" || !json.Valid(read.Call.Arguments)) {
-			t.Fatalf("%+v in %q", read.Call, line)
+		if read.Call != nil && (read.Name == "" || !json.Valid(read.Arguments)) {
+			t.Fatalf("%+v in %q", read, line)
 		}
 		if read.End != nil && !read.End.Limit.reportable() {
 			t.Fatalf("accepted the limit %q", read.End.Limit)
