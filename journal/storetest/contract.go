@@ -79,6 +79,13 @@ func write(t *testing.T, store journal.Store, run string, after int64, entries .
 	testfail.On(t, store.Append(t.Context(), run, after, Numbered(run, after, entries...)))
 }
 
+func checkLength(t *testing.T, store journal.Store, run string, want int) {
+	t.Helper()
+	if got, err := store.Read(t.Context(), run, 0); err != nil || len(got) != want {
+		t.Errorf("the log of %s has %d records (%v), want %d", run, len(got), err, want)
+	}
+}
+
 // everyEntry returns a log with an entry of each basic type and unusual characters.
 func everyEntry() []journal.Entry {
 	state, odd := "opaque\x00\xff{}", "a\x00b \u2028 \U0001F9F8 <&> "+strings.Repeat("long", 50_000)
@@ -126,9 +133,7 @@ func testRoundTrip(t *testing.T, store journal.Store) {
 			}
 		}
 	}
-	if got, err := store.Read(t.Context(), "nobody", 0); err != nil || len(got) > 0 {
-		t.Errorf("a run that is not there has %d records (%v)", len(got), err)
-	}
+	checkLength(t, store, "nobody", 0)
 }
 
 func testExpectedSeq(t *testing.T, store journal.Store) {
@@ -163,9 +168,7 @@ func testExpectedSeq(t *testing.T, store journal.Store) {
 		}
 	}
 	testfail.Note(t, store.Append(t.Context(), "run", 2, nil), "empty append:")
-	if got, err := store.Read(t.Context(), "run", 0); err != nil || len(got) != 2 {
-		t.Errorf("the log has %d records (%v)", len(got), err)
-	}
+	checkLength(t, store, "run", 2)
 	write(t, store, "run", 2, journal.RunContinued{}, journal.RunContinued{})
 }
 
@@ -182,13 +185,12 @@ func testRacingAppends(t *testing.T, store journal.Store) {
 					entry = started(fmt.Sprint(owner))
 				}
 				err := store.Append(t.Context(), "run", 2*round, Numbered("run", 2*round, entry, journal.RunContinued{Owner: fmt.Sprint(owner)}))
-				var conflict *journal.Conflict
 				mu.Lock()
 				defer mu.Unlock()
-				switch {
+				switch conflict, ok := errors.AsType[*journal.Conflict](err); {
 				case err == nil:
 					won++
-				case errors.As(err, &conflict) && conflict.Actual == 2*round+2:
+				case ok && conflict.Actual == 2*round+2:
 					lost++
 				default:
 					t.Error(err)
@@ -200,9 +202,7 @@ func testRacingAppends(t *testing.T, store journal.Store) {
 			t.Errorf("round %d: %d won and %d lost", round, won, lost)
 		}
 	}
-	if got, err := store.Read(t.Context(), "run", 0); err != nil || len(got) != 2*rounds {
-		t.Errorf("the log has %d records (%v)", len(got), err)
-	}
+	checkLength(t, store, "run", 2*rounds)
 }
 
 func testConcurrentRuns(t *testing.T, store journal.Store) {
@@ -227,10 +227,7 @@ func testConcurrentRuns(t *testing.T, store journal.Store) {
 	}
 	writing.Wait()
 	for run := range runs {
-		got, err := store.Read(t.Context(), fmt.Sprint("run", run), 0)
-		if err != nil || len(got) != records {
-			t.Errorf("run %d has %d records (%v)", run, len(got), err)
-		}
+		checkLength(t, store, fmt.Sprint("run", run), records)
 	}
 }
 
@@ -243,9 +240,7 @@ func testCancelledContext(t *testing.T, store journal.Store) {
 	if _, err := store.Read(ctx, "run", 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("a read got %v", err)
 	}
-	if got, err := store.Read(t.Context(), "run", 0); err != nil || len(got) > 0 {
-		t.Errorf("the log has %d records (%v)", len(got), err)
-	}
+	checkLength(t, store, "run", 0)
 	// An append that is cancelled in flight writes all of its records or none.
 	for i := range 50 {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -339,7 +334,7 @@ func testOrphans(t *testing.T, store journal.Store) {
 	wants := func(name string, now time.Time, want ...string) {
 		t.Helper()
 		found, err := store.Orphans(t.Context(), now, 100)
-		if got := orphansOf(found); err != nil || !slices.Equal(got, append([]string(nil), want...)) {
+		if got := orphansOf(found); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %v (%v), want %v", name, got, err, want)
 		}
 	}
@@ -351,7 +346,7 @@ func testOrphans(t *testing.T, store journal.Store) {
 	}
 	renew := func(owner string, lease time.Duration, want ...string) {
 		t.Helper()
-		if got, err := store.Renew(t.Context(), owner, lease); err != nil || !slices.Equal(got, append([]string(nil), want...)) {
+		if got, err := store.Renew(t.Context(), owner, lease); err != nil || !slices.Equal(got, want) {
 			t.Errorf("Renew(%s) = %v (%v), want %v", owner, got, err, want)
 		}
 	}

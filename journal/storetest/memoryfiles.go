@@ -32,11 +32,6 @@ func memoryChange(key journal.MemoryKey, replaces, content string) journal.Memor
 	return journal.MemoryChange{MemoryFile: memories.NewFile(key, []byte(content), labels, "run", noon), Replaces: replaces}
 }
 
-func isMemoryConflict(err error) bool {
-	_, conflict := errors.AsType[*journal.MemoryConflict](err)
-	return conflict
-}
-
 func memoryFiles(t *testing.T, store journal.Store) {
 	files, ctx := memoryOf(t, store), t.Context()
 	bob, acme := messages.Scope{Tenant: "acme", Principal: "bob"}, messages.Scope{Tenant: "acme"}
@@ -69,7 +64,7 @@ func memoryFiles(t *testing.T, store journal.Store) {
 		t.Errorf("MemoryUsage = %d, %d, %v; want 4 files with 6 bytes", count, size, err)
 	}
 	for _, replaces := range []string{"", "outdated"} {
-		if err := files.ChangeMemory(ctx, memoryChange(memoryKey, replaces, "new")); !isMemoryConflict(err) {
+		if err := files.ChangeMemory(ctx, memoryChange(memoryKey, replaces, "new")); !memories.IsConflict(err) {
 			t.Errorf("ChangeMemory of version %q = %v, want a conflict", replaces, err)
 		}
 	}
@@ -100,9 +95,7 @@ func memoryCommitsWithRecord(t *testing.T, store journal.Store) {
 		if err != nil || (file == nil) != (content == "") || file != nil && string(file.Content) != content {
 			t.Errorf("MemoryFile = %+v, %v; want %q", file, err, content)
 		}
-		if log, err := store.Read(ctx, "run", 0); len(log) != records || err != nil {
-			t.Errorf("Read = %d records, %v; want %d", len(log), err, records)
-		}
+		checkLength(t, store, "run", records)
 	}
 	write(t, store, "run", 0, started("p"))
 	first := memoryChange(memoryKey, "", "one")
@@ -110,7 +103,7 @@ func memoryCommitsWithRecord(t *testing.T, store journal.Store) {
 	testfail.On(t, outcomes(1, first, second))
 	check("two", 3)
 	third := memoryChange(memoryKey, second.Version, "three")
-	if err := outcomes(3, third, second); !isMemoryConflict(err) {
+	if err := outcomes(3, third, second); !memories.IsConflict(err) {
 		t.Errorf("Append with an outdated version = %v, want a memory conflict", err)
 	}
 	if _, conflict := errors.AsType[*journal.Conflict](outcomes(2, third)); !conflict {
@@ -152,7 +145,7 @@ func concurrentMemoryEdits(t *testing.T, first, second journal.Store) {
 				}
 				if err == nil {
 					seq++
-				} else if !isMemoryConflict(err) {
+				} else if !memories.IsConflict(err) {
 					t.Error(err)
 					return
 				}

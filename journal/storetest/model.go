@@ -3,7 +3,6 @@ package storetest
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"testing"
 
@@ -108,6 +107,6 @@ func (m *storeModel) list(t *rapid.T) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("of %d logs %v are listed, want %v", len(slices.Collect(maps.Keys(m.logs))), got, want)
+		t.Fatalf("of %d logs %v are listed, want %v", len(m.logs), got, want)
 	}
 }

@@ -17,7 +17,6 @@ func schedules(t *testing.T, plain journal.Store) {
 	if store == nil {
 		t.Skip("the store has no schedules")
 	}
-	ann := messages.Scope{Tenant: "acme", Principal: "ann"}
 	put := func(id string, scope messages.Scope, revision int64, due time.Time) error {
 		return store.PutSchedule(ctx, journal.StoredSchedule{ID: id, Scope: scope, Revision: revision, DueAt: due, Body: []byte(id)})
 	}
@@ -36,12 +35,10 @@ func schedules(t *testing.T, plain journal.Store) {
 		}
 		expect("the schedules of "+scope.String(), ids, err, want...)
 	}
-	if err := errors.Join(
+	testfail.On(t, errors.Join(
 		put("a", ann, 1, time.Time{}), put("a", ann, 2, now), put("b", messages.Scope{Tenant: "acme", Principal: "bob"}, 1, now.Add(-time.Hour)),
 		put("c", ann, 1, time.Time{}), put("d", messages.Scope{Tenant: "globex", Principal: "ann"}, 1, now.Add(time.Second)),
-	); err != nil {
-		t.Fatal(err)
-	}
+	))
 	for _, err := range []error{put("a", ann, 1, now), put("a", ann, 2, now), put("a", ann, 4, now), put("missing", ann, 2, now)} {
 		if !errors.Is(err, journal.ErrScheduleChanged) {
 			t.Errorf("a write of the wrong revision returned %v", err)

@@ -2,7 +2,6 @@ package postgrestest
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,16 +30,9 @@ func (s *Server) PgBouncer() func(url string) string {
 	} {
 		testfail.On(s.tb, os.WriteFile(path, []byte(content), 0o644))
 	}
-	s.tb.Cleanup(func() {
-		if pooler.running != nil {
-			pooler.Crash()
-		}
-		if s.tb.Failed() {
-			s.tb.Logf("PgBouncer printed:\n%s", pooler.output.String())
-		}
-	})
+	pooler.stopAtEnd("PgBouncer")
 	pooler.start(strings.Replace(superviseScript, "-QUIT", "-KILL", 1), pooler.command("pgbouncer", config))
-	return strings.NewReplacer(net.JoinHostPort(s.host, fmt.Sprint(s.port)), net.JoinHostPort(s.host, fmt.Sprint(pooler.port))).Replace
+	return strings.NewReplacer(s.address(), pooler.address()).Replace
 }
 
 // poolerConfig configures PgBouncer. Round robin gives consecutive transactions different sessions, which

@@ -71,15 +71,8 @@ func StartAt(tb testing.TB, host string) *Server {
 	data, err := os.MkdirTemp("", "postgrestest")
 	testfail.On(tb, err)
 	s := &Server{tb: tb, programs: programs, data: filepath.Join(data, "data"), host: host, port: int(testenv.ReservePort(tb, host).Port())}
-	tb.Cleanup(func() {
-		if s.running != nil {
-			s.Crash()
-		}
-		testfail.Note(tb, os.RemoveAll(data))
-		if tb.Failed() {
-			tb.Logf("PostgreSQL printed:\n%s", s.output.String())
-		}
-	})
+	tb.Cleanup(func() { testfail.Note(tb, os.RemoveAll(data)) })
+	s.stopAtEnd("PostgreSQL")
 	s.initialize(data)
 	s.Resume()
 	return s
@@ -227,8 +220,19 @@ func (s *Server) Count(database, query string) (n int) {
 }
 
 func (s *Server) url(database string) string {
-	return (&url.URL{
-		Scheme: "postgres", User: url.UserPassword(User, Password),
-		Host: net.JoinHostPort(s.host, fmt.Sprint(s.port)), Path: "/" + database,
-	}).String()
+	return (&url.URL{Scheme: "postgres", User: url.UserPassword(User, Password), Host: s.address(), Path: "/" + database}).String()
+}
+
+func (s *Server) address() string { return net.JoinHostPort(s.host, fmt.Sprint(s.port)) }
+
+// stopAtEnd stops the server when the test ends, and logs its output if the test has failed.
+func (s *Server) stopAtEnd(name string) {
+	s.tb.Cleanup(func() {
+		if s.running != nil {
+			s.Crash()
+		}
+		if s.tb.Failed() {
+			s.tb.Logf("%s printed:\n%s", name, s.output.String())
+		}
+	})
 }

@@ -2,8 +2,6 @@ package postgrestest
 
 import (
 	"fmt"
-	"net"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -31,26 +29,15 @@ func (s *Server) Standby() *Standby {
 		s.appendHBA("host replication all all scram-sha-256\n")
 		s.Do("postgres", "SELECT pg_reload_conf()")
 	}
-	command := s.command("pg_basebackup", "--dbname="+s.url("postgres"), "--pgdata="+copied.data, "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
-	if output, err := exec.CommandContext(s.tb.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
-		s.tb.Fatalf("pg_basebackup: %v: %s", err, output)
-	}
-	s.tb.Cleanup(func() {
-		if copied.running != nil {
-			copied.Crash()
-		}
-		if s.tb.Failed() {
-			s.tb.Logf("The standby printed:\n%s", copied.output.String())
-		}
-	})
+	s.run(s.command("pg_basebackup", "--dbname="+s.url("postgres"), "--pgdata="+copied.data, "--write-recovery-conf", "--checkpoint=fast", "--no-sync")...)
+	copied.stopAtEnd("The standby")
 	copied.Resume()
 	return &Standby{copied, s}
 }
 
 // Both converts a URL of the primary to one that names both servers, so that a client uses the writable one.
 func (s *Standby) Both(url string) string {
-	primary := net.JoinHostPort(s.primary.host, fmt.Sprint(s.primary.port))
-	return strings.Replace(url, primary, primary+","+net.JoinHostPort(s.host, fmt.Sprint(s.port)), 1)
+	return strings.Replace(url, s.primary.address(), s.primary.address()+","+s.address(), 1)
 }
 
 // Disconnect waits until the standby has the primary's commits so far, and then stops replication.
@@ -82,7 +69,7 @@ func (s *Standby) SwitchOver() (address string) {
 		WHERE backend_type = 'client backend' AND xact_start < to_timestamp(%[1]d / 1000.0))`, since))
 	s.Disconnect()
 	s.Promote()
-	return net.JoinHostPort(s.host, fmt.Sprint(s.port))
+	return s.address()
 }
 
 // until waits for a SQL condition.

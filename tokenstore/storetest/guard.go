@@ -19,36 +19,29 @@ var fence = tokenstore.Key{
 
 func testGuards(t *testing.T, store tokenstore.Store) {
 	ctx := testContext(t)
-	wantConflict := func(scenario string, key tokenstore.Key, have, actual uint64, err error) {
-		t.Helper()
-		var conflict *tokenstore.Conflict
-		if !errors.As(err, &conflict) || *conflict != (tokenstore.Conflict{Key: key, Have: have, Actual: actual}) {
-			t.Errorf("%s: got %v", scenario, err)
-		}
-	}
 	none := tokenstore.Guard{Key: fence}
 	first, err := store.Swap(ctx, grant, 0, []byte("one"), none)
 	testfail.On(t, err, "Swap guarded by a record's absence:")
 	_, err = store.Swap(ctx, grant, first, []byte("x"), tokenstore.Guard{Key: fence, Version: first})
-	wantConflict("missing guard record", fence, first, 0, err)
-	wantConflict("Delete with a missing guard record", fence, first, 0, store.Delete(ctx, grant, first, tokenstore.Guard{Key: fence, Version: first}))
+	checkConflict(t, "missing guard record", fence, first, 0, err)
+	checkConflict(t, "Delete with a missing guard record", fence, first, 0, store.Delete(ctx, grant, first, tokenstore.Guard{Key: fence, Version: first}))
 	owned := swap(t, store, fence, 0, "first owner")
 	_, err = store.Swap(ctx, grant, first, []byte("x"), none)
-	wantConflict("guard record was created", fence, 0, owned, err)
+	checkConflict(t, "guard record was created", fence, 0, owned, err)
 	held := tokenstore.Guard{Key: fence, Version: owned}
 	second, err := store.Swap(ctx, grant, first, []byte("two"), held, tokenstore.Guard{Key: grant, Version: first})
 	if err != nil || second <= owned {
 		t.Fatalf("Swap with valid guards = %d, %v", second, err)
 	}
 	_, err = store.Swap(ctx, grant, first, []byte("x"), none)
-	wantConflict("the record's own version comes first", grant, first, second, err)
+	checkConflict(t, "the record's own version comes first", grant, first, second, err)
 	_, err = store.Swap(ctx, grant, second, []byte("x"), held, tokenstore.Guard{Key: grant, Version: first})
-	wantConflict("the second of two guards", grant, first, second, err)
+	checkConflict(t, "the second of two guards", grant, first, second, err)
 	checkRecord(t, store, fence, owned, "first owner")
 	next := swap(t, store, fence, owned, "second owner")
 	_, err = store.Swap(ctx, grant, second, []byte("x"), held)
-	wantConflict("replaced owner", fence, owned, next, err)
-	wantConflict("Delete by a replaced owner", fence, owned, next, store.Delete(ctx, grant, 0, held))
+	checkConflict(t, "replaced owner", fence, owned, next, err)
+	checkConflict(t, "Delete by a replaced owner", fence, owned, next, store.Delete(ctx, grant, 0, held))
 	checkRecord(t, store, grant, second, "two")
 	testfail.Note(t, store.Delete(ctx, grant, second, tokenstore.Guard{Key: fence, Version: next}), "Delete by the new owner:")
 	checkRecord(t, store, grant, 0, "")
@@ -94,8 +87,7 @@ func testFencing(t *testing.T, store tokenstore.Store) {
 						}
 					}
 				}
-				var conflict *tokenstore.Conflict
-				if !errors.As(err, &conflict) {
+				if _, conflict := errors.AsType[*tokenstore.Conflict](err); !conflict {
 					t.Errorf("an owner got %v", err)
 					return
 				}

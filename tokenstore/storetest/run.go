@@ -75,6 +75,14 @@ func checkRecord(t *testing.T, store tokenstore.Store, key tokenstore.Key, versi
 	}
 }
 
+func checkConflict(t *testing.T, what string, key tokenstore.Key, have, actual uint64, err error) {
+	t.Helper()
+	want := tokenstore.Conflict{Key: key, Have: have, Actual: actual}
+	if conflict, ok := errors.AsType[*tokenstore.Conflict](err); !ok || *conflict != want {
+		t.Errorf("%s: got %v, want %v", what, err, &want)
+	}
+}
+
 func testReadWrite(t *testing.T, store tokenstore.Store) {
 	checkRecord(t, store, grant, 0, "")
 	first := swap(t, store, grant, 0, "one")
@@ -97,26 +105,19 @@ func testReadWrite(t *testing.T, store tokenstore.Store) {
 
 func testConflicts(t *testing.T, store tokenstore.Store) {
 	ctx := testContext(t)
-	wantConflict := func(have, actual uint64, err error) {
-		t.Helper()
-		var conflict *tokenstore.Conflict
-		if !errors.As(err, &conflict) || *conflict != (tokenstore.Conflict{Key: grant, Have: have, Actual: actual}) {
-			t.Errorf("change of version %d, actual %d = %v, want Conflict", have, actual, err)
-		}
-	}
 	_, err := store.Swap(ctx, grant, 7, []byte("x"))
-	wantConflict(7, 0, err)
+	checkConflict(t, "Swap", grant, 7, 0, err)
 	first := swap(t, store, grant, 0, "one")
 	for _, have := range []uint64{0, first + 1, 1 << 62, 1<<64 - 1} {
 		_, err = store.Swap(ctx, grant, have, []byte("x"))
-		wantConflict(have, first, err)
+		checkConflict(t, "Swap", grant, have, first, err)
 	}
-	wantConflict(first+1, first, store.Delete(ctx, grant, first+1))
+	checkConflict(t, "Delete", grant, first+1, first, store.Delete(ctx, grant, first+1))
 	checkRecord(t, store, grant, first, "one")
 	second := swap(t, store, grant, first, "two")
 	_, err = store.Swap(ctx, grant, first, []byte("x"))
-	wantConflict(first, second, err)
-	wantConflict(first, second, store.Delete(ctx, grant, first))
+	checkConflict(t, "Swap", grant, first, second, err)
+	checkConflict(t, "Delete", grant, first, second, store.Delete(ctx, grant, first))
 	checkRecord(t, store, grant, second, "two")
 	testfail.Note(t, store.Delete(ctx, grant, 0), "Delete of any version:")
 	checkRecord(t, store, grant, 0, "")
@@ -161,8 +162,7 @@ func increment(ctx context.Context, store tokenstore.Store) error {
 			}
 		}
 		_, err = store.Swap(ctx, grant, have.Version, strconv.AppendInt(nil, int64(count+1), 10))
-		var conflict *tokenstore.Conflict
-		if !errors.As(err, &conflict) {
+		if _, conflict := errors.AsType[*tokenstore.Conflict](err); !conflict {
 			return err
 		}
 	}
@@ -196,13 +196,12 @@ func testConcurrentCreates(t *testing.T, store tokenstore.Store) {
 	for range 8 {
 		working.Go(func() {
 			version, err := store.Swap(ctx, grant, 0, []byte("x"))
-			var conflict *tokenstore.Conflict
-			switch {
+			switch conflict, ok := errors.AsType[*tokenstore.Conflict](err); {
 			case err == nil:
 				mu.Lock()
 				won = append(won, version)
 				mu.Unlock()
-			case !errors.As(err, &conflict) || conflict.Actual == 0:
+			case !ok || conflict.Actual == 0:
 				t.Errorf("a loser got %v", err)
 			}
 		})

@@ -112,14 +112,10 @@ func testUnusualNames(t *testing.T, open func() membership.Leases) {
 	for _, name := range []string{"a", "A", "a/b", "a/", "/", "größe", "工具", `quo"ted`, "a b", "%", "..", strings.Repeat("x", 1000)} {
 		want = append(want, join(t, store, named(name), long))
 	}
-	if got := list(t, store); !slices.Equal(got, want) {
-		t.Errorf("the members are %+v, want %+v", got, want)
-	}
+	checkMembers(t, store, want...)
 	for i, one := range want {
 		testfail.On(t, store.Leave(testContext(t), one.ID))
-		if got := list(t, store); !slices.Equal(got, want[i+1:]) {
-			t.Errorf("after %q has left, the members are %+v", one.Node, got)
-		}
+		checkMembers(t, store, want[i+1:]...)
 	}
 }
 
@@ -136,9 +132,7 @@ func testCancellation(t *testing.T, open func() membership.Leases) {
 			t.Errorf("a cancelled call got %v", err)
 		}
 	}
-	if got := list(t, store); !slices.Equal(got, []membership.Member{a}) {
-		t.Errorf("the members are %+v", got)
-	}
+	checkMembers(t, store, a)
 }
 
 func testClosed(t *testing.T, open func() membership.Leases) {
@@ -157,9 +151,7 @@ func testClosed(t *testing.T, open func() membership.Leases) {
 			t.Errorf("call after Close = %v, want ErrClosed", err)
 		}
 	}
-	if got := list(t, open()); !slices.Equal(got, []membership.Member{a}) {
-		t.Errorf("after a node closed its store the members are %+v", got)
-	}
+	checkMembers(t, open(), a)
 }
 
 func testCloseInUse(t *testing.T, open func() membership.Leases) {

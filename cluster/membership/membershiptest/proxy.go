@@ -20,7 +20,6 @@ type proxy struct {
 	open chan struct{}
 	// severed makes new connections close immediately.
 	severed     bool
-	ended       bool
 	connections map[net.Conn]bool
 }
 
@@ -31,9 +30,8 @@ func newProxy(t *testing.T, address string) (*proxy, string) {
 	testfail.On(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	testfail.On(t, err)
-	open := make(chan struct{})
-	close(open)
-	l := &proxy{listener: listener, target: at.Host, open: open, connections: map[net.Conn]bool{}}
+	l := &proxy{listener: listener, target: at.Host, open: make(chan struct{}), connections: map[net.Conn]bool{}}
+	l.resume()
 	l.forwarding.Go(l.serve)
 	t.Cleanup(l.close)
 	at.Host = listener.Addr().String()
@@ -63,11 +61,11 @@ func (l *proxy) serve() {
 	}
 }
 
-// track registers a connection. It closes the connection and returns false if the proxy is severed or closed.
+// track registers a connection. It closes the connection and returns false if the proxy is severed.
 func (l *proxy) track(connection net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.severed || l.ended {
+	if l.severed {
 		_ = connection.Close()
 		return false
 	}
@@ -120,10 +118,6 @@ func (l *proxy) sever() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.severed = true
-	l.breakAll()
-}
-
-func (l *proxy) breakAll() {
 	for connection := range l.connections {
 		_ = connection.Close()
 	}
@@ -133,9 +127,6 @@ func (l *proxy) breakAll() {
 func (l *proxy) close() {
 	_ = l.listener.Close()
 	l.resume()
-	l.mu.Lock()
-	l.ended = true
-	l.breakAll()
-	l.mu.Unlock()
+	l.sever()
 	l.forwarding.Wait()
 }

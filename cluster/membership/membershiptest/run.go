@@ -103,16 +103,23 @@ func awaitGone(t *testing.T, store membership.Leases, id string) {
 	})
 }
 
-func isLost(err error, id string) bool {
-	lost, ok := errors.AsType[*membership.Lost](err)
-	return ok && lost.ID == id
+func checkMembers(t *testing.T, store membership.Leases, want ...membership.Member) {
+	t.Helper()
+	if got := list(t, store); !slices.Equal(got, want) {
+		t.Errorf("the members are %+v, want %+v", got, want)
+	}
+}
+
+func checkLost(t *testing.T, call string, err error, id string) {
+	t.Helper()
+	if lost, ok := errors.AsType[*membership.Lost](err); !ok || lost.ID != id {
+		t.Errorf("%s = %v, want Lost", call, err)
+	}
 }
 
 func testJoin(t *testing.T, open func() membership.Leases) {
 	first, second := open(), open()
-	if members := list(t, first); len(members) != 0 {
-		t.Errorf("an empty cluster has %v", members)
-	}
+	checkMembers(t, first)
 	asked := named("a")
 	asked.Epoch, asked.Draining, asked.Joined = 77, true, time.Unix(1, 0)
 	a := join(t, first, asked, long)
@@ -128,9 +135,7 @@ func testJoin(t *testing.T, open func() membership.Leases) {
 	}
 	all := []membership.Member{a, b, c}
 	for _, store := range []membership.Leases{first, second, open()} {
-		if got := list(t, store); !slices.Equal(got, all) {
-			t.Errorf("the members are %+v, want %+v", got, all)
-		}
+		checkMembers(t, store, all...)
 	}
 	if got, err := first.Renew(testContext(t), b.ID, long); err != nil || !slices.Equal(got, all) {
 		t.Errorf("Renew = %+v, %v, want %+v", got, err, all)
@@ -153,9 +158,7 @@ func testUniqueNames(t *testing.T, open func() membership.Leases) {
 	other := named("b")
 	other.ID = a.ID
 	refused(other)
-	if got := list(t, store); !slices.Equal(got, []membership.Member{a}) {
-		t.Errorf("after joins that failed the members are %+v", got)
-	}
+	checkMembers(t, store, a)
 	testfail.On(t, store.Leave(testContext(t), a.ID))
 	b := join(t, store, next, short)
 	awaitGone(t, store, b.ID)
@@ -195,9 +198,7 @@ func testRepeatedJoin(t *testing.T, open func() membership.Leases) {
 	if second := join(t, open(), named("a"), long); second != first {
 		t.Errorf("it joined as %+v, and again as %+v", first, second)
 	}
-	if got := list(t, store); !slices.Equal(got, []membership.Member{first}) {
-		t.Errorf("the members are %+v", got)
-	}
+	checkMembers(t, store, first)
 }
 
 func testRenew(t *testing.T, open func() membership.Leases) {
@@ -212,9 +213,8 @@ func testRenew(t *testing.T, open func() membership.Leases) {
 		}
 		return len(got) == 1
 	})
-	if _, err := store.Renew(testContext(t), b.ID, short); !isLost(err, b.ID) {
-		t.Errorf("Renew after expiry = %v, want Lost", err)
-	}
+	_, err := store.Renew(testContext(t), b.ID, short)
+	checkLost(t, "Renew after expiry", err, b.ID)
 	awaitGone(t, store, a.ID)
 	if lasted := time.Since(sent); lasted < short-clockSkew {
 		t.Errorf("a lease of %v expired %v after a renewal was sent", short, lasted)
@@ -225,19 +225,13 @@ func testExpiry(t *testing.T, open func() membership.Leases) {
 	store := open()
 	a := join(t, store, named("a"), short)
 	awaitGone(t, store, a.ID)
-	if _, err := store.Renew(testContext(t), a.ID, long); !isLost(err, a.ID) {
-		t.Errorf("Renew after expiry = %v, want Lost", err)
-	}
-	if err := store.Drain(testContext(t), a.ID); !isLost(err, a.ID) {
-		t.Errorf("Drain after expiry = %v, want Lost", err)
-	}
+	_, err := store.Renew(testContext(t), a.ID, long)
+	checkLost(t, "Renew after expiry", err, a.ID)
+	checkLost(t, "Drain after expiry", store.Drain(testContext(t), a.ID), a.ID)
 	testfail.Note(t, store.Leave(testContext(t), a.ID), "Leave after expiry:")
-	if _, err := store.Renew(testContext(t), "nobody", long); !isLost(err, "nobody") {
-		t.Errorf("Renew of an unknown ID = %v, want Lost", err)
-	}
-	if got := list(t, store); len(got) != 0 {
-		t.Errorf("the members are %+v", got)
-	}
+	_, err = store.Renew(testContext(t), "nobody", long)
+	checkLost(t, "Renew of an unknown ID", err, "nobody")
+	checkMembers(t, store)
 	if _, ok := store.(membership.Rejoinable); !ok {
 		return
 	}
@@ -254,9 +248,7 @@ func testDrain(t *testing.T, open func() membership.Leases) {
 	}
 	a.Draining = true
 	want := []membership.Member{a, b}
-	if got := list(t, store); !slices.Equal(got, want) {
-		t.Errorf("the members are %+v, want %+v", got, want)
-	}
+	checkMembers(t, store, want...)
 	if got, err := store.Renew(testContext(t), a.ID, long); err != nil || !slices.Equal(got, want) {
 		t.Errorf("Renew = %+v, %v, want %+v", got, err, want)
 	}
@@ -267,11 +259,8 @@ func testLeave(t *testing.T, open func() membership.Leases) {
 	a, b := join(t, store, named("a"), long), join(t, store, named("b"), long)
 	for range 2 {
 		testfail.On(t, store.Leave(testContext(t), a.ID))
-		if got := list(t, open()); !slices.Equal(got, []membership.Member{b}) {
-			t.Errorf("the members are %+v", got)
-		}
+		checkMembers(t, open(), b)
 	}
-	if _, err := store.Renew(testContext(t), a.ID, long); !isLost(err, a.ID) {
-		t.Errorf("Renew after Leave = %v, want Lost", err)
-	}
+	_, err := store.Renew(testContext(t), a.ID, long)
+	checkLost(t, "Renew after Leave", err, a.ID)
 }
