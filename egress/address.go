@@ -2,6 +2,7 @@ package egress
 
 import (
 	"net/netip"
+	"slices"
 
 	"code.dny.dev/ssrf"
 )
@@ -85,13 +86,9 @@ func embedded(address netip.Addr) (inner netip.Addr, form string) {
 
 // describeAddress classifies an address for error messages only.
 func describeAddress(address netip.Addr) string {
-	for _, known := range metadata {
-		if address == known {
-			return "a cloud metadata address"
-		}
-	}
-	_, form := embedded(address)
-	switch {
+	switch _, form := embedded(address); {
+	case slices.Contains(metadata, address):
+		return "a cloud metadata address"
 	case form != "":
 		return form
 	case address.IsLoopback():

@@ -140,11 +140,7 @@ func isDomain(name string) bool {
 }
 
 func notInLabel(r rune) bool {
-	switch {
-	case 'a' <= r && r <= 'z', '0' <= r && r <= '9', r == '-', r == '_':
-		return false
-	}
-	return true
+	return (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' && r != '_'
 }
 
 // host is the host of a URL or a host rule. The name of a wildcard rule starts with a dot.

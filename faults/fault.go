@@ -2,6 +2,7 @@ package faults
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -171,14 +172,10 @@ func (w What) locations() []string {
 // check returns an error if the fault is invalid or could never trigger.
 func (f Fault) check() error {
 	lasts := f.What == Delay || f.What == Slow || f.What == Jump || f.What == Outage
-	known := false
-	for _, place := range f.What.locations() {
-		known = known || place == f.Where
-	}
 	switch {
 	case f.What.locations() == nil:
 		return fmt.Errorf("%q: unknown fault %q", f, f.What)
-	case !known:
+	case !slices.Contains(f.What.locations(), f.Where):
 		return fmt.Errorf("%q: this fault applies only to %v", f, f.What.locations())
 	case f.On == "" || strings.ContainsAny(f.On, " \n"):
 		return fmt.Errorf("%q has no message type or operation", f)

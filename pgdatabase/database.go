@@ -303,10 +303,7 @@ func IsRefusal(err error) bool {
 }
 
 // IsTaken reports whether err is a unique constraint violation.
-func IsTaken(err error) bool {
-	pgErr, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && pgErr.Code == "23505"
-}
+func IsTaken(err error) bool { return sqlState(err) == "23505" }
 
 // errorSuffix formats err as the suffix of an error message. The driver's own messages span several lines and
 // contain user names.

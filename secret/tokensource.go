@@ -13,7 +13,6 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -55,7 +54,7 @@ func (s *TokenSources) Delete(scope messages.Scope, name string) {
 func (s *TokenSources) Resolve(ctx context.Context, scope messages.Scope, name string) (Credential, error) {
 	found, ok := s.sources.Load(tokenSourceKey{scope, name})
 	if !ok {
-		return Credential{}, failure.New(failure.KindCredentialNotFound, fmt.Sprintf("no credential named %s is known for %s", secretname.Quote(name), scope), nil)
+		return Credential{}, notFound(scope, name)
 	}
 	source := found.(*tokenSource)
 	token, err := source.token(ctx)

@@ -107,8 +107,7 @@ func (s *sealed) url(ctx context.Context, key Key) (string, error) {
 		return key.URL, nil // it was deleted since it was listed
 	}
 	url, _, err := s.open(key, record.Value)
-	var unreadable *Unreadable
-	if errors.As(err, &unreadable) {
+	if _, unreadable := errors.AsType[*Unreadable](err); unreadable {
 		return key.URL, nil
 	}
 	return url, err
