@@ -33,8 +33,7 @@ func (c *toolCall) isContinuation() bool {
 
 // requestState returns the Run and the sequence number of the prompt that a repeated call answers.
 func (c *toolCall) requestState() (runID string, seen int64, err error) {
-	token, _ := rawjson.String(c.message.RequestState)
-	runID, last, _ := strings.Cut(token, "/")
+	runID, last, _ := strings.Cut(rawjson.Text(c.message.RequestState), "/")
 	if seen, err = strconv.ParseInt(last, 10, 64); err != nil || seen <= 0 {
 		return "", 0, errForeignState
 	}
@@ -78,9 +77,9 @@ func (c *toolCall) decide(ctx context.Context, p *prompt, responses []byte) erro
 		switch {
 		case wait.Input != nil:
 			d.Action, d.Answer, d.Relayed = waitkind.Answer, p.answer(wait.CallID, responses), true
-		case actionOf(responses, wait.CallID) == "accept" && service.May(waitkind.Approve, c.caller.Scope):
+		case rawjson.Text(responses, wait.CallID, "action") == "accept" && service.May(waitkind.Approve, c.caller.Scope):
 			// The form has no fields, so content such as {"amount":5} cannot apply.
-			if err := agentrun.DecodeFields(formContent(rawjson.Member(rawjson.Member(responses, wait.CallID), "content")), nil); err != nil {
+			if err := agentrun.DecodeFields(formContent(rawjson.Member(responses, wait.CallID, "content")), nil); err != nil {
 				return err
 			}
 			d.Action = waitkind.Approve

@@ -28,8 +28,7 @@ type question struct {
 }
 
 func (q question) isURL() bool {
-	mode, _ := rawjson.String(rawjson.Member(q.params, "mode"))
-	return mode == "url"
+	return rawjson.Text(q.params, "mode") == "url"
 }
 
 func newPrompt(runID string, seen int64, waits []journal.Suspended) *prompt {
@@ -74,12 +73,7 @@ func (p *prompt) inputRequired() []byte {
 }
 
 func (p *prompt) answeredBy(responses []byte) bool {
-	return !slices.ContainsFunc(p.questions, func(q question) bool { return actionOf(responses, q.key) == "" })
-}
-
-func actionOf(responses []byte, key string) string {
-	action, _ := rawjson.String(rawjson.Member(rawjson.Member(responses, key), "action"))
-	return action
+	return !slices.ContainsFunc(p.questions, func(q question) bool { return rawjson.Text(responses, q.key, "action") == "" })
 }
 
 // answer returns the responses to one call's questions in the strict form that a Run accepts.
@@ -90,9 +84,9 @@ func (p *prompt) answer(callID string, responses []byte) []byte {
 		if q.callID != callID {
 			continue
 		}
-		answer := mcpserver.Object{"action": actionOf(responses, q.key)}
+		answer := mcpserver.Object{"action": rawjson.Text(responses, q.key, "action")}
 		if answer["action"] == "accept" && !q.isURL() {
-			answer["content"] = formContent(rawjson.Member(rawjson.Member(responses, q.key), "content"))
+			answer["content"] = formContent(rawjson.Member(responses, q.key, "content"))
 		}
 		answers[q.key] = answer
 	}

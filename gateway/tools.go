@@ -43,7 +43,7 @@ func (v *clientRequest) initialize(ctx context.Context, m *mcpserver.Message) (_
 	if id != "" {
 		v.writer.Header().Set(mcpserver.SessionHeader, id)
 	}
-	requested, _ := rawjson.String(rawjson.Member(m.Params, "protocolVersion"))
+	requested := rawjson.Text(m.Params, "protocolVersion")
 	return v.completeHandshake(ctx, mcpserver.Object{"protocolVersion": mcpserver.Negotiate(requested), "serverInfo": v.serverInfo()})
 }
 

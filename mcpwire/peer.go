@@ -134,7 +134,7 @@ func (x *peerExchange) withContext() bool { return !x.message.Call.call.GetVerba
 
 // start gives the agent its task.
 func (x *peerExchange) start(ctx context.Context) ([]byte, *Fault) {
-	task, _ := rawjson.String(rawjson.Member(x.message.Call.arguments, "task"))
+	task := rawjson.Text(x.message.Call.arguments, "task")
 	if x.message.Name != toolcall.PeerTool || task == "" {
 		return nil, x.fault(ClassUnsent, failure.KindInvalidArguments, `was not called: its only tool is "ask", which requires the argument "task"`, false, nil)
 	}

@@ -17,7 +17,7 @@ func (s *Session) callResources(ctx context.Context, call *messages.CallTool, ar
 	if call.GetTool() == toolcall.ListResources {
 		return s.listResources(ctx, call, arguments)
 	}
-	uri, _ := rawjson.String(rawjson.Member(arguments, "uri"))
+	uri := rawjson.Text(arguments, "uri")
 	if uri == "" {
 		return nil, s.options.fault(ClassUnsent, failure.KindInvalidArguments, "was not called: uri must be a string and not empty", false, nil)
 	}

@@ -209,6 +209,5 @@ func versionOf(params []byte) string {
 	if json.Unmarshal(params, &wire) != nil {
 		return ""
 	}
-	version, _ := rawjson.String(wire.Meta[mcp.MetaKeyProtocolVersion])
-	return version
+	return rawjson.Text(wire.Meta[mcp.MetaKeyProtocolVersion])
 }

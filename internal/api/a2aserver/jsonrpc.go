@@ -86,7 +86,7 @@ func (c *Call) Waits() bool {
 	if c.legacy {
 		field, immediately = "blocking", "false"
 	}
-	return c.Streams() || c.method == "SendMessage" && string(rawjson.Member(rawjson.Member(c.params, "configuration"), field)) != immediately
+	return c.Streams() || c.method == "SendMessage" && string(rawjson.Member(c.params, "configuration", field)) != immediately
 }
 
 // Invoke calls a method that does not stream, and returns the response.
@@ -170,7 +170,7 @@ func (c *Call) decode(request any) error {
 	}
 	var data [][]byte
 	structured := len(params)
-	_ = rawjson.EachElement(rawjson.Member(rawjson.Member(params, "message"), "parts"), func(part []byte) { // Unmarshal reports a wrong type
+	_ = rawjson.EachElement(rawjson.Member(params, "message", "parts"), func(part []byte) { // Unmarshal reports a wrong type
 		file, value := contentOf(part)
 		if rawjson.FirstByte(file) == '"' {
 			structured -= len(file)
@@ -188,7 +188,7 @@ func (c *Call) decode(request any) error {
 	switch request := request.(type) {
 	case *a2a.ListTasksRequest:
 		// The SDK reads an unknown state as no filter at all.
-		if status, _ := rawjson.String(rawjson.Member(params, "status")); status != "" && status != request.Status.String() {
+		if status := rawjson.Text(params, "status"); status != "" && status != request.Status.String() {
 			return errorf(a2a.ErrInvalidParams, "status must be a state such as %s", a2a.TaskStateWorking)
 		}
 	case *a2a.SendMessageRequest:

@@ -64,10 +64,10 @@ func checkBase64(parts a2alegacy.ContentParts) error {
 
 // legacyContent returns the encoded file and data of a part. Either may be nil.
 func legacyContent(part []byte) (file, data []byte) {
-	if data = rawjson.Member(part, "data"); string(rawjson.Member(rawjson.Member(part, "metadata"), wrappedLabel)) == "true" {
+	if data = rawjson.Member(part, "data"); string(rawjson.Member(part, "metadata", wrappedLabel)) == "true" {
 		data = rawjson.Member(data, "value")
 	}
-	return rawjson.Member(rawjson.Member(part, "file"), "bytes"), data
+	return rawjson.Member(part, "file", "bytes"), data
 }
 
 // legacyResult returns a method's result in the form of A2A 0.3. It may modify result.

@@ -51,8 +51,7 @@ func (e *entry) id() string {
 	if e.raw == nil {
 		return e.added.ID
 	}
-	id, _ := rawjson.String(rawjson.Member(e.raw, "id"))
-	return id
+	return rawjson.Text(e.raw, "id")
 }
 
 // response returns the assistant message of a response, which it creates if necessary.
@@ -64,8 +63,7 @@ func (t *transcript) response(response chat.ID) *entry {
 		}
 		if e.raw != nil { // the client has a part of the response from an earlier stream
 			_ = json.Unmarshal(e.raw, &e.added) // Parse has decoded it before
-			text, _ := rawjson.String(e.added.Content)
-			e.raw, e.text = nil, []byte(text)
+			e.raw, e.text = nil, []byte(rawjson.Text(e.added.Content))
 		}
 		return e
 	}

@@ -179,8 +179,7 @@ func addCall(r *chat.Request, e *encoder, id chat.ID, p part) {
 	finished := strings.HasPrefix(p.State, "output-")
 	r.Known.Add(id, finished)
 	e.announced[id], e.stepCalls[id], e.unfinished[id] = true, true, !finished
-	approvalID, _ := rawjson.String(rawjson.Member(p.Approval, "id"))
-	if wait, ok := chat.ParseID(approvalID); ok && wait.Run == id.Run {
+	if wait, ok := chat.ParseID(rawjson.Text(p.Approval, "id")); ok && wait.Run == id.Run {
 		e.announced[wait] = true
 		if approved := rawjson.Member(p.Approval, "approved"); !rawjson.Absent(approved) {
 			e.denied[id] = string(approved) == "false"

@@ -358,14 +358,24 @@ func AppendMember(object []byte, name string, value []byte) []byte {
 	return append(append(AppendQuoted(object, name), ':'), value...)
 }
 
-// Member returns the last member of an object that has the given name, or nil.
-func Member(object []byte, name string) (found []byte) {
-	_ = EachMember(object, func(member, value []byte) { // other values have no members
-		if string(member) == name {
-			found = value
-		}
-	})
-	return found
+// Member returns the value at a path of member names, or nil. The last of several members with one name counts.
+func Member(value []byte, path ...string) []byte {
+	for _, name := range path {
+		object := value
+		value = nil
+		_ = EachMember(object, func(member, found []byte) { // other values have no members
+			if string(member) == name {
+				value = found
+			}
+		})
+	}
+	return value
+}
+
+// Text returns the string at a path of member names, or "".
+func Text(value []byte, path ...string) string {
+	text, _ := String(Member(value, path...))
+	return text
 }
 
 // TokenEnd returns the offset after the string or number that begins at start, or start+1 for any other byte.

@@ -36,8 +36,7 @@ func hasSpelledValue(data []byte) bool {
 	for at := 0; at < len(data); {
 		end := rawjson.TokenEnd(data, at)
 		if data[at] == '"' && strings.IndexByte(`{["-0123456789tfnTF \`, data[at+1]) >= 0 {
-			text, _ := rawjson.String(data[at:end])
-			if value, _ := spelled(text); value != nil {
+			if value, _ := spelled(rawjson.Text(data[at:end])); value != nil {
 				return true
 			}
 		}

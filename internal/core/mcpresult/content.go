@@ -261,8 +261,7 @@ func (b contentBlock) describe(what string, size int) string {
 	add("name: ", oneLine(b.name))
 	add("title: ", oneLine(b.title))
 	add("description: ", oneLine(b.description))
-	modified, _ := rawjson.String(rawjson.Member(b.annotations, "lastModified"))
-	add("last modified: ", excerpt(modified))
+	add("last modified: ", excerpt(rawjson.Text(b.annotations, "lastModified")))
 	return "[" + strings.Join(fields, ", ") + "]"
 }
 

@@ -22,8 +22,7 @@ func Names(tool, arguments, alias string) bool {
 	if narrow.CanBeOf(tool, alias) {
 		return true
 	}
-	named, _ := rawjson.String(rawjson.Member([]byte(arguments), "server"))
-	return named == alias || strings.Contains(arguments, narrow.Prefix(alias))
+	return rawjson.Text([]byte(arguments), "server") == alias || strings.Contains(arguments, narrow.Prefix(alias))
 }
 
 // ErrMalformedList is the cause of a failed listing whose response did not say which tools the server has.

@@ -20,10 +20,7 @@ const (
 )
 
 // ContextOf returns the context in the arguments of a call of a peer, or "".
-func ContextOf(arguments []byte) string {
-	id, _ := rawjson.String(rawjson.Member(arguments, "context"))
-	return id
-}
+func ContextOf(arguments []byte) string { return rawjson.Text(arguments, "context") }
 
 // ContextNote returns the last line of a peer's successful result, such as
 //
@@ -46,6 +43,5 @@ func CutContextNote(result string) (content, id string) {
 	if end < 0 || !hasPrefix || !hasSuffix || !rawjson.Valid([]byte(quoted)) {
 		return result, ""
 	}
-	id, _ = rawjson.String([]byte(quoted))
-	return result[:end], id
+	return result[:end], rawjson.Text([]byte(quoted))
 }

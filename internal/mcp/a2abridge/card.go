@@ -93,14 +93,14 @@ type agentInterface struct{ url, binding, version, tenant string }
 
 // eachInterface visits a card's interfaces: those under supportedInterfaces, and then those in the fields of A2A 0.3.
 func eachInterface(card []byte, visit func(agentInterface)) {
-	each(member(card, "supportedInterfaces"), func(one []byte) {
-		visit(agentInterface{text(one, "url"), text(one, "protocolBinding"), text(one, "protocolVersion"), text(one, "tenant")})
+	each(rawjson.Member(card, "supportedInterfaces"), func(one []byte) {
+		visit(agentInterface{rawjson.Text(one, "url"), rawjson.Text(one, "protocolBinding"), rawjson.Text(one, "protocolVersion"), rawjson.Text(one, "tenant")})
 	})
-	version := cmp.Or(text(card, "protocolVersion"), LegacyVersion)
-	if at := text(card, "url"); at != "" && strings.HasPrefix(version+".", LegacyVersion+".") {
-		visit(agentInterface{url: at, binding: cmp.Or(text(card, "preferredTransport"), bindingJSONRPC), version: version})
-		each(member(card, "additionalInterfaces"), func(one []byte) {
-			visit(agentInterface{url: text(one, "url"), binding: text(one, "transport"), version: version})
+	version := cmp.Or(rawjson.Text(card, "protocolVersion"), LegacyVersion)
+	if at := rawjson.Text(card, "url"); at != "" && strings.HasPrefix(version+".", LegacyVersion+".") {
+		visit(agentInterface{url: at, binding: cmp.Or(rawjson.Text(card, "preferredTransport"), bindingJSONRPC), version: version})
+		each(rawjson.Member(card, "additionalInterfaces"), func(one []byte) {
+			visit(agentInterface{url: rawjson.Text(one, "url"), binding: rawjson.Text(one, "transport"), version: version})
 		})
 	}
 }
@@ -140,7 +140,7 @@ func describe(card []byte) string {
 	var b strings.Builder
 	b.WriteString("Delegate a task to a remote agent and wait for its result.")
 	line := func(prefix string, of []byte) {
-		name, description := text(of, "name"), text(of, "description")
+		name, description := rawjson.Text(of, "name"), rawjson.Text(of, "description")
 		if name != "" && description != "" {
 			b.WriteString(prefix + name + ": " + description)
 		} else if either := cmp.Or(name, description); either != "" {
@@ -148,7 +148,7 @@ func describe(card []byte) string {
 		}
 	}
 	line("\n", card)
-	each(member(card, "skills"), func(skill []byte) { line("\n- ", skill) })
+	each(rawjson.Member(card, "skills"), func(skill []byte) { line("\n- ", skill) })
 	return b.String()
 }
 

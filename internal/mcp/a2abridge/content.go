@@ -30,12 +30,12 @@ func (c *content) add(parts []byte, separator string) {
 		pending.Reset()
 	}
 	each(parts, func(part []byte) {
-		if words := text(part, "text"); words != "" {
+		if words := rawjson.Text(part, "text"); words != "" {
 			if pending.Len() > 0 {
 				pending.WriteString(separator)
 			}
 			pending.WriteString(words)
-		} else if data := member(part, "data"); data != nil {
+		} else if data := rawjson.Member(part, "data"); data != nil {
 			flush()
 			c.data, c.dataParts = data, c.dataParts+1
 			c.addBlock(rawjson.ValidText(data))
@@ -64,9 +64,9 @@ func (c *content) addBlock(words string) {
 func plainText(parts []byte) string {
 	var words, data strings.Builder
 	each(parts, func(part []byte) {
-		if line := text(part, "text"); line != "" {
+		if line := rawjson.Text(part, "text"); line != "" {
 			words.WriteString(line + "\n")
-		} else if value := member(part, "data"); value != nil {
+		} else if value := rawjson.Member(part, "data"); value != nil {
 			data.WriteString(rawjson.ValidText(value) + "\n")
 		}
 	})
@@ -75,7 +75,7 @@ func plainText(parts []byte) string {
 
 // fileBlock returns the block for a part that holds a file or links to one, or nil. A link is not followed.
 func fileBlock(part []byte) object {
-	data, link, media, name := text(part, "raw"), text(part, "url"), text(part, "mediaType"), text(part, "filename")
+	data, link, media, name := rawjson.Text(part, "raw"), rawjson.Text(part, "url"), rawjson.Text(part, "mediaType"), rawjson.Text(part, "filename")
 	switch kind, _, _ := strings.Cut(media, "/"); {
 	case data != "" && (kind == "image" || kind == "audio"):
 		return object{"type": kind, "data": data, "mimeType": media}

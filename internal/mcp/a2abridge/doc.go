@@ -16,19 +16,5 @@ const (
 
 type object = map[string]any
 
-// member returns the value at a path of member names, or nil.
-func member(value []byte, path ...string) []byte {
-	for _, name := range path {
-		value = rawjson.Member(value, name)
-	}
-	return value
-}
-
-// text returns the string at a path of member names, or "".
-func text(value []byte, path ...string) string {
-	found, _ := rawjson.String(member(value, path...))
-	return found
-}
-
 // each visits the elements of an array. Any other value has none.
 func each(array []byte, visit func(element []byte)) { _ = rawjson.EachElement(array, visit) }

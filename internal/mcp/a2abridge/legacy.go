@@ -40,10 +40,10 @@ func (e Endpoint) UpgradeStarted(response []byte) []byte {
 	if !e.Legacy {
 		return response
 	}
-	task, message := member(response, "task"), member(response, "message")
-	if member(response, "status") != nil {
+	task, message := rawjson.Member(response, "task"), rawjson.Member(response, "message")
+	if rawjson.Member(response, "status") != nil {
 		task = response
-	} else if member(response, "parts") != nil {
+	} else if rawjson.Member(response, "parts") != nil {
 		message = response
 	}
 	return append(appendField(appendField([]byte{'{'}, "task", task, appendTask), "message", message, appendMessage), '}')
@@ -66,17 +66,17 @@ func appendSame(out, value []byte) []byte { return append(out, value...) }
 func openWith(out, from []byte, names ...string) []byte {
 	out = append(out, '{')
 	for _, name := range names {
-		out = appendField(out, name, member(from, name), appendSame)
+		out = appendField(out, name, rawjson.Member(from, name), appendSame)
 	}
 	return out
 }
 
 // either returns the first of two members that an object has.
 func either(of []byte, name, other string) []byte {
-	if value := member(of, name); !rawjson.Absent(value) {
+	if value := rawjson.Member(of, name); !rawjson.Absent(value) {
 		return value
 	}
-	return member(of, other)
+	return rawjson.Member(of, other)
 }
 
 // listOf returns the converter of an array whose elements are converted by convert.
@@ -92,48 +92,48 @@ func listOf(convert converter) converter {
 // "TASK_STATE_INPUT_REQUIRED".
 func constant(prefix string) converter {
 	return func(out, value []byte) []byte {
-		name := strings.TrimPrefix(strings.ToUpper(strings.ReplaceAll(text(value), "-", "_")), prefix)
+		name := strings.TrimPrefix(strings.ToUpper(strings.ReplaceAll(rawjson.Text(value), "-", "_")), prefix)
 		return rawjson.AppendQuoted(out, prefix+strings.Replace(name, "CANCELLED", "CANCELED", 1))
 	}
 }
 
 func appendTask(out, task []byte) []byte {
-	out = appendField(openWith(out, task, "id", "contextId"), "status", member(task, "status"), appendStatus)
-	out = appendField(out, "artifacts", member(task, "artifacts"), listOf(appendMessage)) // only their parts are read
-	return append(appendField(out, "history", member(task, "history"), listOf(appendMessage)), '}')
+	out = appendField(openWith(out, task, "id", "contextId"), "status", rawjson.Member(task, "status"), appendStatus)
+	out = appendField(out, "artifacts", rawjson.Member(task, "artifacts"), listOf(appendMessage)) // only their parts are read
+	return append(appendField(out, "history", rawjson.Member(task, "history"), listOf(appendMessage)), '}')
 }
 
 func appendStatus(out, status []byte) []byte {
-	out = appendField(openWith(out, status, "timestamp"), "state", member(status, "state"), constant("TASK_STATE_"))
-	return append(appendField(out, "message", member(status, "message"), appendMessage), '}')
+	out = appendField(openWith(out, status, "timestamp"), "state", rawjson.Member(status, "state"), constant("TASK_STATE_"))
+	return append(appendField(out, "message", rawjson.Member(status, "message"), appendMessage), '}')
 }
 
 func appendMessage(out, message []byte) []byte {
-	out = appendField(openWith(out, message, "messageId", "contextId"), "role", member(message, "role"), constant("ROLE_"))
+	out = appendField(openWith(out, message, "messageId", "contextId"), "role", rawjson.Member(message, "role"), constant("ROLE_"))
 	return append(appendField(out, "parts", either(message, "parts", "content"), listOf(appendPart)), '}')
 }
 
 func appendPart(out, part []byte) []byte {
-	data, file := member(part, "data"), member(part, "file")
-	if inner := member(data, "data"); inner != nil && member(part, "kind") == nil { // HTTP+JSON
+	data, file := rawjson.Member(part, "data"), rawjson.Member(part, "file")
+	if inner := rawjson.Member(data, "data"); inner != nil && rawjson.Member(part, "kind") == nil { // HTTP+JSON
 		data = inner
 	}
-	if string(member(part, "metadata", "data_part_compat")) == "true" { // the SDKs wrap a value that is not an object
-		data = member(data, "value")
+	if string(rawjson.Member(part, "metadata", "data_part_compat")) == "true" { // the SDKs wrap a value that is not an object
+		data = rawjson.Member(data, "value")
 	}
 	out = appendField(openWith(out, part, "text"), "data", data, appendSame)
-	sent, name, mediaType := either(file, "fileWithBytes", "bytes"), text(file, "name"), text(file, "mimeType")
-	inner, certain := innerBase64(text(file, "fileWithBytes"), name, mediaType)
+	sent, name, mediaType := either(file, "fileWithBytes", "bytes"), rawjson.Text(file, "name"), rawjson.Text(file, "mimeType")
+	inner, certain := innerBase64(rawjson.Text(file, "fileWithBytes"), name, mediaType)
 	if inner != nil {
 		out = rawjson.AppendQuoted(rawjson.AppendMember(out, "raw", nil), string(inner))
 	} else {
 		out = appendField(out, "raw", sent, appendSame)
 	}
 	out = appendField(out, "url", either(file, "uri", "fileWithUri"), appendSame)
-	out = appendField(out, "mediaType", member(file, "mimeType"), appendSame)
-	out = append(appendField(out, "filename", member(file, "name"), appendSame), '}')
+	out = appendField(out, "mediaType", rawjson.Member(file, "mimeType"), appendSame)
+	out = append(appendField(out, "filename", rawjson.Member(file, "name"), appendSame), '}')
 	if !certain { // its media type keeps this part from being shown to the model as text
-		out = append(append(out, ','), encode(object{"raw": text(sent), "mediaType": "application/base64", "filename": cmp.Or(name, "file") + ".base64"})...)
+		out = append(append(out, ','), encode(object{"raw": rawjson.Text(sent), "mediaType": "application/base64", "filename": cmp.Or(name, "file") + ".base64"})...)
 	}
 	return out
 }

@@ -28,18 +28,18 @@ const (
 // CallResult translates the response to [Endpoint.Start], which must be valid JSON, into the result of tools/call.
 // If withContext is set, a successful result ends with the note that names its context.
 func CallResult(response []byte, withContext bool) ([]byte, error) {
-	task, message := Task(member(response, "task")), member(response, "message")
+	task, message := Task(rawjson.Member(response, "task")), rawjson.Member(response, "message")
 	switch {
 	case rawjson.FirstByte(task) == '{':
 		if result := task.result(withContext); result != nil {
 			return result, nil
 		}
-		return encode(object{"resultType": "task", "taskId": text(task, "id"), "pollIntervalMs": pollIntervalMS, "statusMessage": task.statusText()}), nil
+		return encode(object{"resultType": "task", "taskId": rawjson.Text(task, "id"), "pollIntervalMs": pollIntervalMS, "statusMessage": task.statusText()}), nil
 	case rawjson.FirstByte(message) == '{':
 		var c content
-		c.add(member(message, "parts"), "\n")
+		c.add(rawjson.Member(message, "parts"), "\n")
 		if withContext {
-			c.addContext(text(message, "contextId"))
+			c.addContext(rawjson.Text(message, "contextId"))
 		}
 		return c.result(false), nil
 	default:
@@ -50,9 +50,9 @@ func CallResult(response []byte, withContext bool) ([]byte, error) {
 // Task is an A2A task, as valid JSON.
 type Task []byte
 
-func (t Task) state() string { return text(t, "status", "state") }
+func (t Task) state() string { return rawjson.Text(t, "status", "state") }
 
-func (t Task) statusText() string { return plainText(member(t, "status", "message", "parts")) }
+func (t Task) statusText() string { return plainText(rawjson.Member(t, "status", "message", "parts")) }
 
 // Status translates the task into the result of tasks/get. A task that has a [Question] counts as working.
 // withContext is as in [CallResult].
@@ -89,18 +89,18 @@ func (t Task) result(withContext bool) []byte {
 		return nil
 	}
 	// An agent that streams sends an artifact's text in many parts, which may split words.
-	each(member(t, "artifacts"), func(artifact []byte) { c.add(member(artifact, "parts"), "") })
-	closing := member(t, "status", "message", "parts")
+	each(rawjson.Member(t, "artifacts"), func(artifact []byte) { c.add(rawjson.Member(artifact, "parts"), "") })
+	closing := rawjson.Member(t, "status", "message", "parts")
 	if c.empty() && rawjson.Absent(closing) {
-		each(member(t, "history"), func(message []byte) {
-			if closing = nil; text(message, "role") == "ROLE_AGENT" {
-				closing = member(message, "parts")
+		each(rawjson.Member(t, "history"), func(message []byte) {
+			if closing = nil; rawjson.Text(message, "role") == "ROLE_AGENT" {
+				closing = rawjson.Member(message, "parts")
 			}
 		})
 	}
 	c.add(closing, "\n")
 	if withContext && t.state() == stateCompleted {
-		c.addContext(text(t, "contextId"))
+		c.addContext(rawjson.Text(t, "contextId"))
 	}
 	return c.result(t.state() != stateCompleted)
 }
@@ -121,7 +121,7 @@ func (t Task) Question() (Question, bool) {
 	if state != stateInputRequired && state != stateAuthRequired {
 		return Question{}, false
 	}
-	instance := cmp.Or(text(t, "status", "message", "messageId"), text(t, "status", "timestamp"))
+	instance := cmp.Or(rawjson.Text(t, "status", "message", "messageId"), rawjson.Text(t, "status", "timestamp"))
 	sum := sha256.Sum256([]byte(state + "\x00" + instance + "\x00" + t.statusText()))
 	return Question{Key: fmt.Sprintf("question-%x", sum[:6]), Authorization: state == stateAuthRequired, task: t}, true
 }
@@ -159,26 +159,26 @@ func (q Question) Unanswered(why string) []byte {
 
 // Response finds the user's response to the question among MCP input responses.
 func (q Question) Response(responses []byte) (given, accepted bool) {
-	response := member(responses, q.Key)
-	return response != nil, text(response, "action") == "accept"
+	response := rawjson.Member(responses, q.Key)
+	return response != nil, rawjson.Text(response, "action") == "accept"
 }
 
 // Received reports whether the task's history shows that the call's answer has arrived. A task may keep its state for
 // a while after that.
 func (q Question) Received(callKey string) (found bool) {
 	id := messageID(callKey, q.Key)
-	each(member(q.task, "history"), func(message []byte) { found = found || text(message, "messageId") == id })
+	each(rawjson.Member(q.task, "history"), func(message []byte) { found = found || rawjson.Text(message, "messageId") == id })
 	return found
 }
 
 // Answer returns the request that sends the user's accepted response to the agent.
 func (e Endpoint) Answer(q Question, callKey string, responses []byte) Request {
-	message := object{"messageId": messageID(callKey, q.Key), "taskId": text(q.task, "id")}
-	if id := text(q.task, "contextId"); id != "" {
+	message := object{"messageId": messageID(callKey, q.Key), "taskId": rawjson.Text(q.task, "id")}
+	if id := rawjson.Text(q.task, "contextId"); id != "" {
 		message["contextId"] = id
 	}
 	if q.Authorization {
 		return e.send(message, "The user reports that the authorization is complete.")
 	}
-	return e.send(message, text(responses, q.Key, "content", "answer"))
+	return e.send(message, rawjson.Text(responses, q.Key, "content", "answer"))
 }

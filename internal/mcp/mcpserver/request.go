@@ -121,10 +121,7 @@ func (m *Message) Validate(header http.Header) error {
 }
 
 // URI returns the uri of a resources/read request, or "".
-func (m *Message) URI() string {
-	uri, _ := rawjson.String(rawjson.Member(m.Params, "uri"))
-	return uri
-}
+func (m *Message) URI() string { return rawjson.Text(m.Params, "uri") }
 
 func headerEquals(value, want string) bool {
 	return value == want || value == "=?base64?"+base64.StdEncoding.EncodeToString([]byte(want))+"?="

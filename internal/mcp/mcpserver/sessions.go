@@ -172,8 +172,6 @@ type Client struct {
 
 // ParseClient reads the clientInfo and capabilities objects, which may be nil.
 func ParseClient(info, capabilities []byte) Client {
-	name, _ := rawjson.String(rawjson.Member(info, "name"))
-	version, _ := rawjson.String(rawjson.Member(info, "version"))
 	kept := 0
 	client := Client{Name: strings.TrimSpace(strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) || kept == maxClientName {
@@ -181,7 +179,7 @@ func ParseClient(info, capabilities []byte) Client {
 		}
 		kept++
 		return r
-	}, name+" "+version))}
+	}, rawjson.Text(info, "name")+" "+rawjson.Text(info, "version")))}
 	if modes := rawjson.Member(capabilities, "elicitation"); rawjson.FirstByte(modes) == '{' {
 		client.URLs = rawjson.IsSet(rawjson.Member(modes, "url"))
 		client.Forms = rawjson.IsSet(rawjson.Member(modes, "form")) || !client.URLs

@@ -99,6 +99,5 @@ func (l list) fetch(cursor string, send Send) (entries []byte, next string, err 
 		}
 		entries = append(entries, '}')
 	})
-	next, _ = rawjson.String(rawjson.Member(result, "nextCursor"))
-	return append(entries, ']'), next, nil
+	return append(entries, ']'), rawjson.Text(result, "nextCursor"), nil
 }

@@ -24,7 +24,7 @@ func ReadResult(result []byte) ([]byte, error) {
 	if !rawjson.IsObject(result) {
 		return nil, errors.New("the result is not a JSON object")
 	}
-	if kind, _ := rawjson.String(rawjson.Member(result, "resultType")); kind == "input_required" {
+	if rawjson.Text(result, "resultType") == "input_required" {
 		return result, nil
 	}
 	out, separator := append(make([]byte, 0, len(result)+64), `{"content":[`...), ""
@@ -54,10 +54,8 @@ func Contents(toolResult []byte, from, to string) []byte {
 		}
 		out = append(out, '{')
 		_ = rawjson.EachMember(content, func(name, value []byte) {
-			if string(name) == "uri" {
-				if uri, _ := rawjson.String(value); uri == from {
-					value = rawjson.AppendQuoted(nil, to)
-				}
+			if string(name) == "uri" && rawjson.Text(value) == from {
+				value = rawjson.AppendQuoted(nil, to)
 			}
 			out = rawjson.AppendMember(out, string(name), value)
 		})
