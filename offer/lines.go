@@ -1,6 +1,7 @@
 package offer
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -30,11 +31,7 @@ func describeServer(server Server, offered journal.OfferedServer) string {
 	if !offered.Reachable {
 		return strings.TrimSuffix(": unavailable, its tools cannot be used now: "+shorten(offered.Reason, maxDescriptionChars), ": ")
 	}
-	about := server.Description
-	if about == "" {
-		about = server.Snapshot.GetInstructions()
-	}
-	about = shorten(about, maxDescriptionChars)
+	about := shorten(cmp.Or(server.Description, server.Snapshot.GetInstructions()), maxDescriptionChars)
 	if about != "" {
 		about = ": " + about
 	}

@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/output"
 )
 
@@ -22,12 +20,8 @@ func (o *Offer) WithOutputs() *Offer {
 	}
 	with := *o
 	with.outputs = true
-	with.Shown = append(slices.Clone(o.Shown), model.Tool{
-		Name: readToolOutput.Public, Description: readToolOutput.Description, InputSchema: readToolOutput.InputSchema,
-	})
-	with.Recorded = append(slices.Clone(o.Recorded), journal.OfferedTool{
-		Name: readToolOutput.Public, Class: string(readToolOutput.Class),
-	})
+	with.Shown, with.Recorded = slices.Clone(o.Shown), slices.Clone(o.Recorded)
+	with.show([]Tool{readToolOutput})
 	return &with
 }
 

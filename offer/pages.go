@@ -91,20 +91,6 @@ func mapPageURIs(meta []byte, replace func(uri string) string) []byte {
 		}
 		return value
 	}
-	meta = mapMember(meta, "ui", func(ui []byte) []byte { return mapMember(ui, "resourceUri", inString) })
-	return mapMember(meta, "ui/resourceUri", inString)
-}
-
-// mapMember returns an object with replace applied to one member. It returns any other value unchanged.
-func mapMember(object []byte, member string, replace func(value []byte) []byte) []byte {
-	out := []byte{'{'}
-	if rawjson.EachMember(object, func(name, value []byte) {
-		if string(name) == member {
-			value = replace(value)
-		}
-		out = rawjson.AppendMember(out, string(name), value)
-	}) != nil {
-		return object
-	}
-	return append(out, '}')
+	meta = rawjson.MapMember(meta, "ui", func(ui []byte) []byte { return rawjson.MapMember(ui, "resourceUri", inString) })
+	return rawjson.MapMember(meta, "ui/resourceUri", inString)
 }

@@ -8,8 +8,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/spec"
@@ -47,22 +45,22 @@ func (o *Offer) WithProgramsIn(definition *spec.Spec, box sandbox.Sandbox) *Offe
 	}
 	with := *o
 	with.code, with.bindings = code, narrow.All()
-	about := runCode.Description
+	tool := runCode
 	if venv, ok := box.(interface{ Packages() []string }); ok && len(venv.Packages()) > 0 {
-		about = strings.Replace(about, "Only the standard library is", "The standard library and the packages "+strings.Join(venv.Packages(), ", ")+" are", 1)
+		tool.Description = strings.Replace(tool.Description, "Only the standard library is", "The standard library and the packages "+strings.Join(venv.Packages(), ", ")+" are", 1)
 	}
 	if len(code.Bindings) > 0 {
 		with.bindings = narrow.Of(code.Bindings...)
-		about += " It can call " + strings.Join(code.Bindings, ", ") + " only."
+		tool.Description += " It can call " + strings.Join(code.Bindings, ", ") + " only."
 	}
 	if definition.Files {
-		about += " The program reads and writes /files with open(), and its changes are saved when it ends. Files elsewhere are discarded."
+		tool.Description += " The program reads and writes /files with open(), and its changes are saved when it ends. Files elsewhere are discarded."
 	}
 	if len(definition.Skills) > 0 {
-		about += " /skills is a read-only directory; run a skill's script with subprocess."
+		tool.Description += " /skills is a read-only directory; run a skill's script with subprocess."
 	}
-	with.Shown = append(slices.Clone(o.Shown), model.Tool{Name: runCode.Public, Description: about, InputSchema: runCode.InputSchema})
-	with.Recorded = append(slices.Clone(o.Recorded), journal.OfferedTool{Name: runCode.Public, Class: string(runCode.Class)})
+	with.Shown, with.Recorded = slices.Clone(o.Shown), slices.Clone(o.Recorded)
+	with.show([]Tool{tool})
 	return &with
 }
 

@@ -11,10 +11,7 @@ import (
 // must handle every JSON member that the [chunk] struct has a field for.
 func scanChunk(data []byte) (d delta, ok bool) {
 	s := rawjson.NewScanner(data)
-	for name := range s.Members() {
-		if s.Null() {
-			continue
-		}
+	for name := range s.NonNullMembers() {
 		switch string(name) {
 		case "choices":
 			for i := range s.Elements() {
@@ -33,10 +30,7 @@ func scanChunk(data []byte) (d delta, ok bool) {
 }
 
 func (d *delta) scanChoice(s *rawjson.Scanner) {
-	for name := range s.Members() {
-		if s.Null() {
-			continue
-		}
+	for name := range s.NonNullMembers() {
 		switch string(name) {
 		case "delta":
 			d.scan(s)
@@ -51,10 +45,7 @@ func (d *delta) scanChoice(s *rawjson.Scanner) {
 }
 
 func (d *delta) scan(s *rawjson.Scanner) {
-	for name := range s.Members() {
-		if s.Null() {
-			continue
-		}
+	for name := range s.NonNullMembers() {
 		switch string(name) {
 		case "content":
 			d.Content.text = string(s.Text())
@@ -83,10 +74,7 @@ func (d *delta) scan(s *rawjson.Scanner) {
 }
 
 func scanCall(s *rawjson.Scanner) (c callDelta) {
-	for name := range s.Members() {
-		if s.Null() {
-			continue
-		}
+	for name := range s.NonNullMembers() {
 		switch string(name) {
 		case "index":
 			c.Index = lenientString(s.Digits())
@@ -104,10 +92,7 @@ func scanCall(s *rawjson.Scanner) (c callDelta) {
 }
 
 func (c *callDelta) scanFunction(s *rawjson.Scanner) {
-	for name := range s.Members() {
-		if s.Null() {
-			continue
-		}
+	for name := range s.NonNullMembers() {
 		switch string(name) {
 		case "name":
 			c.Function.Name = lenientString(s.Text())

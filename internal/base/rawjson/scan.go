@@ -358,6 +358,20 @@ func AppendMember(object []byte, name string, value []byte) []byte {
 	return append(append(AppendQuoted(object, name), ':'), value...)
 }
 
+// MapMember returns an object with replace applied to one member. It returns any other value unchanged.
+func MapMember(object []byte, member string, replace func(value []byte) []byte) []byte {
+	out := []byte{'{'}
+	if EachMember(object, func(name, value []byte) {
+		if string(name) == member {
+			value = replace(value)
+		}
+		out = AppendMember(out, string(name), value)
+	}) != nil {
+		return object
+	}
+	return append(out, '}')
+}
+
 // Member returns the value at a path of member names, or nil. The last of several members with one name counts.
 func Member(value []byte, path ...string) []byte {
 	for _, name := range path {

@@ -35,12 +35,18 @@ func (s *Scanner) Require(ok bool) {
 }
 
 // Members reads an object and yields its names. The loop body must read each value.
-func (s *Scanner) Members() iter.Seq[[]byte] {
+func (s *Scanner) Members() iter.Seq[[]byte] { return s.members(false) }
+
+// NonNullMembers is like [Scanner.Members], but skips the members that are null.
+func (s *Scanner) NonNullMembers() iter.Seq[[]byte] { return s.members(true) }
+
+func (s *Scanner) members(skipNull bool) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var seen [maxMembers][]byte
 		for n := 0; s.more('{', '}', n == 0); n++ {
 			name := s.name(seen[:n])
-			if s.declined || !yield(name) {
+			skipped := skipNull && s.next() == 'n' && s.Raw() != nil
+			if s.declined || !skipped && !yield(name) {
 				return
 			}
 			seen[n] = name
@@ -83,9 +89,6 @@ func (s *Scanner) more(start, end byte, first bool) bool {
 	s.Require(first || s.pass(','))
 	return !s.declined
 }
-
-// Null reads the next value if it is null, and reports whether it was.
-func (s *Scanner) Null() bool { return s.next() == 'n' && s.Raw() != nil }
 
 // Text reads a string and returns its content, which may share memory with the input.
 func (s *Scanner) Text() []byte {

@@ -45,7 +45,8 @@ func Parse(tool string, arguments json.RawMessage) (Request, json.RawMessage, er
 		}
 	}
 	if normal := filename.Normalize(request.Path); err == nil && normal != request.Path {
-		request.Path, arguments = normal, withPath(arguments, normal)
+		request.Path = normal
+		arguments = rawjson.MapMember(arguments, "path", func([]byte) []byte { return rawjson.AppendQuoted(nil, normal) })
 	}
 	switch {
 	case err != nil:
@@ -65,18 +66,6 @@ func Parse(tool string, arguments json.RawMessage) (Request, json.RawMessage, er
 		return request, arguments, invalid("%v", err)
 	}
 	return request, arguments, nil
-}
-
-// withPath returns valid arguments with another path.
-func withPath(arguments json.RawMessage, path string) json.RawMessage {
-	out := []byte{'{'}
-	_ = rawjson.EachMember(arguments, func(name, value []byte) {
-		if string(name) == "path" {
-			value = rawjson.AppendQuoted(nil, path)
-		}
-		out = rawjson.AppendMember(out, string(name), value)
-	})
-	return append(out, '}')
 }
 
 var argumentNames = []string{"path", "offset", "limit", "start_line", "end_line", "content", "old", "new"}

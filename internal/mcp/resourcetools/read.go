@@ -52,14 +52,12 @@ func Contents(toolResult []byte, from, to string) []byte {
 		if len(out) > 1 {
 			out = append(out, ',')
 		}
-		out = append(out, '{')
-		_ = rawjson.EachMember(content, func(name, value []byte) {
-			if string(name) == "uri" && rawjson.Text(value) == from {
-				value = rawjson.AppendQuoted(nil, to)
+		out = append(out, rawjson.MapMember(content, "uri", func(uri []byte) []byte {
+			if rawjson.Text(uri) == from {
+				return rawjson.AppendQuoted(nil, to)
 			}
-			out = rawjson.AppendMember(out, string(name), value)
-		})
-		out = append(out, '}')
+			return uri
+		})...)
 	})
 	return append(out, ']')
 }
