@@ -318,12 +318,7 @@ func (r *Reader) endEvent() {
 
 // setRetry parses the reconnection time. The standard ignores a value that is not all digits.
 func (r *Reader) setRetry() {
-	for _, c := range r.value {
-		if c < '0' || c > '9' {
-			return
-		}
-	}
-	if ms, err := strconv.ParseInt(string(r.value), 10, 40); err == nil {
+	if ms, err := strconv.ParseInt(string(r.value), 10, 40); err == nil && r.value[0] != '+' && r.value[0] != '-' {
 		r.retry, r.hasRetry = time.Duration(ms)*time.Millisecond, true
 	}
 }

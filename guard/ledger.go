@@ -42,7 +42,7 @@ type Ledger struct {
 	// withheldCalls holds the streaks of the calls that are withheld under CountCalls, by callDigest.
 	withheldCalls map[digest]*streak
 	recent        repeats
-	exhausted     failure.Failure
+	exhausted     error
 }
 
 // streak counts a tool's consecutive failures. Once the tool is withheld, only withheldCalls changes.
@@ -176,9 +176,6 @@ func (l *Ledger) WithheldCall(name, arguments string) (why string, withheld bool
 // Exhausted returns the error that must fail the Run, or nil if it may continue. The error has the kind of the
 // tool's last failure.
 func (l *Ledger) Exhausted() error {
-	if l.exhausted == nil {
-		return nil
-	}
 	return l.exhausted
 }
 

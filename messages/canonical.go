@@ -32,12 +32,7 @@ func isCanonicalPort(port, defaultPort string) bool {
 	if port == "" || len(port) > 5 || port[0] == '0' || port == defaultPort || len(port) == 5 && port > "65535" {
 		return false
 	}
-	for i := range len(port) {
-		if port[i] < '0' || port[i] > '9' {
-			return false
-		}
-	}
-	return true
+	return strings.Trim(port, "0123456789") == ""
 }
 
 // isPlain reports whether text contains only unreserved characters and those in others.

@@ -2,7 +2,6 @@ package output
 
 import (
 	"fmt"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
@@ -34,10 +33,7 @@ func readRange(whole string, start, limit int) string {
 		_, size := utf8.DecodeRuneInString(whole[start:])
 		end = start + size
 	}
-	var out strings.Builder
-	fmt.Fprintf(&out, "[bytes %d to %d of %d; %s]\n", start, end, len(whole), continuation(whole, end))
-	out.WriteString(whole[start:end])
-	return out.String()
+	return fmt.Sprintf("[bytes %d to %d of %d; %s]\n%s", start, end, len(whole), continuation(whole, end), whole[start:end])
 }
 
 // continuation tells the model how to read the next part.

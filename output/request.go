@@ -1,6 +1,7 @@
 package output
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"regexp/syntax"
@@ -55,10 +56,7 @@ func (r Request) check() (*pattern, error) {
 }
 
 func (r Request) limit() int {
-	if r.Limit == 0 {
-		return defaultLimit
-	}
-	return min(r.Limit, maxLimit)
+	return min(cmp.Or(r.Limit, defaultLimit), maxLimit)
 }
 
 // pattern is a compiled pattern. Its instruction count is the worst-case cost per byte.

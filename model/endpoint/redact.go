@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
@@ -49,11 +50,7 @@ func (e *Endpoint) redact(fault *Fault, key string) {
 		}
 		rejection.Message, rejection.Param = e.withoutSecrets(rejection.Message, key), e.withoutSecrets(rejection.Param, key)
 	}
-	text = strings.TrimRight(text, ".: ")
-	if runes := []rune(text); len(runes) > maxMessageRunes {
-		text = string(runes[:maxMessageRunes]) + "…"
-	}
-	fault.Said = text
+	fault.Said = truncate.Marked(strings.TrimRight(text, ".: "), maxMessageRunes)
 }
 
 func (e *Endpoint) withoutSecrets(text, key string) string {

@@ -1,7 +1,10 @@
 // Package parallel overlaps independent steps of one request, such as reads from a distant database.
 package parallel
 
-import "sync"
+import (
+	"cmp"
+	"sync"
+)
 
 // Do calls first on the caller's goroutine and each other step on its own. It waits for all of them, and returns the
 // first error in argument order. If a step panics, Do panics on the caller's goroutine, where an HTTP server recovers.
@@ -17,15 +20,8 @@ func Do(first func() error, others ...func() error) error {
 	}
 	errs[0] = first()
 	running.Wait()
-	for _, reason := range panics {
-		if reason != nil {
-			panic(reason)
-		}
+	if reason := cmp.Or(panics...); reason != nil {
+		panic(reason)
 	}
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(errs...)
 }

@@ -65,13 +65,8 @@ func (b *budget) visit(s *jsonschema.Schema, value any, level int) bool {
 	}
 	b.ambiguous = b.ambiguous || ambiguous(s, value)
 	inPlace, followed := b.inPlace(s)
-	if !followed {
+	if !followed || !b.visitAll(inPlace, value, level+1) {
 		return false
-	}
-	for _, inner := range inPlace {
-		if !b.visit(inner, value, level+1) {
-			return false
-		}
 	}
 	switch value := value.(type) {
 	case []any:
@@ -80,6 +75,10 @@ func (b *budget) visit(s *jsonschema.Schema, value any, level int) bool {
 		return b.members(s, value, level+1)
 	}
 	return true
+}
+
+func (b *budget) visitAll(schemas []*jsonschema.Schema, value any, level int) bool {
+	return !slices.ContainsFunc(schemas, func(s *jsonschema.Schema) bool { return !b.visit(s, value, level) })
 }
 
 // inPlace returns the subschemas that apply to the same value as s. followed is false if s uses a reference
@@ -116,10 +115,8 @@ func (b *budget) elements(s *jsonschema.Schema, values []any, level int) bool {
 		if i < len(s.ItemsArray) {
 			applicable = append(applicable, s.ItemsArray[i])
 		}
-		for _, inner := range applicable {
-			if !b.visit(inner, value, level) {
-				return false
-			}
+		if !b.visitAll(applicable, value, level) {
+			return false
 		}
 	}
 	return true
@@ -130,10 +127,8 @@ func (b *budget) members(s *jsonschema.Schema, values map[string]any, level int)
 		if !b.spend(b.spellings.observe(s, values, name)) || !b.visit(s.PropertyNames, name, level) {
 			return false
 		}
-		for _, inner := range []*jsonschema.Schema{s.Properties[name], s.AdditionalProperties, s.UnevaluatedProperties} {
-			if !b.visit(inner, value, level) {
-				return false
-			}
+		if !b.visitAll([]*jsonschema.Schema{s.Properties[name], s.AdditionalProperties, s.UnevaluatedProperties}, value, level) {
+			return false
 		}
 		for pattern, inner := range s.PatternProperties {
 			if engineDependent(pattern, name) {

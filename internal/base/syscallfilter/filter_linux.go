@@ -1,7 +1,6 @@
 package syscallfilter
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -127,14 +126,7 @@ func compile(denied []string, byArgument []seccomp.NameWithConditions, more ...s
 	if err != nil {
 		return nil, err
 	}
-	var compiled bytes.Buffer
-	for _, one := range assembled {
-		written := unix.SockFilter{Code: one.Op, Jt: one.Jt, Jf: one.Jf, K: one.K}
-		if err := binary.Write(&compiled, binary.NativeEndian, written); err != nil {
-			return nil, err
-		}
-	}
-	return compiled.Bytes(), nil
+	return binary.Append(nil, binary.NativeEndian, assembled) // a RawInstruction has the layout of struct sock_filter
 }
 
 // Offsets of the system call number and the architecture in struct seccomp_data.
