@@ -61,6 +61,10 @@ type Keeper struct {
 	current atomic.Pointer[record]
 	// moved is set before current is dropped for a newer consent, so that no request is sent without a token.
 	moved atomic.Bool
+	// ended is the last grant that was dropped, or nil. It too is set before current is dropped.
+	ended atomic.Pointer[record]
+	// unread reports that Restore has failed, so the store may have a grant although current is nil.
+	unread atomic.Bool
 	// restored is closed when the first call to Restore returns.
 	restored chan struct{}
 	once     sync.Once
@@ -138,9 +142,9 @@ const (
 	tokenExchange     = "token_exchange"
 )
 
-// Value returns the current token and its version, or zero values if there is none. It
-// waits for [Keeper.Restore]. It returns [messages.TokenSpentError] if the token has
-// expired, and [messages.ErrStaleKey] if a newer consent has replaced the grant.
+// Value returns the current token and its version, or zero values if there has been no grant yet. It waits for
+// [Keeper.Restore]. It returns [messages.TokenSpentError] if the token has expired, the grant has ended or it has yet to be
+// restored, and [messages.ErrStaleKey] if a newer consent has replaced the grant.
 func (k *Keeper) Value(ctx context.Context) (secret.Text, uint64, error) {
 	select {
 	case <-k.restored:
@@ -151,17 +155,35 @@ func (k *Keeper) Value(ctx context.Context) (secret.Text, uint64, error) {
 			return secret.Text{}, 0, ctx.Err()
 		}
 	}
+	unread := k.unread.Load() // first, because Restore sets current before it resets this
 	current := k.current.Load()
 	switch {
-	case current == nil && k.moved.Load():
-		return secret.Text{}, 0, messages.ErrStaleKey
 	case current == nil:
-		return secret.Text{}, 0, nil
+		return secret.Text{}, 0, k.checkAnonymous(ctx, unread)
 	case current.expired(time.Now()):
 		return secret.Text{}, 0, &messages.TokenSpentError{Version: current.version}
 	}
 	k.used.Store(current.version)
 	return current.access, current.version, nil
+}
+
+// checkAnonymous fails unless a request may be sent without a token. A server with public tools would execute it, and a
+// search, for example, would silently omit the user's own documents.
+func (k *Keeper) checkAnonymous(ctx context.Context, unread bool) error {
+	switch ended := k.ended.Load(); {
+	case k.moved.Load():
+		return messages.ErrStaleKey
+	case ended != nil:
+		return &messages.TokenSpentError{Version: ended.version}
+	case !unread:
+		return nil
+	}
+	stored, err := k.loadLatest(ctx)
+	if stored != nil {
+		return &messages.TokenSpentError{} // the request for a token repeats Restore
+	}
+	k.unread.Store(err != nil)
+	return err
 }
 
 // Accept records that the server accepted a token. Versions other than the current one are
@@ -183,9 +205,19 @@ func (k *Keeper) Accepted(version uint64) bool { return k.accepted.Load() == ver
 func (k *Keeper) Restore(ctx context.Context) (Token, error) {
 	defer k.once.Do(func() { close(k.restored) })
 	k.takeOwnership(ctx)
+	latest, err := k.loadLatest(ctx)
+	defer k.unread.Store(err != nil)
+	if latest == nil {
+		return Token{}, err
+	}
+	return k.setCurrent(latest), nil
+}
+
+// loadLatest returns the newest stored grant from any issuer, or nil.
+func (k *Keeper) loadLatest(ctx context.Context) (*record, error) {
 	keys, err := k.Store.List(ctx, ownerOf(k.Key))
 	if err != nil {
-		return Token{}, k.storeFailure(err)
+		return nil, k.storeFailure(err)
 	}
 	var latest *record
 	for _, key := range keys {
@@ -194,16 +226,13 @@ func (k *Keeper) Restore(ctx context.Context) (Token, error) {
 		}
 		found, err := k.load(ctx, key)
 		if err != nil {
-			return Token{}, k.storeFailure(err)
+			return nil, k.storeFailure(err)
 		}
 		if found != nil && (latest == nil || found.obtained.After(latest.obtained)) {
 			latest = found
 		}
 	}
-	if latest == nil {
-		return Token{}, nil
-	}
-	return k.setCurrent(latest), nil
+	return latest, nil
 }
 
 func (k *Keeper) load(ctx context.Context, key tokenstore.Key) (*record, error) {
@@ -239,7 +268,13 @@ func (k *Keeper) adopt(r *record) Token {
 	return token
 }
 
-func (k *Keeper) clearCurrent() { k.current.Store(nil) }
+func (k *Keeper) clearCurrent() {
+	k.ended.Store(k.lastGrant())
+	k.current.Store(nil)
+}
+
+// lastGrant returns the current grant, or else the one that has ended, or nil.
+func (k *Keeper) lastGrant() *record { return cmp.Or(k.current.Load(), k.ended.Load()) }
 
 // unsaved is a grant that has not been stored yet, and the grant that it replaces.
 type unsaved struct{ next, before *record }

@@ -49,6 +49,13 @@ func (k *Keeper) obtain(ctx context.Context, wanted []string, refusal Refusal, a
 	}
 	challenge := oauth.TokenChallenge(refusal.Challenge)
 	server, resource, err := k.discover(ctx, challenge)
+	if last := k.lastGrant(); last != nil && refusal.Status == 0 {
+		// No request was sent, so there is no challenge. Some servers name their scopes and metadata nowhere else.
+		wanted = union(wanted, last.requested)
+		if resource.From == "" && k.Override.TokenEndpoint == "" {
+			server, resource, err = last.server, oauth.ProtectedResource{Resource: last.resource}, nil
+		}
+	}
 	if err != nil {
 		return Token{}, err
 	}

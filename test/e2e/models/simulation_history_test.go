@@ -81,7 +81,7 @@ type request struct {
 }
 
 // lostGrant is a period that starts when a caller loses its OAuth grant and ends with the runtime.
-// The session of that grant stays open without a token. Its requests are sent regardless, because the
+// A new connection finds no grant in the store. It sends its requests without a token, because the
 // server's challenge starts the next consent.
 type lostGrant struct {
 	caller      string

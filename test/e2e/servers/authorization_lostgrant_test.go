@@ -11,9 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// A session stays open when its grant is deleted. The next call has no token, and the server's challenge
-// starts a new consent, after which the call is sent again.
-func TestCall_IsSentWithoutTokenAfterGrantIsLost(t *testing.T) {
+// A session stays open when its grant is deleted. The next call waits for a new consent, and is sent once.
+func TestCall_WaitsForConsentAfterGrantIsLost(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		const lifetime = 30 * time.Second
@@ -34,8 +33,8 @@ func TestCall_IsSentWithoutTokenAfterGrantIsLost(t *testing.T) {
 		for _, request := range server.Requests("tools/call") {
 			hasToken = append(hasToken, request.Token() != "")
 		}
-		if consents := len(forms(as, "authorization_code")); consents != 2 || !slices.Equal(hasToken, []bool{false, true}) {
-			t.Errorf("%d consents, and calls with a token: %v; want 2 and [false true]", consents, hasToken)
+		if consents := len(forms(as, "authorization_code")); consents != 2 || !slices.Equal(hasToken, []bool{true}) {
+			t.Errorf("%d consents, and calls with a token: %v; want 2 and [true]", consents, hasToken)
 		}
 	})
 }
