@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -31,43 +32,38 @@ func (p pass) releaseDrafts(ctx context.Context) error {
 }
 
 // eraseForeignDrafts deletes the Runs in which operators have tried the tenant's Specs, because those hold its instructions
-// and skills. It reports whether none was left.
+// and skills. It reports whether it found none.
 func (p pass) eraseForeignDrafts(ctx context.Context) (empty bool, failed error) {
 	if p.Scope.Principal != "" || !p.Features.Has.Searcher {
 		return true, nil
 	}
 	filter := journal.Filter{Kind: journal.KindAgent, Metadata: map[string]string{runstore.DraftOwnerLabel: p.Scope.Tenant}}
-	for empty = true; ; {
-		runs, err := p.Features.Searcher.Search(ctx, filter)
-		if len(runs) == 0 {
-			return empty, cmp.Or(failed, err)
+	var drafts, unfinished []journal.Summary
+	for {
+		page, err := p.Features.Searcher.Search(ctx, filter)
+		if err != nil {
+			return false, err
+		} else if len(page) == 0 {
+			break
 		}
-		deleted := false
-		for _, run := range runs {
-			if filter.Before = run.RunID; run.Draft { // any caller can put the label on another Run
-				err := p.eraseDraft(ctx, run)
-				deleted = deleted || err == nil
-				if empty = empty && err == nil; !errors.Is(err, journal.ErrUnfinished) {
-					failed = cmp.Or(failed, err)
-				}
+		for _, run := range page {
+			if filter.Before = run.RunID; !run.Draft { // any caller can put the label on another Run
+				continue
+			}
+			if drafts = append(drafts, run.Summary); !run.Status.Ended() {
+				unfinished = append(unfinished, run.Summary)
 			}
 		}
-		if deleted {
-			filter.Before = "" // a deleted Run cannot be the cursor
+	}
+	failed = p.cancel(ctx, unfinished)
+	for _, run := range drafts {
+		err := runstore.Delete(ctx, p.Store, p.Features, p.Features.Admin, registry.Process, run.RunID)
+		if err == nil {
+			err = p.Features.Internal.ReleaseDraft(ctx, run.Version)
+		}
+		if !errors.Is(err, journal.ErrUnfinished) && !errors.Is(err, errcode.RunUnfinished) { // the next pass repeats those
+			failed = cmp.Or(failed, err)
 		}
 	}
-}
-
-// eraseDraft deletes a Run, or stops it and fails with [journal.ErrUnfinished].
-func (p pass) eraseDraft(ctx context.Context, run journal.RunInfo) error {
-	if !run.Status.Ended() { // the next pass repeats what fails
-		_ = runstore.Cancel(ctx, p.Store, run.RunID, "erasure")
-		if p.afterGrace {
-			_ = runstore.AbortOrphan(ctx, p.Store, run.RunID)
-		}
-	}
-	if err := runstore.Delete(ctx, p.Store, p.Features, p.Features.Admin, registry.Process, run.RunID); err != nil {
-		return err
-	}
-	return p.Features.Internal.ReleaseDraft(ctx, run.Version)
+	return len(drafts) == 0, failed
 }

@@ -101,20 +101,32 @@ func (p pass) eraseTokenRecords(ctx context.Context) error {
 	return cmp.Or(p.Disconnect(ctx, p.Scope), p.deleteTokenRecords(ctx))
 }
 
-// cancelRuns cancels in an order that makes no other Run proceed. Newer Runs come first, because a queued Run starts when
-// the one before it ends. Sub-agents come after their parents, which would otherwise continue without them.
-func (p pass) cancelRuns(ctx context.Context) (failed error) {
+func (p pass) cancelRuns(ctx context.Context) error {
 	var runs []journal.Summary
-	for _, status := range []journal.Status{journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling} { // a queued Run is running
-		found, err := p.Store.Runs(ctx, journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Status: status, Limit: 1000})
-		if err := cmp.Or(err, p.check(ctx)); err != nil {
-			return err
+	for _, status := range []journal.Status{journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling} {
+		for query := (journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Status: status}); ; {
+			page, err := p.Store.Runs(ctx, query)
+			if err := cmp.Or(err, p.check(ctx)); err != nil {
+				return err
+			} else if len(page) == 0 {
+				break
+			}
+			runs, query.Before = append(runs, page...), page[len(page)-1].RunID
 		}
-		runs = append(runs, found...)
 	}
-	slices.SortStableFunc(runs, func(a, b journal.Summary) int {
-		return len(runstore.ParentID(a.RunID)) - len(runstore.ParentID(b.RunID))
-	})
+	return p.cancel(ctx, runs)
+}
+
+// cancel cancels unfinished Runs in an order that makes none of them proceed. Queued Runs come first, because each starts
+// when the one before it ends. Sub-agents come after their parents, which would otherwise continue without them.
+func (p pass) cancel(ctx context.Context, runs []journal.Summary) (failed error) {
+	rank := func(run journal.Summary) int {
+		if run.WaitsFor == journal.DependencyConversation {
+			return -1
+		}
+		return len(runstore.ParentID(run.RunID))
+	}
+	slices.SortStableFunc(runs, func(a, b journal.Summary) int { return rank(a) - rank(b) })
 	for _, run := range runs {
 		var err error
 		if run.Status != journal.StatusCancelling {
