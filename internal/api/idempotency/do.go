@@ -57,6 +57,8 @@ type storedReceipt struct {
 	Digest []byte `json:"digest"`
 	// Unknown means that the request failed, but may have taken effect.
 	Unknown bool `json:"unknown,omitempty"`
+	// resolve, if not nil, determines whether that request took effect.
+	resolve func(context.Context) (committed, known bool, err error)
 }
 
 // Do calls execute for the first request with this key, and returns nil and its error. For a repeat, it returns the first
@@ -89,10 +91,13 @@ func (k Key) execute(ctx context.Context, own claim, digest func() []byte, execu
 	defer cancel()
 	commits := outage.Accepted(ctx)
 	receipt, err := execute(limited)
+	unconfirmed, _ := errors.AsType[*outage.UnconfirmedError](err)
 	switch ctx = context.WithoutCancel(ctx); {
 	case err == nil:
 		k.settle(ctx, own, &storedReceipt{Receipt: receipt, Digest: k.Sealer.SealDigest(digest())})
-	case mayFollowEffect(err, outage.Accepted(ctx) > commits):
+	case unconfirmed != nil && unconfirmed.Before == commits: // the request's only commit
+		k.settle(ctx, own, &storedReceipt{Receipt: Receipt{Withheld: NotStored}, Digest: k.Sealer.SealDigest(digest()), resolve: unconfirmed.Resolve})
+	case !k.Resumable && mayFollowEffect(err, outage.Accepted(ctx) > commits):
 		k.settle(ctx, own, &storedReceipt{Unknown: true})
 	default:
 		k.settle(ctx, own, nil)
@@ -127,6 +132,14 @@ func (k Key) trySettle(ctx context.Context, own claim, receipt *storedReceipt) e
 	name := k.name(inventory.RequestKey)
 	if stored, err := read[claim](ctx, k, name); stored == nil || stored.Nonce != own.Nonce {
 		return err // for example, the caller has erased itself
+	}
+	if receipt != nil && receipt.resolve != nil {
+		committed, known, err := receipt.resolve(ctx)
+		if receipt.Unknown = !known; err != nil {
+			return err
+		} else if known && !committed {
+			receipt = nil
+		}
 	}
 	if receipt == nil {
 		return k.Notes.DeleteNote(ctx, k.Caller.Scope, name)

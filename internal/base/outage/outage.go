@@ -43,3 +43,14 @@ func Accepted(ctx context.Context) int64 {
 	}
 	return 0
 }
+
+// UnconfirmedError is the error of a write that has sent its commit, and can learn its outcome once the database is back.
+type UnconfirmedError struct {
+	Cause error
+	// Before is the value of [Accepted] before the write.
+	Before  int64
+	Resolve func(context.Context) (committed, known bool, err error)
+}
+
+func (e *UnconfirmedError) Error() string { return e.Cause.Error() }
+func (e *UnconfirmedError) Unwrap() error { return e.Cause }

@@ -276,14 +276,35 @@ func (r *Registry) write(ctx context.Context, audit *journal.AuditRecord, plan f
 			}
 			resources[i].Revision, resources[i].At = revision+1+int64(i), audit.At
 		}
+		before := outage.Accepted(ctx)
 		switch err := r.store.WriteResources(ctx, *audit, resources...); {
 		case err == nil:
 			_ = r.Sync(ctx) // the write is committed, and polling loads it if this fails
 			return Decode(resources[0]), nil
-		case !errors.Is(err, journal.ErrStaleRevision):
+		case errors.Is(err, journal.ErrStaleRevision):
+		case outage.Accepted(ctx) > before:
+			resolve := func(ctx context.Context) (bool, bool, error) { return r.outcomeOf(ctx, *audit, resources[0]) }
+			return nil, &outage.UnconfirmedError{Cause: err, Before: before, Resolve: resolve}
+		default:
 			return nil, err
 		}
 	}
+}
+
+// outcomeOf finds out whether the write that starts with a resource was committed. Only one write can take its revision.
+func (r *Registry) outcomeOf(ctx context.Context, audit journal.AuditRecord, first journal.Resource) (committed, known bool, err error) {
+	// Revision 0 is always stale. The store notices that under the lock that a commit in flight holds, so this waits for one.
+	if err := r.store.WriteResources(ctx, audit, journal.Resource{}); !errors.Is(err, journal.ErrStaleRevision) {
+		return false, false, err
+	}
+	if revision, err := r.store.AdminRevision(ctx); revision < first.Revision || err != nil {
+		return false, err == nil, err
+	}
+	found, err := r.store.ResourceChanges(ctx, first.Revision-1, 1)
+	if len(found) == 0 || found[0].Revision != first.Revision { // the resource of that revision has changed again
+		return false, false, err
+	}
+	return found[0].ResourceKey == first.ResourceKey && found[0].At.Equal(first.At), true, nil
 }
 
 // head identifies a state of the store. The revision alone does not: if a failover loses revision 8, the next write
