@@ -9,16 +9,22 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// DropTitle deletes the title of a conversation if no Run is left. The SQL stores do so when they delete the last one.
-func (f *Features) DropTitle(ctx context.Context, owner messages.Scope, conversation string) error {
+// DropTitle deletes the title of a conversation if no Run is left but those that doomed, which may be nil, selects. The SQL
+// stores do so when they delete the last one.
+func (f *Features) DropTitle(ctx context.Context, owner messages.Scope, conversation string, doomed func(journal.RunInfo) bool) error {
 	if f.Notes.inSQL || !f.Has.Searcher || !f.Notes.Supports(inventory.Title) {
 		return nil
 	}
 	query := journal.Query{Tenant: owner.Tenant, Principal: owner.Principal, Limit: 1}
-	if left, err := f.Searcher.Search(ctx, journal.Filter{Query: query, Conversation: conversation}); len(left) > 0 || err != nil {
-		return err
+	for {
+		left, err := f.Searcher.Search(ctx, journal.Filter{Query: query, Conversation: conversation})
+		if err != nil || len(left) > 0 && (doomed == nil || !doomed(left[0])) {
+			return err
+		} else if len(left) == 0 {
+			return f.Notes.DeleteNote(ctx, owner, inventory.Title.Name(conversation))
+		}
+		query.Before = left[0].RunID
 	}
-	return f.Notes.DeleteNote(ctx, owner, inventory.Title.Name(conversation))
 }
 
 // DropTitles is like [Features.DropTitle] for all conversations of a tenant. The empty tenant selects all titles in memory.
@@ -28,7 +34,7 @@ func (f *Features) DropTitles(ctx context.Context, tenant string) error {
 		var err error
 		for _, note := range page {
 			if id, isTitle := strings.CutPrefix(note.Name, inventory.Title.Name("")); isTitle && err == nil {
-				err = f.DropTitle(ctx, note.Scope, id)
+				err = f.DropTitle(ctx, note.Scope, id, nil)
 			}
 		}
 		if err != nil || tenant == "" {

@@ -40,17 +40,30 @@ func Delete(ctx context.Context, store journal.Store, features storeext.Features
 			if err := markDeleted(deleting, store, record.Tenant, id); err != nil {
 				return err
 			}
-			started, _ := Start(deleting, store, id) // a Run whose records cannot be read must still be deleted
-			if _, err := features.Deleter.DeleteRun(deleting, id); err != nil || started == nil {
-				return err
-			}
-			return features.DropTitle(deleting, started.Scope, cmp.Or(started.Conversation, id))
+			return deleteWithTitle(deleting, store, features, id)
 		})
 	}
 	if errors.Is(err, journal.ErrUnfinished) {
 		return failure.New(failure.KindInvalidArguments, "cannot delete "+id+": "+err.Error(), err)
 	}
 	return Failure(err)
+}
+
+// deleteWithTitle deletes a Run, and the title of a conversation that has no other. The title goes first, so that a failure
+// leaves a Run whose deletion the caller can repeat.
+func deleteWithTitle(ctx context.Context, store journal.Store, features storeext.Features, id string) error {
+	started, _ := Start(ctx, store, id) // a Run whose records cannot be read must still be deleted
+	if started != nil {
+		conversation := cmp.Or(started.Conversation, id)
+		doomed := func(run journal.RunInfo) bool { return InTree(id, run.RunID) && run.Status.Ended() }
+		if err := features.DropTitle(ctx, started.Scope, conversation, doomed); err != nil {
+			return err
+		}
+		// This matters only if a concurrent request deletes the other Runs.
+		defer func() { _ = features.DropTitle(ctx, started.Scope, conversation, nil) }()
+	}
+	_, err := features.Deleter.DeleteRun(ctx, id)
+	return err
 }
 
 // AbortOrphan finishes a cancelled Run that no live process owns, without cancelling its tasks on

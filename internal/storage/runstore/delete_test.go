@@ -1,14 +1,18 @@
 package runstore_test
 
 import (
+	"context"
 	"database/sql"
+	"errors"
 	"path/filepath"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/messages"
@@ -31,5 +35,46 @@ func TestDelete_RunWithDamagedFirstRecord(t *testing.T) {
 	testfail.On(t, runstore.Delete(ctx, store, features, features.Admin, ann, "run"))
 	if left, err := store.Runs(ctx, journal.Query{RunID: "run", Limit: 1}); len(left) > 0 || err != nil {
 		t.Errorf("the store has %+v, %v", left, err)
+	}
+}
+
+// flakyNotes is a custom store with one note. The deletion with the number failAt fails.
+type flakyNotes struct {
+	*memory.Store
+	journal.NoteStore
+	deletions, failAt int
+	deleted           string
+}
+
+func (s *flakyNotes) DeleteNote(_ context.Context, _ messages.Scope, name string) error {
+	if s.deletions++; s.deletions == s.failAt {
+		return errors.New("the notes are unavailable")
+	}
+	s.deleted = name
+	return nil
+}
+
+// An error means that the Run is still there, so that the caller can retry, and success that its title is gone too.
+func TestDelete_ResultIsTrueIfTitleCannotBeDeleted(t *testing.T) {
+	ctx, ann := t.Context(), messages.Scope{Tenant: "acme", Principal: "ann"}
+	for _, failAt := range []int{1, 2} {
+		notes, err := sqlite.Open(ctx, filepath.Join(t.TempDir(), "notes.db"))
+		testfail.On(t, err)
+		t.Cleanup(func() { testfail.Note(t, notes.Close()) })
+		store := &flakyNotes{Store: memory.New(0), NoteStore: notes, failAt: failAt}
+		log := storetest.Numbered("run", 0, journal.RunStarted{Scope: ann, Spec: "support"}, journal.RunFinished{State: journal.StateCompleted})
+		testfail.On(t, store.Append(ctx, "run", 0, log))
+		features := storeext.Resolve(store)
+		failed := runstore.Delete(ctx, store, features, features.Admin, ann, "run")
+		left, err := store.Runs(ctx, journal.Query{})
+		if testfail.On(t, err); (failed != nil) != (len(left) > 0) {
+			t.Fatalf("Delete returned %v, and %d Runs are left", failed, len(left))
+		}
+		if failed != nil {
+			testfail.On(t, runstore.Delete(ctx, store, features, features.Admin, ann, "run"))
+		}
+		if store.deleted != inventory.Title.Name("run") {
+			t.Errorf("deletion %d failed, and the title is left", failAt)
+		}
 	}
 }
