@@ -115,6 +115,11 @@ func Parse(file string, data []byte) (Config, error) {
 	config.Launchers = in.readLaunchers(file, &found)
 	config.Egress = in.Egress.read(&found)
 	config.Proxy, config.CAFile = in.Egress.proxy(&found), resolvePath(file, in.Egress.CAFile)
+	if in.DefaultScope != "" {
+		if config.DefaultScope, err = messages.ParseScope(in.DefaultScope); err != nil {
+			found.Add("$.default_scope", "default_scope: %v", err)
+		}
+	}
 	if err := source.First(found); err != nil {
 		return Config{}, err
 	}
@@ -144,11 +149,6 @@ func Parse(file string, data []byte) (Config, error) {
 	}
 	config.Sandbox, config.Serve, config.Specs = in.Sandbox, in.Serve, resolvePath(file, in.Specs)
 	config.Sandbox.Venv = resolvePath(file, in.Sandbox.Venv)
-	if in.DefaultScope != "" {
-		if config.DefaultScope, err = messages.ParseScope(in.DefaultScope); err != nil {
-			found.Add("$.default_scope", "default_scope: %v", err)
-		}
-	}
 	if in.HTTP != nil {
 		config.HTTP = in.HTTP
 		config.HTTP.PublicURL = strings.TrimRight(in.HTTP.PublicURL, "/")
