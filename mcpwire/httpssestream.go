@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/eventstream"
-	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // serve reads the stream until it ends and then fails the pending requests.
@@ -83,29 +82,12 @@ func (h *httpSSE) deliver(m *inbound, f outcome) {
 	}
 }
 
-// deliverTooLarge fails the request whose reply was skipped for its size. Servers put the ID at the start or
-// the end of a reply. If there is no ID or no such request, the event is ignored.
+// deliverTooLarge fails the request whose reply was skipped for its size. If there is no such request, the event
+// is ignored.
 func (h *httpSSE) deliverTooLarge(event eventstream.Event) {
-	var m inbound
-	ours := true
-	_ = rawjson.EachMember(event.Data, func(name, value []byte) {
-		switch string(name) {
-		case "id":
-			m.id = value
-		case "method":
-			ours = false // a request or notification from the server
-		}
-	})
-	if !m.hasID() {
-		rawjson.EachLastMember(event.End, func(name, value []byte) {
-			if string(name) == "id" {
-				m.id = value
-			}
-		})
-	}
 	h.Logger.Debug("skipped a message above the size limit", zap.String("server", h.Server))
-	if ours && m.hasID() {
-		h.deliver(&m, outcome{fault: h.tooLarge(h.responseLimit(), nil)})
+	if m := oversizedResponse(event.Data, event.End); m.hasID() {
+		h.deliver(m, outcome{fault: h.tooLarge(h.responseLimit(), nil)})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // MCP method names.
@@ -51,14 +52,30 @@ func (s *streamable) handleMessage(x *httpExchange, m *inbound, agreed *negotiat
 	s.answer(m, respond)
 }
 
+// oversizedResponse recovers the ID of a response from its two ends, where servers put it. The result has no ID if either
+// end has a method, because the IDs of a server's requests may equal ours.
+func oversizedResponse(start, end []byte) *inbound {
+	m, response := &inbound{}, true
+	visit := func(name, value []byte) {
+		if string(name) == "id" && !m.hasID() {
+			m.id = value
+		}
+		response = response && string(name) != "method"
+	}
+	_ = rawjson.EachMember(start, visit) // it fails where start ends
+	if rawjson.EachLastMember(end, visit); !response {
+		m.id = nil
+	}
+	return m
+}
+
 // answer sends the default response to a server's request in the background, unless too many are in flight.
 func (w *wire) answer(m *inbound, respond responder) {
 	body := defaultResponse(m)
-	if body == nil || w.responding.Add(1) > maxPendingResponses {
-		w.responding.Add(-1)
+	if body == nil {
 		return
 	}
-	if !w.sendBestEffort("answer", func(ctx context.Context) *Fault {
+	if w.responding.Add(1) > maxPendingResponses || !w.sendBestEffort("answer", func(ctx context.Context) *Fault {
 		defer w.responding.Add(-1)
 		return respond(ctx, body)
 	}) {

@@ -64,29 +64,11 @@ func (s *stdio) receiveLine(line []byte) bool {
 	return start > 0 && decodeInbound(line[start:], s.receive) == nil
 }
 
-// oversizedResponse recovers the ID of a response from its two ends.
-func oversizedResponse(start, end []byte) *inbound {
-	m, response := &inbound{}, true
-	visit := func(name, value []byte) {
-		if string(name) == "id" {
-			m.id = value
-		}
-		response = response && string(name) != "method"
-	}
-	if _ = rawjson.EachMember(start, visit); !m.hasID() {
-		rawjson.EachLastMember(end, visit)
-	}
-	if !response {
-		m.id = nil
-	}
-	return m
-}
-
 func (s *stdio) receive(m *inbound) {
 	switch {
 	case s.inbox.deliver(m, nil, s.post, s.redactor):
 	case m.isRequest():
-		s.handleRequest(m)
+		s.answer(m, s.post)
 	case m.method != "":
 		if notify := s.listener.Load(); notify != nil {
 			(*notify)(m)
@@ -112,19 +94,6 @@ func (s *stdio) respond(m *inbound, f outcome) {
 			response <- f
 		}
 	}
-}
-
-// handleRequest responds to a server's request without blocking the reader.
-func (s *stdio) handleRequest(m *inbound) {
-	body := defaultResponse(m)
-	if body == nil || s.responding.Load() >= maxPendingResponses {
-		return
-	}
-	s.responding.Add(1)
-	s.sendBestEffort("answer", func(ctx context.Context) *Fault {
-		defer s.responding.Add(-1)
-		return s.post(ctx, body)
-	})
 }
 
 func (s *stdio) post(ctx context.Context, body []byte) *Fault { return s.send(ctx, body, 0) }
