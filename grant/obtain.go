@@ -47,12 +47,15 @@ func (k *Keeper) obtain(ctx context.Context, wanted []string, refusal Refusal, a
 			return Token{}, err
 		}
 	}
+	if change := k.issuerChange.Load(); change != nil && refusal.Status == 0 {
+		refusal = *change
+	}
 	challenge := oauth.TokenChallenge(refusal.Challenge)
 	server, resource, err := k.discover(ctx, challenge)
 	if last := k.lastGrant(); last != nil && refusal.Status == 0 {
 		// No request was sent, so there is no challenge. Some servers name their scopes and metadata nowhere else.
 		wanted = union(wanted, last.requested)
-		if resource.From == "" && k.Override.TokenEndpoint == "" {
+		if _, permanent := errors.AsType[*oauth.Unusable](err); (err == nil || permanent) && resource.From == "" && k.Override.TokenEndpoint == "" {
 			server, resource, err = last.server, oauth.ProtectedResource{Resource: last.resource}, nil
 		}
 	}

@@ -75,6 +75,7 @@ func (k *Keeper) renewOnce(ctx context.Context, have uint64, refusal Refusal) (T
 				if err := k.claim(ctx, keyOf(k.Key, stored.server.Issuer), stored.version); err != nil {
 					return Token{}, k.claimFailure(err, stored, refusal)
 				}
+				k.issuerChange.Store(&refusal)
 				return Token{}, k.discard(ctx, stored, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
 					"server %q now uses the authorization server %s; the user must authorize again", k.Server, issuer), nil))
 			}

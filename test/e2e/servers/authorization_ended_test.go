@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -66,6 +67,47 @@ func TestEndedGrant_RequestsConsentWithoutChallenge(t *testing.T) {
 		_, pages, _ := user.Told()
 		if page, err := url.Parse(pages[len(pages)-1]); err != nil || len(pages) != 2 || !strings.Contains(page.Query().Get("scope"), "orders") {
 			t.Errorf("the user opened %q (%v)", pages, err)
+		}
+	})
+}
+
+// The user declines the first consent at the new issuer, and the next one has no challenge.
+func TestEndedGrant_KeepsToTheNewIssuer(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		retired, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{
+			Challenge: func(_ int, params map[string]string) {
+				origin, _, _ := strings.Cut(params["resource_metadata"], "/.well-known")
+				params["resource_metadata"] = origin + "/metadata"
+			},
+		})
+		successor := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
+		metadata := func(as *mcptest.AuthorizationServer) mcptest.Behaviour {
+			return mcptest.Status(200, "application/json", fmt.Sprintf(`{"resource":%q,"authorization_servers":[%q]}`, server.URL(), as.Issuer()))
+		}
+		server.On("/metadata", metadata(retired))
+		server.On("/.well-known/oauth-protected-resource/mcp", mcptest.Status(404, "", ""))
+		server.On("/.well-known/oauth-protected-resource", mcptest.Status(404, "", ""))
+		var declines atomic.Bool
+		user := &harness.Consent{Network: nettest.NetworkOf(t), Change: func(callback url.Values) {
+			if declines.Load() {
+				callback.Del("code")
+				callback.Set("error", "access_denied")
+			}
+		}}
+		version := harness.OAuthAgent(t, server, harness.UserGrant)
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: user}, Model: harness.ByInput()})
+		checkCall(t, "the consent", runtime, version, "crm__find")
+		retired.RevokeTokens()
+		server.On("/metadata", metadata(successor))
+		declines.Store(true)
+		for range 2 {
+			callOnce(t, runtime, harness.Acme, version, "crm__find")
+			time.Sleep(time.Minute)
+		}
+		_, pages, _ := user.Told()
+		if len(pages) != 3 || !strings.HasPrefix(pages[1], successor.Issuer()) || !strings.HasPrefix(pages[2], successor.Issuer()) {
+			t.Errorf("the user opened %q, want the last two at %s", pages, successor.Issuer())
 		}
 	})
 }
