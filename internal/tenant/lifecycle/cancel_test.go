@@ -113,6 +113,25 @@ func testCancellationOrder(t *testing.T, store journal.Store, others int) {
 	}
 }
 
+func TestErasure_CancelsALimitedNumberOfRunsInOnePass(t *testing.T) {
+	s := &orderedStore{Store: memory.New(0), t: t, dependents: map[string][]string{}, cancelled: map[string]bool{}}
+	s.first = journal.RunStarted{Scope: messages.Scope{Tenant: "acme"}, Spec: "support", Version: "v1", Definition: []byte(`{}`)}
+	s.fill("run_", passCancellations)
+	p := pass{Manager: &Manager{Store: s, Features: storeext.Resolve(s.Store)}, Erasure: registry.Erasure{Scope: s.first.Scope}}
+	for _, want := range []int{passCancellations, len(s.cancelled)} {
+		testfail.On(t, p.cancelRuns(t.Context()))
+		got := 0
+		for _, cancelled := range s.cancelled {
+			if cancelled {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("%d Runs are cancelled, want %d", got, want)
+		}
+	}
+}
+
 func TestErasure_CancelsInAnOrderThatLetsNoRunProceed(t *testing.T) {
 	t.Run("memory", func(t *testing.T) { testCancellationOrder(t, memory.New(0), 1000) })
 	t.Run("sqlite", func(t *testing.T) {

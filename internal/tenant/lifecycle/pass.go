@@ -17,7 +17,9 @@ const (
 	// runBatches limits the batches of Runs that one pass deletes, so that a large erasure does not delay
 	// other erasures.
 	runBatches = 128
-	rowBatch   = 200
+	// passCancellations limits the Runs that one pass cancels, and those that it aborts, for the same reason.
+	passCancellations = 3000
+	rowBatch          = 200
 )
 
 var errSuperseded = errors.New("the erasure has finished or was started again")
@@ -127,11 +129,17 @@ func (p pass) cancel(ctx context.Context, runs []journal.Summary) (failed error)
 		return len(runstore.ParentID(run.RunID))
 	}
 	slices.SortStableFunc(runs, func(a, b journal.Summary) int { return rank(a) - rank(b) })
+	cancelled, aborted := 0, 0
 	for _, run := range runs {
 		var err error
-		if run.Status != journal.StatusCancelling {
+		switch {
+		case ctx.Err() != nil || cancelled == passCancellations: // the next pass continues in the same order
+			return cmp.Or(ctx.Err(), failed)
+		case run.Status != journal.StatusCancelling:
+			cancelled++
 			err = runstore.Cancel(ctx, p.Store, run.RunID, "erasure")
-		} else if p.afterGrace {
+		case p.afterGrace && aborted < passCancellations:
+			aborted++
 			err = runstore.AbortOrphan(ctx, p.Store, run.RunID)
 		}
 		if err != nil && p.unfinished(ctx, run.RunID) {
