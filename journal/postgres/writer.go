@@ -305,7 +305,7 @@ func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) 
 		return nil, err
 	}
 	same := slices.EqualFunc(stored, one.Records, func(a, b journal.Stored) bool {
-		return a.Type == b.Type && a.At == b.At && bytes.Equal(journalformat.Expand(a.Body), b.Body)
+		return a.Type == b.Type && a.At == b.At && bytes.Equal(bytes.TrimRight(journalformat.Expand(a.Body), " "), b.Body)
 	})
 	if !same {
 		return one.Conflict(at), nil
@@ -427,6 +427,8 @@ func (r *rows) queueRecords(batch *pgx.Batch) {
 			tag, body := one.Types[i], record.Body
 			if r.compressor != nil {
 				tag, body = r.compressor.Compress(tag, body)
+			} else {
+				body = padded(body)
 			}
 			ats, types, bodies = append(ats, record.At), append(types, tag), append(bodies, body)
 		}

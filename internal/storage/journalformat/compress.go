@@ -14,11 +14,21 @@ const (
 	minCompressed = 512
 	// MaxCompressed is the largest body that is compressed, so that a reader can expand one before it reserves memory.
 	MaxCompressed = 64 << 10
+	// level takes 30 µs for 2 KB. Higher ones save about 1% more, and take twice as long for large bodies.
+	level = 4
 	// compressedFormat is the oldest format that reads a compressed body.
 	compressedFormat = 5
 	// zlibHeader is the first byte of a compressed body. JSON never starts with it.
 	zlibHeader = 0x78
 )
+
+// dictionary is zlib's preset dictionary: the keys that most records repeat. It is part of record format 5, and must never
+// change.
+var dictionary = []byte(`{"spec":"","version":"","scope":{"tenant":"","principal":""},"input":"","owner":"owner_` +
+	`","server":"","tool":"","class":"read-only","verdict":"allow","rule":"@default"}{"state":"completed","text":"` +
+	`{"turn":1,"text":"","tool_calls":[{"call_id":"call_","name":"","arguments":{"":""}},{"call_id":"call_"}}],` +
+	`"usage":{"input":,"output":,"cache_read":},"request_bytes":,"duration_ms":,"model":"` +
+	`{"call_id":"call_","parent_call_id":"","name":"","outcome":"ok","result":"{\"id\":\"","error":null,"duration_ms":`)
 
 // Compressor compresses the bodies of records. The zero value is ready to use, by one goroutine at a time.
 type Compressor struct{ writer *zlib.Writer }
@@ -30,7 +40,7 @@ func (c *Compressor) Compress(tag string, body []byte) (string, []byte) {
 		return tag, body
 	}
 	if c.writer == nil {
-		c.writer, _ = zlib.NewWriterLevel(nil, zlib.BestSpeed) // the level is valid
+		c.writer, _ = zlib.NewWriterLevelDict(nil, level, dictionary) // the level is valid
 	}
 	compressed := bytes.NewBuffer(make([]byte, 0, len(body)/2))
 	c.writer.Reset(compressed)
@@ -54,9 +64,9 @@ func Expand(body []byte) []byte {
 	var err error
 	reader, pooled := readers.Get().(io.ReadCloser)
 	if pooled {
-		err = reader.(zlib.Resetter).Reset(bytes.NewReader(body), nil)
+		err = reader.(zlib.Resetter).Reset(bytes.NewReader(body), dictionary)
 	} else {
-		reader, err = zlib.NewReader(bytes.NewReader(body))
+		reader, err = zlib.NewReaderDict(bytes.NewReader(body), dictionary)
 	}
 	if err != nil {
 		return body

@@ -3,6 +3,7 @@ package journalformat_test
 import (
 	"bytes"
 	"compress/zlib"
+	"encoding/hex"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -53,5 +54,14 @@ func TestExpand_LeavesDamagedBodiesToTheDecoder(t *testing.T) {
 		if !bytes.Equal(journalformat.Expand(whole), bodyOf(1000)) {
 			t.Errorf("a reader that failed on %x also fails on the next body", body)
 		}
+	}
+}
+
+// A change to the dictionary would make every stored record unreadable.
+func TestExpand_ReadsStoredBody(t *testing.T) {
+	stored, _ := hex.DecodeString("787d611ca0bf02452938941247c1281805c31328d502020000ffffe6057a4c")
+	if got := journalformat.Expand(stored); !bytes.Equal(got, bodyOf(1000)) {
+		_, now := new(journalformat.Compressor).Compress("resumed", bodyOf(1000))
+		t.Errorf("Expand = %q; this build writes %x", got, now)
 	}
 }
