@@ -120,6 +120,7 @@ type chatDecoder struct {
 	calls         calls
 	reasoning     reasoning
 	usage         model.Usage
+	template      chunkTemplate
 	// hasTools specifies that the request offers tools.
 	hasTools bool
 }
@@ -130,7 +131,12 @@ func (a *chatDecoder) MayPause() bool { return a.hasTools || a.text.Len() == 0 }
 
 // Take implements [endpoint.Answer].
 func (a *chatDecoder) Take(data []byte, onText func(string)) (over bool, failed *endpoint.Fault) {
+	if text, ok := a.template.match(bytes.TrimSpace(data)); ok {
+		a.addText(text, onText)
+		return false, nil
+	}
 	if d, ok := scanChunk(data); ok {
+		a.template.learn(bytes.TrimSpace(data), d.Content.text)
 		a.addDelta(&d, onText)
 		return false, nil
 	}
@@ -205,18 +211,19 @@ func (a *chatDecoder) add(data []byte, onText func(string)) *endpoint.Fault {
 	return a.End(string(first.FinishReason))
 }
 
-// addText appends text to the response, and delivers it.
-func (a *chatDecoder) addText(text string, onText func(string)) {
-	if text != "" {
+// addText appends text to the response, and delivers it without another copy.
+func (a *chatDecoder) addText(text []byte, onText func(string)) {
+	if len(text) > 0 {
+		start := a.text.Len()
 		a.Grow(len(text))
-		a.text.WriteString(text)
-		onText(text)
+		a.text.Write(text)
+		onText(a.text.String()[start:])
 	}
 }
 
 func (a *chatDecoder) addDelta(d *delta, onText func(string)) {
-	a.addText(d.Content.text, onText)
-	a.addText(string(d.Refusal), onText)
+	a.addText([]byte(d.Content.text), onText)
+	a.addText([]byte(d.Refusal), onText)
 	a.refusal.WriteString(string(d.Refusal))
 	for _, piece := range d.ToolCalls {
 		a.calls.add(piece, &a.Meter)

@@ -1,0 +1,86 @@
+package openai
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+)
+
+const (
+	// maxTemplateBytes limits the chunks from which a template is made.
+	maxTemplateBytes = 1 << 10
+	// maxUnusedTemplates stops the attempts for a provider whose chunks all differ.
+	maxUnusedTemplates = 3
+
+	// contentKey precedes a chunk's text. paddingKey precedes the random letters with which OpenAI ends each chunk,
+	// and paddingEnd follows them.
+	contentKey = `"content":`
+	paddingKey = `,"obfuscation":"`
+	paddingEnd = `"}`
+)
+
+// chunkTemplate recognizes the chunks that differ from an earlier one only in their text and padding. Nearly all
+// chunks of a response do, and comparing bytes costs a fraction of scanning them. Without it, a Run takes about 15% more CPU
+// time, and the benchmark group "durable" misses its target.
+type chunkTemplate struct {
+	// before and after enclose the JSON string of the text. If padded is set, the padding follows after.
+	before, after []byte
+	padded        bool
+	// unused counts the attempts to make a template since one last matched.
+	unused int
+}
+
+// match returns the text of a chunk that fits the template. The text may share memory with data.
+func (t *chunkTemplate) match(data []byte) (text []byte, ok bool) {
+	rest, ok := bytes.CutPrefix(data, t.before)
+	if !ok || t.before == nil || len(rest) == 0 {
+		return nil, false
+	}
+	end := rawjson.TokenEnd(rest, 0)
+	quoted, rest := rest[:end], rest[end:]
+	if t.padded {
+		if rest, ok = cutPadding(rest); !ok {
+			return nil, false
+		}
+	}
+	s := rawjson.NewScanner(quoted)
+	if text = s.Text(); !s.Done() || !bytes.Equal(rest, t.after) {
+		return nil, false
+	}
+	t.unused = 0
+	return text, true
+}
+
+// learn makes the template from a chunk that [scanChunk] has accepted, if the chunk has nothing but text.
+func (t *chunkTemplate) learn(data []byte, text string) {
+	start := bytes.Index(data, []byte(contentKey+`"`)) + len(contentKey)
+	if text == "" || start < len(contentKey) || len(data) > maxTemplateBytes || t.unused == maxUnusedTemplates {
+		return
+	}
+	t.unused++
+	before, after := data[:start], data[rawjson.TokenEnd(data, start):]
+	// The key may also belong to another object, so check that replacing its value changes the delta's text.
+	const probe = "\x01"
+	d, ok := scanChunk(slices.Concat(before, []byte(`"\u0001"`), after))
+	if !ok || text == probe || !reflect.DeepEqual(d, delta{Content: content{text: probe}}) {
+		return
+	}
+	unpadded, padded := cutPadding(after)
+	if t.padded = padded && bytes.HasSuffix(unpadded, []byte(paddingKey)); t.padded {
+		after = unpadded
+	}
+	t.before, t.after = bytes.Clone(before), bytes.Clone(after)
+}
+
+// cutPadding removes paddingEnd from data, and the letters and digits before it.
+func cutPadding(data []byte) (rest []byte, ok bool) {
+	rest, ok = bytes.CutSuffix(data, []byte(paddingEnd))
+	for ; len(rest) > 0; rest = rest[:len(rest)-1] {
+		if c := rest[len(rest)-1]; (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') {
+			break
+		}
+	}
+	return rest, ok
+}
