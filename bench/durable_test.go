@@ -65,14 +65,14 @@ func measureDurable(t testing.TB, _ effort) []row {
 // durableFigures holds the figures of this tree, the last release and DBOS.
 type durableFigures [3][requestKB + 1]float64
 
-// add measures three rounds of each worker after a warm-up, and adds a share of their medians.
+// add measures seven rounds of each worker after a warm-up, and adds a share of their medians.
 func (f *durableFigures) add(t testing.TB, workers [3]*durableSide, runs, concurrency int, share float64) {
 	var sides []func() []float64
 	for _, s := range workers {
 		s.round(t, runs, concurrency)
 		sides = append(sides, func() []float64 { return s.round(t, runs, concurrency) })
 	}
-	medians := effort{rounds: 3}.alternateAll(sides...)
+	medians := effort{rounds: 7}.alternateAll(sides...)
 	t.Logf("CPU per Run, %d at a time: %.1f, %.1f and %.1f ms", concurrency, medians[0][totalMS], medians[1][totalMS], medians[2][totalMS])
 	for side, figures := range medians {
 		if a, b := medians[0][requestKB], figures[requestKB]; math.Abs(a/b-1) > 0.02 {
