@@ -6,8 +6,9 @@ MAKEFLAGS += --no-print-directory
 export PATH := $(PATH):$(CURDIR)/.cache/bin
 
 # Tests, the linter and releases compile with the same flags, so they share the build cache. -trimpath also
-# shares it between checkouts, and with the unchanged packages of an old release.
-export GOFLAGS := $(shell go env GOFLAGS) -trimpath -tags=grpcnotrace
+# shares it between checkouts, and with the unchanged packages of an old release. The linker would discard
+# the debug information of tests and releases, and generating it takes 8% of the compiler's time.
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 
 CORES := $(shell getconf _NPROCESSORS_ONLN)
@@ -15,7 +16,7 @@ GOTEST := go test -vet=off $(TESTFLAGS)
 # SQLite is translated C that manages its own memory, and instrumenting it nearly doubles the cost of its tests.
 # The other modernc packages stay instrumented: they instantiate generic types such as sync.Map, the linker
 # shares those instances with all packages, and an uninstrumented one causes false reports.
-RACEFLAGS := -race -gcflags='modernc.org/...=-d=checkptr=0' -gcflags='modernc.org/sqlite/lib=-race=false -d=checkptr=0'
+RACEFLAGS := -race -gcflags='modernc.org/...=-dwarf=false -d=checkptr=0' -gcflags='modernc.org/sqlite/lib=-dwarf=false -race=false -d=checkptr=0'
 # In these packages, the tests mostly compute or run other programs, so the race detector would
 # cost minutes and find little. test-slow runs them without it.
 NO_RACE := ./internal/app/cli ./console ./examples/... ./model ./tools/... ./sandbox/... ./mcptest/oidcprovider ./mcptest/typescript \
