@@ -19,6 +19,14 @@ type Quota struct {
 	Unit, Remedy string
 }
 
+// PerCheck estimates what the work after one check adds to the quota: one item, or 1 MiB.
+func (q *Quota) PerCheck() int64 {
+	if strings.HasSuffix(q.Name, "_bytes") {
+		return 1 << 20
+	}
+	return 1
+}
+
 // The quotas. Their defaults are far above ordinary use, and off where no number would be.
 var (
 	RunQuota = &Quota{

@@ -51,15 +51,15 @@ const (
 	drop
 )
 
-// next returns the entry's next step under the current limit.
-func (e *entry) next(limit int64, now time.Time) step {
+// next returns the entry's next step under the current limit, if each check adds perCheck to the count.
+func (e *entry) next(limit, perCheck int64, now time.Time) step {
 	age := now.Sub(e.at)
 	switch {
 	case limit == journal.NoQuota:
 		return drop
 	case age < max(tick, min(repeatFactor*e.took, 10*interval)):
 		return keep
-	case e.count+e.checks >= limit && (e.checks > 0 || age >= fullInterval):
+	case e.count+e.checks*perCheck >= limit && (e.checks > 0 || age >= fullInterval):
 		return countUrgently
 	case age < interval && limit == e.limit:
 		return keep
@@ -100,7 +100,7 @@ func (m *Meter) due() (due []key, more bool) {
 	now := time.Now()
 	m.mu.Lock()
 	for of, one := range m.entries {
-		if next := one.next(m.limit(of), now); next == drop {
+		if next := one.next(m.limit(of), of.quota.PerCheck(), now); next == drop {
 			delete(m.entries, of)
 		} else if next != keep {
 			found = append(found, candidate{of, next, one.at})
