@@ -90,6 +90,7 @@ func TestConnection_RetriesOnlyRepeatableCallsAfterSessionLoss(t *testing.T) {
 				t.Errorf("%q does not say %s", sentence, part)
 			}
 		}
+		synctest.Wait()
 		if len(h.server.sessions) != 2 {
 			t.Errorf("%d sessions were opened", len(h.server.sessions))
 		}

@@ -2,6 +2,7 @@ package pool_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/catalog"
@@ -44,6 +45,7 @@ func TestPool_EvictsPrivateSessionsLast(t *testing.T) {
 			}
 			time.Sleep(10 * time.Second)
 		}
+		synctest.Wait() // unlike Sleep, it orders the sessions' writes before these reads
 		for _, one := range h.server.sessions {
 			if closed := one.closes > 0; closed != (one.tenant == "globex") {
 				t.Errorf("the session of %s is closed: %v", one.tenant, closed)
