@@ -61,10 +61,8 @@ func once(pattern string, do operation) operation {
 			_, _ = io.CopyN(io.Discard, body, maxInputBody) // an incomplete body has another digest
 			return hash.Sum(nil)
 		}
-		key := a.key(r)
-		key.Resumable = pattern == "DELETE /v1/runs/{run}" // a Run's ID is never reused, but that of a thread's conversation is
 		// A disconnect must not interrupt the operation, because its repeat could then not learn the outcome.
-		first, err := key.Do(accesswatch.Detach(r.Context()), digest, func(ctx context.Context) (_ idempotency.Receipt, err error) {
+		first, err := a.key(r).Do(accesswatch.Detach(r.Context()), digest, func(ctx context.Context) (_ idempotency.Receipt, err error) {
 			r := r
 			r.Request = r.WithContext(ctx)
 			r.Body = io.NopCloser(body)

@@ -46,11 +46,11 @@ func (s *interruptedStore) WriteResources(ctx context.Context, record journal.Au
 			s.t.Error(err)
 		}
 	}, changes)
-	return failure.New(s.kind, "the database is away", outage.ErrDatabase)
+	return failure.New(s.kind, "the database is unavailable", outage.ErrDatabase)
 }
 
 // newInterruptedStore returns a store, and a function that sends a request to its runtime three times with one key. That
-// function interrupts the first request, and returns the statuses and codes.
+// function interrupts the first request unless how is nil, and returns the statuses and codes.
 func newInterruptedStore(t *testing.T, kind failure.Kind) (*interruptedStore, func(route, body, key string, how interruption) string) {
 	n := &twoNodes{t: t}
 	file, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db"))
@@ -66,7 +66,9 @@ func newInterruptedStore(t *testing.T, kind failure.Kind) (*interruptedStore, fu
 	})
 	n.urls[0] = server.URL
 	return store, func(route, body, key string, how interruption) (responses string) {
-		store.next.Store(&how)
+		if how != nil {
+			store.next.Store(&how)
+		}
 		for range 3 {
 			got := n.send(0, "all", route, body, "Idempotency-Key", key)
 			responses += fmt.Sprint(got.status, " ", got.Get("error.code").Str, ";")
@@ -121,8 +123,9 @@ func TestIdempotency_OutageFreesTheKeyOnlyIfNothingWasCommitted(t *testing.T) {
 	}
 }
 
-// The outage follows the audit record that announces the deletion.
-func TestIdempotency_RepeatResumesAnInterruptedDeletion(t *testing.T) {
+// The outage follows the audit record that announces the deletion. A repeat cannot tell the Run from a newer one with
+// the same ID, which a start with the first Run's idempotency key creates.
+func TestIdempotency_InterruptedDeletionNeedsANewKey(t *testing.T) {
 	t.Parallel()
 	store, repeat := newInterruptedStore(t, failure.KindInternal)
 	log := storetest.Numbered("run_1", 0, journal.RunStarted{Scope: callers["ann"].Scope, Spec: "support"}, journal.RunFinished{State: journal.StateCompleted})
@@ -130,7 +133,11 @@ func TestIdempotency_RepeatResumesAnInterruptedDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := repeat("DELETE /v1/runs/run_1", "", "key", commitAll)
-	if left, err := store.Runs(t.Context(), journal.Query{}); got != "503 unavailable;200 ;200 ;" || len(left) > 0 || err != nil {
+	if left, err := store.Runs(t.Context(), journal.Query{}); got != "503 unavailable;409 outcome_unknown;409 outcome_unknown;" || len(left) != 1 || err != nil {
 		t.Errorf("the responses are %s, and the store has %v, %v", got, left, err)
+	}
+	got = repeat("DELETE /v1/runs/run_1", "", "new key", nil)
+	if left, err := store.Runs(t.Context(), journal.Query{}); got != "200 ;200 ;200 ;" || len(left) > 0 || err != nil {
+		t.Errorf("with a new key, the responses are %s, and the store has %v, %v", got, left, err)
 	}
 }

@@ -34,8 +34,6 @@ type Key struct {
 	Caller access.Caller
 	// Operation is the request's method and path, such as "POST /v1/runs/run_4kq/approve".
 	Operation, Value string
-	// Resumable means that executing the operation again only completes its effect, as in deleting a Run.
-	Resumable bool
 }
 
 func (k Key) name(kind *inventory.Note, suffix ...string) string {
