@@ -124,7 +124,19 @@ func (w *lossyProxy) forward(client net.Conn) {
 // A commit whose response was lost is detected. It is neither repeated nor reported as a conflict.
 func TestAppend_DetectsCommitWithLostResponse(t *testing.T) {
 	server := start(t)
-	url := server.Database()
+	t.Run("compressed", func(t *testing.T) { testLostResponse(t, server.Database()) })
+	t.Run("padded", func(t *testing.T) { // as in an upgraded journal
+		url := server.Database()
+		open(t, url)
+		server.Do(databaseOf(url), `COMMENT ON COLUMN psych_journal.records.body IS NULL`)
+		testLostResponse(t, url)
+		if n := server.Count(databaseOf(url), `SELECT count(*) FROM psych_journal.records WHERE length(body) = 2000`); n == 0 {
+			t.Error("no record is padded")
+		}
+	})
+}
+
+func testLostResponse(t *testing.T, url string) {
 	address, err := neturl.Parse(url)
 	if err != nil {
 		t.Fatal(err)
@@ -156,8 +168,8 @@ func TestAppend_DetectsCommitWithLostResponse(t *testing.T) {
 		for run := range runs {
 			appending.Go(func() {
 				id := fmt.Sprint("run", run)
-				compressed := journal.CancelRequested{By: strings.Repeat("ann", 200)}
-				records := storetest.Numbered(id, 1+2*round, journal.RunContinued{Owner: "p"}, compressed)
+				long := journal.CancelRequested{By: strings.Repeat("ann", 500)}
+				records := storetest.Numbered(id, 1+2*round, journal.RunContinued{Owner: "p"}, long)
 				if err := store.Append(t.Context(), id, 1+2*round, records); err != nil {
 					t.Error(err)
 				}
