@@ -133,7 +133,7 @@ func testRoundTrip(t *testing.T, store journal.Store) {
 			}
 		}
 	}
-	checkLength(t, store, "nobody", 0)
+	checkLength(t, store, "unknown", 0)
 }
 
 func testExpectedSeq(t *testing.T, store journal.Store) {

@@ -229,8 +229,8 @@ func testExpiry(t *testing.T, open func() membership.Leases) {
 	checkLost(t, "Renew after expiry", err, a.ID)
 	checkLost(t, "Drain after expiry", store.Drain(testContext(t), a.ID), a.ID)
 	testfail.Note(t, store.Leave(testContext(t), a.ID), "Leave after expiry:")
-	_, err = store.Renew(testContext(t), "nobody", long)
-	checkLost(t, "Renew of an unknown ID", err, "nobody")
+	_, err = store.Renew(testContext(t), "unknown", long)
+	checkLost(t, "Renew of an unknown ID", err, "unknown")
 	checkMembers(t, store)
 	if _, ok := store.(membership.Rejoinable); !ok {
 		return

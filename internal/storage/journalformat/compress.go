@@ -14,7 +14,7 @@ const (
 	minCompressed = 512
 	// MaxCompressed is the largest body that is compressed, so that a reader can expand one before it reserves memory.
 	MaxCompressed = 64 << 10
-	// level takes 30 µs for 2 KB. Higher ones save about 1% more, and take twice as long for large bodies.
+	// level takes 30 µs for 2 KB. Higher ones save at most 4% more, and take twice as long for large bodies.
 	level = 4
 	// compressedFormat is the oldest format that reads a compressed body.
 	compressedFormat = 5

@@ -2,9 +2,8 @@ package sqljournal
 
 import "context"
 
-// A PostgreSQL journal compresses its records once no process of record format 4 can share it. The comment on the column
-// states that, because such a process could not start if a new table or column needed another schema version. Migration
-// 5 sets the comment in a new journal.
+// A comment on the column records.body turns compression on. Migration 5 sets it in a new journal, and FinishUpgrade in
+// an upgraded one. A table or column for this setting would need a new schema version, on which 0.4.0 could not start.
 const (
 	enableCompression = `COMMENT ON COLUMN psych_journal.records.body IS 'zlib'`
 	selectCompression = `SELECT coalesce(col_description(attrelid, attnum), '') = 'zlib' FROM pg_catalog.pg_attribute
