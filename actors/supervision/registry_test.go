@@ -14,11 +14,18 @@ import (
 func TestNewSystem_RegistryFindsEveryName(t *testing.T) {
 	system := supervision.NewSystem(zap.NewNop())
 	defer supervision.Shutdown(system)
-	names := []string{"eventstream"}
+	var names []string
+	for _, shard := range actor.NewActorSystem().ProcessRegistry.LocalPIDs.LocalPIDs {
+		names = append(names, shard.Keys()...)
+	}
+	if len(names) == 0 {
+		t.Fatal("Proto.Actor registered nothing")
+	}
 	for i := range 5000 {
-		names = append(names, fmt.Sprint("actor/", i))
-		if _, added := system.ProcessRegistry.Add(system.DeadLetter, names[i+1]); !added {
-			t.Fatalf("%s is already registered", names[i+1])
+		name := fmt.Sprint("actor/", i)
+		names = append(names, name)
+		if _, added := system.ProcessRegistry.Add(system.DeadLetter, name); !added {
+			t.Fatalf("%s is already registered", name)
 		}
 	}
 	for _, name := range names {

@@ -34,12 +34,14 @@ func NewSystem(logger *zap.Logger) *actor.ActorSystem {
 // enough for any number of cores.
 const registryShards = 32
 
-// shrinkRegistry reduces a new system's registry to registryShards, and moves its few entries.
+// shrinkRegistry reduces a new system's registry to registryShards. It moves the entries by name, because
+// searching for them would take each of the 32,768 locks.
 func shrinkRegistry(names *actor.SliceMap) {
-	all := names.LocalPIDs
-	names.LocalPIDs = slices.Clone(all[:registryShards])
-	for _, part := range all[registryShards:] {
-		part.IterCb(func(id string, process any) { names.GetBucket(id).Set(id, process) })
+	all := *names
+	names.LocalPIDs = slices.Clone(all.LocalPIDs[:registryShards])
+	for _, id := range []string{"deadletter", "eventstream"} {
+		process, _ := all.GetBucket(id).Get(id)
+		names.GetBucket(id).Set(id, process)
 	}
 }
 
