@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,25 +41,36 @@ type bodySchema struct {
 	} `json:"content"`
 }
 
+var parseDocument = sync.OnceValues(func() (document apiDocument, err error) {
+	text, err := yaml.YAMLToJSON(httpapi.Document)
+	if err == nil {
+		err = json.Unmarshal(text, &document)
+	}
+	return document, err
+})
+
+// readDocument returns the document, which all tests share.
 func readDocument(t testing.TB) apiDocument {
 	t.Helper()
-	text, err := yaml.YAMLToJSON(httpapi.Document)
+	document, err := parseDocument()
 	if err != nil {
-		t.Fatal(err)
-	}
-	var document apiDocument
-	if err := json.Unmarshal(text, &document); err != nil {
 		t.Fatal(err)
 	}
 	return document
 }
 
+// matchesTemplate reports whether a path such as /v1/runs/r1 fits a template such as /v1/runs/{id}.
+func matchesTemplate(template, path string) bool {
+	return slices.EqualFunc(strings.Split(template, "/"), strings.Split(path, "/"), func(want, got string) bool {
+		return want == got || strings.HasPrefix(want, "{") && got != ""
+	})
+}
+
 func (d apiDocument) find(t testing.TB, method, path string) operation {
 	t.Helper()
 	for template, methods := range d.Paths {
-		pattern := regexp.MustCompile(`\{[a-z]+\}`).ReplaceAllString(template, `[^/]+`)
 		written, has := methods[strings.ToLower(method)]
-		if !has || !regexp.MustCompile("^"+pattern+"$").MatchString(path) {
+		if !has || !matchesTemplate(template, path) {
 			continue
 		}
 		var found operation

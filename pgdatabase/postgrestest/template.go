@@ -14,6 +14,10 @@ import (
 
 var initdbFlags = []string{"--username=" + User, "--auth=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync"}
 
+// verifier is [Password] hashed with one iteration. PostgreSQL's default of 4,096 is most of the cost of a connection
+// under the race detector. RFC 5803 defines the format; a new password needs a new verifier.
+const verifier = "SCRAM-SHA-256$1:cG9zdGdyZXN0ZXN0$/D0aADqOPTyEQXMioN4NGzP6ZeiH6rmFDSsemciYkkY=:HXd+ltHGsGagVF2V+l9rjVKeDiWXVlclmumT+SojdLs="
+
 // initialize creates the data directory inside directory. It copies a cached one, which takes a tenth of the time
 // of initdb. Without a cache directory, it runs initdb.
 func (s *Server) initialize(directory string) {
@@ -42,7 +46,7 @@ func (s *Server) lockTemplate() (path string, unlock func(), err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	key := sha256.Sum256(fmt.Append(nil, s.programs, program.Size(), program.ModTime().Unix(), initdbFlags, Password))
+	key := sha256.Sum256(fmt.Append(nil, s.programs, program.Size(), program.ModTime().Unix(), initdbFlags, verifier))
 	path = filepath.Join(cache, "psych-go", fmt.Sprintf("postgres-%x", key[:8]))
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", nil, err
@@ -67,7 +71,7 @@ func (s *Server) useTemplate(template, directory string) {
 func (s *Server) initdb(directory string) {
 	s.tb.Helper()
 	password := filepath.Join(directory, "password")
-	testfail.On(s.tb, os.WriteFile(password, []byte(Password+"\n"), 0o644))
+	testfail.On(s.tb, os.WriteFile(password, []byte(verifier+"\n"), 0o644))
 	if os.Getuid() == 0 {
 		s.run("chown", serverUser, password)
 	}
