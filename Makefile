@@ -13,10 +13,12 @@ export CGO_ENABLED := 0
 
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 GOTEST := go test -vet=off $(TESTFLAGS)
-# SQLite is translated C that manages its own memory, and instrumenting it nearly doubles the cost of its tests.
+# SQLite is translated C with its own allocator, and instrumenting those two nearly doubles the cost of its tests.
 # The other modernc packages stay instrumented: they instantiate generic types such as sync.Map, the linker
 # shares those instances with all packages, and an uninstrumented one causes false reports.
-RACEFLAGS := -race -gcflags='modernc.org/...=-dwarf=false -d=checkptr=0' -gcflags='modernc.org/sqlite/lib=-dwarf=false -race=false -d=checkptr=0'
+# -race also turns on checks of unsafe pointers. They stay on only for this module's packages.
+RACEFLAGS := -race -gcflags='all=-dwarf=false -d=checkptr=0' -gcflags='./...=-dwarf=false' \
+	$(foreach package,sqlite/lib memory,-gcflags='modernc.org/$(package)=-dwarf=false -race=false -d=checkptr=0')
 # In these packages, the tests mostly compute or run other programs, so the race detector would
 # cost minutes and find little. test-slow runs them without it.
 NO_RACE := ./internal/app/cli ./console ./examples/... ./model ./tools/... ./sandbox/... ./mcptest/oidcprovider ./mcptest/typescript \
@@ -34,11 +36,12 @@ SEED ?= 1
 export RAPID_SEED ?= $(SEED)
 export PSYCH_CHAOS_SEED ?= $(SEED)
 test: export PSYCH_COMPUTING := 1
+test: GOTEST := nice -n 5 $(GOTEST)
 test: PACKAGES ?= $(call except,$(NO_RACE) $(OWN_TARGET))
 else
 test: PACKAGES ?= $(call except,$(OWN_TARGET))
 endif
-test test-race test-slow static: export GOGC ?= 400
+compile test test-race test-slow static: export GOGC ?= 400
 # Most property test cases run without the race detector, where they are much cheaper.
 # -short divides the number by five.
 test: export RAPID_CHECKS ?= 375
@@ -61,10 +64,16 @@ demo: build ## run two tenants' agents against a local MCP server
 dist: ## build release archives and checksums in dist/ (VERSION=v1.2.3, PLATFORMS=linux/amd64)
 	@go run ./tools/dist -version '$(VERSION)' -out '$(or $(DIST),dist)' $(PLATFORMS)
 
+# Tests build the runtime in subprocesses. Concurrent go commands do not share their work in progress, so with
+# an empty cache each of them would compile the same packages. Errors are left for the targets that follow.
+.PHONY: compile
+compile:
+	@go list -e -export ./cmd/runtime >/dev/null
+
 # Most tests wait on sockets and timers, so more packages run than there are cores. The tag "quick" leaves out the
 # tests that import the OpenAI and Anthropic SDKs, which take almost as long to compile as all other dependencies.
 .PHONY: test
-test: ## run the quick tests, which need only Go (PACKAGES=./spec, TESTFLAGS=-v)
+test: $(if $(PACKAGES),,compile) ## run the quick tests, which need only Go (PACKAGES=./spec, TESTFLAGS=-v)
 	$(GOTEST) -tags=grpcnotrace,quick$(TAGS) -short -p $$(($(CORES) + 2)) -parallel 8 $(PACKAGES)
 ifndef ALL
 	@echo 'SKIPPED: slow tests and those that need Node.js, PostgreSQL, etcd, Kubernetes, a model server, a browser, bwrap or root.'
@@ -75,22 +84,25 @@ endif
 test-jitter: ## run "make test" with random delays in the actors' jobs, to find assumptions about their order
 	@$(MAKE) test TAGS=,jitter TESTFLAGS='-count=1 $(TESTFLAGS)'
 
-# The cluster test mostly waits for leases to expire, so the static checks run beside it, at a lower priority.
+# The cluster test mostly waits for leases to expire, so the quick tests and the static checks run beside it,
+# at a lower priority.
 .PHONY: test-all
 test-all: ## run "make test", the slow tests and all checks; as root on Debian, installs the programs they need (SEED=n)
-	@ALL=1 tools/stages peers test test-cluster+static test-race test-slow test-memory+test-bench
+	@ALL=1 tools/stages peers test-cluster+test+static test-race test-slow test-memory+test-bench
 
 .PHONY: test-peers
 test-peers: ## run the tests against large outside programs: model servers, Kubernetes, large Python peers and old releases
 	@tools/stages peers test-releases test-python test-kubernetes test-models
 
 .PHONY: static
-static:
+static: compile
 	@MAKEFLAGS= nice $(MAKE) --no-print-directory -k lint lint-js lint-clients lint-workflows proto-check api-check docs
 
+# Huge pages for the detector's shadow memory save about 5% of the time.
 .PHONY: test-race
 test-race: peers ## run the tests with the race detector, PostgreSQL and third-party servers
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GOTEST) $(RACEFLAGS) -p $$(($(CORES) + 1)) -parallel 4 -timeout 30m \
+	CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 no_huge_pages_for_shadow=0' \
+		$(GOTEST) $(RACEFLAGS) -p $$(($(CORES) + 1)) -parallel 4 -timeout 30m \
 		$(or $(PACKAGES),$(call except,$(NO_RACE) $(OWN_TARGET)))
 
 .PHONY: test-slow
@@ -108,7 +120,7 @@ test-python: peers ## run LiteLLM, Open WebUI and schemathesis, installed from P
 
 # No race detector: Proto.Actor's remote package has data races.
 .PHONY: test-cluster
-test-cluster: peers ## inject faults into a three-node cluster; needs root (FORM=outages, SEED=n)
+test-cluster: peers compile ## inject faults into a three-node cluster; needs root (FORM=outages, SEED=n)
 	go test -count=1 -timeout 3h -v -run '^TestCluster$$' ./test/clustertest -cluster $(or $(FORM),short) -seed $(or $(SEED),0)
 
 # No race detector: it would slow the mock peers. The subtests partly wait for leases to expire.
