@@ -44,10 +44,13 @@
 //
 // # Limits
 //
-// A request fails after [Deps.Budget] if no owner is found or the owner is silent. The requests in flight to
-// one node, and those queued for one connection, are limited; the excess fails with failure.Busy. One tenant
-// cannot use all of a node's limit, and tenants take turns to look up owners and to send chunks. Other nodes'
-// tool lists are cached up to a size limit, and the least recently used are evicted.
+// A request fails after [Deps.Budget] if no owner is found or the owner is silent. A tool listing whose node is
+// lost is not sent again after both that time and half of its own have passed. It fails with messages.ErrOwnFault
+// instead, so that a Run starts a new one.
+//
+// The requests in flight to one node, and those queued for one connection, are limited; the excess fails with
+// failure.Busy. One tenant cannot use all of a node's limit, and tenants take turns to look up owners and to
+// send chunks. Other nodes' tool lists are cached up to a size limit, and the least recently used are evicted.
 //
 // # What is lost on restart
 //

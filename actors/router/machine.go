@@ -76,6 +76,9 @@ type request struct {
 	peer *peer
 	// since is when the search for a node started, and heard is when the peer last reported on the request.
 	since, heard time.Time
+	// latestSince limits since for a tool listing with a deadline, so that the search ends halfway to it. A node
+	// that got the listing any later could run out of time, and that would count as the server's failure.
+	latestSince time.Time
 	// cancelled is true if the caller cancelled the request. lost is true if an earlier attempt may have run
 	// on a node that was lost.
 	cancelled, lost bool
@@ -121,6 +124,9 @@ func (m *machine) onRequest(asked supervision.Asked, digest string, message mess
 	one := &request{id: m.nextID(), asked: asked, digest: digest, message: message, since: now, size: proto.Size(message)}
 	if unix := deadlineOf(message); unix > 0 {
 		one.deadline = time.UnixMilli(unix)
+		if _, isListing := message.(*messages.GetCatalogue); isListing {
+			one.latestSince = now.Add(max(0, one.deadline.Sub(now)/2-m.deps.Budget))
+		}
 	}
 	m.open[one.id], m.asked[asked] = one, one.id
 	return m.enqueue(one, now)
@@ -401,6 +407,9 @@ func (m *machine) onLost(one *request, now time.Time) []effect {
 	one.lost = true
 	if one.state == Taken {
 		one.since = now
+		if !one.latestSince.IsZero() && now.After(one.latestSince) {
+			one.since = one.latestSince
+		}
 	}
 	return m.retry(one, now)
 }

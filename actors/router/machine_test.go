@@ -226,6 +226,49 @@ func TestMachine_RetriesOwnerLookupUntilTimeout(t *testing.T) {
 	d.expect(d.onLocated("other", peer1.Address, nil, begin))
 }
 
+// A node that got a listing shortly before its deadline would report a timeout of the server, which fails a new Run.
+func TestMachine_LostListingIsNotResentWithLittleTimeLeft(t *testing.T) {
+	for name, c := range map[string]struct {
+		allowed    time.Duration
+		lost       []time.Duration
+		found      time.Duration
+		wantResent bool
+	}{
+		"lost early":                 {allowed: time.Minute, lost: []time.Duration{10 * time.Second, 25 * time.Second}, wantResent: true},
+		"lost repeatedly":            {allowed: time.Minute, lost: []time.Duration{12 * time.Second, 24 * time.Second, 36 * time.Second}},
+		"new owner found late":       {allowed: time.Minute, lost: []time.Duration{25 * time.Second}, found: 10 * time.Second},
+		"short deadline":             {allowed: 10 * time.Second, lost: []time.Duration{8 * time.Second}, wantResent: true},
+		"slow server, long deadline": {allowed: 10 * time.Minute, lost: []time.Duration{4 * time.Minute}, wantResent: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newFixture(t, nil)
+			d.onRequest(askedAs("1"), "key", &messages.GetCatalogue{RequestId: "1", DeadlineUnixMs: begin.Add(c.allowed).UnixMilli()}, begin)
+			effects := d.onLocated("key", peer1.Address, nil, begin)
+			for _, after := range c.lost {
+				d.expect(effects, "carry to "+peer1.ID)
+				d.take()
+				now := begin.Add(after)
+				effects = d.refused(peer1.ID, notOwner, now)
+				now = now.Add(c.found)
+				for _, one := range d.open {
+					if effects = d.overdue(one, now); effects == nil {
+						effects = d.onLocated("key", peer1.Address, nil, now)
+					}
+				}
+			}
+			if c.wantResent {
+				d.expect(effects, "carry to "+peer1.ID)
+				return
+			}
+			d.expect(effects, "refuse 1 McpServerUnreachable")
+			if refusal, _ := effects[0].(reject); !errors.Is(refusal.why, messages.ErrOwnFault) {
+				t.Errorf("the error blames the server: %v", refusal.why)
+			}
+			d.expectEmpty()
+		})
+	}
+}
+
 // Each of two nodes claims that the other owns the connection.
 func TestMachine_RepeatedlyRejectedRequestTimesOut(t *testing.T) {
 	d := newFixture(t, nil)
