@@ -36,12 +36,11 @@ SEED ?= 1
 export RAPID_SEED ?= $(SEED)
 export PSYCH_CHAOS_SEED ?= $(SEED)
 test: export PSYCH_COMPUTING := 1
-test: GOTEST := nice -n 5 $(GOTEST)
 test: PACKAGES ?= $(call except,$(NO_RACE) $(OWN_TARGET))
 else
 test: PACKAGES ?= $(call except,$(OWN_TARGET))
 endif
-compile test test-race test-slow static: export GOGC ?= 400
+test test-race test-slow static: export GOGC ?= 400
 # Most property test cases run without the race detector, where they are much cheaper.
 # -short divides the number by five.
 test: export RAPID_CHECKS ?= 375
@@ -65,7 +64,7 @@ dist: ## build release archives and checksums in dist/ (VERSION=v1.2.3, PLATFORM
 	@go run ./tools/dist -version '$(VERSION)' -out '$(or $(DIST),dist)' $(PLATFORMS)
 
 # Tests build the runtime in subprocesses. Concurrent go commands do not share their work in progress, so with
-# an empty cache each of them would compile the same packages. Errors are left for the targets that follow.
+# an empty cache each of them would compile the same packages. "go test" reports any errors.
 .PHONY: compile
 compile:
 	@go list -e -export ./cmd/runtime >/dev/null
@@ -84,18 +83,17 @@ endif
 test-jitter: ## run "make test" with random delays in the actors' jobs, to find assumptions about their order
 	@$(MAKE) test TAGS=,jitter TESTFLAGS='-count=1 $(TESTFLAGS)'
 
-# The cluster test mostly waits for leases to expire, so the quick tests and the static checks run beside it,
-# at a lower priority.
+# The cluster test mostly waits for leases to expire, so the static checks run beside it, at a lower priority.
 .PHONY: test-all
 test-all: ## run "make test", the slow tests and all checks; as root on Debian, installs the programs they need (SEED=n)
-	@ALL=1 tools/stages peers test-cluster+test+static test-race test-slow test-memory+test-bench
+	@ALL=1 tools/stages peers test test-cluster+static test-race test-slow test-memory+test-bench
 
 .PHONY: test-peers
 test-peers: ## run the tests against large outside programs: model servers, Kubernetes, large Python peers and old releases
 	@tools/stages peers test-releases test-python test-kubernetes test-models
 
 .PHONY: static
-static: compile
+static:
 	@MAKEFLAGS= nice $(MAKE) --no-print-directory -k lint lint-js lint-clients lint-workflows proto-check api-check docs
 
 # Huge pages for the detector's shadow memory save about 5% of the time.
@@ -120,7 +118,7 @@ test-python: peers ## run LiteLLM, Open WebUI and schemathesis, installed from P
 
 # No race detector: Proto.Actor's remote package has data races.
 .PHONY: test-cluster
-test-cluster: peers compile ## inject faults into a three-node cluster; needs root (FORM=outages, SEED=n)
+test-cluster: peers ## inject faults into a three-node cluster; needs root (FORM=outages, SEED=n)
 	go test -count=1 -timeout 3h -v -run '^TestCluster$$' ./test/clustertest -cluster $(or $(FORM),short) -seed $(or $(SEED),0)
 
 # No race detector: it would slow the mock peers. The subtests partly wait for leases to expire.
