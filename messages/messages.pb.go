@@ -671,7 +671,9 @@ type GetCatalogue struct {
 	// Return the list as the server sent it, without applying pins. It must not reach a model.
 	Unreviewed bool `protobuf:"varint,21,opt,name=unreviewed,proto3" json:"unreviewed,omitempty"`
 	// Send a CallProgress when the request starts and stops waiting for a slot in the pool.
-	ReportQueue   bool `protobuf:"varint,22,opt,name=report_queue,json=reportQueue,proto3" json:"report_queue,omitempty"`
+	ReportQueue bool `protobuf:"varint,22,opt,name=report_queue,json=reportQueue,proto3" json:"report_queue,omitempty"`
+	// The caller sends a new request after a failure with own_fault, as a Run does.
+	Retries       bool `protobuf:"varint,23,opt,name=retries,proto3" json:"retries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -758,6 +760,13 @@ func (x *GetCatalogue) GetUnreviewed() bool {
 func (x *GetCatalogue) GetReportQueue() bool {
 	if x != nil {
 		return x.ReportQueue
+	}
+	return false
+}
+
+func (x *GetCatalogue) GetRetries() bool {
+	if x != nil {
+		return x.Retries
 	}
 	return false
 }
@@ -3287,7 +3296,7 @@ const file_messages_proto_rawDesc = "" +
 	"\x0eretry_after_ms\x18\x06 \x01(\x03R\fretryAfterMs\x12#\n" +
 	"\rlease_expired\x18\a \x01(\bR\fleaseExpired\x12/\n" +
 	"\x13secrets_unavailable\x18\b \x01(\bR\x12secretsUnavailable\x126\n" +
-	"\x17token_store_unavailable\x18\f \x01(\bR\x15tokenStoreUnavailable\"\xae\x02\n" +
+	"\x17token_store_unavailable\x18\f \x01(\bR\x15tokenStoreUnavailable\"\xc8\x02\n" +
 	"\fGetCatalogue\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x121\n" +
@@ -3299,7 +3308,8 @@ const file_messages_proto_rawDesc = "" +
 	"\n" +
 	"unreviewed\x18\x15 \x01(\bR\n" +
 	"unreviewed\x12!\n" +
-	"\freport_queue\x18\x16 \x01(\bR\vreportQueue\"f\n" +
+	"\freport_queue\x18\x16 \x01(\bR\vreportQueue\x12\x18\n" +
+	"\aretries\x18\x17 \x01(\bR\aretries\"f\n" +
 	"\x04View\x120\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x18.psych.messages.v1.NamesR\x06tenant\x12,\n" +
 	"\x04spec\x18\x02 \x01(\v2\x18.psych.messages.v1.NamesR\x04spec\"5\n" +

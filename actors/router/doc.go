@@ -44,9 +44,9 @@
 //
 // # Limits
 //
-// A request fails after [Deps.Budget] if no owner is found or the owner is silent. A tool listing whose node is
-// lost is not sent again after both that time and half of its own have passed. It fails with messages.ErrOwnFault
-// instead, so that a Run starts a new one.
+// A request fails after [Deps.Budget] if no owner is found or the owner is silent. A Run's tool listing is
+// sent only in the first half of its time. For example, if it has 60 seconds and its node is lost after 36, it fails
+// with messages.ErrOwnFault, and the Run starts a new listing with 60 seconds.
 //
 // The requests in flight to one node, and those queued for one connection, are limited; the excess fails with
 // failure.Busy. One tenant cannot use all of a node's limit, and tenants take turns to look up owners and to

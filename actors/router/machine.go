@@ -76,9 +76,9 @@ type request struct {
 	peer *peer
 	// since is when the search for a node started, and heard is when the peer last reported on the request.
 	since, heard time.Time
-	// latestSince limits since for a tool listing with a deadline, so that the search ends halfway to it. A node
+	// sendBy is halfway to the deadline of a tool listing whose caller retries, and zero for other requests. A node
 	// that got the listing any later could run out of time, and that would count as the server's failure.
-	latestSince time.Time
+	sendBy time.Time
 	// cancelled is true if the caller cancelled the request. lost is true if an earlier attempt may have run
 	// on a node that was lost.
 	cancelled, lost bool
@@ -124,8 +124,8 @@ func (m *machine) onRequest(asked supervision.Asked, digest string, message mess
 	one := &request{id: m.nextID(), asked: asked, digest: digest, message: message, since: now, size: proto.Size(message)}
 	if unix := deadlineOf(message); unix > 0 {
 		one.deadline = time.UnixMilli(unix)
-		if _, isListing := message.(*messages.GetCatalogue); isListing {
-			one.latestSince = now.Add(max(0, one.deadline.Sub(now)/2-m.deps.Budget))
+		if listing, _ := message.(*messages.GetCatalogue); listing.GetRetries() {
+			one.sendBy = now.Add(one.deadline.Sub(now) / 2)
 		}
 	}
 	m.open[one.id], m.asked[asked] = one, one.id
@@ -407,16 +407,18 @@ func (m *machine) onLost(one *request, now time.Time) []effect {
 	one.lost = true
 	if one.state == Taken {
 		one.since = now
-		if !one.latestSince.IsZero() && now.After(one.latestSince) {
-			one.since = one.latestSince
-		}
 	}
 	return m.retry(one, now)
 }
 
-// retry routes a request again under a new ID, unless it has already waited longer than Deps.Budget.
+// searchExpired reports whether it is too late to send a request to a node.
+func (m *machine) searchExpired(one *request, now time.Time) bool {
+	return now.Sub(one.since) > m.deps.Budget || !one.sendBy.IsZero() && now.After(one.sendBy)
+}
+
+// retry routes a request again under a new ID, unless it is too late for that.
 func (m *machine) retry(one *request, now time.Time) []effect {
-	if now.Sub(one.since) > m.deps.Budget {
+	if m.searchExpired(one, now) {
 		return m.fail(one, noOwnerError(one))
 	}
 	m.forget(one)

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -232,17 +233,22 @@ func TestMachine_LostListingIsNotResentWithLittleTimeLeft(t *testing.T) {
 		allowed    time.Duration
 		lost       []time.Duration
 		found      time.Duration
+		budget     time.Duration
+		noRetry    bool
 		wantResent bool
 	}{
 		"lost early":                 {allowed: time.Minute, lost: []time.Duration{10 * time.Second, 25 * time.Second}, wantResent: true},
 		"lost repeatedly":            {allowed: time.Minute, lost: []time.Duration{12 * time.Second, 24 * time.Second, 36 * time.Second}},
 		"new owner found late":       {allowed: time.Minute, lost: []time.Duration{25 * time.Second}, found: 10 * time.Second},
-		"short deadline":             {allowed: 10 * time.Second, lost: []time.Duration{8 * time.Second}, wantResent: true},
+		"long lease":                 {allowed: time.Minute, lost: []time.Duration{50 * time.Second}, budget: 3 * time.Minute},
+		"caller does not retry":      {allowed: time.Minute, lost: []time.Duration{50 * time.Second}, noRetry: true, wantResent: true},
 		"slow server, long deadline": {allowed: 10 * time.Minute, lost: []time.Duration{4 * time.Minute}, wantResent: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newFixture(t, nil)
-			d.onRequest(askedAs("1"), "key", &messages.GetCatalogue{RequestId: "1", DeadlineUnixMs: begin.Add(c.allowed).UnixMilli()}, begin)
+			d.deps.Budget = cmp.Or(c.budget, d.deps.Budget)
+			listing := &messages.GetCatalogue{RequestId: "1", DeadlineUnixMs: begin.Add(c.allowed).UnixMilli(), Retries: !c.noRetry}
+			d.onRequest(askedAs("1"), "key", listing, begin)
 			effects := d.onLocated("key", peer1.Address, nil, begin)
 			for _, after := range c.lost {
 				d.expect(effects, "carry to "+peer1.ID)

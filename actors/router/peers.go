@@ -193,7 +193,7 @@ func (m *machine) onTick(now time.Time) []effect {
 func (m *machine) overdue(one *request, now time.Time) []effect {
 	late := !one.deadline.IsZero() && now.After(one.deadline.Add(deadlineGrace))
 	switch {
-	case one.state == Seeking && (late || now.Sub(one.since) > m.deps.Budget):
+	case one.state == Seeking && (late || m.searchExpired(one, now)):
 		m.dequeue(one)
 		return m.fail(one, noOwnerError(one))
 	case one.state == Seeking:

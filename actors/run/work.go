@@ -57,7 +57,7 @@ func (r *run) getCatalogue(ctx actor.Context, e getCatalogue) {
 	r.setTimer(wait, catalogueOverdue{e.requestID})
 	r.sessions.add(e.target)
 	ctx.Request(r.deps.Pool, &messages.GetCatalogue{
-		RequestId: e.requestID, Target: e.target, DeadlineUnixMs: deadline.UnixMilli(), View: e.view,
+		RequestId: e.requestID, Target: e.target, DeadlineUnixMs: deadline.UnixMilli(), View: e.view, Retries: true,
 		ReportQueue: wait == optionalServerWait && r.machine.client == nil, // a client's Run does not wait for capacity
 	})
 }
