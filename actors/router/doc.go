@@ -44,9 +44,9 @@
 //
 // # Limits
 //
-// A request fails after [Deps.Budget] if no owner is found or the owner is silent. A Run's tool listing is
-// sent only in the first half of its time. For example, if it has 60 seconds and its node is lost after 36, it fails
-// with messages.ErrOwnFault, and the Run starts a new listing with 60 seconds.
+// A request fails after [Deps.Budget] if no owner is found or the owner is silent. For a Run's tool listing,
+// the search for an owner also ends halfway to the deadline. For example, if a listing has 60 seconds and its node
+// is lost after 36 seconds, it fails with messages.ErrOwnFault, and the Run starts a new one.
 //
 // The requests in flight to one node, and those queued for one connection, are limited; the excess fails with
 // failure.Busy. One tenant cannot use all of a node's limit, and tenants take turns to look up owners and to

@@ -257,7 +257,11 @@ func TestMachine_LostListingIsNotResentWithLittleTimeLeft(t *testing.T) {
 				effects = d.refused(peer1.ID, notOwner, now)
 				now = now.Add(c.found)
 				for _, one := range d.open {
-					if effects = d.overdue(one, now); effects == nil {
+					effects = nil
+					if c.found >= tickInterval {
+						effects = d.overdue(one, now)
+					}
+					if effects == nil {
 						effects = d.onLocated("key", peer1.Address, nil, now)
 					}
 				}

@@ -133,6 +133,52 @@ func TestRun_TimesOutLostResponses(t *testing.T) {
 	}
 }
 
+// The router ends a late listing only if its caller says that it retries.
+func TestRun_RetriesListingThatRouterEnded(t *testing.T) {
+	version, err := spec.New(spec.Spec{Name: "s", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{{Name: "crm", URL: "https://crm.example/mcp"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		store, deps, system := memory.New(0), &serverDeps{}, supervision.NewSystem(zap.NewNop())
+		ended := false
+		pool := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
+			listing, isListing := ctx.Message().(*messages.GetCatalogue)
+			if isListing && !listing.GetRetries() {
+				t.Error("the listing does not have Retries")
+			}
+			if !isListing || ended {
+				fakePool(ctx)
+				return
+			}
+			ended = true
+			why := failure.New(failure.KindMcpServerUnreachable, "no node is available", messages.ErrOwnFault)
+			ctx.Respond(&messages.Catalogue{RequestId: listing.GetRequestId(), Failure: messages.FailureOf(why)})
+		}))
+		begun := []journal.Record{{RunID: "run_1", Seq: 1, At: time.Now(), Entry: journal.RunStarted{Spec: "s", Input: "go"}}}
+		if err := store.Append(t.Context(), "run_1", 0, begun); err != nil {
+			t.Fatal(err)
+		}
+		runs := system.Root.Spawn(run.SupervisorProps(run.Deps{
+			Model: deps, Store: store, Pool: pool, Targets: deps, Hosts: deps, Planes: deps, Clock: time.Now, Logger: zap.NewNop(),
+			CallTimeout: 10 * time.Second, Approvals: func() approval.Rules { return approval.Rules{Selectors: []string{}} }, Lease: 10 * time.Second,
+		}))
+		f := &testFollower{records: map[int64]journal.Record{}}
+		system.Root.Send(runs, run.Drive{RunID: "run_1", Version: version, Scope: messages.Scope{Tenant: "acme"}, Log: begun, Begun: true, Follower: f})
+		time.Sleep(10 * time.Second)
+		synctest.Wait()
+		log, err := store.Read(t.Context(), "run_1", 0)
+		if end, _ := log[len(log)-1].Entry.(journal.RunFinished); err != nil || end.State != journal.StateCompleted || outcomes(log)[journal.OutcomeOK] != 1 {
+			t.Errorf("last record %+v (%v)", log[len(log)-1].Entry, err)
+		}
+		for _, one := range []*actor.PID{runs, pool} {
+			_ = system.Root.StopFuture(one).Wait()
+		}
+		supervision.Shutdown(system)
+		time.Sleep(time.Second)
+	})
+}
+
 // slowDeps is serverDeps with a model that takes a second.
 type slowDeps struct{ serverDeps }
 
