@@ -42,9 +42,7 @@ func (m *machine) onCallTool(asked supervision.Asked, message *messages.CallTool
 	case s.state == BackingOff:
 		return []effect{respondToCall{asked, failed(asked, s.why)}}
 	case m.waiting >= m.limits.waiting && (s.state != Ready || m.running >= m.limits.calls):
-		return []effect{respondToCall{asked, failed(asked, failure.New(failure.KindBusy, fmt.Sprintf(
-			"the server %q has %d calls running and %d queued; retry later",
-			s.target.GetServer(), m.running, m.waiting), nil))}}
+		return []effect{respondToCall{asked, failed(asked, m.busyError(s))}}
 	}
 	m.calls[asked] = &call{slot: s.name, message: message, deadline: deadline}
 	m.waiting++
@@ -60,6 +58,11 @@ func (m *machine) onCallTool(asked supervision.Asked, message *messages.CallTool
 		effects = append(effects, waitUntil{asked, deadline})
 	}
 	return effects
+}
+
+func (m *machine) busyError(s *slot) error {
+	return failure.New(failure.KindBusy, fmt.Sprintf(
+		"the server %q has %d calls running and %d queued; retry later", s.target.GetServer(), m.running, m.waiting), nil)
 }
 
 // enqueue appends a call to a queue. It first removes finished and running calls if they make up most of the
@@ -101,7 +104,7 @@ func becomeRunning(asked supervision.Asked, pendingCall *call) effect {
 }
 
 // onNoSession requeues a call whose session was lost before it could start, and admits another call in its
-// place.
+// place. For this, a full queue has room for one more set of running calls.
 func (m *machine) onNoSession(asked supervision.Asked, attempt int, now time.Time) []effect {
 	pendingCall, pending := m.calls[asked]
 	if !pending || !pendingCall.running || pendingCall.attempts != attempt {
@@ -116,9 +119,12 @@ func (m *machine) onNoSession(asked supervision.Asked, attempt int, now time.Tim
 		return append([]effect{m.finish(asked, responseOf(asked, pendingCall, nil, errNotOpen))}, m.admit(now)...)
 	}
 	effects := m.onSessionLost(s.name, s.epoch, now)
-	if s.state == BackingOff {
+	switch {
+	case s.state == BackingOff:
 		effects = append(effects, m.finish(asked, responseOf(asked, pendingCall, nil, s.why)))
-	} else {
+	case m.waiting > m.limits.waiting+m.limits.calls:
+		effects = append(effects, m.finish(asked, responseOf(asked, pendingCall, nil, m.busyError(s))))
+	default:
 		s.calls = m.enqueue(s.calls, asked)
 		effects = append(append(effects, m.becomeConnecting(s)...), waitUntil{asked, pendingCall.deadline})
 	}
@@ -235,7 +241,7 @@ func responseOf(asked supervision.Asked, pendingCall *call, result *messages.Too
 	}
 	tool, server := pendingCall.message.GetTool(), pendingCall.message.GetTarget().GetServer()
 	switch {
-	case pendingCall.sent && (leavesOutcomeUnknown(err) || pendingCall.repeated && isLocal(err)):
+	case pendingCall.sent && (leavesOutcomeUnknown(err) || pendingCall.repeated && (isLocal(err) || failure.KindOf(err) == failure.KindBusy)):
 		became := "was sent but got no response"
 		if failure.KindOf(err) == failure.KindMcpProtocolError {
 			became = "was sent but its response is invalid"

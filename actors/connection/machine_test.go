@@ -204,6 +204,30 @@ func TestMachine_CountersMatchCalls(t *testing.T) {
 	})
 }
 
+// A full queue does not stop a call on an open session, so each private session could add to the queue when it is lost.
+func TestMachine_RequeuedCallsAreLimited(t *testing.T) {
+	m, now := newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute}), begin.Add(2*time.Second)
+	for i := range 8 {
+		id := fmt.Sprint(i)
+		target := &messages.Target{Server: "crm", Session: "run" + id}
+		m.onGetCatalogue(asked("list"+id), &messages.GetCatalogue{Target: target}, begin)
+		m.onDialed(target.GetSession(), m.slots[target.GetSession()].epoch, nil, begin)
+		m.onCallTool(asked(id), &messages.CallTool{CallId: id, Target: target, Repeatable: true}, now)
+		attempt, want := 1, failure.KindBusy
+		if i == 7 { // its first attempt may have run
+			m.onCallFinished(asked(id), 1, nil, errInterrupted, true, now)
+			attempt, want = 2, failure.KindOutcomeUnknown
+		}
+		done := responses(m.onNoSession(asked(id), attempt, now))[id]
+		if i < 5 && done != nil || i >= 5 && (done.GetFailure().GetKind() != string(want) || done.GetSent() != (i == 7)) {
+			t.Errorf("call %d got response %v", i, done)
+		}
+	}
+	if m.waiting != 5 {
+		t.Errorf("%d calls are queued", m.waiting)
+	}
+}
+
 // Cancelled calls must not accumulate in a stalled queue.
 func TestMachine_QueueDropsCancelledCalls(t *testing.T) {
 	for name, m := range map[string]*machine{
