@@ -26,6 +26,8 @@ NO_RACE := ./internal/app/cli ./console ./examples/... ./model ./tools/... ./san
 	./test/scale ./test/storage ./test/e2e/commands ./test/e2e/policy
 # These packages have their own targets, and no test that runs without them.
 OWN_TARGET := ./test/clustertest ./test/memory ./test/modelservers
+# Every test of these packages needs another program, so "make test" does not link them.
+NO_QUICK := ./console ./journal/postgres ./mcptest/oidcprovider ./pgdatabase ./test/conformance ./tokenstore/postgres
 # The black-box tests take longest, so they start first.
 except = $$(go list ./test/... ./httpapi ./... | grep -vxFf <(go list $(1)))
 
@@ -36,9 +38,9 @@ SEED ?= 1
 export RAPID_SEED ?= $(SEED)
 export PSYCH_CHAOS_SEED ?= $(SEED)
 test: export PSYCH_COMPUTING := 1
-test: PACKAGES ?= $(call except,$(NO_RACE) $(OWN_TARGET))
+test: PACKAGES ?= $(call except,$(NO_RACE) $(NO_QUICK) $(OWN_TARGET))
 else
-test: PACKAGES ?= $(call except,$(OWN_TARGET))
+test: PACKAGES ?= $(call except,$(NO_QUICK) $(OWN_TARGET))
 endif
 test test-race test-slow static: export GOGC ?= 400
 # Most property test cases run without the race detector, where they are much cheaper.
@@ -76,7 +78,8 @@ test: $(if $(PACKAGES),,compile) ## run the quick tests, which need only Go (PAC
 	$(GOTEST) -tags=grpcnotrace,quick$(TAGS) -short -p $$(($(CORES) + 2)) -parallel 8 $(PACKAGES)
 ifndef ALL
 	@echo 'SKIPPED: slow tests and those that need Node.js, PostgreSQL, etcd, Kubernetes, a model server, a browser, bwrap or root.'
-	@echo '"make test TESTFLAGS=-v" names each one; "make test-all" runs them.'
+	@echo 'They include all tests of $(NO_QUICK).'
+	@echo '"make test TESTFLAGS=-v" names the others; "make test-all" runs them all.'
 endif
 
 .PHONY: test-jitter

@@ -30,6 +30,7 @@ func TestMain(m *testing.M) {
 
 // TestScripts runs each script in testdata against its own servers.
 func TestScripts(t *testing.T) {
+	testenv.Heavy(t, "starts hundreds of processes")
 	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

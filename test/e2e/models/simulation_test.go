@@ -16,6 +16,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/varied"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -75,6 +76,7 @@ type simulation struct {
 // The seed determines the workload and the fault schedule, but not the order in which goroutines
 // run. Reproducing a failure may therefore take several runs with its seed.
 func TestSimulation_KeepsGuarantees(t *testing.T) {
+	testenv.Heavy(t, "simulates three days")
 	t.Parallel()
 	seed := harness.Seed(t)
 	harness.Virtual(t, func(t testing.TB) {
