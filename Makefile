@@ -12,7 +12,8 @@ export GOFLAGS := $(shell go env GOFLAGS) -trimpath -tags=grpcnotrace -gcflags=a
 export CGO_ENABLED := 0
 
 CORES := $(shell getconf _NPROCESSORS_ONLN)
-GOTEST := go test -vet=off $(TESTFLAGS)
+# Inlining takes 30% of the time to compile the black-box tests, and their own code is not what makes them slow.
+GOTEST := go test -vet=off -gcflags='./test/e2e/...=-dwarf=false -l' $(TESTFLAGS)
 # SQLite is translated C with its own allocator, and instrumenting those two nearly doubles the cost of its tests.
 # The other modernc packages stay instrumented: they instantiate generic types such as sync.Map, the linker
 # shares those instances with all packages, and an uninstrumented one causes false reports.
@@ -28,8 +29,8 @@ NO_RACE := ./internal/app/cli ./console ./examples/... ./model ./tools/... ./san
 OWN_TARGET := ./test/clustertest ./test/memory ./test/modelservers
 # Every test of these packages needs another program, so "make test" does not link them.
 NO_QUICK := ./console ./journal/postgres ./mcptest/oidcprovider ./pgdatabase ./test/conformance ./tokenstore/postgres
-# The black-box tests take longest, so they start first.
-except = $$(go list ./test/... ./httpapi ./... | grep -vxFf <(go list $(1)))
+# The packages that take longest, or that mostly wait, start first. Otherwise they would leave cores idle at the end.
+except = $$(go list ./test/... ./httpapi ./mcpwire ./internal/app/cli ./tokenstore/... ./telemetry ./journal/... ./... | grep -vxFf <(go list $(1)))
 
 # ALL=1 makes "make test" a stage of test-all. It then leaves out the packages that test-slow runs in full, and adds
 # the tests that are too slow for the race detector. All stages use one seed, so that every run tries the same cases.
