@@ -104,7 +104,7 @@ func becomeRunning(asked supervision.Asked, pendingCall *call) effect {
 }
 
 // onNoSession requeues a call whose session was lost before it could start, and admits another call in its
-// place. For this, a full queue has room for one more set of running calls.
+// place. The call fails instead if the queue already has limits.waiting + limits.calls entries.
 func (m *machine) onNoSession(asked supervision.Asked, attempt int, now time.Time) []effect {
 	pendingCall, pending := m.calls[asked]
 	if !pending || !pendingCall.running || pendingCall.attempts != attempt {

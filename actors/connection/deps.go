@@ -79,7 +79,7 @@ type Deps struct {
 	// MaxCalls limits concurrent calls; 0 means 256.
 	MaxCalls int
 	// MaxWaiting limits queued calls, and separately the tool list requests that wait for one session to open;
-	// 0 means 1024.
+	// 0 means 1024. Up to MaxCalls more calls can return to a full queue after their sessions are lost.
 	MaxWaiting int
 	Logger     *zap.Logger
 	// Middleware wraps the actor's Receive, inside all other middleware.
