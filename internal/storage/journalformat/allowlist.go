@@ -96,26 +96,29 @@ var (
 			since(2, "attachments retries conversation metadata traceparent tracestate compaction webhooks last_message").
 			since(3, "parent labels requires queued interrupts instructions imported client_tools delegate excerpts").
 			since(4, "skills file_list saves_files memory context time_zone draft").
+			since(6, "typed_from branch_writes open_branches").
 			with("compaction", compactionFields).with("parent", parentFields).with("labels", labelFields).with("client_tools", clientToolFields)},
 		journal.TypeTurnStarted: {1, since(1, "turn offer").since(4, "memory").since(5, "notes").
 			with("memory", since(4, "memory version text labels").with("labels", labelFields))},
 		journal.TypeModelCallFinished: {1, since(1, "turn text tool_calls usage request_bytes duration_ms cut model").
-			since(2, "parts endpoint cost usage_estimated omitted_tools").since(3, "refusal empty warnings")},
+			since(2, "parts endpoint cost usage_estimated omitted_tools").since(3, "refusal empty warnings").since(6, "reasoning")},
 		journal.TypeToolCallStarted: {1, since(1, "call_id parent_call_id name server tool arguments class verdict rule").
 			since(3, "labels child").since(4, "atomic")},
 		journal.TypeToolCallFinished: {1, since(1, "call_id parent_call_id name outcome result structured error duration_ms request verdict rule server tool class arguments warnings").
 			since(2, "parts raw raw_error session").since(3, "abridged full rest").with("full", since(3, "digest bytes head tail lines")).
 			since(4, "files labels skill memory").with("files", fileFields).with("labels", labelFields).with("skill", since(4, "name digest")).
-			with("memory", since(4, "memory path version size labels run_id updated_at replaces").with("labels", labelFields))},
+			with("memory", since(4, "memory path version size labels run_id updated_at replaces").with("labels", labelFields)).
+			since(6, "login").with("login", since(6, "challenge status token_version"))},
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
 			canonical_definition asked input expires_at rule input_schema poll_at reported consent`).since(2, "webhooks").
 			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
 		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed").since(3, "arguments").since(4, "context").
+			since(6, "claimant unknown").
 			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
 		journal.TypeCancelRequested:    {1, since(1, "by")},
 		journal.TypeRunContinued:       {1, since(1, "owner")},
 		journal.TypeRunFinished:        {1, since(1, "state text error").since(2, "output webhooks")},
-		journal.TypeContextCompacted:   {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated").since(4, "kept_from").since(5, "shortened")},
+		journal.TypeContextCompacted:   {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated").since(4, "kept_from").since(5, "shortened").since(6, "write_bytes counted_writes")},
 		journal.TypeOutputRejected:     {2, since(2, "turn feedback")},
 		journal.TypeRetryScheduled:     {2, since(2, "dependency name because attempt retry_at owner unsent")},
 		journal.TypeTaskStarted:        {2, since(2, "call_id task_id request")},
@@ -123,12 +126,14 @@ var (
 		journal.TypeTakeoverStarted:    {3, since(3, "owner attempt")},
 		journal.TypeChildFinished:      {3, since(3, "call_id child state usage cost labels writes calls").with("labels", labelFields)},
 		journal.TypeChildChanged:       {3, since(3, "child").since(4, "withdrawn")},
-		journal.TypeMessageReceived:    {3, since(3, "input attachments key delegate options_digest").since(4, "context time_zone")},
+		journal.TypeMessageReceived:    {3, since(3, "input attachments key delegate options_digest").since(4, "context time_zone").since(6, "typed_from")},
 		journal.TypeHistoryJoined: {3, since(3, "from compaction labels last_message excerpts tool_definitions").since(4, "skills file_list").
+			since(6, "branch_writes open_branches").
 			with("labels", labelFields).with("compaction", compactionFields)},
+		journal.TypeCallClaimed: {6, since(6, "call_id claimant by expires_at")},
 	}
-	compactionFields = since(2, "summarized summary old recent").since(4, "kept_from").since(5, "shortened")
-	clientToolFields = since(3, "name description input_schema")
+	compactionFields = since(2, "summarized summary old recent").since(4, "kept_from").since(5, "shortened").since(6, "write_bytes counted_writes")
+	clientToolFields = since(3, "name description input_schema").since(6, "read_only claimable")
 
 	parentFields = since(3, "run_id call_id agent root deadline limits").with("limits", since(3, "run_id max_tokens max_cost"))
 	labelFields  = since(3, "name run_id call_id tool").since(4, "file")
@@ -137,6 +142,7 @@ var (
 	specFields = withAgents(since(1, "name instructions tools model limits code_execution mcp_servers").since(2, "output_schema").
 			since(3, "peers ask_user client_tools accept_instructions accept_history").
 			since(4, "description context time_zone files file_tools memory skills").
+			since(6, "show_reasoning show_tools").
 			with("skills", since(4, "name description digest")).
 			with("model", modelFields).
 			with("limits", since(1, "max_turns deadline").since(2, "max_tokens max_cost")).
@@ -148,7 +154,7 @@ var (
 			with("fallback", since(2, "endpoint model"))
 	serverFields = since(1, "name url transport credential allow optional preload session oauth").
 			since(2, "launcher timeout headers credential_header credential_scheme client_certificate client_key").since(4, "resources").
-			since(5, "legacy_protocol").
+			since(5, "legacy_protocol").since(6, "identity apps").
 			with("oauth", oauthFields)
 	oauthFields = since(1, `grant preregistered_client_id client_secret_credential issuer scopes token_endpoint_auth_method
 		private_key_credential cimd_url allow_dynamic_registration application_type client_name redirect_uris`).

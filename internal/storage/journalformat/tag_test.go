@@ -87,8 +87,12 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.RunStarted{Branches: journal.Branches{BranchWrites: []model.Write{{Tool: "w"}}}},
 			journal.HistoryJoined{Branches: journal.Branches{OpenBranches: []string{"r"}}},
 			journal.ModelCallFinished{Reasoning: "r"}, withSpec(`{"show_reasoning":true}`), withSpec(`{"show_tools":true}`),
+			withSpec(`{"mcp_servers":[{"identity":true,"apps":true}]}`), withSpec(`{"agents":[{"spec":{"mcp_servers":[{"identity":true}]}}]}`),
+			journal.RunStarted{TypedFrom: 1}, journal.MessageReceived{TypedFrom: 1},
+			journal.ToolCallFinished{Login: &journal.Login{Challenge: []string{"c"}, Status: 401, TokenVersion: 1}},
+		},
+		"@7": {
 			withSpec(`{"skills":[{"invented":1}]}`),
-			withSpec(`{"mcp_servers":[{"identity":true}]}`), withSpec(`{"agents":[{"spec":{"mcp_servers":[{"identity":true}]}}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
 			withSpec(`{"peers":[{"invented":1}]}`), journal.RunStarted{Requires: "invented"}, journal.Suspended{Reason: "invented"},
 			withSpec(`{"invented":1}`), withSpec(`{"model":{"fallback":[{"invented":1}]}}`),
@@ -126,7 +130,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@6"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@7"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
