@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/draftmemory"
+	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -21,8 +22,6 @@ import (
 const (
 	// maxWorkers limits a Run's concurrent background work, and maxPrograms its concurrent programs.
 	maxWorkers, maxPrograms = 64, 8
-	// storeTimeout limits one attempt to read from or append to the journal.
-	storeTimeout = 30 * time.Second
 	// prepareTimeout limits the work before a request to a server: resolving the credential and, for a tool call,
 	// passing the gate.
 	prepareTimeout = 30 * time.Second
@@ -43,7 +42,7 @@ type run struct {
 	// sessions tracks the Run's private MCP sessions. It is shared with the supervisor, which releases the
 	// sessions when the Run finishes.
 	sessions *sessions
-	store    *runJournal
+	store    *runjournal.Journal
 	machine  *machine
 	work     *async.Group
 	// draftMemory holds the files under /memory if the Run executes a draft, which is an unpublished Spec. It keeps the
@@ -70,7 +69,7 @@ type run struct {
 	charges charges
 }
 
-func newRunActor(deps *Deps, drive *Drive, own *sessions, store *runJournal) *run {
+func newRunActor(deps *Deps, drive *Drive, own *sessions, store *runjournal.Journal) *run {
 	return &run{deps: deps, drive: drive, sessions: own, store: store}
 }
 
@@ -204,7 +203,7 @@ func (r *run) start(ctx actor.Context) {
 		definition.Memory = nil
 	}
 	if started.Draft {
-		r.draftMemory = draftmemory.New(r.store.shared, r.drive.RunID, new(started))
+		r.draftMemory = draftmemory.New(r.store.Shared(), r.drive.RunID, new(started))
 	}
 	definition.Limits = budget.Inherit(definition.Limits, started.Parent)
 	definition.Instructions = r.drive.Version.SystemPrompt()
@@ -242,13 +241,13 @@ func (r *run) abandon(ctx actor.Context) {
 func (r *run) read(after int64, done func(records []journal.Record, err error) any) {
 	store := r.store
 	async.Go(r.journal, r.storeRetryTimeout(),
-		func(ctx context.Context) ([]journal.Record, error) { return store.read(ctx, after) }, done)
+		func(ctx context.Context) ([]journal.Record, error) { return store.Read(ctx, after) }, done)
 }
 
 // storeRetryTimeout returns how long a read or an append may be retried while the store is down. That is the time left
-// until the Run's deadline, plus storeTimeout.
+// until the Run's deadline, plus runjournal.Timeout.
 func (r *run) storeRetryTimeout() time.Duration {
-	return max(r.deadline.Sub(r.deps.Clock()), 0) + storeTimeout
+	return max(r.deadline.Sub(r.deps.Clock()), 0) + runjournal.Timeout
 }
 
 // end cancels all work and releases the Run's memory. It skips any async.Group that is nil because start did
@@ -434,10 +433,10 @@ func (r *run) append(e appendEntries) {
 	remembering := r.memoryAppender()
 	async.Go(r.journal, r.storeRetryTimeout(),
 		func(ctx context.Context) ([]journal.Record, error) {
-			if err := remembering.append(ctx, store, e.expected, records); err != nil {
+			if err := remembering.Append(ctx, store, e.expected, records); err != nil {
 				return nil, err
 			}
-			return runlog.Abridge(store.shared, records), nil
+			return runlog.Abridge(store.Shared(), records), nil
 		},
 		func(records []journal.Record, err error) any { return appendDone{records, err} })
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
@@ -14,7 +15,7 @@ import (
 // callRunner is the component that takes each tool call from its request to its outcome.
 type callRunner struct {
 	*machine
-	sessions sessionHistory
+	sessions history.Sessions
 	cleanup  cleanup
 }
 
@@ -150,7 +151,7 @@ func (c *callRunner) startEntry(call *toolCall) journal.ToolCallStarted {
 		started.Class = string(tool.Class)
 		started.Verdict = checked.Verdict
 		started.Rule = checked.Rule
-		started.Labels = checked.brings
+		started.Labels = checked.Brings
 	}
 	return started
 }
@@ -237,7 +238,7 @@ func (c *callRunner) finish(call *toolCall, name string, finished journal.ToolCa
 	if !c.rules.durable {
 		finished = finished.Rendered()
 	}
-	c.sessions.annotate(&finished, c.log)
+	c.sessions.Annotate(&finished, c.log)
 	finished.Parts = content.WithDigests(c.log.Started.Scope.Tenant, finished.Parts)
 	c.files.saveParts(call, &finished)
 	if c.client != nil && finished.ParentCallID == "" && c.ending == nil {

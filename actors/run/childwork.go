@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
@@ -49,44 +50,46 @@ func (r *run) pollChild(e pollChild) {
 	deps := r.deps
 	store := r.store
 	version := r.drive.Version
+	tenant := r.drive.Scope.Tenant
+	runID := r.drive.RunID
 	traced := r.traceContext()
 	id := e.ID()
 	callID := e.Call.CallID
 	isNew := e.isNew
 	once := func(ctx context.Context) (report runstore.ChildReport, err error) {
-		account := deps.Memory.Open(store.tenant, store.runID)
+		account := deps.Memory.Open(tenant, runID)
 		defer account.Close()
 		report.Missing = isNew
 		if !isNew {
-			report, err = e.Poll(memory.With(ctx, account), store.shared)
+			report, err = e.Poll(memory.With(ctx, account), store.Shared())
 		}
 		isNew = false
 		switch {
 		case err != nil, report.Outcome != nil:
 		case report.Missing:
 			first, child := e.Start(version, e.deadline)
-			if rejected, err := e.PassFiles(memory.With(ctx, account), store.shared, &first); rejected.Outcome != nil || err != nil {
+			if rejected, err := e.PassFiles(memory.With(ctx, account), store.Shared(), &first); rejected.Outcome != nil || err != nil {
 				return rejected, err
 			}
 			if e.PassesFiles() {
 				first.Labels = journal.AddLabels(first.Labels, deps.rulesFor(e.Parent).PassedLabels(e.Call.Started.Arguments)...)
 			}
 			if deps.TraceParent != nil {
-				first.TraceParent, first.TraceState = traced.Join(deps.TraceParent(store.runID, callID))
+				first.TraceParent, first.TraceState = traced.Join(deps.TraceParent(runID, callID))
 			}
 			err = deps.Children.Start(ctx, id, first, child)
 		case report.NeedsResume:
 			err = deps.Children.Resume(ctx, id)
 		case !report.Suspended:
-			deps.Children.Adopt(id, store.tenant)
+			deps.Children.Adopt(id, tenant)
 		}
 		return report, err
 	}
 	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) (report runstore.ChildReport, err error) {
 			var denied error
-			if err = store.confirm(ctx); err == nil {
-				err = store.retry(ctx, func(ctx context.Context) (err error) {
+			if err = store.Confirm(ctx); err == nil {
+				err = store.Retry(ctx, func(ctx context.Context) (err error) {
 					if report, err = once(ctx); failure.KindOf(err) == failure.KindAccessDenied {
 						denied = err
 						err = nil
@@ -108,17 +111,19 @@ func (r *run) pollChild(e pollChild) {
 func (r *run) stopChildren(e stopChildren) {
 	deps := r.deps
 	store := r.store
+	tenant := r.drive.Scope.Tenant
+	runID := r.drive.RunID
 	async.Go(r.work, r.storeRetryTimeout()+stopTimeout,
 		func(ctx context.Context) (stopped runstore.StoppedChildren, err error) {
 			for attempt, start := 1, time.Now(); ; attempt++ {
-				stopped, err = retried(ctx, store, func(ctx context.Context) (runstore.StoppedChildren, error) {
-					return runstore.StopChildren(ctx, store.shared, e.open)
+				stopped, err = runjournal.Retried(ctx, store, func(ctx context.Context) (runstore.StoppedChildren, error) {
+					return runstore.StopChildren(ctx, store.Shared(), e.open)
 				})
 				if err != nil || len(stopped.Stopping) == 0 || time.Since(start) > stopTimeout {
 					return stopped, err
 				}
 				for _, id := range stopped.Stopping {
-					deps.Children.Adopt(id, store.tenant)
+					deps.Children.Adopt(id, tenant)
 					deps.Children.Cancel(id)
 				}
 				if err := backoff.Sleep(ctx, backoff.Exponential(10*time.Millisecond, time.Second, attempt)); err != nil {
@@ -128,7 +133,7 @@ func (r *run) stopChildren(e stopChildren) {
 		},
 		func(stopped runstore.StoppedChildren, err error) any {
 			if err != nil || len(stopped.Stopping) > 0 {
-				deps.Logger.Warn("a run ends before its cancelled children have finished", zap.String("run", store.runID), zap.Error(err))
+				deps.Logger.Warn("a run ends before its cancelled children have finished", zap.String("run", runID), zap.Error(err))
 			}
 			return childrenStopped{stopped}
 		})
@@ -140,7 +145,7 @@ func (r *run) tree() budget.Tree {
 	store := r.store
 	searcher := r.deps.Searcher
 	return budget.NewTree(r.machine.log, r.machine.spec.Limits, func(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-		return retried(ctx, store, func(ctx context.Context) ([]journal.RunInfo, error) { return searcher.Search(ctx, filter) })
+		return runjournal.Retried(ctx, store, func(ctx context.Context) ([]journal.RunInfo, error) { return searcher.Search(ctx, filter) })
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/hostcall"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
@@ -99,7 +100,7 @@ type Deps struct {
 	Observe func(supervision.Event)
 
 	// stalled counts the host tool calls that were abandoned but are still running. [SupervisorProps] sets it.
-	stalled *stalledTools
+	stalled *hostcall.Stalled
 }
 
 // Targets resolves a Spec's servers to targets. A target holds what the connection pool needs to reach a server for one
@@ -185,7 +186,7 @@ type rules struct {
 	// checkFileQuota fails if the storage quota of the Run's Scope does not allow adding to /files.
 	checkFileQuota func() error
 	// stalled holds the host tools whose abandoned calls are still running. It may be nil.
-	stalled *stalledTools
+	stalled *hostcall.Stalled
 	// jitter returns a random number from 0 to 1.
 	jitter func() float64
 }

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/trust"
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/turn/callcheck"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/output"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/spec"
@@ -68,27 +68,9 @@ type (
 	}
 	// prepareCall passes a call through the gate and finds its target. server is nil for a host tool.
 	prepareCall struct {
-		purpose   purpose
-		tool      offer.Tool
-		arguments json.RawMessage
-		// indirect means that the call was made through call_tool.
-		indirect bool
-		// ungated means that the gate has no check for the tool. The call is then checked only against the limits that
-		// the Run shares with its ancestors and their sub-agents.
-		ungated bool
-		// described means that the call saves a program's file, and that its arguments only describe the content
-		// instead of containing it. They are therefore not checked against the tool's schema; see [save].
-		described bool
-		// repairs means that the model wrote the arguments, so empty optional values that violate the schema may be
-		// removed; see [withoutEmpty].
-		repairs  bool
-		server   *spec.Server
-		labels   []journal.Label
-		skills   []string
-		position trust.Position
-		// approved means that a user has already approved the call, so it will be sent even if the gate's verdict is
-		// that it needs approval.
-		approved bool
+		callcheck.Request
+		purpose purpose
+		server  *spec.Server
 	}
 	// sendCall sends a tool call to the pool.
 	sendCall struct {
@@ -152,7 +134,7 @@ type (
 	runProgram struct {
 		callID  string
 		program sandbox.Program
-		mounts  mounts
+		mounts  programfiles.Mounts
 	}
 	endProgram struct{ callID string }
 	// answerProgram delivers the outcome of a program's nth tool call to that program. callID is the ID of the run_code

@@ -14,7 +14,7 @@ import (
 func init() {
 	registerRoot(filename.Files, func(r *run) filetree.Root {
 		return conversationFiles{
-			filetree.Snapshot{Files: r.machine.log.Files, Load: r.store.document, Limits: filetree.ConversationLimits},
+			filetree.Snapshot{Files: r.machine.log.Files, Load: r.store.Document, Limits: filetree.ConversationLimits},
 			r.machine.rules.checkFileQuota,
 		}
 	})

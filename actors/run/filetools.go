@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/memories"
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -63,7 +64,7 @@ type (
 		// text that its author has not seen. It is set only if the path is under /memory.
 		writer memories.Writer
 		// save is set if the call saves a file that a program has changed. request is ignored then.
-		save *save
+		save *programfiles.Save
 	}
 	// fileToolDone is the result of runFileTool. account holds the share of the memory budget that is reserved for the
 	// result's content until it is recorded.
@@ -126,7 +127,7 @@ func (f *fileRunner) nextCall() []effect {
 	return []effect{runFileTool{
 		callID:  call.id,
 		request: request,
-		labels:  journal.AddLabels(f.log.LabelsFor(f.parentOf(call.id)), call.checked.seen...),
+		labels:  journal.AddLabels(f.log.LabelsFor(f.parentOf(call.id)), call.checked.Seen...),
 		writer:  writer,
 		save:    call.save,
 	}}
@@ -259,7 +260,7 @@ func (r *run) runFileTool(e runFileTool) {
 			if e.save != nil {
 				// Use the program's memory account, which already holds the content. Waiting for more memory on a
 				// second account could deadlock.
-				return tree.Save(memory.With(ctx, e.save.account), e.save.Save)
+				return tree.Save(memory.With(ctx, e.save.Account), e.save.Save)
 			}
 			return e.writer.Do(memory.With(ctx, account), tree, e.request)
 		},

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
+	"github.com/psych-systems/psych-go/internal/turn/callcheck"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
@@ -19,20 +20,8 @@ import (
 // values are omitted.
 const maxDeniedArguments, maxRecordedSchema = 16 << 10, 32 << 10
 
-// checked is the result of passing a call through the gate, which applies the schema, rules and policy. It is zero if
-// the call skipped the gate because a retry only needed its target again.
-type checked struct {
-	gate.Decision
-	// seen holds the labels that the conversation had when the gate decided. brings holds the names of the labels that
-	// the call's result will add to the conversation.
-	seen   []journal.Label
-	brings []string
-	// ungated means that the gate has no check for the tool, so there is no verdict.
-	ungated bool
-	// arguments is set if the gate allowed the call only after empty optional values were removed; see [withoutEmpty].
-	// The call is then made with these arguments.
-	arguments []byte
-}
+// checked is the gate's result for a call.
+type checked = callcheck.Result
 
 // admit is the first check of a call that has not started, whether the model, a client or a program made it. It refuses
 // the call if its tool cannot be called (routeErr), has failed too often, or rejects the arguments, or if an approver
@@ -65,18 +54,22 @@ func (c *callRunner) prepare(call *toolCall, next phase) []effect {
 	c.table.move(call, next)
 	tool := call.route.Tool
 	return []effect{prepareCall{
-		purpose:   forCall(call.id),
-		tool:      tool,
-		arguments: call.route.Arguments,
-		indirect:  call.route.Indirect,
-		server:    c.server(tool.Server),
-		labels:    c.log.LabelsFor(c.parentOf(call.id)),
-		approved:  call.lastWait != nil,
-		ungated:   next == phasePreparing && !c.rules.checks(tool),
-		position:  trust.PositionOf(c.log, c.parentOf(call.id)),
-		skills:    c.log.Skills,
-		described: call.save != nil && call.save.described,
-		repairs:   next == phasePreparing && c.repairs(call.id),
+		purpose: forCall(call.id),
+		server:  c.server(tool.Server),
+		Request: callcheck.Request{
+			CallID:      call.id,
+			Tool:        gateTool(tool),
+			InputSchema: tool.InputSchema,
+			Arguments:   call.route.Arguments,
+			Indirect:    call.route.Indirect,
+			Labels:      c.log.LabelsFor(c.parentOf(call.id)),
+			Approved:    call.lastWait != nil,
+			Ungated:     next == phasePreparing && !c.rules.checks(tool),
+			Position:    trust.PositionOf(c.log, c.parentOf(call.id)),
+			Skills:      c.log.Skills,
+			Described:   call.save != nil && call.save.Described,
+			Repairs:     next == phasePreparing && c.repairs(call.id),
+		},
 	}}
 }
 
@@ -95,7 +88,7 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		return effects
 	}
 	if call.in(phasesStarted) {
-		call.checked.seen = result.seen
+		call.checked.Seen = result.Seen
 		return c.onRetryPrepared(call, target, result.Decision, err)
 	}
 	if c.handingOver && c.parentOf(callID) == "" {
@@ -107,14 +100,14 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		return c.refuse(call, tool.Public, err)
 	}
 	call.checked = result
-	if result.arguments != nil {
-		call.route.Arguments = result.arguments
+	if result.Arguments != nil {
+		call.route.Arguments = result.Arguments
 		call.repaired = true
 	}
 	switch tooMany := call.executor().checkLimit(c, call); {
 	case tooMany != nil:
 		return c.stop(call, tool.Public, gate.Refusal(tooMany))
-	case result.Verdict == journal.VerdictAllow, result.ungated:
+	case result.Verdict == journal.VerdictAllow, result.Ungated:
 	case result.Verdict != journal.VerdictAsk:
 		return c.stop(call, tool.Public, result.Decision)
 	case call.lastWait != nil && matchesDefinition(call.lastWait, tool): // approved, and the tool is unchanged
@@ -158,7 +151,7 @@ func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, de
 func (c *callRunner) newApproval(call *toolCall, now time.Time) journal.Suspended {
 	wait := c.waits.newWait(journal.ReasonApproval, call, call.checked.Because, now)
 	wait.Rule = call.checked.Rule
-	wait.Labels = call.checked.seen
+	wait.Labels = call.checked.Seen
 	if schema := call.route.Tool.InputSchema; len(schema) <= maxRecordedSchema && c.client == nil {
 		wait.InputSchema = schema
 	}

@@ -22,7 +22,7 @@ func init() {
 // The earlier call could still take effect, and each further one could leave another goroutine behind.
 func (c *callRunner) admitHostTool(call *toolCall) error {
 	name := call.route.Tool.Name
-	if !c.rules.stalled.has(c.runID, name) {
+	if !c.rules.stalled.Has(c.runID, name) {
 		return nil
 	}
 	return failure.New(failure.KindBusy,

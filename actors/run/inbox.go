@@ -2,6 +2,7 @@ package run
 
 import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -89,7 +90,7 @@ type (
 	programAsked struct {
 		callID string
 		call   sandbox.Call
-		save   *save
+		save   *programfiles.Save
 	}
 	programDone struct {
 		callID string

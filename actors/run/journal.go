@@ -74,7 +74,7 @@ func (j *journalWriter) apply(record journal.Record) error {
 	j.turn.meter.Observe(record.Entry, j.log)
 	j.waits.observe(record.Entry)
 	j.table.observe(record.Entry)
-	j.calls.sessions.observe(record.Entry, j.log)
+	j.calls.sessions.Observe(record.Entry, j.log)
 	return nil
 }
 

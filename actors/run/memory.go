@@ -62,7 +62,7 @@ func (r *run) readOutput(e readOutput) {
 				if err := account.Charge(ctx, int64(e.full.Bytes)*memory.Copies); err != nil {
 					return HostResult{}, err
 				}
-				whole, err := store.document(ctx, e.full.Digest)
+				whole, err := store.Document(ctx, e.full.Digest)
 				if err != nil {
 					return HostResult{}, err
 				}
@@ -88,7 +88,7 @@ func (r *run) deliver(e answerProgram, call sandbox.Call) {
 			}
 			result := *e.result
 			if result.Abridged {
-				result, err = store.result(memory.With(ctx, account), e.seq)
+				result, err = store.Result(memory.With(ctx, account), e.seq)
 			}
 			if err != nil {
 				result = journal.ToolCallFinished{Result: "the call's result is recorded, but cannot be read: " + err.Error()}

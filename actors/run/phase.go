@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
@@ -136,7 +137,7 @@ type attempt struct {
 	// program is set if the call runs a program.
 	program *program
 	// save is set if the call saves a change that a program has made to a file.
-	save *save
+	save *programfiles.Save
 	// task is set if the attempt polls a task.
 	task *journal.Task
 }

@@ -1,66 +1,38 @@
 package run
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/filename"
-	"github.com/psych-systems/psych-go/internal/core/filetree"
-	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/sandbox"
 )
 
 // A program works on a copy of /files as it was when the program's start was recorded, so a replay starts from the same
 // files. The sandbox reports each change as a call, which is checked, recorded and replayed like any other.
 
-// maxSavedArguments limits the bytes of arguments with which one program's files are saved. Each saved file becomes a
-// write_file call, whose arguments the Run holds in memory. Beyond this limit, the arguments only describe the content
-// instead of containing it.
-const maxSavedArguments = 16 << 20
-
-// mounts describes the files that a program gets.
-type mounts struct {
-	skills, files bool
-	initial       []journal.File
-	saveBefore    []string
-}
-
-// save holds a change that a program has made to a file. The Run saves the change through a call of write_file or
-// delete_file, and attaches this value to that call.
-type save struct {
-	filetree.Save
-	// described means that the content was too large for the call's arguments, which therefore only describe it and do
-	// not match the tool's schema; see maxSavedArguments.
-	described bool
-	// account is the program's memory account, which holds the content.
-	account *memory.Account
-}
-
 // mountsFor returns the files that the sandbox gives to the program with the given call ID. If the Spec does not allow
 // read_file, the program gets neither the existing files nor the skills, because it could otherwise read them anyway. A
 // client's program gets no files.
-func (r *programRunner) mountsFor(callID string) mounts {
+func (r *programRunner) mountsFor(callID string) programfiles.Mounts {
 	if r.client != nil {
-		return mounts{}
+		return programfiles.Mounts{}
 	}
-	m := mounts{files: r.spec.Files}
+	m := programfiles.Mounts{Files: r.spec.Files}
 	if r.readsFiles() {
-		m.skills = len(r.spec.Skills) > 0
-		m.initial = r.log.Call(callID).Files
+		m.Skills = len(r.spec.Skills) > 0
+		m.Initial = r.log.Call(callID).Files
 	}
 	for _, tool := range toolkind.Get(toolkind.File).Tools {
-		m.saveBefore = append(m.saveBefore, tool.Name)
+		m.SaveBefore = append(m.SaveBefore, tool.Name)
 	}
 	for _, agent := range r.spec.Agents {
-		m.saveBefore = append(m.saveBefore, agent.Name)
+		m.SaveBefore = append(m.SaveBefore, agent.Name)
 	}
 	return m
 }
@@ -147,76 +119,4 @@ func withChangedFiles(finished journal.ToolCallFinished, program journal.Call) j
 		finished.Labels = program.FileLabels()
 	}
 	return finished
-}
-
-// programFiles gives one execution of a program its files, and turns its changes into calls. It does not use the
-// machine, so a worker can call it.
-type programFiles struct {
-	mounts
-	tree   filetree.Tree
-	reader fileReader
-	shared sharedSkills
-	// account reserves memory for the content of the one file that is being copied into or out of the sandbox.
-	account *memory.Account
-	// argumentBytes is the total size of the arguments of the calls that have saved the program's files so far.
-	// maxSavedArguments limits it.
-	argumentBytes int
-}
-
-// open returns the files for the sandbox, or nil if the program has none.
-func (p *programFiles) open(ctx context.Context) (*sandbox.Files, error) {
-	if !p.files && !p.skills {
-		return nil, nil
-	}
-	files := &sandbox.Files{
-		HasFilesDir:  p.files,
-		Initial:      p.list(p.tree.Roots[filename.Files], p.initial),
-		MaxFileBytes: filename.MaxFileBytes,
-		SaveBefore:   p.saveBefore,
-		Reserve:      func(ctx context.Context, bytes int64) error { return p.account.ChargeTo(ctx, bytes*memory.Copies) },
-	}
-	if root := p.tree.Roots[filename.Skills]; p.skills && root != nil {
-		defer p.account.Reset()
-		skills, err := p.shared.list(memory.With(ctx, p.account), root)
-		if err != nil {
-			return nil, err
-		}
-		files.Skills = p.list(root, skills)
-		files.SkillsCopy = p.shared.copyOf(files.Skills)
-	}
-	return files, nil
-}
-
-func (p *programFiles) list(root filetree.Root, files []journal.File) (listed []sandbox.File) {
-	if root == nil {
-		return nil
-	}
-	for _, file := range files {
-		if p.reader.withholds(file.Path) {
-			continue
-		}
-		listed = append(listed, sandbox.File{Path: file.Path, Size: int64(file.Size), Copy: func(ctx context.Context, w io.Writer) error {
-			ctx = memory.With(ctx, p.account)
-			defer memory.Mark(ctx)()
-			data, err := filetree.Content(ctx, root, file)
-			if err == nil {
-				_, err = w.Write(data)
-			}
-			return err
-		}})
-	}
-	return listed
-}
-
-// asked converts a request from the sandbox to the message for the actor. The request is either a tool call, which is
-// passed on unchanged, or a change to a file, which becomes a call of write_file or delete_file.
-func (p *programFiles) asked(callID string, call sandbox.Call) programAsked {
-	if call.Change == nil {
-		return programAsked{callID: callID, call: call}
-	}
-	s := &save{Save: filetree.Save(*call.Change), account: p.account}
-	call.Name, call.Arguments, s.described = s.Call(min(gate.MaxArgumentBytes, maxSavedArguments-p.argumentBytes))
-	p.argumentBytes += len(call.Arguments)
-	call.Change = nil
-	return programAsked{callID, call, s}
 }

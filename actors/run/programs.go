@@ -12,6 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
@@ -113,7 +114,7 @@ func (r *programRunner) rerun(call *toolCall, logged journal.Call) []effect {
 // onCall handles the nth call of a program. If an earlier execution recorded the call's outcome, that outcome
 // is replayed. Otherwise the call goes through the same checks as a call made by the model. s is nil unless the
 // call saves a file.
-func (r *programRunner) onCall(callID string, n int, name string, arguments json.RawMessage, s *save) []effect {
+func (r *programRunner) onCall(callID string, n int, name string, arguments json.RawMessage, s *programfiles.Save) []effect {
 	call, ok := r.find(callID)
 	if !ok || call.program.done != nil || call.program.suspended || call.program.diverged != "" {
 		return nil
@@ -171,7 +172,7 @@ func (p *program) suspend(callID string) []effect {
 // dispatch looks up the tool for a call that a program has made, and passes the call to [callRunner.admit]. The last
 // argument is the call's recorded state from an earlier execution of the program, if any. If that state shows an
 // undecided wait, the call keeps waiting instead. s is nil unless the call saves a file.
-func (r *programRunner) dispatch(id, name string, arguments json.RawMessage, s *save, before journal.Call) []effect {
+func (r *programRunner) dispatch(id, name string, arguments json.RawMessage, s *programfiles.Save, before journal.Call) []effect {
 	if wait := before.Wait; wait != nil && before.Decision == nil {
 		return r.hold(*wait)
 	}
@@ -327,7 +328,7 @@ func (r *programRunner) finish(call *toolCall, now time.Time) []effect {
 	r.journal.enqueue(journal.SettlePrograms(left, journalError(errProgramEnded))...)
 	logged := r.log.Call(call.id)
 	files := changedFiles(*logged, slices.Concat(r.journal.writing, r.journal.queued))
-	finished := call.program.outcome(r.callsWithEffects(call.id), files, r.mountsFor(call.id).files)
+	finished := call.program.outcome(r.callsWithEffects(call.id), files, r.mountsFor(call.id).Files)
 	finished.Labels = logged.FileLabels()
 	return r.calls.settle(call, now, finished)
 }

@@ -1,17 +1,14 @@
 package run
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
 )
 
@@ -50,31 +47,4 @@ func (c *callRunner) routeRequested(logged journal.Call) (route offer.Route, rep
 		repaired = repaired || changed
 	}
 	return route, repaired && err == nil && logged.Edit == nil, err
-}
-
-// withoutEmpty handles a call that the gate refused because its arguments violate the schema. Models often send an
-// empty value, such as "status": "", for an optional argument that they should omit. withoutEmpty removes such values,
-// and returns a new decision and the remaining arguments. It does so only if the values are the only error, the tool is
-// read-only, and the rules allow the call both with and without them.
-//
-// A write is never repaired, because without a filter it could affect more data. A call that is not repaired stays
-// refused. If empty values are its only error, the refusal tells the model to omit them. decide runs the gate.
-func withoutEmpty(call gate.Call, refusal gate.Decision, decide func(gate.Call) gate.Decision) (gate.Decision, []byte) {
-	rest, removed := call.Schema.WithoutEmpty(call.Arguments)
-	if rest == nil {
-		return refusal, nil
-	}
-	call.Schema = nil
-	if call.Tool.Class == narrow.ReadOnly && decide(call).Verdict == journal.VerdictAllow {
-		call.Arguments = rest
-		if decision := decide(call); decision.Verdict == journal.VerdictAllow {
-			return decision, rest
-		}
-	}
-	for i, path := range removed {
-		removed[i] = fmt.Sprintf("%.80q", path)
-	}
-	refusal.Err = failure.New(failure.KindInvalidArguments,
-		fmt.Sprintf("%v; omit %s instead of sending an empty value", refusal.Err, strings.Join(removed, ", ")), refusal.Err)
-	return refusal, nil
 }

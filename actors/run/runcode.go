@@ -99,7 +99,3 @@ func interruptedCalls(program journal.Call) (entries []journal.Entry) {
 	}
 	return entries
 }
-
-func isProgram(call journal.Call) bool {
-	return call.Started != nil && toolkind.Set(nil).Of(call.Started.Server, call.Started.Name) == toolkind.RunCode
-}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
@@ -38,24 +40,37 @@ func (r *run) runProgram(e runProgram) {
 	box := r.deps.Sandbox
 	group := r.programs
 	tenant := r.drive.Scope.Tenant
-	files := &programFiles{
-		mounts:  e.mounts,
-		tree:    r.fileTree(nil),
-		reader:  r.fileReader(e.callID),
-		shared:  r.sharedSkills(),
-		account: r.deps.Memory.Open(tenant, ""),
+	files := &programfiles.Execution{
+		Mounts:  e.mounts,
+		Tree:    r.fileTree(nil),
+		Reader:  r.fileReader(e.callID),
+		Shared:  r.sharedSkills(),
+		Account: r.deps.Memory.Open(tenant, ""),
 	}
 	end := async.Go(group, 0,
 		func(ctx context.Context) (_ sandbox.Result, err error) {
-			defer files.account.Close()
-			if e.program.Files, err = files.open(ctx); err != nil {
+			defer files.Account.Close()
+			if e.program.Files, err = files.Open(ctx); err != nil {
 				return sandbox.Result{}, err
 			}
-			return box.Run(fair.WithTenant(ctx, tenant), e.program, func(call sandbox.Call) { group.Tell(files.asked(e.callID, call)) })
+			return box.Run(fair.WithTenant(ctx, tenant), e.program, func(call sandbox.Call) {
+				call, save := files.ToolCall(call)
+				group.Tell(programAsked{e.callID, call, save})
+			})
 		},
 		func(result sandbox.Result, err error) any { return programDone{e.callID, result, err} })
 	r.running[e.callID] = &runningProgram{end: end, answers: map[int]programAsked{}}
 	r.onStopWork(end)
+}
+
+func (r *run) sharedSkills() programfiles.SharedSkills {
+	owner := memory.Scope(r.drive.Scope)
+	// All users of a tenant share the skills of a published Version. Those of a draft are its author's data, so they
+	// stay cached under that user.
+	if !r.machine.log.Started.Draft {
+		owner.Principal = ""
+	}
+	return programfiles.SharedSkills{Budget: r.deps.Memory, Owner: owner, Version: r.drive.Version.Hash()}
 }
 
 func (r *run) onProgramAsked(ctx actor.Context, asked programAsked) {
@@ -75,7 +90,7 @@ func (r *run) answerProgram(e answerProgram) {
 		if asked.save != nil {
 			// The saved file is recorded, so release its memory. Delivering the result could otherwise wait for that
 			// memory.
-			asked.save.account.Reset()
+			asked.save.Account.Reset()
 		}
 		r.deliver(e, asked.call)
 	}

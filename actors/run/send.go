@@ -43,7 +43,7 @@ func (r *run) sendCall(ctx actor.Context, e sendCall) {
 		ReadOnly:       e.readOnly,
 		AfterLogin:     e.afterLogin,
 		InputResponse:  e.input,
-		SendByUnixMs:   r.store.ownedUntil.Load(),
+		SendByUnixMs:   r.store.OwnedUntil(),
 		IdempotencyKey: toolcall.Info{RunID: r.drive.RunID, CallID: e.callID}.Key(),
 	}
 	if client := r.drive.Client; client != nil && r.machine.parentOf(e.callID) == "" {

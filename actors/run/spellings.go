@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/offer"
 )
 
@@ -81,11 +82,11 @@ func (t *turnRunner) onDefinitionsRead(done definitionsRead) []effect {
 // missing once its Run has been deleted, and without it the turn only loses the provider's prompt cache.
 func (r *run) readDefinitions(e readDefinitions) {
 	store := r.store
-	r.onStopWork(async.Go(r.work, storeTimeout,
+	r.onStopWork(async.Go(r.work, runjournal.Timeout,
 		func(ctx context.Context) (map[string][]byte, error) {
 			found := map[string][]byte{}
 			for _, digest := range e.digests {
-				if body, err := store.document(ctx, digest); err == nil {
+				if body, err := store.Document(ctx, digest); err == nil {
 					found[digest] = body
 				}
 			}

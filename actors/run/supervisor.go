@@ -3,7 +3,6 @@ package run
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
@@ -11,7 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/core/hostcall"
+	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -19,7 +19,7 @@ import (
 // SupervisorProps returns the props of the actor that starts and supervises all Runs of a process. The actor
 // accepts [Drive], [Cancel], [CancelRequested], [Abandon], [CancelAll], [FinishAnswers] and [HandOverAll].
 func SupervisorProps(deps Deps) *actor.Props {
-	deps.stalled = &stalledTools{}
+	deps.stalled = &hostcall.Stalled{}
 	return actor.PropsFromProducer(func() actor.Actor { return &runs{deps: deps} },
 		actor.WithGuardian(supervision.Guardian(supervision.Runs, deps.watch())),
 		actor.WithReceiverMiddleware(supervision.StopsForGood(), protectFollowers(deps.Logger)), actor.WithReceiverMiddleware(deps.SupervisorMiddleware...))
@@ -63,7 +63,7 @@ type supervisedRun struct {
 	pid      *actor.PID
 	follower *safeFollower
 	sessions *sessions
-	store    *runJournal
+	store    *runjournal.Journal
 	// next is a Drive that arrived while the actor was stopping, or nil. It starts when the actor has
 	// terminated.
 	next *Drive
@@ -146,11 +146,15 @@ func (r *runs) drive(ctx actor.Context, drive Drive) {
 		return
 	}
 	follower := drive.Follower.(*safeFollower) // wrapped by protectFollowers
-	store := newRunJournal(r.deps, drive.Scope.Tenant, drive.RunID)
-	if drive.Store != nil {
-		store.store = drive.Store
-		store.timesOut = true
-	}
+	store := runjournal.New(runjournal.Options{
+		Tenant:     drive.Scope.Tenant,
+		RunID:      drive.RunID,
+		Shared:     r.deps.Store,
+		Own:        drive.Store,
+		Lease:      r.deps.Lease,
+		LeaseUntil: r.deps.LeaseUntil,
+		Logger:     r.deps.Logger,
+	})
 	entry := &supervisedRun{Drive: drive, follower: follower, sessions: &sessions{}, store: store}
 	pid, err := ctx.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newRunActor(&r.deps, &entry.Drive, entry.sessions, store) },
 		actor.WithDispatcher(async.Dispatcher(ctx.ActorSystem())), actor.WithReceiverMiddleware(r.deps.Middleware...)), "run/"+drive.RunID)
@@ -233,31 +237,12 @@ func (r *runs) onTerminated(ctx actor.Context, who *actor.PID) {
 
 // closeJournal fails a Run whose actor died, so that the Run and each of its calls have a recorded outcome.
 func (r *runs) closeJournal(found *supervisedRun, why string) {
-	drive := found.Drive
+	runID := found.RunID
 	store := found.store
 	now := r.deps.Clock()
-	async.Go(r.work, storeTimeout,
-		func(ctx context.Context) ([]journal.Record, error) {
-			before, err := store.read(ctx, 0)
-			if err != nil {
-				return nil, err
-			}
-			state, err := journal.Fold(slices.Values(before))
-			if err != nil || state.Finished != nil || state.Started == nil {
-				return before, err
-			}
-			end := journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{
-				Kind:    failure.KindInternal,
-				Message: why,
-			}}
-			entries, _, err := runstore.WithChildren(ctx, store.shared, state, journal.Settle(state, end))
-			if err != nil {
-				return nil, err
-			}
-			closing := runstore.Numbered(drive.RunID, state.Seq, now, entries...)
-			return append(before, closing...), store.append(ctx, state.Seq, closing)
-		},
-		func(records []journal.Record, err error) any { return closingDone{drive.RunID, records, err} })
+	async.Go(r.work, runjournal.Timeout,
+		func(ctx context.Context) ([]journal.Record, error) { return store.Fail(ctx, why, now) },
+		func(records []journal.Record, err error) any { return closingDone{runID, records, err} })
 }
 
 func (r *runs) onClosed(done closingDone) {

@@ -34,8 +34,7 @@ type turnRunner struct {
 	// listings holds the state of this turn's request for each server's tools, in the order of the Spec's servers.
 	listings []listing
 	offer    *offer.Offer
-	// newOffer is a newly resolved tool set that other Runs can reuse. The actor caches it and resets the
-	// field to nil.
+	// newOffer is a newly resolved tool set that other Runs can reuse. The actor takes it for the cache.
 	newOffer *offer.Offer
 	// earlier holds the previous turn's tool definitions, if this turn had to read them from the store; see
 	// spellings.go.

@@ -34,7 +34,7 @@ func (r *run) findTarget(e findTarget) {
 	r.onStopWork(async.Go(r.work, limit,
 		func(ctx context.Context) (*messages.Target, error) {
 			if resend {
-				if err := cmp.Or(backoff.Sleep(ctx, e.after), store.confirm(ctx)); err != nil {
+				if err := cmp.Or(backoff.Sleep(ctx, e.after), store.Confirm(ctx)); err != nil {
 					return nil, err
 				}
 			}
@@ -108,7 +108,7 @@ func (r *run) askModel(e askModel) {
 		memo = &r.machine.turn.memo
 	}
 	account := r.deps.Memory.Open(r.drive.Scope.Tenant, "").ForModel()
-	port := &modelcall.Loading{Port: r.withTreeLimits(r.meteredModel()), Load: r.store.document, OnlyReads: r.deps.modelOnlyReads}
+	port := &modelcall.Loading{Port: r.withTreeLimits(r.meteredModel()), Load: r.store.Document, OnlyReads: r.deps.modelOnlyReads}
 	caller := modelcall.Caller{
 		Port:        port,
 		OnText:      follower.Said,

@@ -1,4 +1,4 @@
-package run
+package toolcache_test
 
 import (
 	"encoding/json"
@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/turn/toolcache"
 )
 
 // doubling returns a schema in which each level refers to the next one twice.
@@ -74,8 +75,8 @@ func validate(t *testing.T, schema, arguments string) error {
 	if !json.Valid([]byte(arguments)) {
 		return nil // routing rejects them before the gate
 	}
-	err := gate.Rules{Process: holdDestructive}.Decide(gate.Call{
-		Tool: gate.Tool{Public: "s__t"}, Schema: (&Deps{Memory: memory.New(1 << 30)}).caches().schema(memory.Scope{}, cacheKey{}, json.RawMessage(schema)), Arguments: []byte(arguments),
+	err := gate.Rules{Process: &gate.Settings{}}.Decide(gate.Call{
+		Tool: gate.Tool{Public: "s__t"}, Schema: toolcache.Cache{Budget: memory.New(1 << 30)}.Schema("", json.RawMessage(schema)), Arguments: []byte(arguments),
 	}).Err
 	if err != nil && (failure.KindOf(err) != failure.KindInvalidArguments || len(err.Error()) > 4*schemacheck.MaxReason+100 || strings.Contains(err.Error(), "\n")) {
 		t.Fatalf("%.200s with %.200s: %v", schema, arguments, err)

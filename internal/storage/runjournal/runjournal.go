@@ -1,4 +1,6 @@
-package run
+// Package runjournal reads and appends the records of a Run that this process owns. It retries while the store is
+// unavailable, writes each record exactly once, and tracks until when no other process can claim the Run.
+package runjournal
 
 import (
 	"context"
@@ -11,21 +13,41 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// storeRetryDelay is the average delay between attempts to use a store that is down.
-const storeRetryDelay = 500 * time.Millisecond
+const (
+	// Timeout limits one attempt to read from or append to the journal.
+	Timeout = 30 * time.Second
+	// retryDelay is the average delay between attempts to use a store that is down.
+	retryDelay = 500 * time.Millisecond
+)
 
-// runJournal reads and appends the records of one Run. If the Run's actor crashes and restarts, the new instance uses
-// the same runJournal. Operations run one at a time, so the new instance waits for an append that the old one left in
+// Options holds what a [Journal] needs.
+type Options struct {
+	Tenant, RunID string
+	// Shared is the process's store.
+	Shared journal.Store
+	// Own, if not nil, replaces Shared for the Run's appends and reads. It must apply its own timeout to each of them.
+	Own journal.Store
+	// Lease is how long this process counts as alive after a heartbeat. Zero means forever.
+	Lease time.Duration
+	// LeaseUntil returns when this process's lease expires. If it is nil, the lease never expires.
+	LeaseUntil func() time.Time
+	Logger     *zap.Logger
+}
+
+// Journal reads and appends the records of one Run. If the Run's actor crashes and restarts, the new instance uses
+// the same Journal. Operations run one at a time, so the new instance waits for an append that the old one left in
 // flight, and does not mistake it for another owner's. On a durable store, operations are retried until their context
 // expires.
-type runJournal struct {
+type Journal struct {
 	// store receives the Run's appends. shared is the process's store, which store may wrap.
 	store, shared journal.Store
 	tenant, runID string
@@ -45,22 +67,35 @@ type runJournal struct {
 	ownedUntil atomic.Int64
 }
 
-func newRunJournal(deps Deps, tenant, runID string) *runJournal {
-	return &runJournal{
-		store:      deps.Store,
-		shared:     deps.Store,
-		tenant:     tenant,
-		runID:      runID,
-		lease:      deps.Lease,
-		leaseUntil: deps.LeaseUntil,
-		logger:     deps.Logger,
+// New returns the Journal for one execution of a Run.
+func New(options Options) *Journal {
+	j := &Journal{
+		store:      options.Shared,
+		shared:     options.Shared,
+		tenant:     options.Tenant,
+		runID:      options.RunID,
+		lease:      options.Lease,
+		leaseUntil: options.LeaseUntil,
+		logger:     options.Logger,
 		lock:       make(chan struct{}, 1),
 	}
+	if options.Own != nil {
+		j.store = options.Own
+		j.timesOut = true
+	}
+	return j
 }
 
-// append writes records exactly once, even if it has to retry. expected is the sequence number of the record
+// Shared returns the process's store, for reading other Runs.
+func (j *Journal) Shared() journal.Store { return j.shared }
+
+// OwnedUntil returns the time, in Unix milliseconds, before which no other process can claim the Run. It returns 0 if
+// there is no lease.
+func (j *Journal) OwnedUntil() int64 { return j.ownedUntil.Load() }
+
+// Append writes records exactly once, even if it has to retry. expected is the sequence number of the record
 // that they must follow.
-func (j *runJournal) append(ctx context.Context, expected int64, records []journal.Record) error {
+func (j *Journal) Append(ctx context.Context, expected int64, records []journal.Record) error {
 	attempts := 0
 	return j.do(ctx, func(ctx context.Context) error {
 		attempts++
@@ -86,7 +121,7 @@ func (j *runJournal) append(ctx context.Context, expected int64, records []journ
 // findWritten checks whether an earlier attempt at an append has stored the records. That attempt may have succeeded
 // although it reported an error, such as a timeout, and the retry then fails with a conflict. findWritten returns nil
 // if the journal has the records, and the given conflict error if it does not.
-func (j *runJournal) findWritten(ctx context.Context, expected int64, records []journal.Record, conflict error) error {
+func (j *Journal) findWritten(ctx context.Context, expected int64, records []journal.Record, conflict error) error {
 	stored, err := runlog.Load(ctx, j.store, j.runID, expected, journal.DetailOutline, math.MaxInt64)
 	if err != nil {
 		return err
@@ -101,9 +136,9 @@ func (j *runJournal) findWritten(ctx context.Context, expected int64, records []
 	return nil
 }
 
-// read returns the abridged records after a sequence number. It does not wait for the memory budget, because
+// Read returns the abridged records after a sequence number. It does not wait for the memory budget, because
 // the Run's own results may occupy that budget until the next append.
-func (j *runJournal) read(ctx context.Context, after int64) (records []journal.Record, err error) {
+func (j *Journal) Read(ctx context.Context, after int64) (records []journal.Record, err error) {
 	err = j.do(ctx, func(ctx context.Context) error {
 		records, err = runlog.Load(ctx, j.store, j.runID, after, journal.DetailAbridged, math.MaxInt64)
 		return err
@@ -111,16 +146,39 @@ func (j *runJournal) read(ctx context.Context, after int64) (records []journal.R
 	return records, err
 }
 
-// document loads the content with the given digest from the store, such as an image or the whole text of a truncated
-// result. The records that the Run keeps in memory hold only such digests.
-func (j *runJournal) document(ctx context.Context, digest string) ([]byte, error) {
-	return retried(ctx, j, func(ctx context.Context) ([]byte, error) { return runlog.Document(ctx, j.shared, digest) })
+// Fail ends a Run whose actor has died, so that the Run and each of its calls have a recorded outcome. why is the error
+// message. Fail appends nothing if the Run has finished already. It returns all of the Run's records.
+func (j *Journal) Fail(ctx context.Context, why string, now time.Time) ([]journal.Record, error) {
+	before, err := j.Read(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	state, err := journal.Fold(slices.Values(before))
+	if err != nil || state.Finished != nil || state.Started == nil {
+		return before, err
+	}
+	end := journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{
+		Kind:    failure.KindInternal,
+		Message: why,
+	}}
+	entries, _, err := runstore.WithChildren(ctx, j.shared, state, journal.Settle(state, end))
+	if err != nil {
+		return nil, err
+	}
+	closing := runstore.Numbered(j.runID, state.Seq, now, entries...)
+	return append(before, closing...), j.Append(ctx, state.Seq, closing)
 }
 
-// result loads the ToolCallFinished record with the sequence number seq from the store. It has the whole result, of
+// Document loads the content with the given digest from the store, such as an image or the whole text of a truncated
+// result. The records that the Run keeps in memory hold only such digests.
+func (j *Journal) Document(ctx context.Context, digest string) ([]byte, error) {
+	return Retried(ctx, j, func(ctx context.Context) ([]byte, error) { return runlog.Document(ctx, j.shared, digest) })
+}
+
+// Result loads the ToolCallFinished record with the sequence number seq from the store. It has the whole result, of
 // which the Run may have only an excerpt in memory.
-func (j *runJournal) result(ctx context.Context, seq int64) (finished journal.ToolCallFinished, err error) {
-	err = j.retry(ctx, func(ctx context.Context) error {
+func (j *Journal) Result(ctx context.Context, seq int64) (finished journal.ToolCallFinished, err error) {
+	err = j.Retry(ctx, func(ctx context.Context) error {
 		memory.From(ctx).Reset()
 		record, err := runlog.One(ctx, j.shared, j.runID, seq, journal.DetailJSON)
 		finished, _ = record.Entry.(journal.ToolCallFinished)
@@ -129,10 +187,10 @@ func (j *runJournal) result(ctx context.Context, seq int64) (finished journal.To
 	return finished, err
 }
 
-// confirm checks that this process still owns the Run, before the caller does something that two owners must not both
+// Confirm checks that this process still owns the Run, before the caller does something that two owners must not both
 // do. It returns immediately while ownedUntil is in the future. Otherwise it waits until the process has a valid lease,
 // and then reads the journal. It fails with [*journal.Conflict] if another process has claimed the Run.
-func (j *runJournal) confirm(ctx context.Context) (err error) {
+func (j *Journal) Confirm(ctx context.Context) (err error) {
 	for j.leaseUntil != nil && err == nil {
 		switch now := time.Now().UnixMilli(); {
 		case j.ownedUntil.Load() > now:
@@ -140,13 +198,13 @@ func (j *runJournal) confirm(ctx context.Context) (err error) {
 		case j.currentLease() > now:
 			err = j.do(ctx, j.checkOwner)
 		default:
-			err = backoff.Sleep(ctx, storeRetryDelay/4)
+			err = backoff.Sleep(ctx, retryDelay/4)
 		}
 	}
 	return err
 }
 
-func (j *runJournal) currentLease() int64 {
+func (j *Journal) currentLease() int64 {
 	if j.leaseUntil == nil {
 		return 0
 	}
@@ -155,14 +213,14 @@ func (j *runJournal) currentLease() int64 {
 
 // checkOwner fails with [*journal.Conflict] if another owner has written to the journal since this process's
 // last append.
-func (j *runJournal) checkOwner(ctx context.Context) error {
+func (j *Journal) checkOwner(ctx context.Context) error {
 	until := j.currentLease()
 	later, err := runlog.Load(ctx, j.store, j.runID, j.last, journal.DetailOutline, math.MaxInt64)
 	if err != nil {
 		return err
 	}
 	for _, record := range later {
-		if !isExternal(record) {
+		if !slices.Contains(runlog.External, record.Entry.Type()) {
 			return &journal.Conflict{RunID: j.runID, Expected: j.last, Actual: record.Seq}
 		}
 	}
@@ -170,21 +228,21 @@ func (j *runJournal) checkOwner(ctx context.Context) error {
 	return nil
 }
 
-// do runs operation with the retries of [runJournal.retry], and holds j.lock meanwhile, so that the Run's reads and
+// do runs operation with the retries of [Journal.Retry], and holds j.lock meanwhile, so that the Run's reads and
 // appends do not overlap. It fails if ctx expires before it gets the lock.
-func (j *runJournal) do(ctx context.Context, operation func(context.Context) error) error {
+func (j *Journal) do(ctx context.Context, operation func(context.Context) error) error {
 	select {
 	case j.lock <- struct{}{}:
 		defer func() { <-j.lock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	return j.retry(ctx, operation)
+	return j.Retry(ctx, operation)
 }
 
-// retry runs operation, and repeats it after a short delay until it succeeds, fails permanently, or ctx expires. If the
+// Retry runs operation, and repeats it after a short delay until it succeeds, fails permanently, or ctx expires. If the
 // store is not durable, operation runs only once.
-func (j *runJournal) retry(ctx context.Context, operation func(context.Context) error) error {
+func (j *Journal) Retry(ctx context.Context, operation func(context.Context) error) error {
 	ctx = fair.WithTenant(ctx, j.tenant)
 	if !j.store.Durable() {
 		return operation(ctx)
@@ -197,26 +255,26 @@ func (j *runJournal) retry(ctx context.Context, operation func(context.Context) 
 		if attempt == 1 {
 			j.logger.Warn("journal is unavailable; the run retries", zap.String("run", j.runID), zap.Error(err))
 		}
-		if backoff.Sleep(ctx, storeRetryDelay/2+rand.N(storeRetryDelay)) != nil {
+		if backoff.Sleep(ctx, retryDelay/2+rand.N(retryDelay)) != nil {
 			return err
 		}
 	}
 }
 
-// retried is [runJournal.retry] for an operation that has a result. It returns the result of the last attempt.
-func retried[T any](ctx context.Context, j *runJournal, operation func(context.Context) (T, error)) (result T, err error) {
-	err = j.retry(ctx, func(ctx context.Context) error {
+// Retried is [Journal.Retry] for an operation that has a result. It returns the result of the last attempt.
+func Retried[T any](ctx context.Context, j *Journal, operation func(context.Context) (T, error)) (result T, err error) {
+	err = j.Retry(ctx, func(ctx context.Context) error {
 		result, err = operation(ctx)
 		return err
 	})
 	return result, err
 }
 
-func (j *runJournal) attempt(ctx context.Context, operation func(context.Context) error) error {
+func (j *Journal) attempt(ctx context.Context, operation func(context.Context) error) error {
 	if j.timesOut {
 		return operation(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	return operation(ctx)
 }

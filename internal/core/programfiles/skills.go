@@ -1,4 +1,4 @@
-package run
+package programfiles
 
 import (
 	"context"
@@ -15,54 +15,48 @@ import (
 // diskBlock is added to the size of each copied skill file, because a file system allocates space in whole blocks.
 const diskBlock = 4 << 10
 
-// sharedSkills caches the list of a Version's skill files and the sandbox's copy of them, so that each program need not
+// listedFileBytes is the estimated size of one file's entry in a cached list.
+const listedFileBytes = 1 << 10
+
+// SharedSkills caches the list of a Version's skill files and the sandbox's copy of them, so that each program need not
 // list and copy them again. Both are stored in the cache of the memory budget, which limits their size and evicts them
 // when they are unused or their owner's data is erased.
-type sharedSkills struct {
-	budget  *memory.Budget
-	owner   memory.Scope
-	version string
-}
-
-func (r *run) sharedSkills() sharedSkills {
-	owner := memory.Scope(r.drive.Scope)
-	// All users of a tenant share the skills of a published Version. Those of a draft are its author's data, so they
-	// stay cached under that user.
-	if !r.machine.log.Started.Draft {
-		owner.Principal = ""
-	}
-	return sharedSkills{r.deps.Memory, owner, r.drive.Version.Hash()}
+type SharedSkills struct {
+	Budget *memory.Budget
+	Owner  memory.Scope
+	// Version is the hash of the Version.
+	Version string
 }
 
 // list returns all files of root, which is /skills. The result must not be modified.
-func (s sharedSkills) list(ctx context.Context, root filetree.Root) ([]journal.File, error) {
-	listings := memory.Cache[sharedSkills, []journal.File]{Budget: s.budget}
-	if files, found := listings.Get(s.owner, s); found {
+func (s SharedSkills) list(ctx context.Context, root filetree.Root) ([]journal.File, error) {
+	listings := memory.Cache[SharedSkills, []journal.File]{Budget: s.Budget}
+	if files, found := listings.Get(s.Owner, s); found {
 		return files, nil
 	}
 	files, err := root.List(ctx, filename.Skills)
 	if err == nil {
-		listings.Put(s.owner, s, files, int64(len(files))*entryOverhead)
+		listings.Put(s.Owner, s, files, int64(len(files))*listedFileBytes)
 	}
 	return files, err
 }
 
 // copyOf returns the shared directory in which the sandbox keeps its copy of the given skill files. Rules may withhold
 // some files from some programs, so each distinct set of files gets its own directory.
-func (s sharedSkills) copyOf(files []sandbox.File) *sandbox.SharedDir {
+func (s SharedSkills) copyOf(files []sandbox.File) *sandbox.SharedDir {
 	hash := sha256.New()
 	size := int64(0)
-	_, _ = io.WriteString(hash, s.version) // a hash does not fail
+	_, _ = io.WriteString(hash, s.Version) // a hash does not fail
 	for _, file := range files {
 		_, _ = io.WriteString(hash, "\x00"+file.Path)
 		size += file.Size + diskBlock
 	}
-	copies := memory.Cache[string, *sandbox.SharedDir]{Budget: s.budget}
+	copies := memory.Cache[string, *sandbox.SharedDir]{Budget: s.Budget}
 	key := string(hash.Sum(nil))
-	dir, found := copies.Get(s.owner, key)
+	dir, found := copies.Get(s.Owner, key)
 	if !found {
 		dir = &sandbox.SharedDir{}
-		copies.Put(s.owner, key, dir, size)
+		copies.Put(s.Owner, key, dir, size)
 	}
 	return dir
 }

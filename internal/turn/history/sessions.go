@@ -1,17 +1,18 @@
-package run
+package history
 
 import (
 	"fmt"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
 
-// sessionHistory detects that a Run's private MCP session was lost and replaced, as after a server restart. The model
+// Sessions detects that a Run's private MCP session was lost and replaced, as after a server restart. The model
 // must be told, because the state from its earlier calls is gone. Each recorded result names its session, so
-// sessionHistory compares consecutive results of each server.
-type sessionHistory struct {
+// Sessions compares consecutive results of each server.
+type Sessions struct {
 	// labels maps each server's alias to the identifier of the MCP session that returned its latest result
 	// ([journal.ToolCallFinished.Session]). These are unrelated to the labels of a conversation.
 	labels map[string]string
@@ -22,46 +23,51 @@ type sessionHistory struct {
 }
 
 // replaced returns the alias of the call's server if the call ran in a different session than the previous
-// call to that server. It returns nil otherwise, or if the server is already in h.unreported.
-func (h *sessionHistory) replaced(finished journal.ToolCallFinished, log *journal.State) []string {
+// call to that server. It returns nil otherwise, or if the server is already in s.unreported.
+func (s *Sessions) replaced(finished journal.ToolCallFinished, log *journal.State) []string {
 	if finished.Session == "" {
 		return nil
 	}
 	server := log.Call(finished.CallID).Started.Server
-	if previous := h.labels[server]; previous == "" || previous == finished.Session || slices.Contains(h.unreported, server) {
+	if previous := s.labels[server]; previous == "" || previous == finished.Session || slices.Contains(s.unreported, server) {
 		return nil
 	}
 	return []string{server}
 }
 
-func (h *sessionHistory) observe(entry journal.Entry, log *journal.State) {
+// Observe takes note of an entry that has just been applied to log.
+func (s *Sessions) Observe(entry journal.Entry, log *journal.State) {
 	finished, ok := entry.(journal.ToolCallFinished)
 	switch {
 	case !ok:
 	case finished.ParentCallID != "":
-		h.unreported = append(h.unreported, h.replaced(finished, log)...)
+		s.unreported = append(s.unreported, s.replaced(finished, log)...)
 	case isProgram(*log.Call(finished.CallID)):
-		h.unreported = nil
+		s.unreported = nil
 	}
 	if finished.Session != "" {
-		if h.labels == nil {
-			h.labels = map[string]string{}
+		if s.labels == nil {
+			s.labels = map[string]string{}
 		}
-		h.labels[log.Call(finished.CallID).Started.Server] = finished.Session
+		s.labels[log.Call(finished.CallID).Started.Server] = finished.Session
 	}
 }
 
-// annotate prepends a notice to a call's result for each server whose session was lost and replaced. It leaves the
+// Annotate prepends a notice to a call's result for each server whose session was lost and replaced. It leaves the
 // result of a program's call unchanged, because the program's own result gets the notice.
-func (h *sessionHistory) annotate(finished *journal.ToolCallFinished, log *journal.State) {
+func (s *Sessions) Annotate(finished *journal.ToolCallFinished, log *journal.State) {
 	if finished.ParentCallID != "" {
 		return
 	}
-	for _, server := range append(h.replaced(*finished, log), h.unreported...) {
+	for _, server := range append(s.replaced(*finished, log), s.unreported...) {
 		notice := fmt.Sprintf("[The session with server %q was lost and a new one was opened. State from earlier calls is gone.]", server)
 		finished.Result = notice + "\n" + finished.Result
 		if finished.Parts != nil {
 			finished.Parts = slices.Insert(finished.Parts, 0, model.Part{Type: model.PartText, Text: notice})
 		}
 	}
+}
+
+func isProgram(call journal.Call) bool {
+	return call.Started != nil && toolkind.Set(nil).Of(call.Started.Server, call.Started.Name) == toolkind.RunCode
 }

@@ -1,0 +1,196 @@
+// Package callcheck passes a tool call of a Run through the gate. It loads what the gate needs from the store, such as
+// the sources of trusted(x) and the labels of a gateway client, so an actor must call it on a worker goroutine.
+package callcheck
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/quota"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/trust"
+	"github.com/psych-systems/psych-go/internal/storage/runjournal"
+	"github.com/psych-systems/psych-go/internal/turn/toolcache"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// Request describes the call to check.
+type Request struct {
+	CallID      string
+	Tool        gate.Tool
+	InputSchema json.RawMessage
+	Arguments   json.RawMessage
+	// Indirect means that the call was made through call_tool.
+	Indirect bool
+	// Ungated means that the gate has no check for the tool. The call is then checked only against the limits that
+	// the Run shares with its ancestors and their sub-agents.
+	Ungated bool
+	// Described means that the call saves a program's file, and that its arguments only describe the content
+	// instead of containing it. They are therefore not checked against the tool's schema.
+	Described bool
+	// Repairs means that the model wrote the arguments, so empty optional values that violate the schema may be
+	// removed; see [withoutEmpty].
+	Repairs  bool
+	Labels   []journal.Label
+	Skills   []string
+	Position trust.Position
+	// Approved means that a user has already approved the call, so it will be sent even if the gate's verdict is
+	// that it needs approval.
+	Approved bool
+}
+
+// Result is the result of passing a call through the gate, which applies the schema, rules and policy. It is zero if
+// the call skipped the gate because a retry only needed its target again.
+type Result struct {
+	gate.Decision
+	// Seen holds the labels that the conversation had when the gate decided. Brings holds the names of the labels that
+	// the call's result will add to the conversation.
+	Seen   []journal.Label
+	Brings []string
+	// Ungated means that the gate has no check for the tool, so there is no verdict.
+	Ungated bool
+	// Arguments is set if the gate allowed the call only after empty optional values were removed; see [withoutEmpty].
+	// The call is then made with these arguments.
+	Arguments []byte
+}
+
+// Checker checks the calls of one Run.
+type Checker struct {
+	RunID   string
+	Run     *journal.RunStarted
+	Journal *runjournal.Journal
+	// Rules returns the gate's current rules for a Run.
+	Rules func(*journal.RunStarted) gate.Rules
+	// Policy is the embedding program's policy, or nil.
+	Policy approval.Policy
+	// Notes stores the labels and sessions of gateway clients. It may be nil.
+	Notes   journal.NoteStore
+	Schemas toolcache.Cache
+	Memory  *memory.Budget
+	Clock   func() time.Time
+}
+
+// Decide gathers the gate's inputs and calls it. For a client's call, it also loads and stores the labels that the
+// client's calls share.
+func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
+	if request.Ungated {
+		return Result{Ungated: true}, nil
+	}
+	var schema *schemacheck.Schema
+	if !request.Described {
+		schema = c.Schemas.Schema(request.Tool.Public, request.InputSchema)
+	}
+	rules := c.Rules(c.Run)
+	sources, err := c.sources(ctx, rules, request.Position)
+	if err != nil {
+		return Result{}, err
+	}
+	call := gate.Call{
+		Scope:     c.Run.Scope,
+		Metadata:  c.Run.Metadata,
+		Arguments: request.Arguments,
+		Schema:    schema,
+		Labels:    request.Labels,
+		Tool:      request.Tool,
+		Indirect:  request.Indirect,
+		Skills:    request.Skills,
+		Sources:   sources,
+	}
+	decide := func(call gate.Call) gate.Decision {
+		if c.Policy != nil {
+			call.Policy = func() approval.Verdict { return call.Judge(ctx, c.Policy, c.RunID, request.CallID) }
+		}
+		return rules.Decide(call)
+	}
+	byClient := gate.HasClient(c.Run)
+	client := gate.ClientLabels{Notes: c.Notes, Run: c.Run, Now: c.Clock()}
+	// Each call of a client is a separate Run, so the labels of its earlier calls must be loaded. They are needed if a
+	// rule reads them, or for a file tool, because a written file gets its writer's labels.
+	if byClient && (rules.ReadsLabels(call.Tool) || request.Tool.Kind == toolkind.File) {
+		if call.Labels, err = client.Join(ctx, request.Labels, rules.LabelNames(), c.RunID, request.CallID); err != nil {
+			return Result{}, err
+		}
+	}
+	result := Result{Decision: decide(call), Seen: call.Labels, Brings: rules.Brings(call.Tool, request.Arguments)}
+	if request.Repairs && schema != nil && result.Rule == gate.ByArguments {
+		result.Decision, result.Arguments = withoutEmpty(call, result.Decision, decide)
+	}
+	permitted := result.Verdict == journal.VerdictAllow || (result.Verdict == journal.VerdictAsk && request.Approved)
+	if byClient && permitted {
+		for _, name := range result.Brings {
+			if err := client.Add(ctx, journal.Label{Name: name, RunID: c.RunID, CallID: request.CallID, Tool: request.Tool.Public}); err != nil {
+				return Result{}, err
+			}
+		}
+	}
+	return result, nil
+}
+
+// sources returns the data from which the gate evaluates trusted(x), the condition that checks where an argument's
+// value came from. The data is loaded only if a rule or the policy uses it, and the result is nil if there is no policy
+// and no such rule.
+//
+// Each call of a gateway client is a separate Run. sources therefore first adds such a call to the client's session, so
+// that the client's later calls can find its result.
+func (c Checker) sources(ctx context.Context, rules gate.Rules, position trust.Position) (gate.Sources, error) {
+	if !rules.UsesTrust() && c.Policy == nil {
+		return nil, nil
+	}
+	reader := trust.Reader{Store: c.Journal.Shared(), Rules: rules, Cache: c.Memory}
+	if trust.Needed(rules, c.Policy != nil) && c.Run.Client != "" && c.Notes != nil {
+		reader.Sessions = c.Notes
+		switch err := reader.Join(ctx, position); {
+		case errors.Is(err, errors.ErrUnsupported):
+			// The store cannot list the calls of a session, so each call is checked without the results of the others.
+			reader.Sessions = nil
+		case errors.Is(err, quota.ErrFull):
+			return nil, err
+		case err != nil:
+			return nil, failure.New(failure.KindBusy, "cannot add the call to its session; try again", err)
+		}
+	}
+	return trust.Lazily(func() (*trust.View, error) {
+		account := c.Memory.Open(c.Run.Scope.Tenant, "")
+		defer account.Close()
+		return runjournal.Retried(ctx, c.Journal, func(ctx context.Context) (*trust.View, error) {
+			return reader.View(memory.With(ctx, account), position)
+		})
+	}), nil
+}
+
+// withoutEmpty handles a call that the gate refused because its arguments violate the schema. Models often send an
+// empty value, such as "status": "", for an optional argument that they should omit. withoutEmpty removes such values,
+// and returns a new decision and the remaining arguments. It does so only if the values are the only error, the tool is
+// read-only, and the rules allow the call both with and without them.
+//
+// A write is never repaired, because without a filter it could affect more data. A call that is not repaired stays
+// refused. If empty values are its only error, the refusal tells the model to omit them. decide runs the gate.
+func withoutEmpty(call gate.Call, refusal gate.Decision, decide func(gate.Call) gate.Decision) (gate.Decision, []byte) {
+	rest, removed := call.Schema.WithoutEmpty(call.Arguments)
+	if rest == nil {
+		return refusal, nil
+	}
+	call.Schema = nil
+	if call.Tool.Class == narrow.ReadOnly && decide(call).Verdict == journal.VerdictAllow {
+		call.Arguments = rest
+		if decision := decide(call); decision.Verdict == journal.VerdictAllow {
+			return decision, rest
+		}
+	}
+	for i, path := range removed {
+		removed[i] = fmt.Sprintf("%.80q", path)
+	}
+	refusal.Err = failure.New(failure.KindInvalidArguments,
+		fmt.Sprintf("%v; omit %s instead of sending an empty value", refusal.Err, strings.Join(removed, ", ")), refusal.Err)
+	return refusal, nil
+}
