@@ -44,6 +44,7 @@ func (d *drawingReader) chart(source *part, root *node) []block {
 			blocks = append(blocks, c.plot(element.child("series").attr("layoutId"), c.newerSeries(element, root.child("chartData")))...)
 		case strings.HasSuffix(element.name, "Ax"), element.name == "axis":
 			blocks = append(blocks, c.title("Axis", element)...)
+			blocks = append(blocks, axisScale(element)...)
 		case element.name == "layout", element.name == "spPr", element.name == "dTable", element.name == "extLst":
 		default:
 			blocks = append(blocks, blockOf(c.unknown(element))...)
@@ -81,6 +82,25 @@ func (c *chartReader) title(label string, owner *node) []block {
 		return blockOf(label + ": " + text)
 	}
 	return nil
+}
+
+// axisScale returns a note if an axis displays its numbers in a larger unit, to which its title may refer.
+func axisScale(element *node) []block {
+	const anyLargeValue = "1e15"
+	unit := element.child("dispUnits")
+	divided := parseNumberFormat(element.child("numFmt").attr("formatCode")).scaleOf(anyLargeValue)
+	how := ""
+	switch {
+	case unit.child("builtInUnit") != nil:
+		how = "in " + cmp.Or(unit.child("builtInUnit").setting(), "thousands")
+	case unit.child("custUnit") != nil:
+		how = "divided by " + unit.child("custUnit").setting()
+	case divided != unscaled:
+		how = divided.String()
+	default:
+		return nil
+	}
+	return blockOf(note("the axis displays its numbers " + how + "; the values here are not scaled"))
 }
 
 // name returns a title, or the name of a series, which is either formatted text or the value of a cell.

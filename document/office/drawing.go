@@ -18,6 +18,9 @@ type drawingReader struct {
 	wordBlocks func(content *node) []block
 	// isNotes is set for a slide's notes, whose paragraphs have no bullets by default.
 	isNotes bool
+	// layout is that of a slide, and places holds a note for each of its boxes if they are not in reading order.
+	layout *template
+	places map[*node]string
 }
 
 // shapeInfo is what a shape, or the frame around it, says about itself.
@@ -26,6 +29,8 @@ type shapeInfo struct {
 	url         string
 	// role is the type of a slide's placeholder, such as "title", or "" for any other shape.
 	role string
+	// placeholder is the element that links a shape to one of its slide's layout, or nil.
+	placeholder *node
 }
 
 // ownProperties returns the element that has a shape's description, and the one that has its role on a slide.
@@ -58,9 +63,10 @@ func (d *drawingReader) shape(element *node, outer shapeInfo) []block {
 	info := shapeInfo{
 		description: cmp.Or(outer.description, description),
 		url:         cmp.Or(outer.url, d.part.url(general.child("hlinkClick").attr("r:id"))),
+		placeholder: onSlide.child("ph"),
 	}
-	if placeholder := onSlide.child("ph"); placeholder != nil {
-		info.role = cmp.Or(placeholder.attr("type"), "body")
+	if info.placeholder != nil {
+		info.role = cmp.Or(info.placeholder.attr("type"), "body")
 	}
 	var blocks []block
 	if len(onSlide.descendants("videoFile", "audioFile", "wavAudioFile", "quickTimeFile", "media")) > 0 {
@@ -70,6 +76,9 @@ func (d *drawingReader) shape(element *node, outer shapeInfo) []block {
 	}
 	if isTrue(general.attr("hidden")) && len(blocks) > 0 {
 		return d.quoted("[hidden]", blocks)
+	}
+	if place := d.places[element]; place != "" && len(blocks) > 0 {
+		blocks[0].text = place + "\n" + blocks[0].text
 	}
 	return blocks
 }
@@ -150,7 +159,7 @@ func (d *drawingReader) textShape(element *node, info shapeInfo) []block {
 	for _, child := range element.children {
 		switch child.name {
 		case "txBody":
-			blocks = append(blocks, d.textBody(child, info.role)...)
+			blocks = append(blocks, d.styledText(child, info.role, d.layout.inherited(info.placeholder).bullets)...)
 		case "txbx":
 			blocks = append(blocks, d.textBox(child)...)
 		case "nvSpPr", "nvCxnSpPr", "cNvPr", "cNvSpPr", "cNvCnPr", "spPr", "style", "bodyPr", "extLst":
@@ -213,11 +222,13 @@ func (d *drawingReader) vmlShape(element *node, info shapeInfo) []block {
 	if len(blocks) == 0 {
 		return d.placeholder(plainShape, info)
 	}
-	if strings.Contains(element.attr("style"), "visibility:hidden") {
+	if isHiddenVML(element) {
 		return d.quoted("[hidden]", blocks)
 	}
 	return blocks
 }
+
+func isHiddenVML(shape *node) bool { return strings.Contains(shape.attr("style"), "visibility:hidden") }
 
 // drawingTable converts a slide's table. Unlike one of Word, it has a cell at every position, also where cells are merged.
 func (d *drawingReader) drawingTable(element *node) []block {

@@ -2,7 +2,6 @@ package office
 
 import (
 	"cmp"
-	"math"
 	"strings"
 )
 
@@ -11,8 +10,14 @@ const cellRole = "cell"
 
 // textBody converts the paragraphs of a shape that has the given role on its slide.
 func (d *drawingReader) textBody(body *node, role string) []block {
+	return d.styledText(body, role, bulletStyles{})
+}
+
+// styledText is like [drawingReader.textBody] for a shape that inherits bullets.
+func (d *drawingReader) styledText(body *node, role string, inherited bulletStyles) []block {
 	var blocks []block
-	var counts [listLevels]int
+	var counter shapeCounter
+	styles := readBulletStyles(body.child("lstStyle")).over(inherited)
 	for _, element := range body.elements() {
 		if element.name != "p" {
 			if element.name != "bodyPr" && element.name != "lstStyle" {
@@ -26,22 +31,16 @@ func (d *drawingReader) textBody(body *node, role string) []block {
 		}
 		properties := element.child("pPr")
 		depth := integer(properties.attr("lvl"), 0, listLevels-1)
-		clear(counts[depth+1:])
-		if numbering := properties.child("buAutoNum"); numbering != nil {
-			number := integer(numbering.attr("startAt"), 1, math.MaxInt16) + counts[depth]
-			counts[depth]++
-			blocks = append(blocks, item(depth, autoNumber(numbering.attr("type"), number), text))
-			continue
-		}
-		counts[depth] = 0
-		hasOwnBullet := properties.child("buChar") != nil || properties.child("buBlip") != nil
-		inheritsBullet := (role == "body" || role == "obj") && !d.isNotes && properties.child("buNone") == nil
+		style := cmp.Or(readBulletStyle(properties), styles[depth])
+		number := counter.next(depth, style)
+		hasDefaultBullet := !style.isSet && (role == "body" || role == "obj") && !d.isNotes
 		switch {
+		case style.scheme != "":
+			blocks = append(blocks, item(depth, d.autoNumber(style.scheme, number), text))
 		case role == "title", role == "ctrTitle":
 			blocks = append(blocks, heading(1, text))
-		case hasOwnBullet, inheritsBullet, depth > 0:
-			label := bulletLabel(properties.child("buChar").attr("char"), properties.child("buFont").attr("typeface"))
-			blocks = append(blocks, item(depth, label, text))
+		case style.label != "", hasDefaultBullet, depth > 0:
+			blocks = append(blocks, item(depth, cmp.Or(style.label, bullet), text))
 		case role == cellRole:
 			blocks = append(blocks, block{text: text})
 		default:
@@ -54,19 +53,6 @@ func (d *drawingReader) textBody(body *node, role string) []block {
 // plainText returns the paragraphs of a title or a label on one line.
 func (d *drawingReader) plainText(body *node) string {
 	return oneLine(joinLines(d.textBody(body, cellRole)))
-}
-
-// autoNumber returns the label of a numbered paragraph. Its scheme is a name such as "alphaLcParenR", which gives "a)".
-func autoNumber(scheme string, n int) string {
-	formats := map[string]string{"alphaLc": "lowerLetter", "alphaUc": "upperLetter", "romanLc": "lowerRoman", "romanUc": "upperRoman"}
-	number := itemNumber(formats[scheme[:min(len(scheme), len("alphaLc"))]], n)
-	switch {
-	case strings.HasSuffix(scheme, "ParenBoth"):
-		return "(" + number + ")"
-	case strings.HasSuffix(scheme, "ParenR"):
-		return number + ")"
-	}
-	return number + "."
 }
 
 // drawingLine returns the text of one paragraph.

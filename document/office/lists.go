@@ -1,7 +1,6 @@
 package office
 
 import (
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -35,6 +34,12 @@ type listLevel struct {
 	restarts bool
 	// isLegal means that the label shows all levels in digits.
 	isLegal bool
+	// isHidden means that the label is hidden text.
+	isHidden bool
+	// restartAfter is the innermost level, from "1", whose items restart this one. "0" is none, and "" is every outer level.
+	restartAfter string
+	// style is the ID of the paragraph style that has this level.
+	style string
 }
 
 // readLists reads the lists of a Word file. If their definitions are damaged, all items get bullets.
@@ -91,10 +96,13 @@ func listDefinitions(root *node) lists {
 func readLevel(element *node) listLevel {
 	const maxLabel = 100
 	level := listLevel{
-		format:  element.child("numFmt").val(),
-		label:   truncate.Marked(element.child("lvlText").val(), maxLabel),
-		start:   integer(element.child("start").val(), 0, math.MaxInt32),
-		isLegal: element.child("isLgl").isOn(),
+		format:       levelFormat(element.child("numFmt")),
+		label:        truncate.Marked(element.child("lvlText").val(), maxLabel),
+		start:        integer(element.child("start").val(), 0, math.MaxInt32),
+		isLegal:      element.child("isLgl").isOn(),
+		isHidden:     element.child("rPr", "vanish").isOn(),
+		restartAfter: element.child("lvlRestart").setting(),
+		style:        element.child("pStyle").setting(),
 	}
 	if level.format == "bullet" {
 		level.label = bulletLabel(level.label, element.child("rPr", "rFonts").attr("ascii"))
@@ -102,22 +110,52 @@ func readLevel(element *node) listLevel {
 	return level
 }
 
-// next counts an item, and returns its label, such as "2.1)" or [bullet]. It returns "" for a paragraph outside any list.
-func (l lists) next(id string, depth int) string {
+// levelFormat returns the name of a level's format. A custom format has none, but an example such as "001, 002, 003, ...".
+func levelFormat(element *node) string {
+	if element.val() == "custom" {
+		return truncate.Marked(element.attr("format"), maxSetting)
+	}
+	return element.setting()
+}
+
+// levelOf returns the level of a paragraph in its list. A style need not name its level if the level names the style.
+func (l lists) levelOf(format wordFormat) int {
+	if one := l[format.list]; one != nil && format.listLevel == "" && format.listStyle != "" {
+		for i, level := range one.levels {
+			if level.style == format.listStyle {
+				return i
+			}
+		}
+	}
+	return integer(format.listLevel, 0, listLevels-1)
+}
+
+// count counts an item, and restarts the inner levels.
+func (l *list) count(depth int) {
+	if level := &l.levels[depth]; level.restarts {
+		l.counts[depth] = 0
+		level.restarts = false
+	}
+	l.counts[depth]++
+	for inner := depth + 1; inner < listLevels; inner++ {
+		after := l.levels[inner].restartAfter
+		if after == "" || depth < integer(after, 0, listLevels) {
+			l.counts[inner] = 0
+		}
+	}
+}
+
+// nextLabel counts an item, and returns its label, such as "2.1)" or [bullet]. It returns "" for a paragraph outside any list.
+func (w *wordReader) nextLabel(id string, depth int) string {
 	if id == "" || id == "0" { // the list 0 removes the numbering of a style
 		return ""
 	}
-	one := l[id]
+	one := w.lists[id]
 	if one == nil || one.levels[depth] == (listLevel{}) {
 		return bullet
 	}
-	level := &one.levels[depth]
-	if level.restarts {
-		one.counts[depth] = 0
-		level.restarts = false
-	}
-	one.counts[depth]++
-	clear(one.counts[depth+1:])
+	one.count(depth)
+	level := one.levels[depth]
 	if level.format == "bullet" {
 		return level.label
 	}
@@ -127,40 +165,13 @@ func (l lists) next(id string, depth int) string {
 		if level.isLegal {
 			outer.format = "decimal"
 		}
-		label = strings.ReplaceAll(label, "%"+strconv.Itoa(i+1), itemNumber(outer.format, outer.start+one.counts[i]-1))
+		if place := "%" + strconv.Itoa(i+1); strings.Contains(label, place) {
+			label = strings.ReplaceAll(label, place, w.itemNumber(outer.format, outer.start+one.counts[i]-1))
+		}
 	}
-	return strings.TrimSpace(label)
-}
-
-// itemNumber writes n in one of Word's formats. It uses digits for the formats of other scripts, and for numbers that
-// would take too many letters.
-func itemNumber(format string, n int) string {
-	const letters = 26
-	const maxLettered = 10 * letters
-	const maxRoman = 3999
-	switch {
-	case format == "none":
-		return ""
-	case format == "decimalZero":
-		return fmt.Sprintf("%02d", n)
-	case format == "upperLetter":
-		return strings.ToUpper(itemNumber("lowerLetter", n))
-	case format == "upperRoman":
-		return strings.ToUpper(itemNumber("lowerRoman", n))
-	case format == "lowerLetter" && n > 0 && n <= maxLettered: // "aa" and "bb" follow "z"
-		return strings.Repeat(string(rune('a'+(n-1)%letters)), (n-1)/letters+1)
-	case format == "lowerRoman" && n > 0 && n <= maxRoman:
-		return roman(n)
+	label = strings.TrimSpace(label)
+	if level.isHidden && label != "" {
+		return hiddenMark.open + label + hiddenMark.close
 	}
-	return strconv.Itoa(n)
-}
-
-func roman(n int) string {
-	values := []int{1000, 900, 500, 400, 100, 90, 50, 40, 10, 9, 5, 4, 1}
-	var text strings.Builder
-	for i, numeral := range strings.Fields("m cm d cd c xc l xl x ix v iv i") {
-		text.WriteString(strings.Repeat(numeral, n/values[i]))
-		n %= values[i]
-	}
-	return text.String()
+	return label
 }

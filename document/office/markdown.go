@@ -11,11 +11,16 @@ import (
 type block struct {
 	text   string
 	isItem bool
+	// continues means that the block is the rest of the previous one's line, as after a drop cap.
+	continues bool
 }
 
 // separator returns what precedes a block: an empty line, except between the items of a list.
 func (b block) separator(afterItem bool) string {
-	if b.isItem && afterItem {
+	switch {
+	case b.continues:
+		return ""
+	case b.isItem && afterItem:
 		return "\n"
 	}
 	return "\n\n"
@@ -64,11 +69,14 @@ func joinBlocks(blocks []block) string {
 
 // joinLines returns the text of blocks without empty lines between them, as for a cell or a comment.
 func joinLines(blocks []block) string {
-	lines := make([]string, len(blocks))
+	var text strings.Builder
 	for i, one := range blocks {
-		lines[i] = one.text
+		if i > 0 && !one.continues {
+			text.WriteByte('\n')
+		}
+		text.WriteString(one.text)
 	}
-	return strings.Join(lines, "\n")
+	return text.String()
 }
 
 var quoter = strings.NewReplacer("\n\n", "\n>\n> ", "\n", "\n> ")

@@ -44,8 +44,8 @@ type section struct {
 	hasOnlyDay, hasWeekday bool
 	// hasFraction means that the section shows decimals, a fraction or an exponent.
 	hasFraction bool
-	// isScaled means that the displayed digits are not those of the value, so that the suffix is not its unit.
-	isScaled bool
+	// thousands is how often the display divides the value by 1,000. If it does, the suffix is not the value's unit.
+	thousands int
 }
 
 var (
@@ -55,6 +55,9 @@ var (
 	timeFormat     = parseNumberFormat("hh:mm")
 	dateTimeFormat = parseNumberFormat("yyyy-mm-dd hh:mm")
 	durationFormat = parseNumberFormat("[h]:mm")
+	// Some IDs mean a time in Chinese editions of Excel and a date in others. The file does not name the edition, but a
+	// small value is no plausible date.
+	timeOrDateFormat = parseNumberFormat("[<1000]hh:mm;yyyy-mm-dd")
 )
 
 // builtInFormat returns a format that a file need not define. The currency of such a format depends on the reader's
@@ -63,10 +66,12 @@ func builtInFormat(id int) *numberFormat {
 	switch id {
 	case 9, 10, 67, 68:
 		return percentFormat
-	case 14, 15, 16, 17, 27, 28, 29, 30, 31, 34, 35, 36, 50, 51, 52, 53, 54, 55, 56, 57, 58, 71, 72, 73, 74, 81:
+	case 14, 15, 16, 17, 27, 28, 29, 30, 31, 36, 50, 51, 54, 57, 58, 71, 72, 73, 74, 81:
 		return dateFormat
 	case 18, 19, 20, 21, 32, 33, 45, 47, 75, 76, 78, 80:
 		return timeFormat
+	case 34, 35, 52, 53, 55, 56:
+		return timeOrDateFormat
 	case 22, 77:
 		return dateTimeFormat
 	case 46, 79:
@@ -177,7 +182,7 @@ func (p *sectionParser) add(token string) {
 		p.hasFraction = true
 		p.addDigits("")
 	case token == "," && afterDigits: // it divides by 1000, unless further digits make it a separator of groups
-		p.isScaled = true
+		p.thousands++
 		p.afterDigits = true
 	case token == "%":
 		p.isPercentage = true
@@ -215,7 +220,7 @@ func (p *sectionParser) addDigits(placeholder string) {
 	}
 	if !p.hasFraction {
 		p.pattern += placeholder
-		p.isScaled = false // any comma so far separates groups
+		p.thousands = 0 // any comma so far separates groups
 	}
 	p.literal = ""
 	p.hasNumber = true

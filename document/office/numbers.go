@@ -85,17 +85,18 @@ func (s section) number(value float64) string {
 	if s.isPercentage {
 		digits = decimal(value, 2) + "%"
 	}
-	// A literal between the digits may act as a decimal point, as in 0"."000. A digit beside them, as in 0"000", scales too.
-	hasLiteralWithin := strings.Trim(s.pattern, "0#?-() ,'\u00a0") != ""
+	isScaled := s.thousands > 0
+	hasLiteralWithin := s.hasLiteralWithin()
 	isCode := !s.hasFraction && strings.Trim(digits, "0123456789") == ""
 	hasLeadingZeros := isCode && strings.Trim(s.prefix, "0") == ""
+	// A digit beside the placeholders, as in 0"000", scales the value too.
 	hasLiteralDigit := (endsInDigit.MatchString(s.prefix) && !hasLeadingZeros) || startsWithDigit.MatchString(s.suffix)
 	// A code such as 012.345.678-90 has several literals, so none of them is a decimal point.
-	isGroupedCode := isCode && !s.isScaled && len(placeholders.FindAllString(s.pattern, -1)) > 2
+	isGroupedCode := isCode && !isScaled && len(placeholders.FindAllString(s.pattern, -1)) > 2
 	if hasLiteralWithin && isGroupedCode {
 		digits = s.withLeadingZeros(digits)
 	}
-	if s.isScaled || hasLiteralWithin || hasLiteralDigit {
+	if isScaled || hasLiteralWithin || hasLiteralDigit {
 		return strings.TrimSpace(currencyIn(s.prefix, "%s ") + digits + currencyIn(s.suffix, " %s"))
 	}
 	if isCode && strings.Contains(s.pattern, "-") {
@@ -110,6 +111,9 @@ func (s section) number(value float64) string {
 	prefix, suffix := withoutSigns(s.prefix, s.suffix, value < 0)
 	return prefix + digits + suffix
 }
+
+// hasLiteralWithin reports whether a literal between the digits may act as a decimal point, as in 0"."000.
+func (s section) hasLiteralWithin() bool { return strings.Trim(s.pattern, "0#?-() ,'\u00a0") != "" }
 
 // withLeadingZeros adds the zeros that the pattern displays before the digits, as "0# ## ## ## ##" does for a phone number.
 func (s section) withLeadingZeros(digits string) string {

@@ -10,12 +10,14 @@ package office
 // An Office file is a ZIP archive of XML parts, which ECMA-376 specifies. The reader has four layers:
 //
 //	input    part.go finds the parts and their links, and xml.go parses a part into nodes.
-//	formats  word*.go and lists.go, slides.go, and workbook.go and sheet*.go walk the nodes of one format each.
-//	shared   drawing*.go, connectors.go, chart.go, smartart.go, math.go, symbols.go and number*.go serve all formats.
+//	formats  word*.go and lists.go, slide*.go, and workbook.go and sheet*.go walk the nodes of one format each.
+//	shared   drawing*.go, connectors.go, chart.go, smartart.go, math.go, symbols.go, listlabels.go and number*.go serve all formats.
 //	output   markdown.go and table.go build the text, and omitted.go counts what it lacks.
 //
 // Each walk is a switch on an element's name. One case lists the elements that are known to have no content, and the
 // default case calls [reader.unknown]. Markup that no case names therefore leaves a placeholder and causes a warning.
+// Properties are read by name instead, because nearly all of them are appearance. The reader implements or marks those
+// that decide numbering and visibility.
 
 import (
 	"archive/zip"

@@ -183,7 +183,10 @@ func TestRead_SparseSheetsStayShort(t *testing.T) {
 // FuzzRead changes the XML of a file, which the checksums of an archive would protect. Its input has the name and the
 // content of each entry, separated by NUL.
 func FuzzRead(f *testing.F) {
-	for _, examples := range []map[string]example{wordTextExamples(), wordBlockExamples(), slideExamples(f), sheetExamples(f)} {
+	for _, examples := range []map[string]example{
+		wordTextExamples(), wordBlockExamples(), wordPropertyExamples(),
+		slideExamples(f), slidePropertyExamples(f), sheetExamples(f), sheetPropertyExamples(),
+	} {
 		for _, name := range slices.Sorted(maps.Keys(examples)) {
 			var fields []string
 			for _, entry := range slices.Sorted(maps.Keys(examples[name].file)) {

@@ -27,6 +27,7 @@ var (
 	namedRange    = omission{name: "named range", isHarmless: true}
 	formatRule    = omission{name: "conditional format", isHarmless: true}
 	macroProject  = omission{name: "macro project", isHarmless: true}
+	lineNumbering = omission{name: "line numbering", isHarmless: true}
 
 	embeddedObject = omission{name: "embedded object"}
 	recording      = omission{name: "recording"}
@@ -37,6 +38,7 @@ var (
 	emptyChart     = omission{name: "chart"}
 	emptyField     = omission{name: "uncalculated field"}
 	unknownSymbol  = omission{name: "symbol"}
+	unknownLabel   = omission{name: "list label"}
 	unknownElement = omission{name: "unknown element"}
 	damagedPart    = omission{name: "damaged part"}
 )

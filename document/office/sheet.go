@@ -53,6 +53,7 @@ type cell struct {
 	address
 	text        string
 	inHiddenRow bool
+	scale       scale
 }
 
 // sheetReader converts one sheet. Links and merged ranges are stored after the cells, so it collects the cells first.
@@ -79,6 +80,7 @@ func (b *workbookReader) sheet(source *part) {
 		s.readElement(element)
 	}
 	s.writeHiddenColumns(root.child("cols"))
+	s.writeScales()
 	s.writeCells()
 	b.write(s.after...)
 	s.writeComments()
@@ -109,9 +111,16 @@ func (s *sheetReader) readRow(row *node) {
 		if text := s.cellText(element, at); text != "" {
 			s.charge(&s.usage.unwritten, cellBytes)
 			s.textBytes += len(text)
-			s.cells = append(s.cells, cell{at, text, isHidden})
+			s.cells = append(s.cells, cell{at, text, isHidden, s.cellScale(element)})
 		}
 	}
+}
+
+func (s *sheetReader) cellScale(element *node) scale {
+	if cmp.Or(element.attr("t"), "n") != "n" {
+		return anyScale
+	}
+	return s.style(element.attr("s")).format.scaleOf(element.child("v").text())
 }
 
 // linkFormula matches a formula that makes its cell a link to a fixed URL.
@@ -276,6 +285,11 @@ func (s *sheetReader) readMargins(element *node) {
 		kind := "header"
 		if strings.HasSuffix(margin.name, "Footer") {
 			kind = "footer"
+		}
+		isFirstOff := strings.HasPrefix(margin.name, "first") && !isTrue(element.attr("differentFirst"))
+		isEvenOff := strings.HasPrefix(margin.name, "even") && !isTrue(element.attr("differentOddEven"))
+		if isFirstOff || isEvenOff {
+			kind = "hidden " + kind
 		}
 		s.after = append(s.after, block{text: s.hold(note(kind) + " " + text)})
 	}

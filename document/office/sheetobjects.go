@@ -40,9 +40,14 @@ func placeNote(row, column string) string {
 func (s *sheetReader) readControls(source *part) {
 	source.visit(func(root *node) {
 		for _, shape := range root.descendants("shape", "rect") {
-			if text := s.control(shape); text != "" {
-				s.after = append(s.after, block{text: s.hold(controlPlace(shape) + text)})
+			text := s.control(shape)
+			if text == "" {
+				continue
 			}
+			if isHiddenVML(shape) {
+				text = hiddenMark.open + text + hiddenMark.close
+			}
+			s.after = append(s.after, block{text: s.hold(controlPlace(shape) + text)})
 		}
 	})
 }
@@ -88,13 +93,10 @@ func (s *sheetReader) writeComments() {
 	threaded := map[string]bool{}
 	s.part.visitLinked("threadedComment", func(_ *part, root *node) {
 		for _, element := range root.all("threadedComment") {
-			kind := "comment"
-			if element.attr("parentId") != "" {
-				kind = "reply"
-			}
+			state := commentState{isReply: element.attr("parentId") != "", isResolved: isTrue(element.attr("done"))}
 			s.retain(mapEntryBytes + len(element.attr("ref")))
 			threaded[element.attr("ref")] = true
-			write(kind, s.authors[element.attr("personId")], element.attr("ref"), element.child("text").text())
+			write(state.title(), s.authors[element.attr("personId")], element.attr("ref"), element.child("text").text())
 		}
 	})
 	s.part.visitLinked("comments", func(_ *part, root *node) {

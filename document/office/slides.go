@@ -3,14 +3,33 @@ package office
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 )
 
+// presentationReader holds what the slides of a PowerPoint file share.
+type presentationReader struct {
+	*reader
+	// authors holds the names of the authors of comments by ID.
+	authors map[string]string
+	// templates holds the layouts and masters by the names of their parts. That of a damaged part is nil.
+	templates map[string]*template
+	// size is the element with the width and height of the slides.
+	size *node
+}
+
 // presentation writes each slide of a PowerPoint file with its notes and comments, in the order in which they are shown.
 func (r *reader) presentation(main *part) {
-	authors := readAuthors(main, "commentAuthors", "authors")
-	for i, element := range main.require().child("sldIdLst").all("sldId") {
-		r.slide(i+1, main.follow(element.attr("r:id")), authors)
+	root := main.require()
+	p := &presentationReader{
+		reader:    r,
+		authors:   readAuthors(main, "commentAuthors", "authors"),
+		templates: map[string]*template{},
+		size:      root.child("sldSz"),
+	}
+	first := integer(cmp.Or(root.attr("firstSlideNum"), "1"), 0, math.MaxInt16)
+	for i, element := range root.child("sldIdLst").all("sldId") {
+		p.slide(first+i, main.follow(element.attr("r:id")))
 	}
 	r.countMacros(main)
 }
@@ -29,13 +48,13 @@ func readAuthors(main *part, kinds ...string) map[string]string {
 	return names
 }
 
-func (r *reader) slide(number int, source *part, authors map[string]string) {
+func (p *presentationReader) slide(number int, source *part) {
 	title := fmt.Sprintf("slide %d", number)
 	if !source.exists() {
-		r.writeSection(note(title), blockOf(r.omit(damagedPart)))
+		p.writeSection(note(title), blockOf(p.omit(damagedPart)))
 		return
 	}
-	defer r.releaseNodes(r.usage.nodes)
+	defer p.releaseNodes(p.usage.nodes)
 	root := source.require()
 	if root == nil {
 		return
@@ -43,22 +62,28 @@ func (r *reader) slide(number int, source *part, authors map[string]string) {
 	if isFalse(root.attr("show")) {
 		title = "hidden " + title
 	}
-	r.write(block{text: note(title)})
-	d := &drawingReader{reader: r, part: source, root: root}
-	r.write(d.page(root)...)
+	p.write(block{text: note(title)})
+	d := &drawingReader{reader: p.reader, part: source, root: root, layout: p.template(source, "slideLayout")}
+	d.places = d.findPlaces(p.size)
+	if d.places != nil {
+		p.write(block{text: placesNote})
+	}
+	p.write(d.page(root)...)
 	if !isFalse(root.attr("showMasterSp")) {
-		source.visitLinked("slideLayout", r.writeTemplate)
+		p.writeTemplate(d.layout)
 	}
 	source.visitLinked("notesSlide", func(notes *part, root *node) {
-		d := &drawingReader{reader: r, part: notes, isNotes: true}
-		r.writeSection("[notes]", d.page(root))
+		d := &drawingReader{reader: p.reader, part: notes, isNotes: true}
+		p.writeSection("[notes]", d.page(root))
 	})
 	source.visitLinked("comments", func(comments *part, root *node) {
-		d := &drawingReader{reader: r, part: comments}
+		d := &drawingReader{reader: p.reader, part: comments}
 		for _, element := range root.all("cm") {
-			d.writeComment("comment", element, authors)
+			status := element.attr("status")
+			state := commentState{isResolved: status == "resolved" || status == "closed"}
+			d.writeComment(state.title(), element, p.authors)
 			for _, reply := range element.child("replyLst").all("reply") {
-				d.writeComment("reply", reply, authors)
+				d.writeComment("reply", reply, p.authors)
 			}
 		}
 	})
@@ -81,24 +106,6 @@ func (d *drawingReader) page(root *node) []block {
 		}
 	}
 	return blocks
-}
-
-// writeTemplate writes the fixed text of a layout and its master, such as "Confidential". That text is on every slide
-// with the layout, but is written only after the first. The prompts of placeholders are not on any slide.
-func (r *reader) writeTemplate(source *part, root *node) {
-	d := &drawingReader{reader: r, part: source}
-	var blocks []block
-	for _, shape := range root.descendants("sp", "pic", "graphicFrame") {
-		_, onSlide := ownProperties(shape)
-		isDecoration := shape.name == "sp" && shape.child("txBody").words() == ""
-		if onSlide.child("ph") == nil && !isDecoration {
-			blocks = append(blocks, d.shape(shape, shapeInfo{})...)
-		}
-	}
-	r.writeSection("[on all slides with this layout]", blocks)
-	if root.name == "sldLayout" && !isFalse(root.attr("showMasterSp")) {
-		source.visitLinked("slideMaster", r.writeTemplate)
-	}
 }
 
 // writeComment writes a comment, which has plain text in older files and paragraphs in newer ones.

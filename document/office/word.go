@@ -10,10 +10,13 @@ import (
 type wordReader struct {
 	*reader
 	// part is the part that is being converted, such as the body or a footer.
-	part   *part
-	styles wordStyles
-	lists  lists
-	notes  wordNotes
+	part     *part
+	styles   wordStyles
+	lists    lists
+	notes    wordNotes
+	sections wordSections
+	// dropCap is the text of the previous paragraph, with its white space, if that is a drop cap.
+	dropCap string
 	// fields holds the fields that have started and not ended, the innermost last.
 	fields []*field
 	// tableDepth is the number of tables around the current element.
@@ -37,6 +40,7 @@ func (r *reader) document(main *part) {
 		lists:  readLists(main),
 		notes:  newWordNotes(),
 	}
+	main.visitLinked("settings", w.readSettings)
 	root, err := main.parse(w.readBody)
 	r.fail(err)
 	for _, element := range root.elements() {
@@ -46,11 +50,15 @@ func (r *reader) document(main *part) {
 	}
 	w.eachLinked(main, "footnotes", w.writeNotes)
 	w.eachLinked(main, "endnotes", w.writeNotes)
+	main.visitLinked("commentsExtended", w.readCommentStates)
 	w.eachLinked(main, "comments", w.writeComments)
-	for _, kind := range []string{"header", "footer"} {
-		w.eachLinked(main, kind, func(root *node) { r.writeSection(note(kind), w.blocks(root, marks{})) })
-	}
+	w.writeMargins(main)
 	r.countMacros(main)
+}
+
+func (w *wordReader) readSettings(_ *part, root *node) {
+	w.sections.hasEvenPages = root.child("evenAndOddHeaders").isOn()
+	w.notes.readStarts(root)
 }
 
 // readBody writes each block of the body as soon as it has been parsed. One table can be the whole document, and its
@@ -80,6 +88,7 @@ func (w *wordReader) eachLinked(main *part, kind string, write func(root *node))
 	main.visitLinked(kind, func(linked *part, root *node) {
 		w.part = linked
 		w.fields = nil
+		w.dropCap = ""
 		write(root)
 	})
 }
@@ -129,7 +138,10 @@ func (w *wordReader) block(element *node, m marks) []block {
 		return w.paragraph(&node{children: []*node{element}}, m)
 	case "altChunk": // another file, which Word imports when it opens this one
 		return blockOf(w.omit(embeddedObject))
-	case "sectPr", "tcPr", "customXmlPr":
+	case "sectPr":
+		w.endSection(element)
+		return nil
+	case "tcPr", "customXmlPr":
 		return nil
 	}
 	return blockOf(w.other(element))
@@ -163,34 +175,58 @@ func withPrompt(m marks, control *node) marks {
 func (w *wordReader) paragraph(element *node, m marks) []block {
 	properties := element.child("pPr")
 	style := w.styles.paragraph(properties.child("pStyle").val())
-	p := &wordParagraph{wordReader: w, line: w.newLine(), style: style}
-	p.inlines(element, m)
-	w.quote(" ")
-	text := strings.TrimSpace(p.line.finish())
-
 	own := paragraphFormat(properties).over(style)
+	dropCap := w.dropCap
+	w.dropCap = ""
+	p := &wordParagraph{wordReader: w, line: w.newLine(), style: style, isDropCap: own.isDropCap()}
+	p.inlines(element, m)
+	if !p.isDropCap {
+		w.quote(" ")
+	}
+	w.endSection(properties.child("sectPr"))
+	line := p.line.finish()
+	text := strings.TrimSpace(line)
+	w.dropCap = "" // a text box within the paragraph may have ended with one
+	if p.isDropCap && text != "" && len(p.attached) == 0 {
+		w.dropCap = line
+	}
+
+	level := w.lists.levelOf(own)
 	label := ""
 	isDeleted := properties.child("rPr", "del") != nil || properties.child("rPr", "moveFrom") != nil
 	if !isDeleted { // a deleted paragraph takes no number
-		label = w.lists.next(own.list, own.level())
+		label = w.nextLabel(own.list, level)
 	}
 	isNumbered := label != "" && !strings.HasPrefix(label, bullet)
+	// Word inserts empty hidden paragraphs to advance the numbers of a list.
+	isHidden := isTrue(runFormat(properties.child("rPr")).over(style).hidden)
 	var blocks []block
 	switch {
-	case text == "" && !isNumbered:
+	case text == "" && (!isNumbered || isHidden):
+	case dropCap != "" && label == "":
+		blocks = []block{afterDropCap(dropCap, line)}
 	case own.headingLevel() > 0 && w.tableDepth == 0:
 		if isNumbered {
 			text = label + " " + text
 		}
 		blocks = []block{heading(own.headingLevel(), text)}
 	case label != "":
-		blocks = []block{item(own.depth(), w.hold(label), text)}
+		blocks = []block{item(own.depth(level), w.hold(label), text)}
 	case w.tableDepth > 0:
 		blocks = blockOf(text)
 	default:
 		blocks = paragraph(text)
 	}
 	return append(blocks, p.attached...)
+}
+
+// afterDropCap returns the block for the rest of a paragraph. Its drop cap may be a whole word, such as "A".
+func afterDropCap(dropCap, rest string) block {
+	text := strings.TrimSpace(rest)
+	if strings.HasSuffix(dropCap, " ") || strings.HasPrefix(rest, " ") {
+		text = " " + text
+	}
+	return block{text: paragraph(text)[0].text, continues: true}
 }
 
 // addRows converts the children of a table.
@@ -209,6 +245,7 @@ func (w *wordReader) addRows(table *tableRows, element *node, m marks) {
 		}
 	}
 	w.tableDepth--
+	w.dropCap = ""
 }
 
 // wordTable converts a table. table has those of its rows that have been converted already.

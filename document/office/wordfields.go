@@ -2,6 +2,7 @@ package office
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -103,6 +104,10 @@ func (p *wordParagraph) endField(m marks) {
 		}
 	}
 	name, _, _ := strings.Cut(code, " ")
+	isHidden := m[visibilityLayer] == hiddenMark || hidesResult(code)
+	if strings.EqualFold(name, "SEQ") && isHidden { // it only advances or resets a counter
+		return
+	}
 	switch strings.ToUpper(name) {
 	case "", "XE", "TC", "TA", "RD", "SET", "ADVANCE", "PRIVATE", "ADDIN", "FORMTEXT": // these display nothing
 	case "PAGE", "NUMPAGES", "SECTIONPAGES", "PAGEREF", "TOC", "HYPERLINK", "MACROBUTTON": // their results would add nothing
@@ -112,6 +117,17 @@ func (p *wordParagraph) endField(m marks) {
 	default:
 		p.line.add(p.omit(emptyField, code), m)
 	}
+}
+
+// hidesResult reports whether the code of a SEQ field has the switch \h. A format such as "\* ROMAN" overrides that.
+func hidesResult(code string) bool {
+	words := strings.Fields(strings.ToUpper(strings.ReplaceAll(code, `\`, ` \`)))
+	for i, word := range words {
+		if word == `\*` && i+1 < len(words) && words[i+1] != "MERGEFORMAT" {
+			return false
+		}
+	}
+	return slices.Contains(words, `\H`)
 }
 
 // formState returns the text for the check box or the drop-down of a form, or "" for other fields.

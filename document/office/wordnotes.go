@@ -1,6 +1,7 @@
 package office
 
 import (
+	"math"
 	"slices"
 	"strconv"
 
@@ -10,11 +11,34 @@ import (
 // wordNotes connects footnotes, endnotes and comments with their places in the text. Their IDs are arbitrary, so they
 // are numbered in the order in which the text refers to them.
 type wordNotes struct {
-	// numbers holds the number of each ID, separately for "footnote" and "endnote".
-	numbers  map[string]map[string]int
+	// labels holds the label of each note, and latest the number of the latest label with each prefix.
+	labels map[noteID]string
+	latest map[string]int
+
 	comments map[string]*comment
+	// states holds the states of comments by the ID of their last paragraph.
+	states map[string]commentState
 	// quoting holds the comments whose range has started, and whose quotation is not complete.
 	quoting map[*comment]bool
+}
+
+// noteID identifies a note. Its kind is "footnote" or "endnote".
+type noteID struct{ kind, id string }
+
+// notePrefixes holds what precedes the number in the label of each kind of note.
+var notePrefixes = map[string]string{"footnote": "", "endnote": "e"}
+
+type commentState struct{ isReply, isResolved bool }
+
+// title names a comment of any format.
+func (s commentState) title() string {
+	switch {
+	case s.isReply:
+		return "reply"
+	case s.isResolved:
+		return "resolved comment"
+	}
+	return "comment"
 }
 
 type comment struct {
@@ -27,23 +51,35 @@ const maxQuotation = 100
 
 func newWordNotes() wordNotes {
 	return wordNotes{
-		numbers:  map[string]map[string]int{"footnote": {}, "endnote": {}},
+		labels:   map[noteID]string{},
+		latest:   map[string]int{},
+		states:   map[string]commentState{},
 		comments: map[string]*comment{},
 		quoting:  map[*comment]bool{},
 	}
 }
 
-// noteLabel returns Markdown's reference to a note, such as "[^1]" for a footnote and "[^e1]" for an endnote.
-func (w *wordReader) noteLabel(kind, id string) string {
-	numbers := w.notes.numbers[kind]
-	if numbers[id] == 0 {
+// readStarts reads the numbers of the first footnote and the first endnote from the file's settings.
+func (n wordNotes) readStarts(settings *node) {
+	for kind, prefix := range notePrefixes {
+		n.latest[prefix] = integer(settings.child(kind+"Pr", "numStart").val(), 1, math.MaxInt16) - 1
+	}
+}
+
+// noteLabel returns Markdown's reference to a note, such as "[^1]" for a footnote and "[^e1]" for an endnote. A note with
+// its own mark, such as an asterisk, takes no number in Word. It gets a label such as "[^m1]", so that the others keep theirs.
+func (w *wordReader) noteLabel(kind, id string, hasOwnMark bool) string {
+	key := noteID{kind, id}
+	if w.notes.labels[key] == "" {
+		prefix := notePrefixes[kind]
+		if hasOwnMark {
+			prefix = "m"
+		}
 		w.retain(mapEntryBytes + len(id))
-		numbers[id] = len(numbers) + 1
+		w.notes.latest[prefix]++
+		w.notes.labels[key] = "[^" + prefix + strconv.Itoa(w.notes.latest[prefix]) + "]"
 	}
-	if kind == "endnote" {
-		return "[^e" + strconv.Itoa(numbers[id]) + "]"
-	}
-	return "[^" + strconv.Itoa(numbers[id]) + "]"
+	return w.notes.labels[key]
 }
 
 func (w *wordReader) writeNotes(root *node) {
@@ -57,7 +93,7 @@ func (w *wordReader) writeNotes(root *node) {
 			continue
 		}
 		if text := joinLines(w.blocks(element, marks{})); text != "" {
-			w.write(block{text: w.noteLabel(element.name, element.attr("id")) + ": " + text})
+			w.write(block{text: w.noteLabel(element.name, element.attr("id"), false) + ": " + text})
 		}
 	}
 }
@@ -92,6 +128,13 @@ func (w *wordReader) quote(text string) {
 	}
 }
 
+func (w *wordReader) readCommentStates(source *part, root *node) {
+	w.retain(source.size() + len(root.children)*mapEntryBytes)
+	for _, element := range root.all("commentEx") {
+		w.notes.states[element.attr("paraId")] = commentState{isResolved: isTrue(element.attr("done"))}
+	}
+}
+
 func (w *wordReader) writeComments(root *node) {
 	clear(w.notes.quoting)
 	for _, element := range root.children {
@@ -100,7 +143,11 @@ func (w *wordReader) writeComments(root *node) {
 			continue
 		}
 		one := w.comment(element.attr("id"))
-		title := "comment " + one.label + by(element.attr("author"))
+		var state commentState
+		if paragraphs := element.descendants("p"); len(paragraphs) > 0 {
+			state = w.notes.states[paragraphs[len(paragraphs)-1].attr("paraId")]
+		}
+		title := state.title() + " " + one.label + by(element.attr("author"))
 		if quotation := oneLine(one.quotation); quotation != "" {
 			title += ` on "` + quotation + `"`
 		}

@@ -15,6 +15,10 @@ type wordFormat struct {
 	outline string
 	// list is the ID of a paragraph's list, and listLevel its level there.
 	list, listLevel string
+	// listStyle is the ID of the style that names the list.
+	listStyle string
+	// dropCap is "drop" or "margin" for a paragraph that holds only the enlarged first letter of the next one.
+	dropCap string
 	// styleDepth is "2" for the style "List Bullet 2", which is indented although it has a list of its own.
 	styleDepth string
 
@@ -30,6 +34,8 @@ func (f wordFormat) over(base wordFormat) wordFormat {
 		outline:      cmp.Or(f.outline, base.outline),
 		list:         cmp.Or(f.list, base.list),
 		listLevel:    cmp.Or(f.listLevel, base.listLevel),
+		listStyle:    cmp.Or(f.listStyle, base.listStyle),
+		dropCap:      cmp.Or(f.dropCap, base.dropCap),
 		styleDepth:   cmp.Or(f.styleDepth, base.styleDepth),
 		hidden:       cmp.Or(f.hidden, base.hidden),
 		struck:       cmp.Or(f.struck, base.struck),
@@ -45,6 +51,7 @@ func paragraphFormat(properties *node) wordFormat {
 		outline:   properties.child("outlineLvl").setting(),
 		list:      properties.child("numPr", "numId").setting(),
 		listLevel: properties.child("numPr", "ilvl").setting(),
+		dropCap:   properties.child("framePr").attr("dropCap"),
 	}
 }
 
@@ -76,10 +83,10 @@ func (f wordFormat) headingLevel() int {
 	return level + 1
 }
 
-func (f wordFormat) level() int { return integer(f.listLevel, 0, listLevels-1) }
+func (f wordFormat) isDropCap() bool { return f.dropCap == "drop" || f.dropCap == "margin" }
 
-// depth returns how deeply an item of a list is nested.
-func (f wordFormat) depth() int { return max(f.level(), integer(f.styleDepth, 1, listLevels)-1) }
+// depth returns how deeply an item at the given level of its list is nested.
+func (f wordFormat) depth(level int) int { return max(level, integer(f.styleDepth, 1, listLevels)-1) }
 
 // addTo adds the marks for text in this format.
 func (f wordFormat) addTo(m marks) marks {
@@ -121,6 +128,9 @@ func readWordStyles(main *part) wordStyles {
 			format := paragraphFormat(element.child("pPr")).over(runFormat(element.child("rPr")))
 			if element.attr("type") != "character" {
 				format = format.over(impliedFormat(cmp.Or(element.child("name").setting(), id)))
+			}
+			if format.list != "" {
+				format.listStyle = truncate.Bytes(id, maxSetting)
 			}
 			styles.reader.retain(mapEntryBytes)
 			s.styles[id] = wordStyle{basedOn: element.child("basedOn").setting(), format: format}

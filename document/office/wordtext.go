@@ -12,6 +12,8 @@ type wordParagraph struct {
 	*wordReader
 	line  *line
 	style wordFormat
+	// isDropCap means that the text is lowered to span several lines, and not to be an index.
+	isDropCap bool
 	// attached holds the text boxes and charts of the paragraph. They follow it, so that they do not split a sentence.
 	attached []block
 }
@@ -82,6 +84,9 @@ func (p *wordParagraph) control(element *node, m marks) {
 func (p *wordParagraph) run(run *node, m marks) {
 	properties := run.child("rPr")
 	format := runFormat(properties).over(p.styles.byID(properties.child("rStyle").val())).over(p.style)
+	if p.isDropCap {
+		format.raised = ""
+	}
 	m = format.addTo(m)
 	// The reference to a note is usually raised, but it is no exponent.
 	unraised := m
@@ -108,7 +113,8 @@ func (p *wordParagraph) run(run *node, m marks) {
 		case "instrText", "delInstrText":
 			p.addFieldCode(element.text())
 		case "footnoteReference", "endnoteReference":
-			p.line.add(p.noteLabel(strings.TrimSuffix(element.name, "Reference"), element.attr("id")), unraised)
+			kind := strings.TrimSuffix(element.name, "Reference")
+			p.line.add(p.noteLabel(kind, element.attr("id"), isTrue(element.attr("customMarkFollows"))), unraised)
 		case "commentReference":
 			p.line.add(note("comment "+p.comment(element.attr("id")).label), unraised)
 		case "drawing", "pict", "object", "contentPart":
