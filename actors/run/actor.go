@@ -303,9 +303,8 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 	effects = append(effects, r.machine.files.next()...)
 	r.storeOffer()
 	r.countHistory(r.machine.footprint())
-	if table := &r.machine.table; table.illegal != nil {
-		r.deps.Logger.Error("illegal phase transition of a tool call", zap.String("run", r.drive.RunID), zap.Error(table.illegal))
-		table.illegal = nil
+	if err := r.machine.takeIllegal(); err != nil {
+		r.deps.Logger.Error("illegal transition in a run", zap.String("run", r.drive.RunID), zap.Error(err))
 	}
 	if !r.machine.journal.busy() {
 		// No entry is waiting to be stored, so the memory that was reserved for responses can be released.

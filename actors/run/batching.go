@@ -28,7 +28,7 @@ type batching struct {
 // canDelay reports whether the next append may wait for more entries. The Run must be durable, must have a model, and
 // must be neither finishing nor being handed over. No append waits longer than maxFlushDelay.
 func (j *journalWriter) canDelay() bool {
-	return j.rules.durable && j.client == nil && j.ending == nil && !j.handingOver && !j.overdue && j.busy()
+	return j.rules.durable && j.client == nil && j.ending == nil && !j.waits.handingOver && !j.overdue && j.busy()
 }
 
 // expectsEntries reports whether work in flight will probably queue another entry soon, so that the next append should

@@ -27,7 +27,7 @@ func (c *callRunner) becomeActing() []effect {
 	if c.state == Acting {
 		return nil
 	}
-	c.state = Acting
+	c.become(Acting)
 	var effects []effect
 	for _, logged := range c.log.Calls {
 		switch {
@@ -70,9 +70,12 @@ func (c *callRunner) dispatch(logged journal.Call) []effect {
 	return c.admit(call, logged, cmp.Or(route.Tool.Public, logged.Name), err)
 }
 
+// toolLookup finds a tool in the turn's offer, as [offer.Offer.Route] does.
+type toolLookup func(name, arguments string, tenant offer.TenantPlane) (offer.Route, error)
+
 // route finds the tool for a call by calling lookup with the tenant's current grants. An approver may have edited the
 // call's arguments. In that case edit is not nil, and the returned route has the edited arguments.
-func (c *callRunner) route(lookup func(name, arguments string, tenant offer.TenantPlane) (offer.Route, error), name, arguments string, edit *journal.Resumed) (offer.Route, error) {
+func (c *callRunner) route(lookup toolLookup, name, arguments string, edit *journal.Resumed) (offer.Route, error) {
 	route, err := lookup(name, arguments, c.rules.tenant)
 	switch {
 	case err != nil || edit == nil:

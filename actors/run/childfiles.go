@@ -51,7 +51,7 @@ func (f *fileRunner) takesTurn(call *toolCall) bool {
 // returned outcome saves the files under /files, and has a note that lists them for the model. The outcome is unchanged
 // if the Spec does not enable files.
 func (f *fileRunner) receive(files []journal.File, finished journal.ToolCallFinished) journal.ToolCallFinished {
-	if len(files) == 0 || !f.spec.Files {
+	if len(files) == 0 || !f.enabled {
 		return finished
 	}
 	existing := slices.Concat(f.log.Files, f.journal.pendingChanges())

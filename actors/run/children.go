@@ -6,31 +6,47 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/offer"
 )
 
-const (
-	// maxRootChildren limits how many sub-agents a root Run may start in total. maxChildren is that limit for a Run
-	// that is itself a sub-agent.
-	maxRootChildren, maxChildren = runstore.MaxChildren, 10
-	// A waiting parent is woken by a [journal.ChildChanged] record. A crash can lose that record, so the parent also
-	// polls its children. The delay between polls grows from minChildPoll to maxChildPoll. The scheduler skips a poll
-	// that would find no change.
-	minChildPoll, maxChildPoll = 5 * time.Second, time.Minute
-	// The longer a Run has been suspended, the longer it delays its task polls and retries; see [childRunner.withPoll].
-	// maxSuspendedPoll limits that growth.
-	maxSuspendedPoll = 10 * time.Minute
-)
+// maxRootChildren limits how many sub-agents a root Run may start in total. maxChildren is that limit for a Run that is
+// itself a sub-agent.
+const maxRootChildren, maxChildren = runstore.MaxChildren, 10
 
 // childRunner is the component that starts the Runs of sub-agents (children) and waits for them. It learns their state
 // only by polling their journals, so it works in the same way after a suspension, a restart or a takeover by another
 // process.
 type childRunner struct {
-	*machine
+	runView
+	runID string
+	log   *journal.State
+	table *callTable
+
+	run interface {
+		deadline() time.Time
+		fail(err error) []effect
+	}
+	calls interface {
+		settle(call *toolCall, now time.Time, finished journal.ToolCallFinished) []effect
+	}
+	waits interface {
+		wasReleasedForChildren() bool
+		hold(wait journal.Suspended)
+		suspend() []effect
+		handOver() []effect
+	}
+	journal interface {
+		enqueue(entries ...journal.Entry)
+		flush() []effect
+	}
+	programs interface{ pauseSoon(callID string) []effect }
+	files    interface {
+		receive(files []journal.File, finished journal.ToolCallFinished) journal.ToolCallFinished
+	}
+
 	// numbered is the number of the latest child that the Run has started, even if that start is not recorded yet.
 	// Children are numbered from 1, and the number is part of the child's Run ID.
 	numbered int
@@ -67,7 +83,7 @@ func checkChildLimit(c *callRunner, call *toolCall) error {
 	if c.log.Started.Parent != nil {
 		limit = maxChildren
 	}
-	if max(c.children.numbered, c.log.Children) < limit {
+	if c.children.count() < limit {
 		return nil
 	}
 	return failure.New(failure.KindAccessDenied, fmt.Sprintf("%s was not called: this run has reached its limit of %d calls of sub-agents", call.route.Tool.Public, limit), nil)
@@ -76,9 +92,8 @@ func checkChildLimit(c *callRunner, call *toolCall) error {
 // startChild assigns a Run ID to the child that a call will start, and records the call's start with that ID. The child
 // is created once the record is stored.
 func startChild(c *callRunner, call *toolCall) []effect {
-	c.children.numbered = max(c.children.numbered, c.log.Children) + 1
 	started := c.startEntry(call)
-	started.Child = runstore.ChildID(c.runID, c.children.numbered)
+	started.Child = c.children.nextID()
 	c.table.move(call, phaseStarting)
 	return c.journal.write(started)
 }
@@ -90,8 +105,32 @@ func createChild(c *callRunner, call *toolCall, _ time.Time) []effect {
 	return []effect{c.children.create(call)}
 }
 
+// count returns how many children the Run has started, including those whose start is not recorded yet.
+func (c *childRunner) count() int { return max(c.numbered, c.log.Children) }
+
+// nextID reserves the Run ID of another child.
+func (c *childRunner) nextID() string {
+	c.numbered = c.count() + 1
+	return runstore.ChildID(c.runID, c.numbered)
+}
+
+// beforeClaim notes why the Run continues, which the journal no longer shows once the claim is recorded. first means
+// that this actor has not claimed the Run before.
+func (c *childRunner) beforeClaim(first bool) {
+	c.retriesConsent = first && c.log.Retry == nil && c.log.ChildChangedSeq != c.log.Seq
+}
+
+// onClaimed discards what earlier polls have found, because the Run polls its children again after each claim.
+func (c *childRunner) onClaimed() {
+	c.polledAt = c.log.Seq
+	c.active = false
+}
+
+// areRunning reports whether a poll since the Run's last claim has found a descendant that is not suspended.
+func (c *childRunner) areRunning() bool { return c.active && c.log.HasChildren() }
+
 func (c *childRunner) create(call *toolCall) effect {
-	return pollChild{runstore.NewDelegation(c.log, *c.log.Call(call.id)), c.deadline(), true}
+	return pollChild{runstore.NewDelegation(c.log, *c.log.Call(call.id)), c.run.deadline(), true}
 }
 
 // poll returns the effect that reads the state of a call's child, for a call that started before this process claimed
@@ -102,12 +141,12 @@ func (c *childRunner) poll(logged journal.Call) effect {
 	c.table.move(call, phaseRunning)
 	delegation := runstore.NewDelegation(c.log, logged)
 	delegation.RetriesConsent = c.retriesConsent
-	if wait := c.waits.lastRetry; wait.Dependency == journal.DependencyAgent && wait.Owner == "" {
+	if c.waits.wasReleasedForChildren() {
 		// The Run was released to wait for its children. The scheduler continues such a Run when a child has changed,
 		// so the child has probably suspended or finished.
 		delegation.LikelyRests = true
 	}
-	return pollChild{delegation, c.deadline(), false}
+	return pollChild{delegation, c.run.deadline(), false}
 }
 
 // onPolled handles the result of a pollChild effect. If the child has finished, or was not allowed to start, it records
@@ -116,7 +155,7 @@ func (c *childRunner) poll(logged journal.Call) effect {
 func (c *childRunner) onPolled(callID string, report runstore.ChildReport, err error, now time.Time) (effects []effect) {
 	call, polling := c.table.find(callID, phaseRunning)
 	switch {
-	case !polling || c.ending != nil:
+	case !polling || c.isEnding():
 		return nil
 	case failure.KindOf(err) == failure.KindAccessDenied: // the child was not created
 		return c.calls.settle(call, now, failed(err))
@@ -125,13 +164,13 @@ func (c *childRunner) onPolled(callID string, report runstore.ChildReport, err e
 		c.journal.enqueue(report.Outcome[:last]...)
 		return c.calls.settle(call, now, c.files.receive(report.Files, report.Outcome[last].(journal.ToolCallFinished)))
 	case err != nil:
-		return c.fail(err)
+		return c.run.fail(err)
 	}
 	effects = c.await(call, report)
 	if parent := c.parentOf(callID); parent != "" {
 		effects = append(effects, c.programs.pauseSoon(parent)...)
 	}
-	if c.handingOver {
+	if c.isHandingOver() {
 		return append(effects, c.waits.handOver()...)
 	}
 	return append(effects, c.waits.suspend()...)
@@ -175,33 +214,6 @@ func (c *childRunner) holdsWait() bool {
 	return slices.ContainsFunc(c.table.list(phasesHeld), func(call *toolCall) bool { return call.wait.Origin != journal.Origin{} })
 }
 
-// withPoll sets a wake-up time (PollAt) in the last of the entries that suspend the Run. A suspended Run normally
-// sleeps until a user decides. It must wake earlier if descendants are still running, or if it has a task to poll or a
-// call to retry. It must also wake if it waits for a client tool that writes; see [machine.awaitsClaimableWrite]. In
-// other cases the entries are unchanged. Task polls and retries write records, so their delay grows with the time that
-// the Run has spent suspended.
-func (c *childRunner) withPoll(entries []journal.Entry) []journal.Entry {
-	last := len(entries) - 1
-	retry := c.waits.nextRetry
-	if last < 0 {
-		return nil
-	}
-	wait, suspends := entries[last].(journal.Suspended)
-	childrenRun := c.active && c.log.HasChildren()
-	needsPoll := retry != nil || childrenRun || c.awaitsClaimableWrite(entries)
-	if !suspends || !needsPoll {
-		return entries
-	}
-	now := c.journal.recordedAt
-	delay := minChildPoll
-	if retry != nil {
-		delay = max(delay, retry.RetryAt.Sub(now), min(c.log.Rested/4, maxSuspendedPoll))
-	}
-	wait.PollAt = now.Add(delay).UTC()
-	entries[last] = wait
-	return entries
-}
-
 // hasExpiredWait reports whether any recorded wait of the Run's calls has expired, including a wait adopted from a
 // sub-agent. The Run must then continue, because a sub-agent with an expired wait finishes only when its parent polls
 // it.
@@ -213,25 +225,6 @@ func (c *childRunner) hasExpiredWait(now time.Time) bool {
 // the Run's last claim.
 func (c *childRunner) changed() bool {
 	return c.log.ChildChangedSeq > c.polledAt && c.log.HasChildren()
-}
-
-// scheduleWait schedules the next poll of the children that are still running, with exponential backoff. It does
-// nothing if the Run already has a retry or another wait to record. A long wait normally stops the actor. If the store
-// is not durable, the actor keeps running, because nothing else could continue the Run.
-func (c *childRunner) scheduleWait() {
-	running := c.table.list(phaseDelegated)
-	if len(running) == 0 || c.waits.nextRetry != nil || c.waits.anyHeld() {
-		return
-	}
-	wait := journal.RetryScheduled{
-		Dependency: journal.DependencyAgent,
-		Name:       running[0].route.Tool.Public,
-		Because:    "sub-agents are running",
-	}
-	c.waits.scheduleWait(wait, backoff.Exponential(minChildPoll, maxChildPoll, c.waits.lastRetry.Attempt+1), c.journal.recordedAt)
-	if !c.rules.durable {
-		c.waits.nextRetry.Owner = c.rules.owner
-	}
 }
 
 // stop starts to cancel the children of a finishing Run, unless that is already in progress. The Run records its end

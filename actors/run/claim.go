@@ -20,7 +20,7 @@ func (j *journalWriter) claim(now time.Time) []effect {
 		return j.waits.becomeResting()
 	}
 	j.dropDuplicateCancel()
-	j.children.retriesConsent = j.claimedAt.IsZero() && j.log.Retry == nil && j.log.ChildChangedSeq != j.log.Seq
+	j.children.beforeClaim(j.claimedAt.IsZero())
 	var unrecorded []journal.Entry
 	entries := []journal.Entry{journal.RunContinued{Owner: j.rules.owner}}
 	for _, logged := range j.log.Calls {
@@ -88,8 +88,7 @@ func (j *journalWriter) recoverCall(call *toolCall, logged journal.Call) []journ
 // wait that has timed out, or nil.
 func (j *journalWriter) onClaimed(at time.Time, expired *journal.Suspended) []effect {
 	j.claimedAt = at
-	j.children.polledAt = j.log.Seq
-	j.children.active = false
+	j.children.onClaimed()
 	j.waits.clearHeld()
 	switch {
 	case j.ending != nil:

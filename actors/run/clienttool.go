@@ -80,11 +80,15 @@ func (r rules) withClientTools(tools []journal.ClientTool) rules {
 	return r
 }
 
+func (m *machine) setClientTools(tools []journal.ClientTool) {
+	m.rules = m.rules.withClientTools(tools)
+}
+
 // updateClientTools replaces the Run's client tools if the caller has sent a different list along with a call's result.
 // It then discards the Run's offer, so that the turn resolves it again.
 func (t *turnRunner) updateClientTools() {
 	if tools := t.log.ClientContext().Tools; !reflect.DeepEqual(tools, t.rules.clientTools) {
-		t.rules = t.rules.withClientTools(tools)
+		t.setClientTools(tools)
 		t.offer = nil
 		t.newOffer = nil
 	}

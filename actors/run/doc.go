@@ -16,19 +16,30 @@
 //	executor       executor.go           holds the steps that depend on the kind of tool; each kind has a file
 //	programRunner  programs.go           runs and replays programs
 //	fileRunner     filetools.go          executes the calls of file tools, one at a time
+//	childRunner    children.go           starts sub-agents and polls them
 //	waiter         waits.go, outage.go   suspends the Run, schedules retries, hands the Run over
 //	journalWriter  journal.go, claim.go  orders appends, resolves conflicts, claims the Run
 //	callTable      phase.go              holds each call's phase, and checks every transition
 //
+// A component changes another only through a method. The fields of programRunner, fileRunner and childRunner list
+// everything that they use.
+//
+// Work with its own I/O or cache is in other packages, which the actor calls on a worker goroutine: runjournal reads
+// and appends, callcheck runs the gate, hostcall calls a host tool, programfiles fills a program's sandbox, and
+// modelcall calls the model. toolcache shares offers and schemas between Runs.
+//
 // # States of a Run
 //
-//	loading    reads the journal and claims the Run
+//	loading    has no step in progress: it reads the journal, claims the Run, or waits briefly for a retry
 //	resolving  lists the tools of all servers in the Spec, concurrently
 //	thinking   waits for the model
 //	acting     runs the calls of the model's response, concurrently
 //	resting    is suspended or handed over; the actor stops and frees the Run's memory
 //	finishing  has decided how the Run ends, and settles the unfinished calls
 //	finished   has recorded the end; the actor stops
+//
+// A turn goes from resolving through thinking to acting. A Run starts in loading, and returns there whenever it abandons
+// a step but keeps its actor. state.go lists those cases and all transitions.
 //
 // # Phases of a tool call
 //

@@ -40,7 +40,7 @@ func (c conversationFiles) CheckChange(ctx context.Context, change journal.File)
 // the labels of the result. saveParts does nothing if the Spec does not enable files, in a client's Run, or for a file
 // tool.
 func (f *fileRunner) saveParts(call *toolCall, finished *journal.ToolCallFinished) {
-	if len(finished.Parts) == 0 || !f.spec.Files || f.client != nil || call.route.Tool.Kind == toolkind.File {
+	if len(finished.Parts) == 0 || !f.enabled || f.hasClient() || call.route.Tool.Kind == toolkind.File {
 		return
 	}
 	labels := journal.AddLabels(f.log.LabelsFor(finished.ParentCallID), finished.Labels...)
@@ -50,7 +50,7 @@ func (f *fileRunner) saveParts(call *toolCall, finished *journal.ToolCallFinishe
 	taken := slices.Concat(f.journal.pendingChanges(), finished.Files, f.log.Files)
 	changes, note := journal.SaveParts(taken, finished.Parts, journal.File{Labels: labels, RunID: f.runID})
 	if len(changes) > 0 {
-		if err := f.rules.checkFileQuota(); err != nil {
+		if err := f.checkQuota(); err != nil {
 			changes = nil
 			note = "[not saved in " + filename.Files + ": " + err.Error() + "]"
 		}

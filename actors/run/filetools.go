@@ -8,7 +8,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
@@ -37,14 +36,27 @@ var roots = map[string]func(r *run) filetree.Root{}
 // machine.
 func registerRoot(path string, open func(r *run) filetree.Root) { roots[path] = open }
 
-// maxStaleAttempts limits the retries of a change to a shared file, such as one under /memory. Such a change fails if
-// another Run has changed the file since it was read, and the call is then executed again.
-const maxStaleAttempts = 100
-
 // fileRunner is the component that executes the calls of file tools. It executes one at a time, and only after earlier
 // changes are recorded, so two edits of one file in the same turn both take effect.
 type fileRunner struct {
-	*machine
+	runView
+	runID string
+	// enabled means that the Spec gives the Run the directory /files.
+	enabled bool
+	log     *journal.State
+	table   *callTable
+	// checkQuota fails if the storage quota of the Run's Scope does not allow adding to /files.
+	checkQuota func() error
+
+	calls interface {
+		settle(call *toolCall, now time.Time, finished journal.ToolCallFinished) []effect
+	}
+	journal  interface{ pendingChanges() []journal.File }
+	programs interface {
+		onSandboxChecked(callID string, err error) []effect
+	}
+	children interface{ create(call *toolCall) effect }
+
 	// waiting holds the IDs of the calls that are ready to execute and wait for earlier ones. current is the ID of the
 	// call that is executing, or "".
 	waiting []string
@@ -141,7 +153,7 @@ func (f *fileRunner) first() *toolCall {
 	for i := range f.log.Calls {
 		call, active := f.table.find(f.log.Calls[i].CallID, phasesActive)
 		switch {
-		case active && call.route.Tool.Kind == toolkind.RunCode && f.spec.Files:
+		case active && call.route.Tool.Kind == toolkind.RunCode && f.enabled:
 			return f.firstNested()
 		case !active || !f.takesTurn(call):
 		case call.in(phaseRunning):
@@ -178,58 +190,6 @@ func (f *fileRunner) onDone(done fileToolDone, now time.Time) []effect {
 	}
 	finished.Labels = done.result.Labels
 	return f.calls.settle(call, now, finished)
-}
-
-// pendingChanges returns the file changes in the call outcomes that are queued or being appended, and so are not yet
-// part of the Run's recorded files.
-func (j *journalWriter) pendingChanges() (changes []journal.File) {
-	for _, entries := range [...][]journal.Entry{j.writing, j.queued} {
-		for _, entry := range entries {
-			if finished, ok := entry.(journal.ToolCallFinished); ok {
-				changes = append(changes, finished.Files...)
-			}
-		}
-	}
-	return changes
-}
-
-// onStale handles an append that failed because another Run changed a shared file first. It removes the outcome of the
-// affected file call from the append, executes that call again on the new content, and retries the append.
-//
-// The call fails instead if the Run is finishing, or after maxStaleAttempts retries. It also fails if a pending entry
-// assumes that the call has finished, such as the outcome of the program that made it.
-func (f *fileRunner) onStale(stale *journal.StaleFile, now time.Time) []effect {
-	j := &f.journal
-	i := slices.IndexFunc(j.writing, func(entry journal.Entry) bool {
-		finished, ok := entry.(journal.ToolCallFinished)
-		return ok && slices.ContainsFunc(finished.Files, func(file journal.File) bool { return file.Path == stale.Path })
-	})
-	if i < 0 {
-		return []effect{stopWithError{stale}}
-	}
-	outcome := j.writing[i].(journal.ToolCallFinished)
-	call := f.table.get(outcome.CallID)
-	j.writing = slices.Clone(j.writing)
-	mayRepeat := f.ending == nil && call.route.Tool.Kind == toolkind.File && call.retries < maxStaleAttempts
-	reliedOn := j.hasPendingOutcome(outcome.ParentCallID) || slices.ContainsFunc(slices.Concat(j.writing[i:], j.queued), isWait)
-	if mayRepeat && !reliedOn {
-		j.writing = slices.Delete(j.writing, i, i+1)
-		call.retries++
-		f.table.move(call, phaseIdle)
-		f.calls.execute(call, now)
-	} else {
-		unsaved := failed(failure.New(failure.KindBusy, stale.Error()+", so this change was not made; try again", nil))
-		unsaved.CallID = outcome.CallID
-		unsaved.ParentCallID = outcome.ParentCallID
-		unsaved.Name = outcome.Name
-		unsaved.Labels = outcome.Labels
-		j.writing[i] = unsaved
-	}
-	return j.retryAppend(now)
-}
-
-func isWait(entry journal.Entry) bool {
-	return entry.Type() == journal.TypeSuspended || entry.Type() == journal.TypeRetryScheduled
 }
 
 // fileTree returns the directories that the Run's file tools can use, such as /files and /memory. labels are the labels

@@ -91,7 +91,7 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		call.checked.Seen = result.Seen
 		return c.onRetryPrepared(call, target, result.Decision, err)
 	}
-	if c.handingOver && c.parentOf(callID) == "" {
+	if c.waits.handingOver && c.parentOf(callID) == "" {
 		c.table.drop(call)
 		return c.waits.handOver()
 	}

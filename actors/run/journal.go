@@ -144,6 +144,22 @@ func (j *journalWriter) hasPendingOutcome(callID string) bool {
 	return slices.ContainsFunc(j.writing, isOutcome) || slices.ContainsFunc(j.queued, isOutcome)
 }
 
+// pending returns the entries that are queued or being appended, in order.
+func (j *journalWriter) pending() []journal.Entry { return slices.Concat(j.writing, j.queued) }
+
+// pendingChanges returns the file changes in the call outcomes that are queued or being appended, and so are not yet
+// part of the Run's recorded files.
+func (j *journalWriter) pendingChanges() (changes []journal.File) {
+	for _, entries := range [...][]journal.Entry{j.writing, j.queued} {
+		for _, entry := range entries {
+			if finished, ok := entry.(journal.ToolCallFinished); ok {
+				changes = append(changes, finished.Files...)
+			}
+		}
+	}
+	return changes
+}
+
 func (j *journalWriter) enqueue(entries ...journal.Entry) { j.queued = append(j.queued, entries...) }
 
 func (j *journalWriter) write(entries ...journal.Entry) []effect {
@@ -168,8 +184,7 @@ func (j *journalWriter) flush() []effect {
 	j.writing = j.queued
 	j.queued = nil
 	if len(j.writing) == 0 && j.isOvertaken() {
-		j.state = Loading
-		j.ending = nil
+		j.reopen()
 		return append(j.proceed(), j.flush()...)
 	}
 	if len(j.writing) == 0 && j.ending != nil && !j.table.has(phasesActive) {
@@ -248,11 +263,11 @@ func (j *journalWriter) onCancelRequested() []effect {
 }
 
 // onAppendFailed handles an append that returned an error. After a conflict with another writer, it reads the newer
-// records and the append is retried. If another Run has changed a shared file first, it calls [fileRunner.onStale]. Any
+// records and the append is retried. If another Run has changed a shared file first, it calls [journalWriter.onStale]. Any
 // other error stops the actor, because a Run that cannot record its steps must not take them.
 func (j *journalWriter) onAppendFailed(err error, now time.Time) []effect {
 	if stale, ok := errors.AsType[*journal.StaleFile](err); ok {
-		return j.files.onStale(stale, now)
+		return j.onStale(stale, now)
 	}
 	conflict, ok := errors.AsType[*journal.Conflict](err)
 	switch {
@@ -310,8 +325,7 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 		// The machine chose the Run's final state from entries that were not stored yet. A cancellation has now been
 		// stored ahead of those entries, so discard that final state. The Run is aborted below.
 		rejected = nil
-		j.state = Loading
-		j.ending = nil
+		j.reopen()
 	}
 	j.queued = append(rejected, j.queued...)
 	j.dropDuplicateCancel()
@@ -322,6 +336,10 @@ func (j *journalWriter) retryAppend(now time.Time) []effect {
 		return j.flush()
 	}
 	return append(j.end(journal.StateAborted, errCancelled), j.flush()...)
+}
+
+func isWait(entry journal.Entry) bool {
+	return entry.Type() == journal.TypeSuspended || entry.Type() == journal.TypeRetryScheduled
 }
 
 // isExternal reports whether a process that does not own the Run may write the record.

@@ -17,27 +17,12 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// State is the state of a Run's actor.
-type State int
-
-// The states of a Run's actor. The package documentation describes them.
-const (
-	Loading State = iota
-	Resolving
-	Thinking
-	Acting
-	Resting
-	Finishing
-	Finished
-)
-
-func (s State) String() string {
-	return [...]string{"loading", "resolving", "thinking", "acting", "resting", "finishing", "finished"}[s]
-}
-
 // machine is the state machine of a Run. It receives events and returns effects, and does no I/O.
-// Its own methods choose the next step and end the Run. Each other job belongs to a component,
-// which embeds the machine to reach the shared state and the other components.
+// Its own methods choose the next step and end the Run. Each other job belongs to a component.
+//
+// The four components of the turn loop (turn, calls, waits and journal) embed the machine, and may read all of it. The
+// runners of programs, children and files reach only what their own fields name. No component writes the fields of the
+// machine or of another component; it calls a method instead.
 type machine struct {
 	runID string
 	spec  spec.Spec
@@ -48,7 +33,10 @@ type machine struct {
 	// ordinary Run.
 	client *Client
 
+	// state is changed only by [machine.become].
 	state State
+	// illegal is set after a change of state that stateTransitions does not allow.
+	illegal error
 	// log is the state derived from the journal. The only unrecorded entries that it includes are those of
 	// [batching.early].
 	log   *journal.State
@@ -58,12 +46,6 @@ type machine struct {
 	// mustEnd means that a cancellation or the deadline arrived while the Run was already finishing. A late message
 	// from the user then no longer gives the Run another turn; see [journalWriter.isOvertaken].
 	mustEnd bool
-	// handingOver means that the Run is being released to another process. No new work starts, and the actor
-	// stops once nothing is in flight.
-	handingOver bool
-	// awaitsResponse means that [FinishAnswers] arrived during a model request. The Run waits for the response, and is
-	// then handed over to another process unless the response completes it.
-	awaitsResponse bool
 	// chargedBytes is the Run's [machine.footprint] as last reported to the memory budget. The actor reports only the
 	// difference from it.
 	chargedBytes int64
@@ -87,13 +69,59 @@ func newMachine(runID string, definition spec.Spec, r rules) *machine {
 	}
 	m.turn.machine = m
 	m.calls.machine = m
-	m.programs.machine = m
 	m.waits.machine = m
 	m.journal.machine = m
-	m.children.machine = m
-	m.files.machine = m
+	m.programs = programRunner{
+		runView:  m,
+		spec:     &m.spec,
+		log:      m.log,
+		table:    &m.table,
+		gate:     r.gate,
+		turn:     &m.turn,
+		calls:    &m.calls,
+		waits:    &m.waits,
+		journal:  &m.journal,
+		children: &m.children,
+		files:    &m.files,
+	}
+	m.children = childRunner{
+		runView:  m,
+		runID:    runID,
+		log:      m.log,
+		table:    &m.table,
+		run:      m,
+		calls:    &m.calls,
+		waits:    &m.waits,
+		journal:  &m.journal,
+		programs: &m.programs,
+		files:    &m.files,
+	}
+	m.files = fileRunner{
+		runView:    m,
+		runID:      runID,
+		enabled:    definition.Files,
+		log:        m.log,
+		table:      &m.table,
+		checkQuota: r.checkFileQuota,
+		calls:      &m.calls,
+		journal:    &m.journal,
+		programs:   &m.programs,
+		children:   &m.children,
+	}
 	return m
 }
+
+// runView is what every component may ask about the Run as a whole.
+type runView interface {
+	isEnding() bool
+	isHandingOver() bool
+	hasClient() bool
+	parentOf(callID string) string
+}
+
+func (m *machine) isEnding() bool      { return m.ending != nil }
+func (m *machine) isHandingOver() bool { return m.waits.handingOver }
+func (m *machine) hasClient() bool     { return m.client != nil }
 
 // proceed determines the Run's next step from the journal and starts it, unless that step is already in
 // progress. No other method chooses the next step, so a resumed Run behaves like one that never stopped.
@@ -101,7 +129,7 @@ func (m *machine) proceed() []effect {
 	if m.state == Finishing || m.state == Resting {
 		return nil
 	}
-	if m.handingOver {
+	if m.waits.handingOver {
 		return m.waits.handOver()
 	}
 	if err := budget.Overrun(m.spec.Limits, budget.SpentByTree(m.log)); err != nil {
@@ -117,7 +145,7 @@ func (m *machine) proceed() []effect {
 		return m.fail(failure.New(failure.KindModelError, "the model's final response is incomplete: "+m.log.Cut, nil))
 	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected && len(m.log.Unread) == 0:
 		return m.end(journal.StateCompleted, nil)
-	case m.awaitsResponse && (answered || m.state != Thinking):
+	case m.waits.awaitsResponse && (answered || m.state != Thinking):
 		return m.waits.onHandOver()
 	case m.rules.hasRoom != nil && m.journal.bytes > m.rules.maxBytes:
 		return m.fail(runlog.TooLarge(m.rules.maxBytes))
@@ -205,7 +233,7 @@ func (m *machine) endWith(finished journal.RunFinished) []effect {
 		m.mustEnd = true
 		return nil
 	}
-	m.state = Finishing
+	m.become(Finishing)
 	m.ending = &finished
 	effects := append([]effect{stopWork{}}, m.calls.cancelAll()...)
 	m.waits.clearHeld()
@@ -213,8 +241,15 @@ func (m *machine) endWith(finished journal.RunFinished) []effect {
 	return append(effects, m.journal.flush()...)
 }
 
+// reopen discards the end that a finishing Run has chosen but not recorded, because another writer's record has made it
+// obsolete.
+func (m *machine) reopen() {
+	m.become(Loading)
+	m.ending = nil
+}
+
 func (m *machine) becomeFinished() []effect {
-	m.state = Finished
+	m.become(Finished)
 	return []effect{stopWork{}, stop{}}
 }
 

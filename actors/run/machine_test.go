@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 func TestMachine_RecordsOneEndAndOneOutcomePerCall(t *testing.T) {
@@ -206,5 +207,20 @@ func TestCallTable_ReportsIllegalTransition(t *testing.T) {
 	table.move(table.get("c"), phaseRunning) // its start is not recorded
 	if got, want := fmt.Sprint(table.illegal), "call c moved from phase preparing to running"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestMachine_ReportsIllegalChangeOfState(t *testing.T) {
+	m := newMachine("run_1", spec.Spec{}, rules{})
+	m.become(Finishing)
+	if err := m.takeIllegal(); err != nil {
+		t.Fatal(err)
+	}
+	m.become(Acting)
+	if got, want := fmt.Sprint(m.takeIllegal()), "the run moved from state finishing to acting"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if err := m.takeIllegal(); err != nil {
+		t.Errorf("the change was reported twice: %v", err)
 	}
 }

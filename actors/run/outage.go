@@ -124,13 +124,13 @@ func (w *waiter) onRetryRecorded() []effect {
 	w.clearHeld()
 	switch {
 	case w.handingOver:
-		w.state = Resting
+		w.become(Resting)
 		return []effect{stopWork{}, handedOver{}}
 	case w.log.Owner == "":
 		return w.becomeResting()
 	default:
-		w.state = Loading
-		w.turn.offerTurn = 0
+		w.become(Loading)
+		w.turn.discardOffer()
 		return []effect{stopWork{}, armRetry{w.log.Retry.RetryAt}}
 	}
 }

@@ -147,8 +147,7 @@ func (c *toolCall) in(phases phase) bool { return c.phase&phases != 0 }
 // callTable holds the tool calls that have in-memory state which the journal does not record.
 type callTable struct {
 	byID map[string]*toolCall
-	// illegal is set after a change of phase that the transitions map does not allow, which is a bug. The actor logs
-	// it, and the property tests fail.
+	// illegal is set after a change of phase that the transitions map does not allow; see [machine.takeIllegal].
 	illegal error
 }
 

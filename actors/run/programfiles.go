@@ -20,7 +20,7 @@ import (
 // read_file, the program gets neither the existing files nor the skills, because it could otherwise read them anyway. A
 // client's program gets no files.
 func (r *programRunner) mountsFor(callID string) programfiles.Mounts {
-	if r.client != nil {
+	if r.hasClient() {
 		return programfiles.Mounts{}
 	}
 	m := programfiles.Mounts{Files: r.spec.Files}
@@ -38,7 +38,7 @@ func (r *programRunner) mountsFor(callID string) programfiles.Mounts {
 }
 
 func (r *programRunner) readsFiles() bool {
-	return r.client == nil && (r.spec.FileTools == nil || slices.Contains(r.spec.FileTools, toolkind.ReadFile))
+	return !r.hasClient() && (r.spec.FileTools == nil || slices.Contains(r.spec.FileTools, toolkind.ReadFile))
 }
 
 // recordStart records the start of a program. A program can read its files and skills without a tool call, so the
@@ -48,7 +48,7 @@ func (r *programRunner) recordStart(call *toolCall) []effect {
 	hasFiles := len(r.log.Files)+len(r.journal.pendingChanges()) > 0 && r.spec.Files
 	hasSkills := len(r.spec.Skills) > 0
 	if r.readsFiles() && (hasFiles || hasSkills) {
-		started.Labels = r.rules.gate().ProgramLabels(hasFiles, hasSkills)
+		started.Labels = r.gate().ProgramLabels(hasFiles, hasSkills)
 	}
 	r.table.move(call, phaseStarting)
 	return r.journal.write(started)
@@ -63,6 +63,11 @@ func (f *fileRunner) followsFileCall(callID string) bool {
 		}
 	}
 	return false
+}
+
+// enqueueProgram makes a program wait for the file calls before it.
+func (f *fileRunner) enqueueProgram(callID string) {
+	f.waitingPrograms = append(f.waitingPrograms, callID)
 }
 
 // startPrograms starts the programs that were waiting for earlier file calls.

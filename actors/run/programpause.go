@@ -62,7 +62,7 @@ func (r *programRunner) markPaused(callID string) {
 // replayPaused runs a program again from the start after it was stopped to wait for its sub-agents. It does nothing if
 // the program is not paused, or if any call that it started still lacks an outcome.
 func (r *programRunner) replayPaused(callID string) []effect {
-	if !r.paused[callID] || r.ending != nil {
+	if !r.paused[callID] || r.isEnding() {
 		return nil
 	}
 	logged := *r.log.Call(callID)
@@ -72,7 +72,7 @@ func (r *programRunner) replayPaused(callID string) []effect {
 	}
 	call := r.table.get(callID)
 	// The error can be ignored, because the same lookup of run_code succeeded when the program first started.
-	route, _ := r.calls.route(r.turn.offer.Route, logged.Name, logged.Arguments, logged.Edit)
+	route, _ := r.calls.route(r.turn.currentOffer().Route, logged.Name, logged.Arguments, logged.Edit)
 	call.attempt = attempt{route: route, startedAt: logged.StartedAt}
 	return r.rerun(call, logged)
 }

@@ -26,7 +26,7 @@ func (r *programRunner) callsWithEffects(callID string) (calls []string) {
 		if nested.Finished != nil {
 			outcome = nested.Finished.Outcome
 		}
-		if nested.Started == nil || outcome == journal.OutcomeError || r.turn.offer.ReadOnly(nested.Name) {
+		if nested.Started == nil || outcome == journal.OutcomeError || r.turn.currentOffer().ReadOnly(nested.Name) {
 			continue
 		}
 		if len(calls) == maxListedCalls {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -32,7 +33,46 @@ var errProgramEnded = failure.New(failure.KindCancelled, "the program ended befo
 // programRunner runs the programs that the model submits with run_code, and dispatches the tool calls that they make.
 // It resumes a stopped program by running it again with the recorded results of its earlier calls.
 type programRunner struct {
-	*machine
+	runView
+	spec  *spec.Spec
+	log   *journal.State
+	table *callTable
+	// gate returns the tenant's current rules.
+	gate func() gate.Rules
+
+	turn  interface{ currentOffer() *offer.Offer }
+	calls interface {
+		route(lookup toolLookup, name, arguments string, edit *journal.Resumed) (offer.Route, error)
+		admit(call *toolCall, logged journal.Call, name string, routeErr error) []effect
+		newApproval(call *toolCall, now time.Time) journal.Suspended
+		startEntry(call *toolCall) journal.ToolCallStarted
+		execute(call *toolCall, now time.Time) []effect
+		stop(call *toolCall, name string, decision gate.Decision) []effect
+		refuse(call *toolCall, name string, err error) []effect
+		settle(call *toolCall, now time.Time, finished journal.ToolCallFinished) []effect
+	}
+	waits interface {
+		canWait(reason journal.Reason) bool
+		hold(wait journal.Suspended)
+		heldNested(parent string) []*toolCall
+		suspend() []effect
+		handOver() []effect
+	}
+	journal interface {
+		enqueue(entries ...journal.Entry)
+		write(entries ...journal.Entry) []effect
+		pending() []journal.Entry
+		pendingChanges() []journal.File
+		hasPendingOutcome(callID string) bool
+	}
+	children interface {
+		poll(logged journal.Call) effect
+	}
+	files interface {
+		followsFileCall(callID string) bool
+		enqueueProgram(callID string)
+	}
+
 	// paused holds the IDs of the programs that are stopped until their children have finished.
 	paused map[string]bool
 }
@@ -176,9 +216,9 @@ func (r *programRunner) dispatch(id, name string, arguments json.RawMessage, s *
 	if wait := before.Wait; wait != nil && before.Decision == nil {
 		return r.hold(*wait)
 	}
-	lookup := r.turn.offer.RouteBinding
+	lookup := r.turn.currentOffer().RouteBinding
 	if s != nil {
-		lookup = r.turn.offer.Route // the program did not name the tool, so the Spec's bindings do not apply
+		lookup = r.turn.currentOffer().Route // the program did not name the tool, so the Spec's bindings do not apply
 	}
 	if before.Edit != nil {
 		s = nil // the approver's arguments make it an ordinary call
@@ -327,7 +367,7 @@ func (r *programRunner) finish(call *toolCall, now time.Time) []effect {
 	left.Nested = slices.DeleteFunc(slices.Clone(left.Nested), func(nested journal.Call) bool { return r.journal.hasPendingOutcome(nested.CallID) })
 	r.journal.enqueue(journal.SettlePrograms(left, journalError(errProgramEnded))...)
 	logged := r.log.Call(call.id)
-	files := changedFiles(*logged, slices.Concat(r.journal.writing, r.journal.queued))
+	files := changedFiles(*logged, r.journal.pending())
 	finished := call.program.outcome(r.callsWithEffects(call.id), files, r.mountsFor(call.id).Files)
 	finished.Labels = logged.FileLabels()
 	return r.calls.settle(call, now, finished)

@@ -41,14 +41,14 @@ func (r *programRunner) onSandboxChecked(callID string, err error) []effect {
 	switch call, preparing := r.table.find(callID, phasePreparing); {
 	case !preparing:
 		return nil
-	case r.handingOver:
+	case r.isHandingOver():
 		r.table.drop(call)
 		return r.waits.handOver()
 	case err != nil:
 		return r.calls.refuse(call, call.route.Tool.Public, err)
 	case r.spec.Files && r.files.followsFileCall(callID):
 		// The model requested a file call before this program. Wait for it, so that the program sees the change.
-		r.files.waitingPrograms = append(r.files.waitingPrograms, callID)
+		r.files.enqueueProgram(callID)
 		return nil
 	default:
 		return r.recordStart(call)

@@ -3,7 +3,6 @@ package run
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -100,7 +99,7 @@ func (c *callRunner) lastLoaded(name string) (last model.LoadedSkill) {
 			note(finished.Skill)
 		}
 	}
-	for _, entry := range slices.Concat(c.journal.writing, c.journal.queued) {
+	for _, entry := range c.journal.pending() {
 		if finished, ok := entry.(journal.ToolCallFinished); ok {
 			note(finished.Skill)
 		}

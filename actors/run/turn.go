@@ -97,7 +97,7 @@ func (t *turnRunner) becomeResolving() []effect {
 	if t.state == Resolving {
 		return nil
 	}
-	t.state = Resolving
+	t.become(Resolving)
 	t.earlier = earlierDefinitions{}
 	t.listings = make([]listing, len(t.spec.MCPServers))
 	var effects []effect
@@ -300,6 +300,12 @@ func (t *turnRunner) finishResolving() []effect {
 	return t.journal.write(started)
 }
 
+// discardOffer makes the Run list the tools again before it continues the turn.
+func (t *turnRunner) discardOffer() { t.offerTurn = 0 }
+
+// currentOffer returns the tools of the turn that was resolved last.
+func (t *turnRunner) currentOffer() *offer.Offer { return t.offer }
+
 // restorePreload gives each server the preload setting that the current turn has recorded: either its tools are sent to
 // the model in full, or the model must discover them. It is used when a Run resumes in the middle of a turn. Without
 // it, a server might now be deferred although the model has already called one of its tools by name. Or, after a change
@@ -323,7 +329,7 @@ func (t *turnRunner) becomeThinking() []effect {
 	if t.state == Thinking {
 		return nil
 	}
-	t.state = Thinking
+	t.become(Thinking)
 	t.request++
 	step := modelcall.NewStep(&t.spec, t.log, &t.guards, t.offer.Lines, t.offer.ForModel())
 	step.Meter = t.meter
@@ -357,7 +363,7 @@ func (t *turnRunner) onModelDone(done modelDone, now time.Time) []effect {
 // which the model can read the results that were shortened.
 func (t *turnRunner) onCompacted() {
 	if t.state == Thinking {
-		t.state = Loading
+		t.become(Loading)
 		t.offer = t.offer.WithOutputs()
 	}
 }

@@ -2,6 +2,7 @@ package run
 
 import (
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -12,9 +13,13 @@ func (r *run) meteredModel() model.Port {
 	if r.deps.Budgets == nil {
 		return r.deps.Model
 	}
-	r.machine.turn.usage = r.deps.Budgets.NewStep(r.deps.Model, r.machine.spec.Limits, r.machine.log)
-	return r.machine.turn.usage
+	step := r.deps.Budgets.NewStep(r.deps.Model, r.machine.spec.Limits, r.machine.log)
+	r.machine.turn.trackUsage(step)
+	return step
 }
+
+// trackUsage makes the turn record the tokens and cost that step collects.
+func (t *turnRunner) trackUsage(step *budget.Step) { t.usage = step }
 
 // withWebhooks adds the tenant's current webhooks to an entry that suspends or finishes the Run. It returns
 // other entries unchanged.

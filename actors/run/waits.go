@@ -30,6 +30,12 @@ type waiter struct {
 	nextRetry *journal.RetryScheduled
 	// lastRetry is the latest recorded retry. It is zero once the Run has made progress.
 	lastRetry journal.RetryScheduled
+	// handingOver means that the Run is being released to another process. No new work starts, and the actor
+	// stops once nothing is in flight.
+	handingOver bool
+	// awaitsResponse means that [FinishAnswers] arrived during a model request. The Run waits for the response, and is
+	// then handed over to another process unless the response completes it.
+	awaitsResponse bool
 }
 
 // resumption holds a wait that has ended and the decision that ended it. decision is nil for an authorization
@@ -208,12 +214,12 @@ func (w *waiter) suspend() []effect {
 	if w.ending != nil || w.journal.busy() || w.table.has(phasesActive) {
 		return w.journal.reconsiderDelay()
 	}
-	w.children.scheduleWait()
+	w.scheduleChildPoll()
 	if !w.anyHeld() && w.nextRetry == nil {
 		return nil
 	}
 	if slices.ContainsFunc(w.log.All(), w.anyDecided) || w.children.changed() {
-		w.state = Loading
+		w.become(Loading)
 		return w.journal.claim(time.Time{})
 	}
 	if w.nextRetry != nil && !w.children.holdsWait() {
@@ -234,7 +240,7 @@ func (w *waiter) suspend() []effect {
 			entries = append(entries, *nested.wait)
 		}
 	}
-	return w.journal.write(w.children.withPoll(entries)...)
+	return w.journal.write(w.withPoll(entries)...)
 }
 
 // stillWaits reports whether the journal has an undecided wait for a call, which the next suspension must record again.
@@ -361,7 +367,7 @@ func (w *waiter) handoverEntries() (entries []journal.Entry) {
 // becomeResting cancels the Run's background work and stops its actor, because the Run is suspended or has a long wait
 // for a retry. A new actor continues the Run from its journal afterwards.
 func (w *waiter) becomeResting() []effect {
-	w.state = Resting
+	w.become(Resting)
 	return []effect{stopWork{}, suspended{}}
 }
 
@@ -399,7 +405,7 @@ func (w *waiter) handOver() []effect {
 			RetryAt:    w.journal.recordedAt,
 		})
 	}
-	w.state = Resting
+	w.become(Resting)
 	return []effect{stopWork{}, handedOver{}}
 }
 

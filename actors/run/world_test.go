@@ -158,7 +158,7 @@ func (w *world) restart() {
 }
 
 func (w *world) take(effects []effect) {
-	if err := w.machine.table.illegal; err != nil {
+	if err := w.machine.takeIllegal(); err != nil {
 		w.t.Fatal(err)
 	}
 	w.checkAppliedState()

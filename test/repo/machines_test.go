@@ -49,9 +49,8 @@ func TestSideEffects_FollowsCallsAcrossFiles(t *testing.T) {
 	}
 }
 
-// sideEffects inspects machine.go, every method of the machineTypes, and every function of
-// the package that they reach.
-func sideEffects(t *testing.T, dir string) (effects []string) {
+// parseFiles parses the files of a package, except its tests, and returns them by name.
+func parseFiles(t *testing.T, dir string) (*token.FileSet, map[string]*ast.File) {
 	t.Helper()
 	positions, files := token.NewFileSet(), map[string]*ast.File{}
 	paths, _ := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -65,6 +64,14 @@ func sideEffects(t *testing.T, dir string) (effects []string) {
 		}
 		files[filepath.Base(path)] = file
 	}
+	return positions, files
+}
+
+// sideEffects inspects machine.go, every method of the machineTypes, and every function of
+// the package that they reach.
+func sideEffects(t *testing.T, dir string) (effects []string) {
+	t.Helper()
+	positions, files := parseFiles(t, dir)
 	// Imports are not loaded, so type errors are expected. Local names still resolve.
 	info := &types.Info{Uses: map[*ast.Ident]types.Object{}}
 	pkg, _ := (&types.Config{Error: func(error) {}}).Check(dir, positions, slices.Collect(maps.Values(files)), info)
@@ -110,15 +117,94 @@ func sideEffects(t *testing.T, dir string) (effects []string) {
 	return effects
 }
 
-// machineTypes returns the names of the type machine and of its components, which embed it.
+// machineTypes returns the names of the type machine and of its components. A component embeds the machine or, in a
+// Run, the interface runView.
 func machineTypes(pkg *types.Package) map[string]bool {
 	names := map[string]bool{"machine": true}
 	for _, name := range pkg.Scope().Names() {
 		if fields, ok := pkg.Scope().Lookup(name).Type().Underlying().(*types.Struct); ok {
 			for field := range fields.Fields() {
-				names[name] = names[name] || field.Embedded() && field.Name() == "machine"
+				if field.Embedded() && (field.Name() == "machine" || field.Name() == "runView") {
+					names[name] = true
+				}
 			}
 		}
 	}
 	return names
+}
+
+// A component of the Run's machine may assign its own fields. It changes the machine or another component through a
+// method.
+func TestRunComponents_WriteOnlyTheirOwnFields(t *testing.T) {
+	positions, files := parseFiles(t, "actors/run")
+	info := &types.Info{Selections: map[*ast.SelectorExpr]*types.Selection{}}
+	pkg, _ := (&types.Config{Error: func(error) {}}).Check("run", positions, slices.Collect(maps.Values(files)), info)
+	owners := map[types.Object]string{}
+	for name := range machineTypes(pkg) {
+		for field := range pkg.Scope().Lookup(name).Type().Underlying().(*types.Struct).Fields() {
+			owners[field] = name
+		}
+	}
+	writes := 0
+	for _, file := range files {
+		for _, declaration := range file.Decls {
+			function, ok := declaration.(*ast.FuncDecl)
+			if !ok {
+				continue
+			}
+			writer := ""
+			if function.Recv != nil {
+				writer = strings.TrimPrefix(types.ExprString(function.Recv.List[0].Type), "*")
+			}
+			// The constructor and the actor set the machine up.
+			if function.Name.Name == "newMachine" || writer == "run" {
+				continue
+			}
+			for _, target := range assignedIn(function) {
+				owner := ownerOf(target, info, owners)
+				if owner == "" {
+					continue
+				}
+				writes++
+				if owner != writer {
+					t.Errorf("%s: %s belongs to %s; call a method of that type", positions.Position(target.Pos()), types.ExprString(target), owner)
+				}
+			}
+		}
+	}
+	if writes == 0 {
+		t.Fatal("found no assignment to a field of a component")
+	}
+}
+
+// assignedIn returns the expressions that a function assigns to, increments or decrements.
+func assignedIn(function *ast.FuncDecl) (targets []ast.Expr) {
+	ast.Inspect(function, func(node ast.Node) bool {
+		switch node := node.(type) {
+		case *ast.AssignStmt:
+			targets = append(targets, node.Lhs...)
+		case *ast.IncDecStmt:
+			targets = append(targets, node.X)
+		}
+		return true
+	})
+	return targets
+}
+
+// ownerOf returns the type that owns the last field in a chain such as w.turn.listings[i].done, or "". The Run's log is
+// shared, so it has no owner.
+func ownerOf(target ast.Expr, info *types.Info, owners map[types.Object]string) string {
+	switch target := target.(type) {
+	case *ast.IndexExpr:
+		return ownerOf(target.X, info, owners)
+	case *ast.SelectorExpr:
+		if target.Sel.Name == "log" {
+			return ""
+		}
+		if selection := info.Selections[target]; selection != nil && owners[selection.Obj()] != "" {
+			return owners[selection.Obj()]
+		}
+		return ownerOf(target.X, info, owners)
+	}
+	return ""
 }

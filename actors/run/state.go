@@ -1,0 +1,64 @@
+package run
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// State is the state of a Run's actor.
+type State int
+
+// The states of a Run's actor. The package documentation describes them.
+const (
+	Loading State = iota
+	Resolving
+	Thinking
+	Acting
+	Resting
+	Finishing
+	Finished
+)
+
+func (s State) String() string {
+	return [...]string{"loading", "resolving", "thinking", "acting", "resting", "finishing", "finished"}[s]
+}
+
+// stateTransitions maps each state to the states that may follow it.
+//
+// A Run returns to Loading when it abandons a step without stopping its actor, so that [machine.proceed] chooses the
+// next step from the journal again:
+//
+//   - From Resolving, Thinking or Acting, to wait briefly for a retry, or because a decision or a change of a child
+//     arrived before the Run could suspend. The Run then claims itself again, as a new owner would.
+//   - From Thinking, because the model request has compacted the conversation and must be sent again.
+//   - From Finishing, because a message or a cancellation was stored before the Run's end; see [machine.reopen].
+var stateTransitions = map[State][]State{
+	Loading:   {Loading, Resolving, Thinking, Acting, Resting, Finishing, Finished},
+	Resolving: {Loading, Thinking, Acting, Resting, Finishing},
+	Thinking:  {Loading, Resolving, Acting, Resting, Finishing},
+	// The Run of a client goes from Acting straight to Finished, because its end shares an append with its call's outcome.
+	Acting:    {Loading, Resolving, Resting, Finishing, Finished},
+	Finishing: {Loading, Finished},
+	// The actor stops in these states.
+	Resting:  nil,
+	Finished: nil,
+}
+
+// become changes the Run's state. If stateTransitions does not allow the change, become still makes it, and sets
+// m.illegal.
+func (m *machine) become(next State) {
+	if !slices.Contains(stateTransitions[m.state], next) {
+		m.illegal = fmt.Errorf("the run moved from state %s to %s", m.state, next)
+	}
+	m.state = next
+}
+
+// takeIllegal returns the illegal changes of the Run's state or of a call's phase since it was last called, or nil.
+// Such a change is a bug. The actor logs it, and the property tests fail.
+func (m *machine) takeIllegal() error {
+	err := errors.Join(m.illegal, m.table.illegal)
+	m.illegal = nil
+	m.table.illegal = nil
+	return err
+}
