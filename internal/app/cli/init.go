@@ -26,7 +26,8 @@ If any of them exists, nothing is written. tokens.yaml receives the hash of an a
 for runtime serve, and the token is printed once.
 
 Without --provider, a well-known --model selects the provider. Without either, the first of
-OPENAI_API_KEY, ANTHROPIC_API_KEY, GEMINI_API_KEY and OPENROUTER_API_KEY that is set does.
+OPENAI_API_KEY, ANTHROPIC_API_KEY, GEMINI_API_KEY, OPENROUTER_API_KEY and GOOGLE_API_KEY
+that is set does.
 
 With --from, import the MCP servers of a Claude, Cursor or VS Code configuration. Its
 commands run without a sandbox, as they do in those clients, so import only files that

@@ -30,6 +30,9 @@ func TestProject_ChooseProvider(t *testing.T) {
 		{"", "", "", "openai " + DefaultModel + " because no provider's API key is set"},
 		{"", "", "GEMINI_API_KEY", "gemini " + geminiModel + " because GEMINI_API_KEY is set"},
 		{"", "", "OPENROUTER_API_KEY ANTHROPIC_API_KEY", "anthropic " + anthropicModel + " because ANTHROPIC_API_KEY"},
+		{"", "", "GOOGLE_API_KEY", "gemini " + geminiModel + " because GOOGLE_API_KEY is set"},
+		{"", "", "GOOGLE_API_KEY OPENROUTER_API_KEY", "openrouter"},
+		{"", "gemini-x", "OPENAI_BASE_URL GOOGLE_API_KEY", "gemini"},
 		{"", "", "OPENAI_BASE_URL ANTHROPIC_API_KEY", "openai " + DefaultModel + " because OPENAI_BASE_URL"},
 		{"Ollama", "", "OPENAI_API_KEY", "ollama " + ollamaModel},
 		{"openai", "claude-x", "ANTHROPIC_API_KEY", "openai claude-x"},
@@ -73,6 +76,27 @@ func TestProviders_RecognizeTheirDefaultModel(t *testing.T) {
 	for _, provider := range providers {
 		if owner, _ := providerOfModel(provider.model); owner.Name != provider.Name {
 			t.Errorf("%s is taken for a model of %q", provider.model, owner.Name)
+		}
+	}
+}
+
+func TestProject_UsesGoogleKeyOnlyWithoutGeminiKey(t *testing.T) {
+	for _, test := range []struct{ provider, variables, want string }{
+		{"", "GOOGLE_API_KEY", "GOOGLE_API_KEY"},
+		{"gemini", "GOOGLE_API_KEY", "GOOGLE_API_KEY"},
+		{"", "GOOGLE_API_KEY GEMINI_API_KEY", "GEMINI_API_KEY"},
+		{"gemini", "", "GEMINI_API_KEY"},
+		{"anthropic", "GOOGLE_API_KEY", "ANTHROPIC_API_KEY"},
+	} {
+		project := &Project{Tenant: "local"}
+		_, err := project.ChooseProvider(test.provider, func(name string) string {
+			if slices.Contains(strings.Fields(test.variables), name) {
+				return "set"
+			}
+			return ""
+		})
+		if got := string(project.config()); err != nil || !strings.Contains(got, "credential: "+test.want) {
+			t.Errorf("%+v: %v\n%s", test, err, got)
 		}
 	}
 }

@@ -28,6 +28,8 @@ type Provider struct {
 	// Key is the environment variable with the API key, or "" if the provider needs none.
 	Key string
 
+	// otherKey is a variable that replaces Key if it is set and Key is not.
+	otherKey string
 	// api is "" if the URL selects the API.
 	api string
 	// url is the endpoint, unless the environment variable urlVariable has another.
@@ -64,6 +66,7 @@ var providers = []Provider{
 		Name:        "gemini",
 		Title:       "Gemini",
 		Key:         "GEMINI_API_KEY",
+		otherKey:    "GOOGLE_API_KEY",
 		url:         "https://generativelanguage.googleapis.com/v1beta/openai",
 		urlVariable: "GEMINI_BASE_URL",
 		model:       geminiModel,
@@ -126,6 +129,9 @@ func (p *Project) ChooseProvider(name string, getenv func(string) string) (reaso
 			p.Notes = append(p.Notes, fmt.Sprintf("%s looks like a model ID of %s; the IDs of %s look like %s", p.Model, owner.Title, named.Title, named.model))
 		}
 	}
+	if !isSet(p.Provider.Key, getenv) && isSet(p.Provider.otherKey, getenv) {
+		p.Provider.Key = p.Provider.otherKey
+	}
 	p.Model = cmp.Or(p.Model, p.Provider.model)
 	if p.Provider.Name == "ollama" {
 		p.Notes = append(p.Notes, "download the model with: ollama pull "+p.Model,
@@ -134,6 +140,9 @@ func (p *Project) ChooseProvider(name string, getenv func(string) string) (reaso
 	return reason, nil
 }
 
+// isSet reports whether an environment variable has a value. Its name may be "".
+func isSet(name string, getenv func(string) string) bool { return name != "" && getenv(name) != "" }
+
 func providerOfModel(model string) (Provider, bool) {
 	return findProvider(func(one Provider) bool { return one.models.MatchString(model) })
 }
@@ -141,12 +150,13 @@ func providerOfModel(model string) (Provider, bool) {
 // inferProvider chooses by the model ID, or by the environment if the ID is "".
 func inferProvider(model string, getenv func(string) string) (_ Provider, reason string) {
 	openAI := providers[0]
-	hasKey := func(one Provider) bool { return one.Key != "" && getenv(one.Key) != "" }
+	hasKey := func(one Provider) bool { return isSet(one.Key, getenv) }
+	hasOtherKey := func(one Provider) bool { return isSet(one.otherKey, getenv) }
 	// A gateway such as LiteLLM serves every vendor's models through OpenAI's API. A user who has set its URL means that
 	// gateway, unless they also have the key of the model's own vendor.
 	hasGateway := getenv(openAI.urlVariable) != ""
 	owner, isKnown := providerOfModel(model)
-	if isKnown && (hasKey(owner) || !hasGateway) {
+	if isKnown && (hasKey(owner) || hasOtherKey(owner) || !hasGateway) {
 		return owner, "because of the model's name"
 	}
 	if hasGateway {
@@ -159,6 +169,10 @@ func inferProvider(model string, getenv func(string) string) (_ Provider, reason
 	}
 	if withKey, found := findProvider(hasKey); found {
 		return withKey, "because " + withKey.Key + " is set"
+	}
+	// GOOGLE_API_KEY also serves Google's other products, so it is the weakest sign.
+	if withKey, found := findProvider(hasOtherKey); found {
+		return withKey, "because " + withKey.otherKey + " is set"
 	}
 	return openAI, "because no provider's API key is set"
 }
