@@ -36,6 +36,8 @@ type Call struct {
 	Error string
 	// Result is the complete recorded result, without any note from this package.
 	Result string
+	// Media identifies the result's images and files, for which Result has only placeholders.
+	Media string
 	// Harmless reports that the call cannot have changed anything at its server, because the tool is read-only or
 	// the call was not executed.
 	Harmless bool
@@ -69,7 +71,7 @@ func (c Call) failedInTransport() bool {
 
 // resultDigest is equal for calls with the same outcome and result.
 func (c Call) resultDigest() digest {
-	return digestOf(string(c.Outcome), string(c.Kind), c.Result)
+	return digestOf(string(c.Outcome), string(c.Kind), c.Result, c.Media)
 }
 
 // digest is a fixed-size key for text of any length.

@@ -2,6 +2,7 @@ package history
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
@@ -83,6 +84,10 @@ func (g *Guards) Observe(log *journal.State) {
 			Outcome:   guard.Outcome(finished.Outcome),
 			Result:    finished.Result,
 		}
+		// The notes of older Runs were not recorded, and must be derived as they were then.
+		if g.Ledger.Rules >= guard.CountCalls {
+			calls[i].Media = mediaOf(finished.Parts)
+		}
 		if finished.Error != nil {
 			calls[i].Kind = finished.Error.Kind
 			calls[i].Error = finished.Error.Message
@@ -114,6 +119,15 @@ func (g *Guards) Observe(log *journal.State) {
 		(*notes)[log.Calls[i].CallID] = note
 	}
 	g.Err = g.Ledger.Exhausted()
+}
+
+// mediaOf returns the digests of the images and files among parts, in order.
+func mediaOf(parts []model.Part) string {
+	var digests strings.Builder
+	for _, part := range parts {
+		digests.WriteString(part.Digest)
+	}
+	return digests.String()
 }
 
 // wasNotExecuted reports whether a server's call that failed in transport certainly did not run. A call that was sent and
