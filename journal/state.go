@@ -83,8 +83,9 @@ type State struct {
 	ChildCost  float64
 	// ChildChangedSeq is the sequence number of the latest [ChildChanged] record.
 	ChildChangedSeq int64
-	// Compaction is how Conversation is shortened for the model.
-	Compaction Compaction
+	// Compaction is how Conversation is shortened for the model. ShortenedLater is that of the latest [ModelCallFinished].
+	Compaction     Compaction
+	ShortenedLater JSON
 	// RejectedOutputs counts the responses that did not match the output schema, and
 	// OutputRejected reports whether the current one is among them.
 	RejectedOutputs int
@@ -362,6 +363,7 @@ func (s *State) addResponse(entry ModelCallFinished) string {
 	s.Cut = entry.Cut
 	s.Refusal = entry.Refusal
 	s.Empty = entry.Empty
+	s.ShortenedLater = entry.ShortenedLater
 	s.addWarnings(entry.Warnings)
 	s.addUsage(entry.Usage, entry.Cost)
 	s.Conversation = append(s.Conversation,

@@ -73,6 +73,19 @@ type ModelCallFinished struct {
 	UsageEstimated bool `json:"usage_estimated,omitempty"`
 	// OmittedTools lists the turn's tools that had to be left out of the request to this endpoint.
 	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
+	// Replaced describes the settings that the request had instead of the Spec's, because the endpoint rejects those.
+	Replaced ReplacedSettings `json:"replaced_settings,omitzero"`
+	// ShortenedLater is set if a content filter rejected the Run's first request. It replaces [Compaction.Shortened] in
+	// the Runs that follow this one, and leaves out this Run's input. A retry of this Run does not use it.
+	ShortenedLater JSON `json:"shortened_later,omitempty"`
+}
+
+// ReplacedSettings describes how a request's settings differ from the Spec's. The zero value changes nothing.
+type ReplacedSettings struct {
+	// MaxOutputTokens is the request's output limit, or 0 if that is the Spec's.
+	MaxOutputTokens int `json:"max_output_tokens,omitempty"`
+	// NoReasoningEffort reports that the request had no reasoning effort.
+	NoReasoningEffort bool `json:"no_reasoning_effort,omitempty"`
 }
 
 // RequestedCall is a call that the model requested. Its arguments are verbatim and may be invalid

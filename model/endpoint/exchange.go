@@ -185,6 +185,8 @@ func read(ctx context.Context, answer Answer, response *http.Response, body *tim
 		seen = true
 		over, failed := answer.Take(event.Data, onText)
 		switch {
+		case isNamedError(event):
+			return reportedFault(event.Data)
 		case failed != nil && failed.Passing && !isErrorEvent(event.Data):
 			body.shorten(usageTimeout)
 			return findErrorEvent(failed, events)
@@ -289,6 +291,24 @@ func isErrorEvent(data []byte) bool {
 	return event.Get("error").Type != gjson.Null || event.Get("type").Str == "error" || event.Get("object").Str == "error"
 }
 
+// isNamedError reports whether a stream event has the type "error" and some data. The data need not be in an API's
+// format: Alibaba sends only a code and a message.
+func isNamedError(event eventstream.Event) bool {
+	return event.Name == "error" && len(bytes.TrimSpace(event.Data)) > 0
+}
+
+// reportedFault returns the fault for the data of an error event.
+func reportedFault(data []byte) *Fault {
+	rejection := provider.ParseRejection(0, data)
+	return &Fault{
+		Predicate: "reported an error in its response",
+		Said:      rejection.Message,
+		Cause:     rejection,
+		Passing:   rejection.Retryable(),
+		After:     rejection.RetryAfter,
+	}
+}
+
 // findErrorEvent looks for the reason why a stream has failed. Some endpoints report a failure first and its reason
 // later: Azure sends response.failed, and then an error event with rate_limit_exceeded. If one of the next few events
 // is an error, findErrorEvent returns the fault for that one. Otherwise it returns failed.
@@ -301,15 +321,10 @@ func findErrorEvent(failed *Fault, events *eventstream.Reader) *Fault {
 		if err != nil {
 			break
 		}
-		if isErrorEvent(event.Data) {
-			rejection := provider.ParseRejection(0, event.Data)
-			return &Fault{
-				Predicate: "reported an error in its response",
-				Said:      rejection.Message,
-				Cause:     rejection,
-				Passing:   rejection.Retryable(),
-				After:     max(rejection.RetryAfter, failed.After),
-			}
+		if isNamedError(event) || isErrorEvent(event.Data) {
+			reported := reportedFault(event.Data)
+			reported.After = max(reported.After, failed.After)
+			return reported
 		}
 	}
 	return failed

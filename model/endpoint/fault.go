@@ -44,6 +44,8 @@ type Fault struct {
 	Passing bool
 	// After is the retry delay that the endpoint requested.
 	After time.Duration
+	// remedy tells the user which setting to change, or is "".
+	remedy string
 	// known is set if the cause is already a complete failure, such as a denial by the egress policy. [Fault.Failure]
 	// then returns it unchanged.
 	known failure.Failure
@@ -59,6 +61,9 @@ func (f *Fault) Failure(host, ending string) error {
 	message := "the model endpoint " + host + " " + f.Predicate + ending
 	if f.Said != "" {
 		message += ": " + f.Said
+	}
+	if f.remedy != "" {
+		message += "; " + f.remedy
 	}
 	cause := f.Cause
 	if f.outage() {
@@ -176,8 +181,21 @@ func statusFault(response *http.Response) *Fault {
 	}
 	if status == http.StatusNotFound && response.Request != nil { // base_url may be mistyped
 		failed.Predicate += " for " + secretname.Path(response.Request.URL)
+		if mayBeOllamaWithoutV1(response.Request.URL, rejection) {
+			failed.remedy = "if this is Ollama, base_url must end in /v1, as in http://127.0.0.1:11434/v1"
+		}
+	}
+	if rejection.NeedsWorkspace() {
+		failed.remedy = "name the workspace in the endpoint's configuration, as in headers: {anthropic-workspace-id: WORKSPACE_ID}"
 	}
 	return failed.withRetryAfter(response.Header)
+}
+
+// mayBeOllamaWithoutV1 reports whether a request that got status 404 lacked /v1 in its path, and either went to Ollama's
+// port or got Ollama's text for an unknown route.
+func mayBeOllamaWithoutV1(address *url.URL, rejection *provider.Rejection) bool {
+	looksLikeOllama := address.Port() == "11434" || rejection.Message == "404 page not found"
+	return looksLikeOllama && !strings.Contains(address.Path, "/v1/")
 }
 
 // withRetryAfter sets f.After from the response's Retry-After header, if f is transient, and returns f, which may be

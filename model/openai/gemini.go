@@ -20,24 +20,42 @@ var googleURL = regexp.MustCompile(`(/v1beta/openai|/endpoints/openapi)/?(\?|$)`
 // thinkingBudgets holds the number of thinking tokens that Google gives Gemini 2.5 for each reasoning effort.
 var thinkingBudgets = map[string]int{"minimal": 1024, "low": 1024, "medium": 8192, "high": 24_576}
 
+var (
+	// gemini4 matches the IDs of Gemini 4 and later. Their thinking levels are low, medium, high and xhigh.
+	gemini4 = regexp.MustCompile(`gemini-[4-9]`)
+	// gemini4Levels holds the nearest of those levels for each reasoning effort.
+	gemini4Levels = map[string]string{"minimal": "low", "low": "low", "medium": "medium", "high": "high", "xhigh": "xhigh", "max": "xhigh"}
+)
+
+// thinkingConfig returns the thinking_config that asks a Gemini model for its thoughts at a reasoning effort. It returns
+// false if the model has no equivalent of the effort.
+func thinkingConfig(modelID, effort string) (client.Object, bool) {
+	config := client.NewObject("include_thoughts", true)
+	budget, known := thinkingBudgets[effort]
+	switch {
+	case effort == "":
+		return config, true
+	case gemini4.MatchString(modelID):
+		level, known := gemini4Levels[effort]
+		return config.With("thinking_level", level), known
+	case strings.Contains(modelID, "gemini-2"):
+		return config.With("thinking_budget", budget), known
+	case effort == "minimal" && strings.Contains(modelID, "-pro"):
+		return config.With("thinking_level", "low"), true // its lowest level
+	default:
+		return config.With("thinking_level", effort), known
+	}
+}
+
 // encodeGoogleChat is like [encodeChat], but can ask for Gemini's thoughts. Google rejects a request that has both
 // reasoning_effort and a thinking_config, so the effort then moves into the latter.
 func encodeGoogleChat(r client.Request) (client.Object, func() client.Decoder, error) {
-	effort := r.ReasoningEffort
-	budget, knownEffort := thinkingBudgets[effort]
-	canMoveEffort := effort == "" || knownEffort
-	if !r.WantsSummaries() || !strings.Contains(r.Model, "gemini") || !canMoveEffort {
+	if !r.WantsSummaries() || !strings.Contains(r.Model, "gemini") {
 		return encodeChat(r)
 	}
-	config := client.NewObject("include_thoughts", true)
-	switch {
-	case effort == "":
-	case strings.Contains(r.Model, "gemini-2"):
-		config = config.With("thinking_budget", budget)
-	case effort == "minimal" && strings.Contains(r.Model, "-pro"):
-		config = config.With("thinking_level", "low") // its lowest level
-	default:
-		config = config.With("thinking_level", effort)
+	config, canMoveEffort := thinkingConfig(r.Model, r.ReasoningEffort)
+	if !canMoveEffort {
+		return encodeChat(r)
 	}
 	r.ReasoningEffort = ""
 	body, newDecoder, err := encodeChat(r)

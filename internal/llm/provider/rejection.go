@@ -75,6 +75,13 @@ func (r *Rejection) IsServerError() bool {
 	return r.Class == Transient && r.status == http.StatusInternalServerError && r.RetryAfter == 0 && !r.Matches(throttled)
 }
 
+// HasStatus reports whether the error has an HTTP status, which an error within a stream usually lacks.
+func (r *Rejection) HasStatus() bool { return r.status != 0 }
+
+// NeedsWorkspace reports whether the error says that the request must name an Anthropic workspace, as it must if its key
+// spans several.
+func (r *Rejection) NeedsWorkspace() bool { return r.Matches(noWorkspace) }
+
 // CountsBytes reports whether the limit that the request exceeds is on its bytes, not its tokens.
 func (r *Rejection) CountsBytes() bool { return r.status == http.StatusRequestEntityTooLarge }
 
@@ -90,6 +97,7 @@ var (
 		`exceeded_current_quota|credit balance is too low|credit_balance|spend(ing)?[_ ](limit|cap)|budget_exceeded|` +
 		`arrearage|credits are depleted|specified api usage limits`)
 	unauthorized = regexp.MustCompile(`authentication|unauthenticated|permission|invalid_api_key|access_?denied|account_deactivated`)
+	noWorkspace  = regexp.MustCompile(`anthropic-workspace-id (is required|header)`)
 	throttled    = regexp.MustCompile(`rate[_ ]?limit|throttl|overloaded|too_many_requests`)
 	malformed    = regexp.MustCompile(`tool_use_failed|output_parse_failed|json_validate_failed|malformed_function_call|error parsing tool call`)
 	invalid      = regexp.MustCompile(`invalid|not_?found|bad_?request|validation|unsupported|content_(filter|policy)|_policy|image_`)
@@ -136,7 +144,7 @@ func ParseRejection(status int, body []byte) *Rejection {
 		r.Message = strings.Join(doc.codes, " ")
 	}
 	switch status := doc.status; {
-	case status == http.StatusUnauthorized, status == http.StatusPaymentRequired, unpaid.MatchString(text):
+	case status == http.StatusUnauthorized, status == http.StatusPaymentRequired, unpaid.MatchString(text), r.NeedsWorkspace():
 		r.Class = Denied
 	case filtered.MatchString(text) && !TransientStatus(status) && !strings.Contains(text, "image"): // a placeholder can replace an image
 		r.Class = Refused

@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"cmp"
 	"encoding/json"
 	"testing"
 )
@@ -18,6 +19,22 @@ func TestUpgradeSchema_ConvertsOlderDrafts(t *testing.T) {
 		changed := UpgradeSchema(schema)
 		if got, _ := json.Marshal(schema); string(got) != test[1] || changed != (test[0] != test[1]) || UpgradeSchema(schema) {
 			t.Errorf("%s became %s (changed: %t)", test[0], got, changed)
+		}
+	}
+}
+
+func TestSimplifySchema_RemovesExtensionKeywords(t *testing.T) {
+	for schema, want := range map[string]string{
+		`{"x-id":1,"properties":{"a":{"type":"string","x-mcp-header":"A"}}}`:    `{"properties":{"a":{"type":"string"}}}`,
+		`{"anyOf":[{"enum":[1],"enumNames":["one"]}],"$defs":{"b":{"x-b":{}}}}`: `{"anyOf":[{"enum":[1]}],"$defs":{"b":{}}}`,
+		// These are names and values, not keywords.
+		`{"properties":{"x-api-key":{}},"required":["x-api-key"],"$defs":{"x-a":{}}}`:   "",
+		`{"const":{"x-a":1},"default":{"x-a":1},"examples":[{"x-a":1}],"enum":["x-a"]}`: "",
+		// A reference needs this one.
+		`{"properties":{"a":{"$ref":"#/components/A"}},"components":{"A":{"type":"string"}}}`: "",
+	} {
+		if got := string(SimplifySchema([]byte(schema))); got != cmp.Or(want, schema) {
+			t.Errorf("%s became %s", schema, got)
 		}
 	}
 }

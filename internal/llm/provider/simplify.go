@@ -3,22 +3,24 @@ package provider
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
 // SimplifySchema is for servers that convert a tool's schema into a grammar or into their own types, and fail on some
-// valid forms. It removes those: boolean subschemas, patterns, large bounds on a length, and references to the root or
-// to other documents. A pattern or a bound moves to the description, so that the model still knows it. For example,
-// {"maxLength": 65536} becomes {"description": "Must have at most 65536 characters."}.
+// valid forms. It removes those: boolean subschemas, patterns, large bounds on a length, references to the root or to
+// other documents, and extension keywords such as x-mcp-header. A pattern or a bound moves to the description, so that
+// the model still knows it. For example, {"maxLength": 65536} becomes {"description": "Must have at most 65536 characters."}.
 //
 // The result may accept more values, but calls are validated against the original. The remaining keys keep their
 // order, and a schema without those forms is returned unchanged.
 func SimplifySchema(schema json.RawMessage) json.RawMessage {
 	tree := rawjson.DecodeTree(schema)
 	root, _ := tree.Root.(map[string]any)
-	var s simplifier
+	s := simplifier{referenced: map[string]bool{}}
+	s.noteReferences(root)
 	s.visit(root)
 	if !s.changed {
 		return schema
@@ -37,7 +39,42 @@ var lengthBounds = []struct{ keyword, sentence string }{
 	{"maxItems", "Must have at most %s items."},
 }
 
-type simplifier struct{ changed bool }
+// otherKeywords holds the keywords of JSON Schema, from draft 4 on, that are in neither subschemas nor namedSubschemas.
+var otherKeywords = strings.Fields(`$schema $id id $ref $anchor $dynamicRef $dynamicAnchor $recursiveRef $recursiveAnchor
+	$vocabulary $comment type enum const multipleOf maximum exclusiveMaximum minimum exclusiveMinimum maxLength minLength pattern
+	maxItems minItems uniqueItems maxContains minContains additionalItems maxProperties minProperties required dependentRequired
+	dependencies format contentEncoding contentMediaType title description default deprecated readOnly writeOnly examples`)
+
+// isExtension reports whether no draft of JSON Schema defines a keyword. Validation ignores such a keyword.
+func isExtension(keyword string) bool {
+	return !subschemas[keyword] && !namedSubschemas[keyword] && !slices.Contains(otherKeywords, keyword)
+}
+
+type simplifier struct {
+	changed bool
+	// referenced holds the names in the paths of the schema's references. An extension keyword with such a name stays,
+	// because it may contain their targets, as for "#/components/schemas/Order".
+	referenced map[string]bool
+}
+
+// noteReferences adds the references at any depth of a JSON value to s.referenced.
+func (s *simplifier) noteReferences(value any) {
+	switch node := value.(type) {
+	case []any:
+		for _, item := range node {
+			s.noteReferences(item)
+		}
+	case map[string]any:
+		if reference, ok := node["$ref"].(string); ok {
+			for name := range strings.SplitSeq(reference, "/") {
+				s.referenced[name] = true
+			}
+		}
+		for _, member := range node {
+			s.noteReferences(member)
+		}
+	}
+}
 
 // visit rewrites a schema or a list of schemas in place, and returns its replacement.
 func (s *simplifier) visit(schema any) any {
@@ -70,6 +107,8 @@ func (s *simplifier) visitObject(node map[string]any) {
 	}
 	for keyword, child := range node {
 		switch {
+		case isExtension(keyword) && !s.referenced[keyword]:
+			s.remove(node, keyword)
 		case namedSubschemas[keyword]:
 			named, _ := child.(map[string]any)
 			for name, item := range named {

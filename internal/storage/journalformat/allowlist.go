@@ -84,6 +84,8 @@ func (a allowlist) format(value []byte) int {
 // A process that ignores "poll_at" and "reported" only wakes a parent later, or repeats a webhook.
 // A process that ignores "consent" only requests a login again.
 // A process that ignores "agent_client" still applies the labels that the client had when the Run was admitted.
+// A process that ignores "replaced_settings" only diagnoses a rejected setting again, and one that ignores
+// "shortened_later" sends a filtered message again.
 // "relayed" and "typed" matter only to trusted(x), which a process that ignores them cannot evaluate.
 // "output_order" and "tool_definitions" only choose among equal schemas, whose keys an older process sorts in any case.
 // A process that ignores "options_digest" accepts a repeated message with other options, as it always has.
@@ -100,7 +102,7 @@ var (
 			with("compaction", compactionFields).with("parent", parentFields).with("labels", labelFields).with("client_tools", clientToolFields)},
 		journal.TypeTurnStarted: {1, since(1, "turn offer").since(4, "memory").since(5, "notes").
 			with("memory", since(4, "memory version text labels").with("labels", labelFields))},
-		journal.TypeModelCallFinished: {1, since(1, "turn text tool_calls usage request_bytes duration_ms cut model").
+		journal.TypeModelCallFinished: {1, since(1, "turn text tool_calls usage request_bytes duration_ms cut model replaced_settings shortened_later").
 			since(2, "parts endpoint cost usage_estimated omitted_tools").since(3, "refusal empty warnings").since(6, "reasoning")},
 		journal.TypeToolCallStarted: {1, since(1, "call_id parent_call_id name server tool arguments class verdict rule").
 			since(3, "labels child").since(4, "atomic")},

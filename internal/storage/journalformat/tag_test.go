@@ -31,6 +31,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 		"": {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
 			journal.RunStarted{Input: `"parts"`},
+			journal.ModelCallFinished{Replaced: journal.ReplacedSettings{NoReasoningEffort: true}, ShortenedLater: `{"1":0}`},
 			journal.TurnStarted{}, journal.ModelCallFinished{Model: "m"}, journal.ToolCallStarted{Arguments: []byte(`{"parts":1}`)},
 			journal.ToolCallFinished{}, journal.Suspended{}, journal.Resumed{}, journal.CancelRequested{}, journal.RunContinued{}, journal.RunFinished{},
 		},

@@ -86,10 +86,14 @@ func History(from *journal.State) journal.HistoryJoined {
 	if len(from.Unread) > 0 {
 		history = slices.Concat(history, from.Unread)
 	}
+	compaction := from.Compaction
+	if from.ShortenedLater != "" {
+		compaction.Shortened = from.ShortenedLater
+	}
 	return journal.HistoryJoined{
 		From:            from.RunID,
 		History:         history,
-		Compaction:      from.Compaction,
+		Compaction:      compaction,
 		Labels:          from.Labels,
 		Skills:          from.Skills,
 		Files:           from.Files,

@@ -170,6 +170,18 @@ func (h History) OmitUnanswered(latest bool) journal.Compaction {
 	return h.withLimits(results)
 }
 
+// OmitInput returns a compaction that replaces the current Run's input with a placeholder, and likewise the user's
+// messages after it. It keeps those to which a model has responded, as it may have before the Run was retried.
+func (h History) OmitInput() journal.Compaction {
+	inputs := map[int]int{}
+	for i := max(h.InputAt, h.unansweredFrom()); i < len(h.Messages); i++ {
+		if isTask(h.Messages[i]) {
+			inputs[i] = 0
+		}
+	}
+	return h.withLimits(inputs)
+}
+
 // Reduce returns a compaction that shrinks the history to about target bytes. If a few large user messages make up most
 // of the history, it truncates those first, and calls [History.Compact] only if that is not enough. The list of omitted
 // writes (see writes.go) does not count toward target, so that it cannot displace the latest tool results.

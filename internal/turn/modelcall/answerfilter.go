@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -21,8 +22,13 @@ type reasoningRules struct {
 	// opened means that the model's chat template is assumed to put the opening tag into the prompt, so the response
 	// starts with reasoning and has only the closing tag; see [opensReasoning].
 	opened bool
-	// disabled means that no text counts as reasoning, because the endpoint has the setting inline_reasoning: false.
-	disabled bool
+	// client is what the model client has reported about the endpoint and the response.
+	client provider.Report
+}
+
+// allowsUnopened reports whether the endpoint may return reasoning that has only a closing tag.
+func (r *reasoningRules) allowsUnopened() bool {
+	return !r.client.Verbatim && !r.client.SeparatesReasoning
 }
 
 // mentions reports whether the instructions, or one of the user's messages, contain all of the given strings. A tool's
@@ -47,11 +53,14 @@ func (r *reasoningRules) mentions(all ...string) bool {
 // answer returns the text of a complete response without the reasoning at its start. The result is a suffix of that text.
 func (r *reasoningRules) answer(response *model.Response) string {
 	text := response.Text
-	if r.disabled || !strings.ContainsAny(text, "<[◁") {
+	if r.client.Verbatim || !strings.ContainsAny(text, "<[◁") {
 		return text
 	}
 	f := answerFilter{rules: r}
 	f.add(text)
+	if _, answer, found := f.splitAtLoneClosing(); found {
+		return answer
+	}
 	switch {
 	case f.state == inReasoning && response.Cut != "" && !strings.Contains(text[f.start:], f.marker.closing):
 		return "" // the response was truncated before its answer started
@@ -59,6 +68,8 @@ func (r *reasoningRules) answer(response *model.Response) string {
 		return f.rest()
 	case f.state == inReasoning:
 		return text // the tag was never closed, so the answer may be inside it
+	case !r.allowsUnopened():
+		return text
 	}
 	return r.afterUnopened(response)
 }
@@ -96,8 +107,7 @@ func (r *reasoningRules) afterUnopened(response *model.Response) string {
 // inside HTML code or an indented code block, or if the instructions or the user mention the tag.
 func (r *reasoningRules) endsUnopened(before, tag string) bool {
 	opening := "<" + strings.Trim(tag, "</>")
-	inHTMLCode := strings.Count(before, "<pre")+strings.Count(before, "<code") > strings.Count(before, "</pre>")+strings.Count(before, "</code>")
-	return !strings.Contains(before, opening) && !inHTMLCode && !isIndented(before) && !r.mentions(tag)
+	return !strings.Contains(before, opening) && !endsInUnfencedCode(before) && !r.mentions(tag)
 }
 
 // filterState is the part of a response that an [answerFilter] has reached.
@@ -196,7 +206,7 @@ func (f *answerFilter) decide() {
 	held, rest := f.held.String(), f.rest()
 	offset := len(held) - len(rest)
 	m, length := leadingMarker(rest)
-	opens := length > 0 && !f.rules.disabled && !isIndented(held[:offset])
+	opens := length > 0 && !f.rules.client.Verbatim && !isIndented(held[:offset])
 	switch {
 	case opens && !f.rules.mentions(m.opening, m.closing):
 		f.state = inReasoning
@@ -213,7 +223,7 @@ func (f *answerFilter) decide() {
 		f.state = withholding
 	case rest == "", len(rest) < maxMarker && partialMarker.MatchString(rest):
 		// The text is empty or may be the start of a marker, so wait for the next delta.
-	case f.start == 0 && f.rules.opened && !f.rules.disabled:
+	case f.start == 0 && f.rules.opened && f.rules.allowsUnopened():
 		f.state = inUnopened
 	default:
 		f.state = inAnswer
@@ -242,6 +252,25 @@ func (f *answerFilter) findClosing() {
 			return
 		}
 	}
+}
+
+// splitAtLoneClosing is for a complete response that starts with a marker, but has no closing marker outside code. A
+// stray backtick or an unclosed fence in the reasoning has that effect, because all that follows looks like code. The
+// reasoning then ends at the first closing marker that stands alone on its line. found is false for any other response.
+func (f *answerFilter) splitAtLoneClosing() (reasoning, answer string, found bool) {
+	if f.state != inReasoning || f.start > 0 {
+		return "", "", false
+	}
+	text := f.rest()
+	_, start := leadingMarker(text)
+	end := 0
+	for line := range strings.Lines(text) {
+		if end >= start && strings.Trim(line, whiteSpace) == f.marker.closing {
+			return text[start:end], strings.TrimLeft(text[end+len(line):], whiteSpace), true
+		}
+		end += len(line)
+	}
+	return "", "", false
 }
 
 // findUnopenedClosing is like findClosing for reasoning whose opening tag was in the prompt. If

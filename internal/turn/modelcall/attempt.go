@@ -37,6 +37,10 @@ type attempt struct {
 	unshown bool
 	// diagnosed reports that a [diagnosis] has already run in this step. A step has at most one.
 	diagnosed bool
+	// responded reports that a model has responded in this step, so no content filter has blocked the messages as such.
+	responded bool
+	// replaced holds the settings of the current model's requests that replace the Spec's; see rejectedsettings.go.
+	replaced journal.ReplacedSettings
 	// compacted holds a ContextCompacted entry to record before the response. It is set if the model responded only to
 	// a shorter history, and later turns must use that history too.
 	compacted []journal.Entry
@@ -57,16 +61,23 @@ var errEmpty = errors.New("the model's response was empty")
 // tryModel sends the step's request to the current model, and returns the entry of its response or of a compaction.
 //
 // An empty response is often an accident, so the same request is sent once more. A second empty response may be how the
-// server reports a problem with the request, so it starts a [diagnosis].
+// server reports a problem with the request, so it starts a [diagnosis], unless the model chose to say nothing.
 func (a *attempt) tryModel(ctx context.Context) (journal.Entry, error) {
 	entry, err := a.try(ctx)
 	if errors.Is(err, errEmpty) && !a.diagnosed {
 		entry, err = a.try(ctx)
 	}
-	if errors.Is(err, errEmpty) && !a.diagnosed {
+	if errors.Is(err, errEmpty) && !a.diagnosed && !a.choseSilence() {
 		entry, err = a.diagnose(ctx, err)
 	}
 	return a.acceptEmpty(entry, err)
+}
+
+// choseSilence reports whether the latest response, which is empty, ended the model's turn right after a tool's result.
+// Claude often does that when it considers the task done, so it is no sign of a problem with the request.
+func (a *attempt) choseSilence() bool {
+	messages := a.request.Messages
+	return a.rules.client.EndedTurn && len(messages) > 0 && messages[len(messages)-1].Role == model.RoleTool
 }
 
 // acceptEmpty turns [errEmpty] into a success: it returns the entry of the empty response in a.empty, with err as a
@@ -138,6 +149,12 @@ func (a *attempt) record() journal.Entry {
 	finished := a.step.Record(a.request, a.response)
 	finished.Reasoning = a.reasoning.String()
 	finished.Empty = isEmpty(&a.response)
+	finished.Replaced = a.replaced
+	// A content filter has blocked the Run's first request, so it objects to the user's new message. It would block every
+	// later request of the conversation that has this message, too.
+	if a.rules.client.Blocked && a.step.Turn == 1 && !a.responded && !a.diagnosed {
+		finished.ShortenedLater = a.step.History.OmitInput().Shortened
+	}
 	finished.DurationMS = a.Now().Sub(a.started).Milliseconds()
 	if finished.Refusal != "" && finished.Cut == "" && a.step.Spec.OutputSchema != "" {
 		finished.Cut = "the model refused to produce the output" // asking for a repair would not help
@@ -166,7 +183,7 @@ func (a *attempt) stream(ctx context.Context) (err error) {
 	if a.step.Spec.ShowReasoning && !a.diagnosed {
 		a.request.OnReasoning = a.showReasoning
 	}
-	a.response, err = a.Port.Generate(provider.WatchVerbatim(ctx, &a.rules.disabled), a.request, a.deliver)
+	a.response, err = a.Port.Generate(provider.WithReport(ctx, &a.rules.client), a.request, a.deliver)
 	a.request.OnReset = nil
 	a.request.OnReasoning = nil
 	if err != nil && ctx.Err() == nil {
@@ -174,6 +191,7 @@ func (a *attempt) stream(ctx context.Context) (err error) {
 	}
 	a.discard(a.request.Endpoint, a.request.Model, a.response.ExtraUsage)
 	if err == nil {
+		a.responded = a.responded || !a.rules.client.Blocked
 		separateReasoning(&a.response, a.answer(), a.request.Model)
 		a.reconcile()
 	}
@@ -184,6 +202,12 @@ func (a *attempt) stream(ctx context.Context) (err error) {
 // "Let me see.\n</think>\nYes.", and streamed reasoning can turn out to be the answer, if its tag is never closed. In both
 // cases reconcile discards the deltas. If OnText is then left without the answer, record delivers it.
 func (a *attempt) reconcile() {
+	if reasoning, _, found := a.filter.splitAtLoneClosing(); found && a.step.Spec.ShowReasoning {
+		a.resetText() // the closing marker and the answer were streamed as reasoning too
+		a.showReasoning(reasoning)
+		a.unshown = true
+		return
+	}
 	textWasReasoning := a.shown > len(a.response.Text)
 	reasoningWasAnswer := a.filter.isOpen() && a.response.Text != ""
 	withheld := a.filter.withholds()

@@ -154,6 +154,8 @@ func (a *attempt) recover(ctx context.Context, candidates []spec.Fallback, errs 
 // selectModel makes candidates[i] the current model. It builds a.request for that model, and clears a.response.
 func (a *attempt) selectModel(candidates []spec.Fallback, i int) {
 	a.request = a.step.request(candidates[i])
+	a.replaced = a.step.Meter.rejected.remembered(candidates[i])
+	ReplaceSettings(&a.request, a.replaced)
 	a.response = model.Response{}
 	a.started = a.Now()
 	if candidates[i].Endpoint != candidates[0].Endpoint {

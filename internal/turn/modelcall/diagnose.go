@@ -47,6 +47,8 @@ type diagnosis struct {
 	// settingsWork reports that a probe has succeeded with the output limit and reasoning effort of the failed request,
 	// so those are not the cause by themselves.
 	settingsWork bool
+	// settingsRejected reports that the endpoint explicitly rejected that probe.
+	settingsRejected bool
 	// rejectedTwice reports that the endpoint explicitly rejected the full request both before and after a successful
 	// probe. The request itself is then very likely the cause.
 	rejectedTwice bool
@@ -75,6 +77,7 @@ func (a *attempt) diagnose(ctx context.Context, cause error) (journal.Entry, err
 
 	err := d.probe(ctx, d.fullSettings())
 	d.settingsWork = err == nil
+	d.settingsRejected = symptomOf(err) == rejected
 	if lowest := d.withoutThinking(d.withLowerLimit(d.fullSettings())); mayBeAvoidable(err) && lowest != d.fullSettings() {
 		err = d.probe(ctx, lowest)
 	}

@@ -58,6 +58,14 @@ func isIndented(text string) bool {
 	return strings.HasPrefix(line, "    ") || strings.HasPrefix(strings.TrimLeft(line, " "), "\t")
 }
 
+// endsInUnfencedCode reports whether a text ends in one of the kinds of code that a [codeTracker] does not follow: an
+// indented block, or the HTML element pre or code.
+func endsInUnfencedCode(text string) bool {
+	opened := strings.Count(text, "<pre") + strings.Count(text, "<code")
+	closed := strings.Count(text, "</pre>") + strings.Count(text, "</code>")
+	return opened > closed || isIndented(text)
+}
+
 // minFence is the number of backticks or tildes that open a fenced code block.
 const minFence = 3
 

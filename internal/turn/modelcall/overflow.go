@@ -25,6 +25,8 @@ type Meter struct {
 	compacted bool
 	// plainRetries is how many more retries of the current turn treat status 500 as an outage without a [diagnosis].
 	plainRetries int
+	// rejected holds the settings that the Run's models have rejected.
+	rejected rejectedSettings
 }
 
 // Observe updates the meter with an entry. The entry must already have been applied to state.
@@ -39,7 +41,7 @@ func (m *Meter) Observe(entry journal.Entry, state *journal.State) {
 		}
 	case journal.ModelCallFinished:
 		entry.Usage.Output = nil
-		*m = Meter{tokens: entry.Usage.Tokens(), messages: len(state.Conversation) - 1}
+		*m = Meter{tokens: entry.Usage.Tokens(), messages: len(state.Conversation) - 1, rejected: m.rejected.after(entry)}
 	}
 }
 

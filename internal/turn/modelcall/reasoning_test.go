@@ -17,16 +17,14 @@ import (
 // deltaModel streams a fixed response in the given deltas.
 type deltaModel struct {
 	deltas []string
-	// cut and calls are those of the response. verbatim imitates inline_reasoning: false.
-	cut      string
-	calls    []model.ToolCall
-	verbatim bool
+	// cut and calls are those of the response. verbatim imitates inline_reasoning: false, and separates a vendor's own API.
+	cut                 string
+	calls               []model.ToolCall
+	verbatim, separates bool
 }
 
 func (m deltaModel) Generate(ctx context.Context, _ model.Request, onText func(string)) (model.Response, error) {
-	if m.verbatim {
-		provider.MarkVerbatim(ctx)
-	}
+	*provider.ReportFrom(ctx) = provider.Report{Verbatim: m.verbatim, SeparatesReasoning: m.separates}
 	for _, delta := range m.deltas {
 		onText(delta)
 	}
@@ -132,6 +130,14 @@ func TestDo_SeparatesReasoningFromAnswer(t *testing.T) {
 		{text: "```\na\n```\n</think>\nYes.", answer: "Yes.", retracted: true},
 		{text: "Secret.\n</think>\n\n", model: call, retracted: true},
 		{text: "Secret `</think>` <a.</think>Yes.", answer: "Yes.", earlier: "A.\n</think>\n"},
+		{text: "<think>A.</think>Yes.", answer: "Yes.", model: deltaModel{separates: true}},
+
+		// Malformed Markdown in the reasoning makes the closing tag look like code.
+		{text: "<think>A ` b.\n</think>\n\nYes.", answer: "Yes."},
+		{text: "<think>\n```go\na\n </think>\r\nYes.", answer: "Yes."},
+		{text: "<think>~~~\na </think>\n</think>\nA\n</think>", answer: "A\n</think>"},
+		{text: "[THINK]`\n[/THINK]", model: call},
+		{text: "<think>`\n</think>\nYes, and", answer: "Yes, and", model: deltaModel{cut: provider.CutLength}},
 
 		// Only a request for both tags of the same marker keeps them.
 		{text: "<think>A.</think>Yes.", answer: "Yes.", instructions: "Never show <think> to the user."},
@@ -202,6 +208,10 @@ func TestDo_KeepsTextThatOnlyLooksLikeReasoning(t *testing.T) {
 		{text: "[THINK] is a token."},
 		{text: "<think>Let me see.", model: deltaModel{calls: []model.ToolCall{{ID: "a", Name: "lookup", Arguments: "{}"}}}},
 		{text: "<think>```\n</think>Yes, and", model: deltaModel{cut: provider.CutLength}},
+		{text: "<think>A ` b.</think>\nYes."},
+		{text: "<think>A ` b.\n</think> Yes."},
+		{text: "So <think>`\n</think>\nYes."},
+		{text: "<think>`\n</think>\nYes.", instructions: "Use <think></think>."},
 		{text: "Yes.", earlier: unopened},
 		{text: "It writes <think>a</think> first.", earlier: unopened},
 
@@ -212,6 +222,10 @@ func TestDo_KeepsTextThatOnlyLooksLikeReasoning(t *testing.T) {
 		{text: unopened + "Yes.", message: "Put </think> between two paragraphs.", earlier: unopened},
 		{text: "<think>A.</think>[1]", instructions: "Use <think></think>.", schema: object},
 		{text: "<think>A.</think>```\n{}\n```", instructions: "Use <think></think>.", schema: object},
+
+		// The host sends reasoning separately.
+		{text: unopened + "Yes.", model: deltaModel{separates: true}},
+		{text: unopened + "Yes.", model: deltaModel{separates: true}, earlier: unopened},
 
 		// The endpoint has inline_reasoning: false.
 		{text: tagged, model: deltaModel{verbatim: true}},

@@ -50,7 +50,11 @@ func TestShowReasoning_StreamsInlineReasoningWithoutMarkers(t *testing.T) {
 			{text: "<think>Très € cher.</think>", model: deltaModel{calls: []model.ToolCall{{ID: "c", Name: "read"}}}},
 		},
 		"Use `</think>`.": {{text: "<think>Use `</think>`.</think>No.", answer: "No."}},
-		"It is":           {{text: "<think>It is late, a", model: deltaModel{cut: provider.CutLength}}},
+		"A ` b.": {
+			{text: "<think>A ` b.\n</think>\nIt is too late.", answer: "It is too late."},
+			{text: "<think>A ` b.\n</think>\n", model: deltaModel{calls: []model.ToolCall{{ID: "c", Name: "read"}}}},
+		},
+		"It is": {{text: "<think>It is late, a", model: deltaModel{cut: provider.CutLength}}},
 		"": {
 			{text: "<think>It is too late.", answer: "<think>It is too late."},
 			{text: "It is too late.", answer: "It is too late.", earlier: "Hm.</think>"},

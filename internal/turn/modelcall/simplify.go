@@ -237,6 +237,7 @@ func (s *simplification) accept() journal.Entry {
 	case s.settings == s.withoutEarlierReasoning(s.fullSettings()):
 		markReasoningRejected(&s.response)
 	}
+	s.noteRejectedSettings()
 	return s.record()
 }
 

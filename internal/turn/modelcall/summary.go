@@ -41,7 +41,7 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 		chunk := truncate.Bytes(transcript, s.chunk)
 		request := s.request(truncate.Bytes(summary, limit), chunk, limit)
 		var rules reasoningRules
-		response, err := s.port.Generate(provider.WatchVerbatim(ctx, &rules.disabled), request, func(string) {})
+		response, err := s.port.Generate(provider.WithReport(ctx, &rules.client), request, func(string) {})
 		if _, overflow := errors.AsType[*model.ContextOverflow](err); overflow {
 			s.chunk /= 2
 			if s.chunk < len(summaryInstructions)/2 {

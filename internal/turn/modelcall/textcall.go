@@ -54,23 +54,33 @@ func (a *attempt) wroteCallAsText() bool {
 	if len(tools) == 0 && !slices.ContainsFunc(a.request.Messages, func(m model.Message) bool { return len(m.ToolCalls) > 0 }) {
 		return false
 	}
-	text := strings.TrimSpace(response.Text)
-	return isMarkedCall(text, tools) || (a.step.Spec.OutputSchema == "" && isBareCall(text, tools))
+	return isMarkedCall(response.Text, tools) || (a.step.Spec.OutputSchema == "" && isBareCall(strings.TrimSpace(response.Text), tools))
 }
 
 // isMarkedCall reports whether text starts or ends with a call in a chat template's markup, such as
-// <tool_call>…</tool_call>. A model may also be explaining that markup to the user. A call after other text therefore
-// counts only if it names one of tools and is outside a code block.
+// <tool_call>…</tool_call>. A model may also be explaining that markup to the user. Markup therefore counts only outside
+// code, as for reasoning, and a call after other text only if it names one of tools.
 func isMarkedCall(text string, tools []model.Tool) bool {
-	if leadingCall.MatchString(text) {
-		return true
+	text = strings.TrimRight(text, whiteSpace)
+	if rest := strings.TrimLeft(text, whiteSpace); leadingCall.MatchString(rest) {
+		return !isIndented(text[:len(text)-len(rest)])
 	}
 	if text == "" || !strings.ContainsAny(text[len(text)-1:], ">]}`") {
 		return false
 	}
-	at := laterCall.FindStringIndex(text)
-	return at != nil && strings.Count(text[:at[0]], "```")%2 == 0 &&
-		slices.ContainsFunc(tools, func(tool model.Tool) bool { return strings.Contains(text[at[0]:], tool.Name) })
+	var code codeTracker
+	scanned := 0
+	for _, at := range laterCall.FindAllStringSubmatchIndex(text, -1) {
+		start := at[4] // of the second group, the markup
+		code.advance(text[scanned:start])
+		scanned = start
+		if code.inCode() {
+			continue
+		}
+		namesTool := slices.ContainsFunc(tools, func(tool model.Tool) bool { return strings.Contains(text[start:], tool.Name) })
+		return namesTool && !endsInUnfencedCode(text[:start])
+	}
+	return false
 }
 
 // isBareCall reports whether text is nothing but a call of one of tools without a known marker, such as

@@ -214,6 +214,9 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 		out.Missing = append(out.Missing, "The response is to a simpler request, which the Run's warnings describe. Its settings and history may have been reduced.")
 	}
 	request := modelcall.NewStep(&r.spec, &r.log, &r.guards, servers, tools).Preview(candidate)
+	if response != nil {
+		modelcall.ReplaceSettings(&request, response.Replaced)
+	}
 	out.Endpoint = cmp.Or(request.Endpoint, "default")
 	out.Model = request.Model
 	out.Instructions = request.System

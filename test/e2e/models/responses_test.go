@@ -38,6 +38,9 @@ func TestRun_RepeatsRequestAfterEmptyResponse(t *testing.T) {
 			if second == "" && d.reasons {
 				requests = 9 // the probe gets reasoning, so the full request and four simpler ones follow
 			}
+			if d.api == "anthropic" {
+				requests = 3 // Claude often ends its turn silently after a tool's result
+			}
 			rt := newModelRuntime(t, psych.Options{Model: d.model(mock), Tools: lookupTool(func() string { return "found" })})
 			result, err := run(t, rt, modelAcme, "{name: a, tools: [lookup], model: {model: m}}", "hi")
 			if err != nil || result.Text != second || result.Empty != (second == "") || len(accepted(mock)) != requests || len(result.Warnings) != warnings || result.Usage.Tokens() < 20 {

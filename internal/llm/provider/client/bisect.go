@@ -39,62 +39,94 @@ var (
 type toolBisection struct {
 	*session
 	plan plan
-	// found is set once the search has found a tool that the endpoint rejects.
-	found bool
 	// err is the first error other than a rejection, such as an outage. Once it is set, no more requests are sent.
 	err error
 }
 
-// omitRejectedTools searches for the tools that caused a rejection, and excludes them from the tenant's later
-// requests. It reports whether it found any. It fails if an outage or ctx interrupts the search.
-func (s *session) omitRejectedTools(ctx context.Context, rejected *encoded, rejection *provider.Rejection) (bool, error) {
+func (s *session) newBisection(rejected *encoded) *toolBisection {
+	b := &toolBisection{session: s, plan: rejected.plan}
+	b.plan.quirks |= NoThinking | NoEffort | noCache
+	return b
+}
+
+// findSuspects searches for the tools that may have caused a rejection, and adds them to s.suspects. It fails if an
+// outage or ctx interrupts the search.
+func (s *session) findSuspects(ctx context.Context, rejected *encoded, rejection *provider.Rejection) error {
 	blamesSomethingElse := rejection.Matches(otherWording) && !rejection.Matches(definitionWording)
 	if len(rejected.request.Tools) == 0 || !rejection.IsBadRequest() || blamesSomethingElse {
-		return false, nil
+		return nil
 	}
 	// When a request keeps failing, its Run sends further test requests and simpler requests with the same tools. If a
 	// search of these tools has already found nothing, do not repeat it for each of those requests.
 	searched := key{}.with("searched", s.request.Tenant, s.request.Model, fmt.Sprint(hashTools(rejected.request.Tools)))
 	isRecovery := provider.PurposeFrom(ctx) == provider.Probe || provider.PurposeFrom(ctx) == provider.AfterProbe
 	if isRecovery && s.fixes.get(searched).reason != "" {
-		return false, nil
+		return nil
 	}
-	b := toolBisection{session: s, plan: rejected.plan}
-	b.plan.quirks |= NoThinking | NoEffort | noCache
+	b := s.newBisection(rejected)
 	// A model without tool calling rejects every tool, and the search would omit them all. The request must fail instead,
 	// so search only if the endpoint accepts a trivial tool.
 	if b.probe(ctx, []model.Tool{plainTool}) == nil {
 		b.search(ctx, rejected.request.Tools)
 	}
-	if _, outage := errors.AsType[*model.Unavailable](b.err); outage || ctx.Err() != nil {
-		return false, b.err
+	if err := b.interruption(ctx); err != nil {
+		return err
 	}
-	if !b.found {
+	if len(s.suspects) == 0 {
 		s.fixes.put(searched, learnedFixes{reason: "no tool is the cause"})
 	}
-	return b.found, nil
+	return nil
 }
 
-// search tests the given tools, to find each one that the endpoint rejects even when a request has no other tool. It
-// records those tools in the fixCache, so that later requests omit them.
+// omitSuspects is called after the full request has been rejected a second time. It checks that the endpoint still
+// works, and then tests each of s.suspects once more. It excludes those that are rejected again from the tenant's later
+// requests, and reports whether there were any. It fails if an outage or ctx interrupts the tests.
+func (s *session) omitSuspects(ctx context.Context, rejected *encoded) (omitted bool, err error) {
+	suspects := s.suspects
+	s.suspects = nil
+	b := s.newBisection(rejected)
+	if b.probe(ctx, []model.Tool{plainTool}) != nil {
+		return false, nil
+	}
+	for _, tool := range suspects {
+		if rejection := b.probe(ctx, []model.Tool{tool}); rejection != nil {
+			omitted = true
+			s.fixes.put(s.toolKey(tool), learnedFixes{reason: omissionReason(rejection)})
+			s.warn("model endpoint rejected a tool; omitting it", zap.String("tool", tool.Name))
+		}
+	}
+	if err := b.interruption(ctx); err != nil {
+		return false, err
+	}
+	return omitted, nil
+}
+
+// interruption returns b.err if it is an outage or ctx is done, and otherwise nil.
+func (b *toolBisection) interruption(ctx context.Context) error {
+	if _, outage := errors.AsType[*model.Unavailable](b.err); outage || ctx.Err() != nil {
+		return b.err
+	}
+	return nil
+}
+
+// search tests the given tools, and adds to b.suspects each one that the endpoint rejects even when a request has no
+// other tool. It stops once it has used up maxProbes.
 func (b *toolBisection) search(ctx context.Context, tools []model.Tool) {
-	switch rejection := b.probe(ctx, tools); {
-	case rejection == nil:
+	b.probes++
+	switch {
+	case b.probes > maxProbes, b.probe(ctx, tools) == nil:
 	case len(tools) > 1:
 		b.search(ctx, tools[:len(tools)/2])
 		b.search(ctx, tools[len(tools)/2:])
 	default:
-		b.found = true
-		b.fixes.put(b.toolKey(tools[0]), learnedFixes{reason: omissionReason(rejection)})
-		b.warn("model endpoint rejected a tool; omitting it", zap.String("tool", tools[0].Name))
+		b.suspects = append(b.suspects, tools[0])
 	}
 }
 
 // probe sends a short request that offers the given tools, and returns the endpoint's rejection. It returns nil if the
-// request was accepted, if it failed for another reason (see b.err), or if the search has used up maxProbes.
+// request was accepted, or if it failed for another reason (see b.err).
 func (b *toolBisection) probe(ctx context.Context, tools []model.Tool) *provider.Rejection {
-	b.probes++
-	if b.err != nil || b.probes > maxProbes {
+	if b.err != nil {
 		return nil //nolint:nilerr // the caller reads b.err
 	}
 	probe := b.shortSession(tools)

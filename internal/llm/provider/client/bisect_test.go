@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -37,6 +39,8 @@ func TestGenerate_SimplifiesRejectedSchemas(t *testing.T) {
 				`"x":{"type":"string","minLength":1,"description":"Must have at most 65536 characters."}`},
 			{`{"maxItems":50,"items":{"properties":{"maxItems":{"const":{"maxLength":99}}}}}`, `"maxItems":50`, "Bad request",
 				`{"items":{"properties":{"maxItems":{"const":{"maxLength":99}}}},"description":"Must have at most 50 items."}`},
+			{`{"type":"string","x-mcp-header":"X"}`, "x-mcp", `Unknown name "x-mcp-header" at 'tools[0].function_declarations[3].parameters'`, `"x":{"type":"string"}`},
+			{`{"type":"string","x-mcp-header":"X"}`, "x-mcp", "Bad request", `"x":{"type":"string"}`},
 			{`{"pattern":"^https://"}`, `"pattern"`, "Pattern must start with '^' and end with '$'", `regular expression ^https://"`},
 		} {
 			s := serve(t, api, rejects(c.trigger, c.message))
@@ -60,7 +64,7 @@ func TestGenerate_FindsUnnamedToolsByHalving(t *testing.T) {
 				!strings.Contains(got[0].Reason, message) {
 				t.Fatalf("%s: shown %q, omitted %v, error %v", api, shown, got, err)
 			}
-			if bodies := s.received(); len(bodies) > 24 || !strings.Contains(bodies[len(bodies)-1], "b25l") {
+			if bodies := s.received(); len(bodies) > 28 || !strings.Contains(bodies[len(bodies)-1], "b25l") {
 				t.Errorf("%s: %d requests, ending with %s", api, len(bodies), bodies[len(bodies)-1])
 			}
 			_, body := s.generate(t, request, 1)
@@ -92,5 +96,37 @@ func TestGenerate_ReportsUsageAndOutageOfProbes(t *testing.T) {
 	response, err := s.Generate(t.Context(), withTools(""), nil)
 	if _, ok := errors.AsType[*model.Unavailable](err); !ok || response.ExtraUsage.Tokens() != 46 {
 		t.Errorf("%d extra tokens, error %v", response.ExtraUsage.Tokens(), err)
+	}
+}
+
+// The endpoint's first responses have the given statuses by chance. The requests are, in order: the full one, a trivial
+// tool, the suspect, and then those three again.
+func TestGenerate_OmitsToolOnlyAfterSecondRejections(t *testing.T) {
+	for statuses, isOmitted := range map[string]bool{
+		"400 200 400":             false,
+		"400 200 400 400":         false,
+		"400 200 400 400 400 400": false,
+		"400 200 400 400 200 503": false,
+		"400 200 400 400 200 400": true,
+	} {
+		for _, purpose := range []provider.Purpose{provider.Direct, provider.FirstTry, provider.AfterProbe} {
+			next := strings.Fields(statuses)
+			s := serve(t, chat, func(w http.ResponseWriter, _ *http.Request, _ string) bool {
+				if len(next) == 0 {
+					return false
+				}
+				status, _ := strconv.Atoi(next[0])
+				next = next[1:]
+				w.WriteHeader(status)
+				return status != http.StatusOK
+			})
+			request := conversation()
+			request.Tools = []model.Tool{{Name: "f"}}
+			_, _ = s.Generate(provider.WithPurpose(t.Context(), purpose), request, nil)
+			next = nil
+			if later, _ := s.generate(t, request, 1); (later.OmittedTools != nil) != isOmitted {
+				t.Errorf("%s, purpose %d: a later request omits %v", statuses, purpose, later.OmittedTools)
+			}
+		}
 	}
 }

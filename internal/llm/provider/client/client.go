@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -62,6 +63,8 @@ type Decoder interface {
 	// Paused reports whether the endpoint has interrupted the response, and will continue it in another request. Embed
 	// [Ending] to implement it.
 	Paused() bool
+	// EndedTurn reports whether the finish reason was end_turn. Embed [Ending] to implement it.
+	EndedTurn() bool
 	// MayPause reports whether a long silence is normal at this point of the response. That is the case while the model
 	// reasons, and while the server holds back a tool call until its arguments are complete.
 	MayPause() bool
@@ -100,7 +103,13 @@ type Client struct {
 	// verbatim is set if the endpoint is configured with inline_reasoning: false. A Run then leaves tags such as
 	// <think> in the text of a response.
 	verbatim bool
+	// separatesReasoning is set if the endpoint is at one of [vendorHost] and is not configured with inline_reasoning.
+	separatesReasoning bool
 }
+
+// vendorHost matches the URLs of Anthropic's and OpenAI's own APIs, including the regional ones. They serve only their
+// own models, whose reasoning never arrives as text.
+var vendorHost = regexp.MustCompile(`(?i)^https?://(api\.anthropic\.com|([a-z]+\.)?api\.openai\.com)(:\d+)?(/|$)`)
 
 // New returns a client that sends requests to the primary API. It switches to alternate, which may be nil, for a model
 // that needs the quirk [AlternateAPI].
@@ -115,6 +124,8 @@ func New(options endpoint.Options, primary, alternate *API) *Client {
 		cacheTTL:     options.CacheTTL,
 		logger:       cmp.Or(options.Logger, zap.NewNop()),
 		verbatim:     options.InlineReasoning != nil && !*options.InlineReasoning,
+
+		separatesReasoning: options.InlineReasoning == nil && vendorHost.MatchString(address),
 	}
 }
 
@@ -123,9 +134,9 @@ func (c *Client) Reach(ctx context.Context) error { return c.primary.Endpoint.Re
 
 // Generate implements [model.Port].
 func (c *Client) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
-	if c.verbatim {
-		provider.MarkVerbatim(ctx)
-	}
+	report := provider.ReportFrom(ctx)
+	report.Verbatim = c.verbatim
+	report.SeparatesReasoning = c.separatesReasoning
 	s := c.newSession(ctx, request)
 	err := s.generate(ctx, onText)
 	s.whole.ExtraUsage = s.extra
@@ -201,7 +212,11 @@ func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response *mode
 		call.Body = e.body.text
 		call.Open = nil
 	}
-	switch err := e.api.Endpoint.Send(ctx, call); {
+	err = e.api.Endpoint.Send(ctx, call)
+	report := provider.ReportFrom(ctx)
+	report.EndedTurn = decoder.EndedTurn()
+	report.Blocked = isBlocked(err) && decoder.ContentBytes() == 0
+	switch {
 	case isRefusal(err):
 		response = e.finish(decoder)
 		response.Cut = cutByFilter
@@ -217,8 +232,8 @@ func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response *mode
 // first tries a change that the error message suggests, then a guessed change, and then a search for tools to omit. It
 // returns cause if none of these alters the request, or if cause does not say that the request is invalid.
 //
-// Before its first guessed change, adapt checks that the endpoint works, and returns the request unchanged for one more
-// try.
+// Before its first guessed change, and before it omits a tool that the error does not name, adapt checks that the
+// endpoint works, and returns the request unchanged for one more try.
 func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, call *endpoint.Call) (*encoded, error) {
 	rejection, ok := errors.AsType[*provider.Rejection](cause)
 	if !ok || rejection.Class != provider.Invalid || !call.Reset() {
@@ -254,7 +269,15 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 		}
 		return next, nil
 	}
-	if found, err := s.omitRejectedTools(ctx, rejected, rejection); !found {
+	if len(s.suspects) == 0 {
+		if err := s.findSuspects(ctx, rejected, rejection); err != nil || len(s.suspects) == 0 {
+			return nil, cmp.Or(err, cause)
+		}
+		// The endpoint may have rejected both the request and the suspects by chance. So retry the request unchanged,
+		// and test the suspects again only if it fails again.
+		return rejected, nil
+	}
+	if omitted, err := s.omitSuspects(ctx, rejected); !omitted {
 		return nil, cmp.Or(err, cause)
 	}
 	return s.encode(ctx, s.firstPlan()) // without the changes that did not help

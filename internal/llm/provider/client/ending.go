@@ -42,6 +42,8 @@ type Ending struct {
 	// Refusal is the reason why the model or a filter declined the request, or "".
 	Refusal string
 	paused  bool
+	// endedTurn specifies that the finish reason was end_turn.
+	endedTurn bool
 }
 
 // maxRefusalRunes limits the provider's text in the reason for a refusal.
@@ -55,6 +57,9 @@ func (e *Ending) Refuse(explanation string) {
 // Paused reports whether the endpoint has interrupted the response with the finish reason pause_turn. It will continue
 // the response if the next request includes the content so far.
 func (e *Ending) Paused() bool { return e.paused }
+
+// EndedTurn reports whether the finish reason was end_turn, with which Anthropic's API says that the model chose to stop.
+func (e *Ending) EndedTurn() bool { return e.endedTurn }
 
 // Finished implements [endpoint.Answer].
 func (e *Ending) Finished() bool { return e.Done }
@@ -91,6 +96,8 @@ func (e *Ending) End(reason string) *endpoint.Fault {
 	case "refusal":
 		e.Cut = "the response was cut off because the model refuses to continue"
 		e.Refusal = cmp.Or(e.Refusal, "the model declined to respond")
+	case "end_turn":
+		e.endedTurn = true
 	case "pause_turn":
 		e.Cut = "the response was cut off because the endpoint paused it too often"
 		e.paused = true

@@ -49,6 +49,10 @@ func TestGenerate_RequestsSummariesOnlyIfAsked(t *testing.T) {
 		{gemini, "gemini-3-flash", "minimal", thoughts, `[{"include_thoughts":true,"thinking_level":"minimal"}]`, `["minimal"]`},
 		{gemini, "gemini-3.1-pro", "minimal", thoughts, `[{"include_thoughts":true,"thinking_level":"low"}]`, `["minimal"]`},
 		{gemini, "gemini-3-flash", "max", thoughts, `["max"]`, `["max"]`},
+		{gemini, "gemini-3-flash", "xhigh", thoughts, `["xhigh"]`, `["xhigh"]`},
+		{gemini, "gemini-4-hydrogen", "xhigh", thoughts, `[{"include_thoughts":true,"thinking_level":"xhigh"}]`, `["xhigh"]`},
+		{gemini, "gemini-4-hydrogen", "minimal", thoughts, `[{"include_thoughts":true,"thinking_level":"low"}]`, `["minimal"]`},
+		{vertex, "google/gemini-4-hydrogen", "max", thoughts, `[{"include_thoughts":true,"thinking_level":"xhigh"}]`, `["max"]`},
 		{vertex, "google/gemini-2.5-pro", "medium", thoughts, `[{"include_thoughts":true,"thinking_budget":8192}]`, `["medium"]`},
 		{vertex, "meta/llama-4", "low", thoughts, `["low"]`, `["low"]`},
 		{chat, "google/gemini-3-flash", "low", thoughts, `["low"]`, `["low"]`}, // a gateway

@@ -22,6 +22,13 @@ func isRefusal(err error) bool {
 	return ok && rejection.Class == provider.Refused
 }
 
+// isBlocked reports whether err is a content filter's decision with an HTTP error status. A filter that stops a response
+// which has already started reports that within the stream instead.
+func isBlocked(err error) bool {
+	rejection, ok := errors.AsType[*provider.Rejection](err)
+	return ok && rejection.Class == provider.Refused && rejection.HasStatus()
+}
+
 // refuse marks a response as refused, and removes its tool calls so that none is made.
 func refuse(response *model.Response, reason string) {
 	response.Refusal = reason

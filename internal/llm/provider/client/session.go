@@ -41,8 +41,10 @@ type session struct {
 	extra model.Usage
 	// reasoned is set if the current attempt has delivered reasoning; see [session.trackReasoning].
 	reasoned bool
-	// probes counts the requests that [toolBisection] has sent, which maxProbes limits.
+	// probes counts the requests with which [toolBisection] has searched for tools, which maxProbes limits.
 	probes int
+	// suspects holds the tools that the search has found, until [session.omitSuspects] has tested them again.
+	suspects []model.Tool
 }
 
 // plan lists the changes to make to the caller's request before it is sent, such as quirks, lower limits and tools to
