@@ -63,6 +63,18 @@ func TestFind_WholeValues(t *testing.T) {
 		"to a@x.example… b@x.example، c@x.example؟ Cy—d@x.example—now【e@x.example】": {
 			[]any{"a@x.example", "b@x.example", "c@x.example", "d@x.example", "e@x.example"}, nil,
 		},
+		"👉a@x.example👈 ✉️b@x.example.🙏🏽 👩‍💻c@x.example👩‍💻d@x.example🇩🇪. 1️⃣e@x.example": {
+			[]any{"a@x.example", "b@x.example", "c@x.example", "d@x.example", "e@x.example"}, []any{"x.example"},
+		},
+		"ⓔa@x.example o\ufe0fb@x.example c@x.example.☃.ws d@x.example☃.ws https://a.example/👉e@x.example https://b.example/x😀 5️⃣0": {
+			nil, []any{"a@x.example", "b@x.example", "c@x.example", "d@x.example", "e@x.example", "https://b.example/x", 0},
+		},
+		"שלח אל \u200ea@x.example\u200f. \u2066b@x\u061c.example\u2069 \u202a555-0100\u202c": {
+			[]any{"a@x.example", "b@x.example", "555-0100"}, []any{"a\u200e@x.example", "b@x"},
+		},
+		"eve\u200ebob@x.example ann@x.example\u202c.evil 1\u200f500": {
+			[]any{"evebob@x.example", "eve\u200ebob@x.example"}, []any{"bob@x.example", "ann@x.example", 500},
+		},
 		"o’bob@acme.example, mary\u2011ann@acme.example, jo\u2010cho@acme.example": {nil, []any{"bob@acme.example", "ann@acme.example", "cho@acme.example"}},
 		"555–0100, 1،500, 49．90, –7 and pay—80… DE89 3704—so":                      {[]any{"555–0100", 80, "DE89 3704"}, []any{555, "0100", 1, 500, 49, 90, 7, "DE89"}},
 		"https://w.example/Bose–Einstein":                                          {[]any{"https://w.example/Bose–Einstein"}, nil},

@@ -100,6 +100,9 @@ func balanced(text string) bool {
 // occursIn reports whether text has f as a whole value. It adds its work to *cost, and gives up beyond maxCost.
 func (f form) occursIn(text string, cost *int) bool {
 	*cost += 1 + len(text)/scannedBytesPerCost
+	if !strings.ContainsFunc(f.text, isDirectionMark) { // a value with marks must occur with them
+		text = withoutDirectionMarks(text)
+	}
 	if f.mail {
 		text = lowerASCII(text)
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
 )
 
 // separates reports whether r is never part of an address, a URL or a number.
@@ -25,6 +27,53 @@ func isSentenceMark(r rune) bool {
 // isCJK reports whether r is a Chinese, Japanese or Korean letter.
 func isCJK(r rune) bool {
 	return r == 'ー' || unicode.In(r, unicode.Han, unicode.Bopomofo, unicode.Hiragana, unicode.Katakana, unicode.Hangul)
+}
+
+// isEmoji reports whether r is an emoji or a similar pictogram. That includes the keycap that ends 1️⃣, but not a symbol
+// that stands for a letter, such as ⓔ.
+func isEmoji(r rune) bool {
+	const keycap = '\u20e3'
+	if r == keycap || (0x1f300 <= r && r <= 0x1faff) || strings.ContainsRune("™↔⤴⤵◻◼◽◾", r) {
+		return true
+	}
+	return unicode.Is(unicode.So, r) && r != utf8.RuneError && norm.NFKC.IsNormalString(string(r))
+}
+
+// isEmojiModifier reports whether r is an invisible character that may follow an emoji: a variation selector, a joiner, or
+// one of the tags that spell a region's flag.
+func isEmojiModifier(r rune) bool {
+	return r == '\ufe0e' || r == '\ufe0f' || r == '\u200d' || (0xe0020 <= r && r <= 0xe007f)
+}
+
+// withinEmoji shortens left and right, the rest of an address's word, to the nearest emoji on each side.
+func withinEmoji(left, right string) (string, string) {
+	if rest := afterLast(left, isEmoji); rest != left {
+		left = strings.TrimLeftFunc(rest, isEmojiModifier)
+	}
+	rest := upTo(right, isEmoji)
+	next := strings.TrimLeftFunc(right[len(rest):], func(r rune) bool { return isEmoji(r) || isEmojiModifier(r) })
+	label, hasDot := strings.CutPrefix(next, ".")
+	if hasDot && unicode.IsLetter(firstRune(label)) { // the domain continues in bob@acme.com.☃.ws
+		return left, right
+	}
+	return left, rest
+}
+
+// isDirectionMark reports whether r is an invisible character that controls the direction of text. Editors and contact
+// lists put these around Latin text within Arabic or Hebrew.
+func isDirectionMark(r rune) bool { return r >= utf8.RuneSelf && unicode.Is(unicode.Bidi_Control, r) }
+
+func withoutDirectionMarks(text string) string {
+	// In UTF-8, each mark starts with one of these bytes. Searching for them is much faster than decoding the text.
+	if strings.IndexByte(text, 0xe2) < 0 && strings.IndexByte(text, 0xd8) < 0 {
+		return text
+	}
+	return strings.Map(func(r rune) rune {
+		if isDirectionMark(r) {
+			return -1
+		}
+		return r
+	}, text)
 }
 
 // upTo returns the part of text before the first rune for which ends is true, or all of text.
@@ -73,9 +122,12 @@ func (f form) restOfWord(before, after string) (left, right string) {
 	if !f.continuesToTheRight(right) {
 		right = upTo(right, isSentenceMark)
 	}
-	// These languages put no spaces between words. But an address that has such letters itself could end anywhere, and one
-	// within a URL is a part of that URL.
-	if f.mail && !strings.ContainsFunc(f.text, isCJK) && !strings.Contains(left, "://") {
+	isOwnAddress := f.mail && !strings.Contains(left, "://") // one within a URL is a part of that URL
+	if isOwnAddress {
+		left, right = withinEmoji(left, right)
+	}
+	// These languages put no spaces between words. But an address that has such letters itself could end anywhere.
+	if isOwnAddress && !strings.ContainsFunc(f.text, isCJK) {
 		left = afterLast(left, isCJK)
 		if rest := upTo(right, isCJK); !strings.HasSuffix(rest, ".") { // the domain continues in bob@acme.com.中国
 			right = rest
