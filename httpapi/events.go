@@ -43,6 +43,7 @@ func (a *API) readEvents(r request, found journal.Summary) (response, error) {
 
 func (a *API) streamEvents(w http.ResponseWriter, r request, id string, after int64) {
 	a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
+		filter := a.specReader(r).Filter(ctx, id)
 		for event, err := range a.Runtime.Watch(ctx, id, after, journal.DetailJSON) {
 			if err != nil {
 				return // the client gets the error when it reconnects
@@ -58,7 +59,7 @@ func (a *API) streamEvents(w http.ResponseWriter, r request, id string, after in
 			case psych.EventToolProgress:
 				stream.event("", event.Type, progressEvent{data, report.CallID, report.Tool, report.Progress, report.Total, report.Message})
 			default:
-				stream.record(event.Record)
+				stream.record(filter(event.Record))
 			}
 		}
 	})

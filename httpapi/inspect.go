@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"mime"
 	"net/http"
@@ -9,43 +10,37 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 // readTurnRequest responds with the request that the model received in one turn of a Run. It withholds the parts that
-// come from the Spec, unless the caller may read that Spec.
+// come from the Spec, and reasoning that may quote them, unless the caller may read that Spec.
 func (a *API) readTurnRequest(r request, found journal.Summary) (response, error) {
 	number, err := strconv.Atoi(r.PathValue("n"))
 	if err != nil {
 		return response{}, invalid("the turn must be an integer; the first turn is 1")
 	}
-	turn, err := a.storedRuns().TurnRequest(r.Context(), found.RunID, number)
+	turn, err := a.storedRuns().TurnRequest(r.Context(), a.specReader(r), found.RunID, number)
 	if errors.Is(err, rebuild.ErrNoTurn) {
 		err = notFound(err.Error())
-	}
-	if err == nil && !a.mayReadSpecOf(r, found.RunID) {
-		turn.WithholdSpec()
 	}
 	return response{body: turn}, err
 }
 
-// mayReadSpecOf reports whether the caller could read a Run's Version through the administration API. An operator
-// can read all Versions, and a tenant admin only those of the tenant's own Specs. It reports false on any error.
-func (a *API) mayReadSpecOf(r request, runID string) bool {
-	if r.caller.Is(access.Operator) {
-		return true
+// specReader returns what decides whether the request's caller may read a Run's Spec and reasoning. An operator can read
+// all Versions, and a tenant admin only those of the tenant's own Specs.
+func (a *API) specReader(r request) *runstore.SpecReader {
+	reader := a.storedRuns().SpecReader(r.caller)
+	if r.caller.Is(access.Admin) {
+		reader.IsPublished = func(ctx context.Context, tenant, name, version string) bool {
+			found, _ := findPublished(ctx, a.admin(r), tenant, name, version)
+			return found != nil
+		}
 	}
-	if !r.caller.Is(access.Admin) {
-		return false
-	}
-	started, _ := a.storedRuns().RootStarted(r.Context(), runID) // a sub-agent's Spec is part of the root's
-	if started == nil {
-		return false
-	}
-	found, _ := findPublished(r.Context(), a.admin(r), started.Scope.Tenant, started.Spec, started.Version)
-	return found != nil
+	return reader
 }
 
 // readCase responds with an evaluation case that is made from a Run.

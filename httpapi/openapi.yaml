@@ -2049,7 +2049,7 @@ components:
         name: {type: string}
         media_type: {type: string}
         digest: {type: string}
-        state: {description: Opaque data that returns to the provider}
+        state: {description: "Opaque data that returns to the provider, such as reasoning. Absent unless the caller may read the Spec or it has show_reasoning"}
         origin: {type: string, description: The model API that produced the state}
         endpoint: {type: string, description: The endpoint that produced the state}
     Usage:

@@ -32,12 +32,13 @@ func (a *API) readRecords(r request, found journal.Summary) (response, error) {
 	return response{stream: func(w http.ResponseWriter) {
 		defer done()
 		a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
+			filter := a.specReader(r).Filter(ctx, found.RunID)
 			for event, err := range a.Runtime.Watch(ctx, found.RunID, after, journal.DetailJSON) {
 				if err != nil || ctx.Err() != nil {
 					return // the client gets the error when it reconnects
 				}
 				if event.Record.Entry != nil {
-					stream.record(event.Record)
+					stream.record(filter(event.Record))
 				}
 			}
 		})
@@ -50,11 +51,12 @@ func (a *API) listRecords(w http.ResponseWriter, r request, id string, after int
 	w.Header().Set("Content-Type", "application/json")
 	const start = `{"records":[`
 	prefix := start
+	filter := a.specReader(r).Filter(r.Context(), id)
 	batches := bufio.NewWriterSize(w, batchBytes)
 	for record, err := range a.storedRuns().Records(r.Context(), id, after, journal.DetailJSON) {
 		var data []byte
 		if err == nil {
-			data, err = servedRecord(record).MarshalJSON()
+			data, err = servedRecord(filter(record)).MarshalJSON()
 		}
 		if err != nil && prefix == start {
 			a.writeError(w, r.Request, runstore.Failure(err))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -36,15 +37,31 @@ func (c Client) Export(ctx context.Context, scope messages.Scope, out io.Writer)
 }
 
 func (c Client) export(ctx context.Context, scope messages.Scope, out io.Writer) error {
-	// An export is handed to the tenant, so it omits what only operators may see.
+	w := lifecycle.NewWriter(out, scope)
+	w.Reader = &runstore.SpecReader{Store: c.data.Store, ReadsAll: c.caller.Is(access.Operator), IsPublished: c.isPublished}
+	// An export is handed to the tenant, so it omits the resources that only operators may see.
 	c = c.As(access.Caller{Scope: scope, Roles: []access.Role{access.Admin}})
-	return c.data.Export(ctx, scope, lifecycle.NewWriter(out, scope), lifecycle.Sections{
+	return c.data.Export(ctx, scope, w, lifecycle.Sections{
 		inventory.ExportTenant:  c.exportTenant,
 		inventory.ExportSpecs:   c.exportSpecs,
 		inventory.ExportSecrets: exportPages("secret", c.Secrets, func(s Secret) bool { return s.Principal == scope.Principal }),
 		inventory.ExportTokens:  exportPages("token", c.Tokens, func(t Token) bool { return t.Principal == scope.Principal }),
 		inventory.ExportAudit:   exportPages("audit", c.Audit, func(r journal.AuditRecord) bool { return r.Actor == scope }),
 	})
+}
+
+// isPublished reports whether the caller can read a Version of one of a tenant's Specs. It is false after an error.
+func (c Client) isPublished(ctx context.Context, tenant, name, version string) bool {
+	for page := (Page{Limit: maxLimit}); ; {
+		found, next, err := c.SpecVersions(ctx, tenant, name, page)
+		if slices.ContainsFunc(found, func(one Spec) bool { return one.Version == version }) {
+			return true
+		}
+		if err != nil || next == "" {
+			return false
+		}
+		page.After = next
+	}
 }
 
 func (c Client) exportTenant(_ context.Context, scope messages.Scope, w *lifecycle.Writer) error {

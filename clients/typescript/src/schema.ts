@@ -2369,7 +2369,7 @@ export interface components {
             name?: string;
             media_type?: string;
             digest?: string;
-            /** @description Opaque data that returns to the provider */
+            /** @description Opaque data that returns to the provider, such as reasoning. Absent unless the caller may read the Spec or it has show_reasoning */
             state?: unknown;
             /** @description The model API that produced the state */
             origin?: string;

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -49,15 +50,6 @@ func (r Runs) Line(ctx context.Context, conversationID string) ([]string, error)
 // Started returns a Run's first entry without its history and binary data, or nil if there is no such Run.
 func (r Runs) Started(ctx context.Context, id string) (*journal.RunStarted, error) {
 	return runstore.Start(ctx, r.store, id)
-}
-
-// RootStarted is like [Runs.Started], but for a sub-agent's Run it returns the first entry of the root of its tree.
-func (r Runs) RootStarted(ctx context.Context, id string) (*journal.RunStarted, error) {
-	started, err := r.Started(ctx, id)
-	if started == nil || started.Parent == nil {
-		return started, err
-	}
-	return r.Started(ctx, started.Parent.Root)
 }
 
 // CheckRoot fails if a Run belongs to a sub-agent. operation is the verb for the error message, as in "cannot retry run".
@@ -166,9 +158,15 @@ func (r Runs) ErrorMessage(ctx context.Context, info journal.RunInfo, maxBytes i
 	return message
 }
 
-// TurnRequest returns what the model received in one turn of a Run; see [rebuild.Request].
-func (r Runs) TurnRequest(ctx context.Context, id string, turn int) (*rebuild.Turn, error) {
-	return rebuild.Request(ctx, r.store, id, turn)
+// SpecReader returns a [runstore.SpecReader] that lets an operator read every Spec, and any other caller none.
+func (r Runs) SpecReader(caller access.Caller) *runstore.SpecReader {
+	return &runstore.SpecReader{Store: r.store, ReadsAll: caller.Is(access.Operator)}
+}
+
+// TurnRequest returns what the model received in one turn of a Run, as far as reader may read it; see
+// [rebuild.RequestFor].
+func (r Runs) TurnRequest(ctx context.Context, reader *runstore.SpecReader, id string, turn int) (*rebuild.Turn, error) {
+	return rebuild.RequestFor(ctx, reader, id, turn)
 }
 
 // EvalCase returns an evaluation case that is made from a Run, as YAML; see [evalcase.Export].

@@ -195,10 +195,7 @@ func (t *translator) addResponse(entry journal.ModelCallFinished) {
 			t.end.Answers = Join(t.end.Answers, entry.Text)
 		}
 		t.end.Usage = t.end.Usage.Add(entry.Usage)
-		// Some models write their reasoning without an opening tag, so it is recognized only at "</think>", after it
-		// has been streamed as text. The recorded text then omits it. If the protocol cannot retract it, continue with
-		// the raw text instead, so that the client ends up with "Let me see.\n</think>\n\nYes."
-		if !t.show(cmp.Or(entry.Text, entry.Refusal), true) && !t.show(modelcall.RawText(entry), true) {
+		if !t.show(cmp.Or(entry.Text, entry.Refusal), true) && !t.showRaw(entry) {
 			t.abandonText()
 			return
 		}
@@ -215,6 +212,18 @@ func (t *translator) addResponse(entry journal.ModelCallFinished) {
 			t.announce(Call{ID: id, Name: requested.Name, Arguments: requested.Arguments})
 		}
 	}
+}
+
+// showRaw is the fallback if the client has text that is not in the recorded response, and the protocol cannot retract
+// it. It reports whether it could complete that text.
+//
+// Some models write their reasoning without an opening tag, so it is recognized only at "</think>", after it has been
+// streamed as text. showRaw then continues with the raw text, so that the client ends up with
+// "Let me see.\n</think>\n\nYes." It does so only for text that this response has streamed. Otherwise a client could
+// claim to have "<think>", and would be sent the rest of the reasoning.
+func (t *translator) showRaw(entry journal.ModelCallFinished) bool {
+	isClaimed := t.turn == t.known.Turn && t.known.Text != ""
+	return !isClaimed && t.show(modelcall.RawText(entry), true)
 }
 
 func (t *translator) announce(call Call) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
 )
 
 const testRun = "run_0123456789abcdef0123456789abcdef"
@@ -82,5 +83,23 @@ func TestParseID_AcceptsOnlyWhatStringReturns(t *testing.T) {
 		if id, ok := ParseID(text); ok {
 			t.Errorf("%q was parsed as %+v", text, id)
 		}
+	}
+}
+
+// appendOnlyLog is a protocol that cannot retract text.
+type appendOnlyLog struct{ textLog }
+
+func (*appendOnlyLog) Retract(ID) bool { return false }
+
+func TestTranslator_DoesNotCompleteReasoningThatClientClaimsToHave(t *testing.T) {
+	var known Known
+	known.AddText(ID{Run: testRun, Turn: 1}, "<think>")
+	log := &appendOnlyLog{}
+	translator := newTranslator(testRun, known, log)
+	reasoning := model.Part{Type: model.PartState, Name: "inline_reasoning", State: []byte(`"<think>Secret.</think>"`)}
+	translator.applyRecord(journal.Record{Entry: journal.TurnStarted{Turn: 1}})
+	translator.applyRecord(journal.Record{Entry: journal.ModelCallFinished{Turn: 1, Text: "Yes.", Parts: []model.Part{reasoning}}})
+	if len(log.steps) > 0 || !translator.end.Unfinished {
+		t.Errorf("the client got %q and the end %+v", log.steps, translator.end)
 	}
 }

@@ -28,6 +28,9 @@ const exportPage = 100
 
 // Writer writes the lines of an export. After an error it writes nothing and returns that error.
 type Writer struct {
+	// Reader decides which of the models' reasoning the export includes. It must be set before Runs are written.
+	Reader *runstore.SpecReader
+
 	out     io.Writer
 	encoder *json.Encoder
 	lines   int
@@ -209,12 +212,13 @@ func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer)
 	account := memory.From(ctx)
 	defer account.RefundTo(account.Used())
 	var parts []model.Part
+	filter := w.Reader.Filter(ctx, run.RunID)
 	for record, err := range runlog.Each(ctx, m.Store, run.RunID, 0, journal.DetailJSON) {
 		if err == nil {
 			if record.Seq == 1 {
 				w.Line("run", run)
 			}
-			w.Line("record", record)
+			w.Line("record", filter(record))
 			parts, err = m.exportContext(ctx, record, parts, w)
 		}
 		if turn, ok := record.Entry.(journal.TurnStarted); ok && err == nil {
@@ -311,6 +315,9 @@ func (m *Manager) exportContext(ctx context.Context, record journal.Record, part
 		}
 		message.Text = text
 		message.Full = nil
+		if !w.Reader.ReadsAll { // the Run that had the reasoning is deleted, so its Spec is unknown
+			message.Parts = runstore.WithoutState(message.Parts)
+		}
 		return message, err
 	})
 	return parts, nil

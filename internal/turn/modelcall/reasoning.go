@@ -68,6 +68,21 @@ func reasoningIn(parts []model.Part) (reasoning, origin string) {
 	return "", ""
 }
 
+// RemoveInlineReasoning takes the reasoning that a model wrote in its text out of the step's history, for a
+// [Step.Preview] that must not show it. It reports whether there was any.
+func (s *Step) RemoveInlineReasoning() (removed bool) {
+	isInline := func(part model.Part) bool { return part.Name == inlineReasoning && len(part.State) > 0 }
+	messages := slices.Clone(s.History.Messages) // they belong to the Run
+	for i, message := range messages {
+		if slices.ContainsFunc(message.Parts, isInline) {
+			messages[i].Parts = slices.DeleteFunc(slices.Clone(message.Parts), isInline)
+			removed = true
+		}
+	}
+	s.History.Messages = messages
+	return removed
+}
+
 // RawText returns the text of a response as the model wrote it, which includes any inline reasoning.
 func RawText(response journal.ModelCallFinished) string {
 	reasoning, _ := reasoningIn(response.Parts)

@@ -59,14 +59,14 @@ type Turn struct {
 	Settings     Settings            `json:"settings"`
 	// Withheld means that Instructions and Settings are empty because the reader may not read the Spec.
 	Withheld bool `json:"withheld,omitempty"`
-	// Missing has a sentence for each thing that the journal does not know.
+	// Missing has a sentence for each thing that the journal does not know, and for reasoning that is withheld.
 	Missing []string `json:"missing,omitempty"`
 	// Change is nil in the first turn.
 	Change *Change `json:"change,omitempty"`
 }
 
-// WithholdSpec removes the instructions and settings, which only readers of the Spec may see.
-func (t *Turn) WithholdSpec() {
+// withholdSpec removes the instructions and settings, which only readers of the Spec may see.
+func (t *Turn) withholdSpec() {
 	t.Withheld = true
 	t.Instructions = ""
 	t.Settings = Settings{}
@@ -94,7 +94,12 @@ type Settings struct {
 // Request returns the request of a Run's turn, counted from 1, or of the [Last] one. What it reads stays charged to
 // the context's memory account.
 func Request(ctx context.Context, store journal.Store, runID string, turn int) (*Turn, error) {
-	records, err := runlog.LoadToEncode(ctx, store, runID, journal.DetailAbridged, maxLogBytes)
+	return RequestFor(ctx, &runstore.SpecReader{Store: store, ReadsAll: true}, runID, turn)
+}
+
+// RequestFor is like [Request], but omits the instructions, the settings and the reasoning that reader may not read.
+func RequestFor(ctx context.Context, reader *runstore.SpecReader, runID string, turn int) (*Turn, error) {
+	records, err := runlog.LoadToEncode(ctx, reader.Store, runID, journal.DetailAbridged, maxLogBytes)
 	if err != nil {
 		return nil, runstore.Failure(err)
 	}
@@ -123,7 +128,8 @@ func Request(ctx context.Context, store journal.Store, runID string, turn int) (
 	if err != nil {
 		return nil, failure.New(failure.KindInternal, err.Error(), err)
 	}
-	r := &replay{spec: version.Spec(), rest: records, definitions: tooldefs.Reader{Store: store}}
+	r := &replay{spec: version.Spec(), rest: records, definitions: tooldefs.Reader{Store: reader.Store}}
+	r.withholdsReasoning = !reader.MayReadHistoryReasoning(ctx, runID)
 	r.spec.Instructions = version.SystemPrompt()
 	var previous *Turn
 	if turn > 1 {
@@ -138,6 +144,9 @@ func Request(ctx context.Context, store journal.Store, runID string, turn int) (
 	current.Turns = turns
 	if previous != nil {
 		current.Change = compare(previous, current)
+	}
+	if !reader.MayReadSpec(ctx, runID) {
+		current.withholdSpec()
 	}
 	return current, nil
 }
@@ -155,6 +164,8 @@ type replay struct {
 	arrangement arrangement
 	// compacted and resumed report what has happened since the turn started.
 	compacted, resumed bool
+	// withholdsReasoning is set if the messages must not include the reasoning that the model wrote in its text.
+	withholdsReasoning bool
 }
 
 // advance applies the records that precede the response of a turn, and returns the request.
@@ -213,7 +224,11 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 	if response != nil && slices.ContainsFunc(response.Warnings, func(warning string) bool { return strings.HasPrefix(warning, provider.SimplerPrefix) }) {
 		out.Missing = append(out.Missing, "The response is to a simpler request, which the Run's warnings describe. Its settings and history may have been reduced.")
 	}
-	request := modelcall.NewStep(&r.spec, &r.log, &r.guards, servers, tools).Preview(candidate)
+	step := modelcall.NewStep(&r.spec, &r.log, &r.guards, servers, tools)
+	if r.withholdsReasoning && step.RemoveInlineReasoning() {
+		out.Missing = append(out.Missing, "The reasoning in earlier responses is withheld, because it can quote the instructions.")
+	}
+	request := step.Preview(candidate)
 	if response != nil {
 		modelcall.ReplaceSettings(&request, response.Replaced)
 	}
