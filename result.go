@@ -37,8 +37,13 @@ type Result struct {
 	Refusal string
 	// Empty reports that the Run completed without text, although the model was asked twice.
 	Empty bool
-	// Warnings holds the distinct warnings of a finished Run's responses and calls; see [journal.ModelCallFinished].
-	Warnings []string
+	// WarningDetails describes what the Run and its sub-agents have lost so far, in any state. An ordinary Run has no
+	// warning. Warnings holds only the texts.
+	Warnings       []string
+	WarningDetails []model.Warning
+	// UnknownCalls lists the first 100 writes that were sent and got no result, including those of programs and sub-agents.
+	// Each may have taken effect, even if the Run completed.
+	UnknownCalls []journal.UnknownCall
 	// Refused lists the first 100 calls that were never made, for example because they needed an approval that an
 	// in-memory Run cannot wait for. The model receives an error for each, so the Run may still complete.
 	Refused []journal.RefusedCall
@@ -53,7 +58,14 @@ type Result struct {
 
 // resultOf returns the result of a Run, and the error with which it finished. State is empty for a Run in progress.
 func resultOf(run *runlog.Summary) (Result, error) {
-	result := Result{Seq: run.Seq, Refused: run.Refused, Files: run.Produced()}
+	result := Result{
+		Seq:            run.Seq,
+		Warnings:       run.Warnings,
+		WarningDetails: run.WarningDetails,
+		UnknownCalls:   run.UnknownCalls,
+		Refused:        run.Refused,
+		Files:          run.Produced(),
+	}
 	result.Usage, result.Cost = run.TreeUsage()
 	for _, answer := range run.EarlierAnswers {
 		result.EarlierAnswers = append(result.EarlierAnswers, answer.Text)
@@ -65,7 +77,6 @@ func resultOf(run *runlog.Summary) (Result, error) {
 		result.Output = run.Finished.Output
 		result.Refusal = run.Refusal
 		result.Empty = run.Empty && result.State == journal.StateCompleted
-		result.Warnings = run.Warnings
 		return result, run.Finished.Error.Err()
 	case run.Standing.Status == journal.StatusSuspended:
 		result.State = StateSuspended

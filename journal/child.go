@@ -54,6 +54,9 @@ type ChildFinished struct {
 	Writes []string `json:"writes,omitempty"`
 	// Calls describes the same calls for [model.Message.Writes]. It is absent in Runs of older versions.
 	Calls []model.Write `json:"calls,omitempty"`
+	// WarningDetails and UnknownCalls are as in the child's [State], but may omit what the parent already has.
+	WarningDetails []model.Warning `json:"warning_details,omitempty"`
+	UnknownCalls   []UnknownCall   `json:"unknown_calls,omitempty"`
 }
 
 // Type is [TypeChildFinished].

@@ -171,11 +171,12 @@ func (d *Decoder) turn(body []byte) (Entry, error) {
 		d.offers[turn.Offer] = known
 	}
 	return TurnStarted{
-		Turn:        turn.Turn,
-		Tools:       known.Tools,
-		Servers:     known.Servers,
-		Definitions: known.Definitions,
-		Memory:      turn.Memory,
-		Notes:       turn.Notes,
+		Turn:           turn.Turn,
+		Tools:          known.Tools,
+		Servers:        known.Servers,
+		Definitions:    known.Definitions,
+		Memory:         turn.Memory,
+		Notes:          turn.Notes,
+		WarningDetails: turn.WarningDetails,
 	}, nil
 }

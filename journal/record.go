@@ -143,6 +143,8 @@ type RunStarted struct {
 	// TypedFrom is the byte of Input at which the user's own text starts, if a chat client has put retrieved passages
 	// before it. Those passages are not a trusted source of values.
 	TypedFrom int `json:"typed_from,omitempty"`
+	// WarningDetails describes what was lost when the Run was admitted; see [WarningsOf].
+	WarningDetails []model.Warning `json:"warning_details,omitempty"`
 	Branches
 }
 
@@ -192,8 +194,10 @@ type ToolCallFinished struct {
 	Labels []Label `json:"labels,omitempty"`
 	// Skill is set if Result holds the instructions of a skill. Such a result is never abridged. An outline has it too.
 	Skill *model.LoadedSkill `json:"skill,omitempty"`
-	// Warnings describes problems that did not prevent the call. An outline has them too.
-	Warnings []string `json:"warnings,omitempty"`
+	// Warnings describes problems that did not prevent the call, and WarningDetails adds their codes and subjects; see
+	// [WarningsOf]. An outline has both.
+	Warnings       []string        `json:"warnings,omitempty"`
+	WarningDetails []model.Warning `json:"warning_details,omitempty"`
 	// Result is what the model reads.
 	Result string `json:"result"`
 	// Parts is the ordered content of a result that has images or files.
@@ -299,6 +303,10 @@ type Suspended struct {
 	// Reported is the [WebhookRun.Seq] of the only event that lists this wait. It is set if the Run has unfinished
 	// sub-agents, each of which may make it record its waits again.
 	Reported int64 `json:"reported,omitempty"`
+	// WarningDetails and UnknownCalls bring the losses of a waiting sub-agent to this Run, so that an approver sees them.
+	// Only the record has them, and not the waits of a [State].
+	WarningDetails []model.Warning `json:"warning_details,omitempty"`
+	UnknownCalls   []UnknownCall   `json:"unknown_calls,omitempty"`
 	// Webhooks is as in [RunStarted].
 	Webhooks string `json:"webhooks,omitempty"`
 }

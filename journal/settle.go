@@ -11,6 +11,7 @@ func Settle(state *State, end RunFinished) []Entry {
 			entries = append(entries, finalOutcome(call, end.Error))
 		}
 	}
+	state.prepareAllWarnings(entries)
 	end.Webhooks = state.webhooks
 	return append(entries, end)
 }

@@ -28,11 +28,13 @@ type State struct {
 	Answered bool
 	// Cut is why that response was truncated; "" for a complete one.
 	Cut string
-	// Refusal and Empty are those of the latest response, and Warnings holds the distinct warnings of all, and of the calls; see
-	// [ModelCallFinished].
-	Refusal  string
-	Empty    bool
-	Warnings []string
+	// Refusal and Empty are those of the latest response; see [ModelCallFinished].
+	Refusal string
+	Empty   bool
+	// WarningDetails holds the warnings of the Run and of its sub-agents, one for each code and subject. Warnings holds
+	// their texts.
+	Warnings       []string
+	WarningDetails []model.Warning
 	// Conversation is the message history. The results of the current calls are appended in request
 	// order once all of them have finished.
 	Conversation []model.Message
@@ -44,6 +46,8 @@ type State struct {
 	Unread   []model.Message
 	// Refused lists the first 100 calls that never started.
 	Refused []RefusedCall
+	// UnknownCalls lists the first 100 writes whose outcome is unknown, including those of programs and sub-agents.
+	UnknownCalls []UnknownCall
 	// Labels holds the labels of the results in Conversation. Compaction does not remove them.
 	Labels []Label
 	// Files holds the conversation's files, sorted by path. A change replaces the slice, so earlier values stay valid.
@@ -188,6 +192,7 @@ func (s *State) Apply(record Record) error {
 		return &Contradiction{RunID: record.RunID, Seq: record.Seq, Why: why}
 	}
 	s.Seq = record.Seq
+	s.collectLosses(record.Entry)
 	if s.Takeovers > 0 && IsProgress(record.Entry) {
 		s.Takeovers = 0
 	}
@@ -212,6 +217,9 @@ func (s *State) apply(record Record) string {
 	}
 	switch entry := record.Entry.(type) {
 	case Suspended:
+		// A sub-agent's losses belong to the Run, and not to the wait that brought them.
+		entry.WarningDetails = nil
+		entry.UnknownCalls = nil
 		return s.suspend(record, entry)
 	case Resumed:
 		return s.decide(entry)
@@ -236,7 +244,6 @@ func (s *State) apply(record Record) string {
 		why := s.finishCall(record.Seq, entry)
 		if why == "" {
 			s.changeFiles(entry.Files...)
-			s.addWarnings(entry.Warnings)
 			call := s.Call(entry.CallID)
 			call.FinishedAt = record.At
 			call.ChildWaits = nil
@@ -364,7 +371,6 @@ func (s *State) addResponse(entry ModelCallFinished) string {
 	s.Refusal = entry.Refusal
 	s.Empty = entry.Empty
 	s.ShortenedLater = entry.ShortenedLater
-	s.addWarnings(entry.Warnings)
 	s.addUsage(entry.Usage, entry.Cost)
 	s.Conversation = append(s.Conversation,
 		model.Message{
@@ -418,14 +424,6 @@ func (s *State) finishCall(seq int64, entry ToolCallFinished) string {
 		s.appendResults()
 	}
 	return ""
-}
-
-func (s *State) addWarnings(warnings []string) {
-	for _, warning := range warnings {
-		if !slices.Contains(s.Warnings, warning) {
-			s.Warnings = append(s.Warnings, warning)
-		}
-	}
 }
 
 // appendResults adds the results of the current calls, which have all finished, to the conversation.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/psych-systems/psych-go/model"
 )
 
 // Stored is the storage form of a record. Content that many records share is in separate
@@ -78,9 +80,10 @@ type storedJoin struct {
 type storedTurn struct {
 	Turn int `json:"turn"`
 	// Offer is the digest of the document that lists the turn's tools and servers.
-	Offer  string            `json:"offer"`
-	Memory *MemoryShown      `json:"memory,omitempty"`
-	Notes  map[string]string `json:"notes,omitempty"`
+	Offer          string            `json:"offer"`
+	Memory         *MemoryShown      `json:"memory,omitempty"`
+	Notes          map[string]string `json:"notes,omitempty"`
+	WarningDetails []model.Warning   `json:"warning_details,omitempty"`
 }
 
 // offered is the document that lists a turn's tools and servers.
@@ -160,7 +163,7 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 			return Stored{}, err
 		}
 		stored.Documents = append(slices.Clip(entry.Documents), document)
-		body = storedTurn{Turn: entry.Turn, Offer: document.Digest, Memory: entry.Memory, Notes: entry.Notes}
+		body = storedTurn{Turn: entry.Turn, Offer: document.Digest, Memory: entry.Memory, Notes: entry.Notes, WarningDetails: entry.WarningDetails}
 	}
 	var err error
 	stored.Body, err = json.Marshal(body)

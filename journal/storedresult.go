@@ -137,6 +137,8 @@ func outlineOf(body []byte) (Entry, error) {
 			_ = json.Unmarshal(value, &outline.Labels)
 		} else if string(name) == "warnings" {
 			_ = json.Unmarshal(value, &outline.Warnings)
+		} else if string(name) == "warning_details" {
+			_ = json.Unmarshal(value, &outline.WarningDetails)
 		} else if string(name) == "skill" {
 			_ = json.Unmarshal(value, &outline.Skill)
 		} else if outline.Outcome == OutcomeRefused && string(name) == "rule" {

@@ -19,6 +19,8 @@ type TurnStarted struct {
 	// Notes holds the warnings that the model reads after results of the previous turn, by call ID. An example is
 	// that it has made the same call three times.
 	Notes map[string]string `json:"notes,omitempty"`
+	// WarningDetails describes what the turn lacks, such as the tools of a server; see [WarningsOf].
+	WarningDetails []model.Warning `json:"warning_details,omitempty"`
 }
 
 // OfferedTool is a tool that the model was shown. Server and Tool are empty for
@@ -58,8 +60,15 @@ type ModelCallFinished struct {
 	// Empty reports that the response had neither text nor calls, even after the request was repeated.
 	Empty bool `json:"empty,omitempty"`
 	// Warnings describes problems that did not prevent the response, such as a prompt that the endpoint
-	// truncated, or the refusal of an earlier model.
-	Warnings []string `json:"warnings,omitempty"`
+	// truncated, or the refusal of an earlier model. WarningDetails adds their codes and subjects; see [WarningsOf].
+	Warnings       []string        `json:"warnings,omitempty"`
+	WarningDetails []model.Warning `json:"warning_details,omitempty"`
+	// FailedAttempts lists the Spec's other models that failed in this turn.
+	FailedAttempts []FailedAttempt `json:"failed_attempts,omitempty"`
+	// Sent is set if the request had other settings than the Spec. Simplified reports that it lacked some of the history or
+	// of the earlier reasoning.
+	Sent       *model.Sent `json:"sent,omitempty"`
+	Simplified bool        `json:"simplified,omitempty"`
 	// Parts is the ordered content; absent if Text and ToolCalls are all of it.
 	Parts []model.Part `json:"parts,omitempty"`
 	// Endpoint and Model identify what responded, which may be a fallback. Endpoint is
@@ -71,6 +80,8 @@ type ModelCallFinished struct {
 	// UsageEstimated reports that the runtime estimated counts that the endpoint omitted. It does
 	// so only if a price, a limit or a budget applies.
 	UsageEstimated bool `json:"usage_estimated,omitempty"`
+	// Unpriced reports that the endpoint has prices, but none for Model, so that Cost omits this request.
+	Unpriced bool `json:"unpriced,omitempty"`
 	// OmittedTools lists the turn's tools that had to be left out of the request to this endpoint.
 	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
 	// Replaced describes the settings that the request had instead of the Spec's, because the endpoint rejects those.

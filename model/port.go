@@ -173,6 +173,11 @@ type Response struct {
 	Refusal string
 	// Warnings describes problems that did not prevent the response, such as a truncated prompt.
 	Warnings []string
+	// WarningDetails gives the code and the subject of those warnings. A port may leave it empty. A text that is only in
+	// Warnings gets the code "other".
+	WarningDetails []Warning
+	// Sent is set if the port sent other settings than the request has.
+	Sent *Sent
 	// ExtraUsage is the usage of the port's other requests for this response, such as one that the endpoint
 	// paused. Usage does not include it. A port may also set it when it returns an error.
 	ExtraUsage Usage

@@ -91,42 +91,46 @@ func (a allowlist) format(value []byte) int {
 // A process that ignores "options_digest" accepts a repeated message with other options, as it always has.
 // A process that ignores "calls", or the "writes" of a message, starts follow-ups with an older "guard". The next Run of
 // a newer process then reads the writes from the conversation's Runs again.
+// "warning_details", "unknown_calls", "failed_attempts", "sent", "simplified" and "unpriced" only report what a Run has lost.
 var (
 	records = map[journal.Type]field{
 		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard request client_session agent_client relayed").
-			since(1, "output_order tool_definitions options_digest").
+			since(1, "output_order tool_definitions options_digest warning_details").
 			since(2, "attachments retries conversation metadata traceparent tracestate compaction webhooks last_message").
 			since(3, "parent labels requires queued interrupts instructions imported client_tools delegate excerpts").
 			since(4, "skills file_list saves_files memory context time_zone draft").
 			since(6, "typed_from branch_writes open_branches").
 			with("compaction", compactionFields).with("parent", parentFields).with("labels", labelFields).with("client_tools", clientToolFields)},
-		journal.TypeTurnStarted: {1, since(1, "turn offer").since(4, "memory").since(5, "notes").
+		journal.TypeTurnStarted: {1, since(1, "turn offer warning_details").since(4, "memory").since(5, "notes").
 			with("memory", since(4, "memory version text labels").with("labels", labelFields))},
 		journal.TypeModelCallFinished: {1, since(1, "turn text tool_calls usage request_bytes duration_ms cut model replaced_settings shortened_later").
+			since(1, "warning_details failed_attempts sent simplified unpriced").
 			since(2, "parts endpoint cost usage_estimated omitted_tools").since(3, "refusal empty warnings").since(6, "reasoning")},
 		journal.TypeToolCallStarted: {1, since(1, "call_id parent_call_id name server tool arguments class verdict rule").
 			since(3, "labels child").since(4, "atomic")},
 		journal.TypeToolCallFinished: {1, since(1, "call_id parent_call_id name outcome result structured error duration_ms request verdict rule server tool class arguments warnings").
+			since(1, "warning_details").
 			since(2, "parts raw raw_error session").since(3, "abridged full rest").with("full", since(3, "digest bytes head tail lines")).
 			since(4, "files labels skill memory").with("files", fileFields).with("labels", labelFields).with("skill", since(4, "name digest")).
 			with("memory", since(4, "memory path version size labels run_id updated_at replaces").with("labels", labelFields)).
 			since(6, "login").with("login", since(6, "challenge status token_version"))},
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
-			canonical_definition asked input expires_at rule input_schema poll_at reported consent`).since(2, "webhooks").
+			canonical_definition asked input expires_at rule input_schema poll_at reported consent warning_details unknown_calls`).since(2, "webhooks").
 			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
 		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed").since(3, "arguments").since(4, "context").
 			since(6, "claimant unknown").
 			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
-		journal.TypeCancelRequested:    {1, since(1, "by")},
-		journal.TypeRunContinued:       {1, since(1, "owner")},
-		journal.TypeRunFinished:        {1, since(1, "state text error").since(2, "output webhooks")},
-		journal.TypeContextCompacted:   {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated").since(4, "kept_from").since(5, "shortened").since(6, "write_bytes counted_writes")},
+		journal.TypeCancelRequested: {1, since(1, "by")},
+		journal.TypeRunContinued:    {1, since(1, "owner")},
+		journal.TypeRunFinished:     {1, since(1, "state text error").since(2, "output webhooks")},
+		journal.TypeContextCompacted: {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated unpriced warning_details").
+			since(4, "kept_from").since(5, "shortened").since(6, "write_bytes counted_writes")},
 		journal.TypeOutputRejected:     {2, since(2, "turn feedback")},
 		journal.TypeRetryScheduled:     {2, since(2, "dependency name because attempt retry_at owner unsent")},
 		journal.TypeTaskStarted:        {2, since(2, "call_id task_id request")},
-		journal.TypeModelCallDiscarded: {2, since(2, "endpoint model usage cost usage_estimated")},
+		journal.TypeModelCallDiscarded: {2, since(2, "endpoint model usage cost usage_estimated unpriced warning_details")},
 		journal.TypeTakeoverStarted:    {3, since(3, "owner attempt")},
-		journal.TypeChildFinished:      {3, since(3, "call_id child state usage cost labels writes calls").with("labels", labelFields)},
+		journal.TypeChildFinished:      {3, since(3, "call_id child state usage cost labels writes calls warning_details unknown_calls").with("labels", labelFields)},
 		journal.TypeChildChanged:       {3, since(3, "child").since(4, "withdrawn")},
 		journal.TypeMessageReceived:    {3, since(3, "input attachments key delegate options_digest").since(4, "context time_zone").since(6, "typed_from")},
 		journal.TypeHistoryJoined: {3, since(3, "from compaction labels last_message excerpts tool_definitions").since(4, "skills file_list").

@@ -26,6 +26,9 @@ func (d Delegation) outcome(child *journal.State, work childWork) []journal.Entr
 		Labels: child.Labels,
 		Writes: work.writes,
 		Calls:  writelist.Fit(work.calls, writelist.MaxBytes),
+
+		WarningDetails: child.WarningDetails,
+		UnknownCalls:   child.UnknownCalls,
 	}
 	summary.Usage, summary.Cost = child.TreeUsage()
 	if answer := cmp.Or(string(end.Output), end.Text); end.State == journal.StateCompleted && strings.TrimSpace(answer) != "" {

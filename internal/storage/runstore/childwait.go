@@ -79,6 +79,10 @@ func (d Delegation) reportWaits(child *runlog.Summary, now time.Time) ChildRepor
 		wait.Origin = d.origin(wait, call.WaitSeq)
 		wait.ParentCallID = d.Call.ParentCallID
 		wait.Asked = 0
+		if len(report.Waits) == 0 {
+			wait.WarningDetails = child.WarningDetails
+			wait.UnknownCalls = child.UnknownCalls
+		}
 		waitsForConsent := child.Resting && wait.Reason == journal.ReasonAuthorization
 		alreadyShown := wait.Origin == d.Call.Child.Shown || d.showing(wait.Origin) != nil
 		retries := d.RetriesConsent && waitsForConsent && alreadyShown

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -47,6 +48,42 @@ func (e *Enforcer) SetPrices(prices map[string]model.Prices) error {
 	}
 	e.prices.Store(&copied)
 	return nil
+}
+
+// markUnpriced marks the entries of model requests that a Run's cost omits although their endpoint has prices, and gives
+// each a warning. It modifies entries, and returns it.
+func (e *Enforcer) markUnpriced(entries []journal.Entry) []journal.Entry {
+	for i, entry := range entries {
+		switch entry := entry.(type) {
+		case journal.ModelCallFinished:
+			if missing := e.missingPrice(entry.Endpoint, entry.Model); missing != nil {
+				entry.Unpriced = true
+				entries[i] = journal.WithWarnings(entry, *missing)
+			}
+		case journal.ModelCallDiscarded:
+			if missing := e.missingPrice(entry.Endpoint, entry.Model); missing != nil {
+				entry.Unpriced = true
+				entries[i] = journal.WithWarnings(entry, *missing)
+			}
+		case journal.ContextCompacted:
+			if missing := e.missingPrice(entry.Endpoint, entry.Model); missing != nil {
+				entry.Unpriced = true
+				entries[i] = journal.WithWarnings(entry, *missing)
+			}
+		}
+	}
+	return entries
+}
+
+// missingPrice returns a warning if an endpoint has prices, but none for the named model. name is "" for a compaction that
+// needed no request.
+func (e *Enforcer) missingPrice(endpoint, name string) *model.Warning {
+	prices := (*e.prices.Load())[cmp.Or(endpoint, policy.DefaultModel)]
+	if _, priced := FindPrice(prices, name); priced || len(prices) == 0 || name == "" {
+		return nil
+	}
+	subject := warning.Model(endpoint, name)
+	return new(warning.CostIncomplete.New(subject, "the cost omits the requests to the model %s, which has no price", subject))
 }
 
 func costOf(price model.Price, usage model.Usage) float64 {

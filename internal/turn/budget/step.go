@@ -209,7 +209,7 @@ func (s *Step) Settle(entries []journal.Entry) []journal.Entry {
 			}
 		}
 	}
-	return append(s.discard(), entries...)
+	return s.enforcer.markUnpriced(append(s.discard(), entries...))
 }
 
 // take removes the latest charges of the given endpoint and model from s.charges, at most limit of them, and returns
@@ -279,5 +279,5 @@ func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
 			entries = append(entries, used)
 		}
 	}
-	return entries
+	return s.enforcer.markUnpriced(entries)
 }

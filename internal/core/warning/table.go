@@ -1,0 +1,277 @@
+package warning
+
+// Code is a value of [model.Warning.Code]. To add one, declare it here, give it a row in [Table], and run make docs-tables.
+type Code string
+
+// The codes. Their values never change.
+const (
+	WriteUnknown         Code = "write_unknown"
+	ToolWithheld         Code = "tool_withheld"
+	ArgumentsUnvalidated Code = "arguments_unvalidated"
+	AnonymousWrite       Code = "anonymous_write"
+	RuleUnmatched        Code = "rule_unmatched"
+
+	ServerUnavailable Code = "server_unavailable"
+	ToolListStale     Code = "tool_list_stale"
+	SessionLost       Code = "session_lost"
+
+	FallbackAnswered  Code = "fallback_answered"
+	FallbackFailed    Code = "fallback_failed"
+	SettingDropped    Code = "setting_dropped"
+	SystemRoleDropped Code = "system_role_dropped"
+	ToolOmitted       Code = "tool_omitted"
+	HistoryOmitted    Code = "history_omitted"
+	RequestSimplified Code = "request_simplified"
+	PromptTruncated   Code = "prompt_truncated"
+	ResponseEmpty     Code = "response_empty"
+	CallAsText        Code = "call_as_text"
+	TextAsReasoning   Code = "text_as_reasoning"
+	CostIncomplete    Code = "cost_incomplete"
+
+	SummaryIncomplete Code = "summary_incomplete"
+	MessageShortened  Code = "message_shortened"
+	FileOmitted       Code = "file_omitted"
+	FileIncomplete    Code = "file_incomplete"
+	EncodingGuessed   Code = "encoding_guessed"
+	ImportIncomplete  Code = "import_incomplete"
+
+	RunUnclaimed Code = "run_unclaimed"
+	Other        Code = "other"
+
+	ScheduleMissed       Code = "schedule_missed"
+	WebhookDropped       Code = "webhook_dropped"
+	RevocationFailed     Code = "revocation_failed"
+	ReloadFailed         Code = "reload_failed"
+	GatewayServerMissing Code = "gateway_server_missing"
+)
+
+// Row describes a code. Subject, Cause and Remedy are Markdown for docs/reference/warnings.md.
+type Row struct {
+	Code Code
+	// Subject says what the subject of such a warning is.
+	Subject, Cause, Remedy string
+	// Serious marks the codes of the documented alert.
+	Serious bool
+	// Lasting marks a property of an endpoint or a schema, which would otherwise warn in every Run. A process reports
+	// it in one Run per tenant and day.
+	Lasting bool
+	// Outside marks a loss that belongs to no Run. It is only counted and logged.
+	Outside bool
+}
+
+// Table has a row for each code, in the order of the manual.
+var Table = []Row{
+	{
+		Code:    WriteUnknown,
+		Subject: "The tool",
+		Cause:   "A call of a tool that is not read-only was sent, and no result arrived",
+		Remedy:  "Check whether each call in `unknown_calls` took effect",
+		Serious: true,
+	},
+	{
+		Code:    ToolWithheld,
+		Subject: "The tool",
+		Cause:   "A tool, or one call of it, failed so often that the model could no longer use it",
+		Remedy:  "Read the errors of its calls",
+	},
+	{
+		Code:    ArgumentsUnvalidated,
+		Subject: "The tool",
+		Cause:   "A called tool's input schema is unusable, so its arguments were not validated",
+		Remedy:  "Correct the schema on the server",
+		Lasting: true,
+	},
+	{
+		Code:    AnonymousWrite,
+		Subject: "The tool",
+		Cause:   "A write was sent without a login to a server that has `oauth`",
+		Remedy:  "Configure a persistent token store",
+	},
+	{
+		Code:    RuleUnmatched,
+		Subject: "The text",
+		Cause:   "A rule, label or approval names a tool that its server does not have, so it restricts nothing",
+		Remedy:  "Correct the pattern",
+	},
+	{
+		Code:    ServerUnavailable,
+		Subject: "The server",
+		Cause:   "A turn ran without the tools of an optional server",
+		Remedy:  "Check the server with `runtime probe`, or remove `optional` if the agent needs it",
+	},
+	{
+		Code:    ToolListStale,
+		Subject: "The server",
+		Cause:   "A server sent a malformed tool list, so its previous list was used",
+		Remedy:  "Correct the server's response to `tools/list`",
+	},
+	{
+		Code:    SessionLost,
+		Subject: "The server",
+		Cause:   "The Run's private session was replaced, so the state of its earlier calls is gone",
+		Remedy:  "Find out why the server restarted or ended the session",
+	},
+	{
+		Code:    FallbackAnswered,
+		Subject: "The model that failed, as `ENDPOINT/MODEL`",
+		Cause:   "A model failed or refused, and a fallback answered. `extra_body` is not sent to another endpoint",
+		Remedy:  "Check the endpoint's key, quota and status with `runtime doctor`",
+		Serious: true,
+	},
+	{
+		Code:    FallbackFailed,
+		Subject: "The model that failed",
+		Cause:   "One model refused and another failed, so the refusal is the response",
+		Remedy:  "Check the failed model with `runtime doctor`",
+	},
+	{
+		Code:    SettingDropped,
+		Subject: "The model and the setting",
+		Cause:   "An endpoint does not accept a setting, so the request went without it or with another value",
+		Remedy:  "Remove or change the setting",
+		Lasting: true,
+	},
+	{
+		Code:    SystemRoleDropped,
+		Subject: "The model",
+		Cause:   "A model has no system role, so the instructions were sent as a user's message",
+		Remedy:  "Use another model or chat template if it ignores its instructions",
+		Lasting: true,
+	},
+	{
+		Code:    ToolOmitted,
+		Subject: "The tool",
+		Cause:   "An endpoint does not accept a tool, so the model was not offered it",
+		Remedy:  "Simplify the tool's schema, or offer fewer tools",
+	},
+	{
+		Code:    HistoryOmitted,
+		Subject: "The model and what was omitted",
+		Cause:   "An endpoint does not accept the model's earlier reasoning, or its text beside tool calls",
+		Remedy:  "Use another endpoint if the answers suffer",
+		Lasting: true,
+	},
+	{
+		Code:    RequestSimplified,
+		Subject: "The model and the change",
+		Cause:   "A model answered only a request with less history, less thinking or a lower output limit",
+		Remedy:  "Set `model.context_tokens`, or correct the cause that the text gives",
+	},
+	{
+		Code:    PromptTruncated,
+		Subject: "The model",
+		Cause:   "An endpoint counted far fewer tokens than the prompt has",
+		Remedy:  "Enlarge the server's context window, and set `model.context_tokens`",
+	},
+	{
+		Code:    ResponseEmpty,
+		Subject: "The model",
+		Cause:   "A response had no content, also when the request was repeated",
+		Remedy:  "Raise `max_output_tokens`, or use another model",
+	},
+	{
+		Code:    CallAsText,
+		Subject: "The model",
+		Cause:   "A model wrote a tool call as text, so no tool was called",
+		Remedy:  "Give the server the tool-call parser and the chat template of that model",
+	},
+	{
+		Code:    TextAsReasoning,
+		Subject: "The model",
+		Cause:   "The text before a `</think>` without an opening tag was treated as reasoning, and is not in the answer",
+		Remedy:  "Enable the server's reasoning parser, or set `inline_reasoning: false` on the endpoint",
+	},
+	{
+		Code:    CostIncomplete,
+		Subject: "The model",
+		Cause:   "An endpoint has prices, but none for this model, so the cost omits its requests",
+		Remedy:  "Add the model to the endpoint's `prices`",
+	},
+	{
+		Code:    SummaryIncomplete,
+		Subject: "The model",
+		Cause:   "A summary of the history was empty, ended at the output limit, or was too long and was truncated",
+		Remedy:  "Raise `max_output_tokens` or `context_tokens`, or use another model",
+		Serious: true,
+	},
+	{
+		Code:    MessageShortened,
+		Subject: "The message's number",
+		Cause:   "A model did not accept a long message, and got only its start and its end",
+		Remedy:  "Send the text as a file to an agent with `files`, or use a larger model",
+	},
+	{
+		Code:    FileOmitted,
+		Subject: "The file",
+		Cause:   "A model got a placeholder instead of an image or a file",
+		Remedy:  "Convert the file, or use a model that accepts it",
+	},
+	{
+		Code:    FileIncomplete,
+		Subject: "The file",
+		Cause:   "A model got only a part of a file",
+		Remedy:  "Give the agent `files`, or convert what the text names",
+	},
+	{
+		Code:    EncodingGuessed,
+		Subject: "The file",
+		Cause:   "A text file's encoding was guessed, so some letters may be wrong",
+		Remedy:  "Save the file as UTF-8, or give its charset in its media type",
+	},
+	{
+		Code:    ImportIncomplete,
+		Subject: "`history`",
+		Cause:   "A chat's earlier messages were imported without their images and files",
+		Remedy:  "Attach them again",
+	},
+	{
+		Code:    RunUnclaimed,
+		Subject: "The Run",
+		Cause:   "A Run is queued, and the process of the HTTP API executes none. It is shown only until a process claims the Run, and is not counted",
+		Remedy:  "Call `Runtime.Serve` in some process",
+	},
+	{
+		Code:    Other,
+		Subject: "The text",
+		Cause:   "A custom model client or an earlier release reported a warning without a code",
+		Remedy:  "Read the text",
+	},
+	{
+		Code:    ScheduleMissed,
+		Subject: "The schedule",
+		Cause:   "A scheduled time passed without a Run. A time that a pause or `overlap` skips does not count",
+		Remedy:  "Read the schedule's `recent`, and keep a process running",
+		Outside: true,
+	},
+	{
+		Code:    WebhookDropped,
+		Subject: "The webhook",
+		Cause:   "An event was dropped without being delivered",
+		Remedy:  "Repair the receiver, and list the Runs that it missed",
+		Serious: true,
+		Outside: true,
+	},
+	{
+		Code:    RevocationFailed,
+		Subject: "The server",
+		Cause:   "An OAuth grant was deleted, but its authorization server did not confirm the revocation",
+		Remedy:  "Revoke the grant at the provider",
+		Serious: true,
+		Outside: true,
+	},
+	{
+		Code:    ReloadFailed,
+		Subject: "What was reloaded",
+		Cause:   "A changed file could not be applied, so the process keeps its earlier content",
+		Remedy:  "Correct the file, and verify it with `runtime check`",
+		Serious: true,
+		Outside: true,
+	},
+	{
+		Code:    GatewayServerMissing,
+		Subject: "The server",
+		Cause:   "The gateway listed a Spec's tools without those of a server that is not optional",
+		Remedy:  "Check the server with `runtime probe`",
+		Outside: true,
+	},
+}

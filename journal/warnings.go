@@ -1,0 +1,214 @@
+package journal
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// maxWarnings limits a Run's warnings. Beyond it, a warning is kept only if it is the first with its code.
+	maxWarnings     = 200
+	maxUnknownCalls = 100
+)
+
+// UnknownCall identifies a call with [OutcomeUnknown] of a tool that is not read-only. It may have taken effect.
+type UnknownCall struct {
+	// RunID is the Run that made the call, which may be that of a sub-agent.
+	RunID  string `json:"run_id"`
+	CallID string `json:"call_id"`
+	Name   string `json:"name"`
+}
+
+// FailedAttempt describes a model that failed before another one responded. It lacks the error's text, which may
+// quote an API key.
+type FailedAttempt struct {
+	// Endpoint is absent for the default endpoint.
+	Endpoint string       `json:"endpoint,omitempty"`
+	Model    string       `json:"model"`
+	Kind     failure.Kind `json:"kind"`
+	// Status is the HTTP status of the error; absent if there was no response.
+	Status int `json:"status,omitempty"`
+}
+
+// WarningsOf returns the warnings that an entry carries. Those of a [ChildFinished] or a [Suspended] entry arose in a
+// sub-agent's Run. A Run records each of its warnings once, in the first entry to which it applies.
+func WarningsOf(entry Entry) []model.Warning {
+	switch entry := entry.(type) {
+	case RunStarted:
+		return entry.WarningDetails
+	case TurnStarted:
+		return entry.WarningDetails
+	case ModelCallFinished:
+		return warning.Merge(entry.Warnings, entry.WarningDetails)
+	case ToolCallFinished:
+		return warning.Merge(entry.Warnings, entry.WarningDetails)
+	case ContextCompacted:
+		return decodeWarnings(entry.WarningDetails)
+	case ModelCallDiscarded:
+		return decodeWarnings(entry.WarningDetails)
+	case ChildFinished:
+		return entry.WarningDetails
+	case Suspended:
+		return entry.WarningDetails
+	}
+	return nil
+}
+
+// WithWarnings returns entry with further warnings. It returns an entry of a type that carries none unchanged.
+func WithWarnings[E Entry](entry E, warnings ...model.Warning) E {
+	if len(warnings) == 0 {
+		return entry
+	}
+	return replaceWarnings(entry, slices.Concat(WarningsOf(entry), warnings)).(E)
+}
+
+func replaceWarnings(entry Entry, warnings []model.Warning) Entry {
+	switch entry := entry.(type) {
+	case RunStarted:
+		entry.WarningDetails = warnings
+		return entry
+	case TurnStarted:
+		entry.WarningDetails = warnings
+		return entry
+	case ModelCallFinished:
+		entry.Warnings = warning.Texts(warnings)
+		entry.WarningDetails = warnings
+		return entry
+	case ToolCallFinished:
+		entry.Warnings = warning.Texts(warnings)
+		entry.WarningDetails = warnings
+		return entry
+	case ContextCompacted:
+		entry.WarningDetails = encodeWarnings(warnings)
+		return entry
+	case ModelCallDiscarded:
+		entry.WarningDetails = encodeWarnings(warnings)
+		return entry
+	case ChildFinished:
+		entry.WarningDetails = warnings
+		return entry
+	case Suspended:
+		entry.WarningDetails = warnings
+		return entry
+	}
+	return entry
+}
+
+// encodeWarnings returns the form in which a comparable entry holds its warnings.
+func encodeWarnings(warnings []model.Warning) JSON {
+	if len(warnings) == 0 {
+		return ""
+	}
+	encoded, _ := json.Marshal(warnings) // strings always encode
+	return JSON(encoded)
+}
+
+func decodeWarnings(encoded JSON) []model.Warning {
+	if encoded == "" {
+		return nil
+	}
+	var warnings []model.Warning
+	_ = json.Unmarshal([]byte(encoded), &warnings) // a damaged list must not make the Run unreadable
+	return warnings
+}
+
+// PrepareWarnings returns an entry as the Run must record it next. It adds the warnings that the entry's other fields
+// prove, such as that of an unknown write. It removes those that the Run already has, and those that keep rejects.
+// keep may be nil.
+//
+// Each recorded warning is then new to its Run, so the search index and the metrics need only the record.
+func (s *State) PrepareWarnings(entry Entry, keep func(model.Warning) bool) Entry {
+	all := s.warningsIn(entry)
+	if len(all) == 0 {
+		return entry
+	}
+	var kept []model.Warning
+	for _, one := range all {
+		if s.acceptsWarning(one) && !warning.Contains(kept, one) && (keep == nil || keep(one)) {
+			kept = append(kept, one)
+		}
+	}
+	return replaceWarnings(entry, kept)
+}
+
+// warningsIn returns the warnings that an entry carries, and those that its other fields prove. Earlier releases did not
+// record the latter.
+func (s *State) warningsIn(entry Entry) []model.Warning {
+	warnings := slices.Clip(WarningsOf(entry))
+	switch entry := entry.(type) {
+	case ModelCallFinished:
+		for _, tool := range entry.OmittedTools {
+			warnings = append(warnings, warning.ToolOmitted.New(tool.Name, "the model was not offered the tool %s: %s", tool.Name, tool.Reason))
+		}
+	case ToolCallFinished:
+		if s.isUnknownWrite(entry) {
+			warnings = append(warnings, warning.WriteUnknown.New(entry.Name,
+				"a call of %s was sent and its outcome is unknown; check whether it took effect", entry.Name))
+		}
+	}
+	return warnings
+}
+
+// isUnknownWrite reports whether an outcome leaves it open if the call changed something. The outcome may or may not have been
+// applied yet.
+func (s *State) isUnknownWrite(finished ToolCallFinished) bool {
+	if finished.Outcome != OutcomeUnknown {
+		return false
+	}
+	known := s.Call(finished.CallID)
+	if known == nil {
+		return false
+	}
+	call := *known
+	call.Finished = &finished
+	_, isWrite := call.Write()
+	return isWrite
+}
+
+func (s *State) acceptsWarning(one model.Warning) bool {
+	if len(s.WarningDetails) < maxWarnings {
+		return !warning.Contains(s.WarningDetails, one)
+	}
+	return !slices.ContainsFunc(s.WarningDetails, func(known model.Warning) bool { return known.Code == one.Code })
+}
+
+// collectLosses adds the warnings and the unknown writes of an entry that has just been applied.
+func (s *State) collectLosses(entry Entry) {
+	for _, one := range s.warningsIn(entry) {
+		if s.acceptsWarning(one) {
+			s.WarningDetails = append(s.WarningDetails, one)
+			s.Warnings = append(s.Warnings, one.Text)
+		}
+	}
+	switch entry := entry.(type) {
+	case ToolCallFinished:
+		if s.isUnknownWrite(entry) {
+			s.addUnknownCalls(UnknownCall{RunID: s.RunID, CallID: entry.CallID, Name: entry.Name})
+		}
+	case ChildFinished:
+		s.addUnknownCalls(entry.UnknownCalls...)
+	case Suspended:
+		s.addUnknownCalls(entry.UnknownCalls...)
+	}
+}
+
+func (s *State) addUnknownCalls(calls ...UnknownCall) {
+	for _, call := range calls {
+		if len(s.UnknownCalls) < maxUnknownCalls && !slices.Contains(s.UnknownCalls, call) {
+			s.UnknownCalls = append(s.UnknownCalls, call)
+		}
+	}
+}
+
+// prepareAllWarnings applies [State.PrepareWarnings] to entries that are appended together.
+func (s *State) prepareAllWarnings(entries []Entry) {
+	var earlier []model.Warning
+	for i, entry := range entries {
+		entries[i] = s.PrepareWarnings(entry, func(one model.Warning) bool { return !warning.Contains(earlier, one) })
+		earlier = append(earlier, WarningsOf(entries[i])...)
+	}
+}
