@@ -45,6 +45,7 @@ func New(options Options) (*Model, error) {
 		EncodeTool:  encodeTool,
 		Rules:       rules,
 		Guesses:     guesses,
+		Effort:      sentEffort,
 		NativeCache: true,
 	}
 	return &Model{client.New(options, api, nil)}, nil

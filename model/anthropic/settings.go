@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
@@ -41,20 +42,20 @@ const missingThinking = `expected .thinking|must start with a thinking block`
 
 // guesses are tried when an error message matches no rule. Some gateways reject an unknown field or header without naming
 // it.
-var guesses = []client.Rule{client.NewRule(noEagerField|noStreamingBeta, "do not request fine-grained tool streaming")}
+var guesses = []client.Rule{client.NewRule(noEagerField|noStreamingBeta, "do not request fine-grained tool streaming").Lossless()}
 
 // rules match the error messages of rejected requests. The client retries with the quirk of the rule that matches.
 var rules = []client.Rule{
-	client.NewRule(noEagerField, "request fine-grained tool streaming as a beta", `eager_input_streaming`).First(),
-	client.NewRule(noStreamingBeta, "omit the beta for fine-grained tool streaming", `fine-grained-tool|beta flag|anthropic.beta`).First(),
-	client.NewRule(boundThinking, "omit thinking whose prefix changed", `bound to a different|prefix.(binding|mismatch)`),
-	client.NewRule(client.NoThinking, "disable thinking for this turn", missingThinking),
+	client.NewRule(noEagerField, "request fine-grained tool streaming as a beta", `eager_input_streaming`).Lossless().First(),
+	client.NewRule(noStreamingBeta, "omit the beta for fine-grained tool streaming", `fine-grained-tool|beta flag|anthropic.beta`).Lossless().First(),
+	client.NewRule(boundThinking, "omit thinking whose prefix changed", `bound to a different|prefix.(binding|mismatch)`).Lossless(),
+	client.NewRule(client.NoThinking, "disable thinking for this turn", missingThinking).Warns(warning.RequestSimplified),
 	client.NewRule(client.NoThinking|thinksByDefault, "disable thinking for this turn",
-		missingThinking+`|thinking.{0,40}(passed|sent) back|thinking (blocks?|content) (is |are )?(missing|required)|missing thinking`),
-	client.NewRule(betweenTools, "think only between tool calls", `thinking.{0,40}disabled|between_tools`),
-	client.NewRule(lowEffort, "use the lowest effort", `thinking.{0,40}disabled|between_tools`),
-	client.NewRule(otherThinkingMode, "change the thinking mode", `adaptive|thinking.type.enabled|effort parameter|output_config: extra`),
-	client.NewRule(client.NoEffort, "omit reasoning_effort", `support (extended )?thinking|thinking.type.disabled|thinking: extra`),
+		missingThinking+`|thinking.{0,40}(passed|sent) back|thinking (blocks?|content) (is |are )?(missing|required)|missing thinking`).Warns(warning.RequestSimplified),
+	client.NewRule(betweenTools, "think only between tool calls", `thinking.{0,40}disabled|between_tools`).Warns(warning.SettingDropped),
+	client.NewRule(lowEffort, "use the lowest effort", `thinking.{0,40}disabled|between_tools`).Warns(warning.SettingDropped),
+	client.NewRule(otherThinkingMode, "change the thinking mode", `adaptive|thinking.type.enabled|effort parameter|output_config: extra`).Lossless(),
+	client.NewRule(client.NoEffort, "omit reasoning_effort", `support (extended )?thinking|thinking.type.disabled|thinking: extra`).Warns(warning.SettingDropped),
 }
 
 // These patterns match model IDs whose needs are known. They save the rejected request from which the client would
@@ -81,31 +82,18 @@ var budgets = map[string]int{
 // settings returns the members of the request body other than the tools, the system prompt and the messages.
 //
 // The API has no single field for the reasoning effort. Newer models take adaptive thinking with an effort, and older ones a
-// budget of tokens. For example, "medium" becomes a budget of 8192 for Claude 4.5. If the output limit leaves no room for
-// the smallest budget, such a model does not think.
+// budget of tokens. For example, "medium" becomes a budget of 8192 for Claude 4.5.
 func settings(r client.Request) client.Object {
 	limit := cmp.Or(r.MaxOutputTokens, defaultMaxTokens)
 	var thinking, output client.Object
-	effort := r.ReasoningEffort
-	if r.Quirks.Has(client.NoThinking) {
-		effort = ""
-		if r.Quirks.Has(thinksByDefault) {
-			effort = "none"
-		}
-	}
-	if effort == "none" && r.Quirks.Has(lowEffort) {
-		effort = "minimal"
-	}
-	adaptive := !budgetModel.MatchString(r.Model)
-	if r.Quirks.Has(otherThinkingMode) {
-		adaptive = !adaptive
-	}
+	effort := sentEffort(r)
+	adaptive := isAdaptive(r)
 	summarized := r.WantsSummaries() && !r.Quirks.Has(client.NoThinking|client.NoEffort)
 	switch {
 	case effort == "" && adaptive && summarized && thinkingModel.MatchString(r.Model):
 		thinking = adaptiveThinking(summarized) // the default type, which must be named to set its display
 	case effort == "":
-	case effort == "none" && r.Quirks.Has(betweenTools):
+	case effort == "between_tools":
 		thinking = client.Typed("between_tools")
 	case effort == "none":
 		thinking = client.Typed("disabled")
@@ -115,7 +103,7 @@ func settings(r client.Request) client.Object {
 		}
 		thinking = adaptiveThinking(summarized)
 		output = client.NewObject("effort", effort)
-	case limit > minBudget:
+	default:
 		// Thinking counts toward the output limit, so cap the thinking budget to leave a quarter of that limit for the
 		// answer.
 		thinking = client.Typed("enabled").With("budget_tokens", max(minBudget, min(budgets[effort], limit-limit/4)))
@@ -126,6 +114,33 @@ func settings(r client.Request) client.Object {
 	return client.NewObject("model", r.Model).With("max_tokens", limit).
 		Optional("temperature", r.Temperature).Optional("top_p", r.TopP).
 		Optional("thinking", thinking).Optional("output_config", output)
+}
+
+// isAdaptive reports whether the request asks for adaptive thinking, as opposed to a budget of tokens.
+func isAdaptive(r client.Request) bool {
+	return budgetModel.MatchString(r.Model) == r.Quirks.Has(otherThinkingMode)
+}
+
+// sentEffort returns the reasoning effort that [settings] translates for the API. That is the request's effort, unless a
+// quirk replaces it, or the output limit leaves no room for the smallest budget.
+func sentEffort(r client.Request) string {
+	effort := r.ReasoningEffort
+	if r.Quirks.Has(client.NoThinking) {
+		effort = ""
+		if r.Quirks.Has(thinksByDefault) {
+			effort = "none"
+		}
+	}
+	if effort == "none" && r.Quirks.Has(lowEffort) {
+		effort = "minimal"
+	}
+	switch {
+	case effort == "none" && r.Quirks.Has(betweenTools):
+		return "between_tools"
+	case effort != "none" && !isAdaptive(r) && cmp.Or(r.MaxOutputTokens, defaultMaxTokens) <= minBudget:
+		return ""
+	}
+	return effort
 }
 
 // adaptiveThinking returns the setting for adaptive thinking. Newer models return their thinking blocks without text

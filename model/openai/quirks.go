@@ -3,6 +3,7 @@ package openai
 import (
 	"regexp"
 
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
@@ -38,26 +39,26 @@ var (
 	// An endpoint may reject reasoning_effort as a field, or only its value, such as "xhigh". Omitting the field would hide
 	// a wrong value from the user, so this rule matches only the first kind of error.
 	effortRule = client.NewRule(client.NoEffort, "omit reasoning_effort", `reasoning.?effort|support thinking`,
-		`(unsupported|unknown|support) (param|name|field|thinking)|unrecognized|not permitted|effort.? is (not supported|unsupported|not enabled)`)
-	idRule = client.NewRule(shortIDs, "rewrite tool call IDs", `call.?id|tool_calls.{0,8}id\b|tool_use\.id`, `length|too long|pattern|alphanumeric`)
+		`(unsupported|unknown|support) (param|name|field|thinking)|unrecognized|not permitted|effort.? is (not supported|unsupported|not enabled)`).Warns(warning.SettingDropped)
+	idRule = client.NewRule(shortIDs, "rewrite tool call IDs", `call.?id|tool_calls.{0,8}id\b|tool_use\.id`, `length|too long|pattern|alphanumeric`).Lossless()
 
 	chatRules = []client.Rule{
-		client.NewRule(client.AlternateAPI, "use the Responses API", `^(function tools|this model) .*v1/responses`).Shared(),
-		client.NewRule(client.AlternateAPI, "use the Responses API", `/responses\b|responses (api|endpoint)`),
-		client.NewRule(otherLimitField, "rename the output limit", `max_(completion_)?tokens`, client.Unsupported),
-		client.NewRule(noStreamOptions, "omit stream_options", `stream_options`),
-		client.NewRule(fillReasoning, "add missing reasoning_content", `reasoning.content`, `missing|passed back|required`),
-		client.NewRule(fillDetails, "add missing reasoning_details", `reasoning details to be preserved`),
-		client.NewRule(fillSignatures, "add missing thought signatures", `thought.?signature`, `missing|required`),
-		client.NewRule(noNullContent, "send empty content instead of null", `content`, `null|\bnil\b|nonetype|valid string|be a string|required|missing`),
-		client.NewRule(nameResults, "name the tool in its result", `\bname\b`, `function_response|\btool\b`, `empty|required|missing`),
-		client.NewRule(markWholeResult, "move cache markers to tool messages", `cache_control`, `tool_result`),
+		client.NewRule(client.AlternateAPI, "use the Responses API", `^(function tools|this model) .*v1/responses`).Lossless().Shared(),
+		client.NewRule(client.AlternateAPI, "use the Responses API", `/responses\b|responses (api|endpoint)`).Lossless(),
+		client.NewRule(otherLimitField, "rename the output limit", `max_(completion_)?tokens`, client.Unsupported).Lossless(),
+		client.NewRule(noStreamOptions, "omit stream_options", `stream_options`).Lossless(),
+		client.NewRule(fillReasoning, "add missing reasoning_content", `reasoning.content`, `missing|passed back|required`).Lossless(),
+		client.NewRule(fillDetails, "add missing reasoning_details", `reasoning details to be preserved`).Lossless(),
+		client.NewRule(fillSignatures, "add missing thought signatures", `thought.?signature`, `missing|required`).Lossless(),
+		client.NewRule(noNullContent, "send empty content instead of null", `content`, `null|\bnil\b|nonetype|valid string|be a string|required|missing`).Lossless(),
+		client.NewRule(nameResults, "name the tool in its result", `\bname\b`, `function_response|\btool\b`, `empty|required|missing`).Lossless(),
+		client.NewRule(markWholeResult, "move cache markers to tool messages", `cache_control`, `tool_result`).Lossless(),
 		idRule, effortRule,
-		client.NewRule(client.NoState, "omit reasoning", `reasoning(_content|_details|_items)?\b|extra_content`, client.Unsupported),
+		client.NewRule(client.NoState, "omit reasoning", `reasoning(_content|_details|_items)?\b|extra_content`, client.Unsupported).Warns(warning.HistoryOmitted),
 	}
 	responsesRules = []client.Rule{
-		client.NewRule(noEncryptedReasoning, "do not request encrypted reasoning", `encrypted.content|\binclude\b`, client.Unsupported),
-		client.NewRule(client.NoSummaries, "do not request reasoning summaries", `['"]reasoning['"]|\bsummary\b`, client.Unsupported),
+		client.NewRule(noEncryptedReasoning, "do not request encrypted reasoning", `encrypted.content|\binclude\b`, client.Unsupported).Lossless(),
+		client.NewRule(client.NoSummaries, "do not request reasoning summaries", `['"]reasoning['"]|\bsummary\b`, client.Unsupported).Warns(warning.SettingDropped),
 		idRule, effortRule,
 	}
 )

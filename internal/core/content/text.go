@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -93,41 +94,47 @@ func Placeholder(part model.Part) model.Part {
 // maxWarnings limits the files that the warnings of one model request name.
 const maxWarnings = 20
 
-// Warnings describes the files that a model did not get in full. Later requests of a Run repeat the same text, so that the
-// Run's result has it once.
-type Warnings []string
+// Warnings describes the files that a model did not get in full. Later requests of a Run repeat the same subjects, so that
+// the Run's result has each once.
+type Warnings []model.Warning
 
-// Add records that the model got something else, such as "a placeholder", instead of part.
+// Add records that the model got only some of part, such as "an excerpt".
 func (w *Warnings) Add(part model.Part, got, why string) {
-	w.add(fmt.Sprintf("the model got %s instead of [%s]: %s", got, describe(part), why))
+	w.add(warning.FileIncomplete.New(describe(part), "the model got %s instead of [%s]: %s", got, describe(part), why))
+}
+
+// AddPlaceholder records that the model got a placeholder instead of part.
+func (w *Warnings) AddPlaceholder(part model.Part, why string) {
+	w.add(warning.FileOmitted.New(describe(part), "the model got a placeholder instead of [%s]: %s", describe(part), why))
 }
 
 // AddIncomplete records that read_file gave the model incomplete text of the Office file at a path.
 func (w *Warnings) AddIncomplete(path, why string) {
-	w.add(fmt.Sprintf("the model read incomplete text of %q: %s", truncate.Line(path, maxShownName), why))
+	w.add(warning.FileIncomplete.New(path, "the model read incomplete text of %q: %s", truncate.Line(path, maxShownName), why))
 }
 
 // AddGuess records that the encoding of part was guessed, if it was.
 func (w *Warnings) AddGuess(part model.Part, text charset.Text) {
 	if text.Guessed {
-		w.add(fmt.Sprintf("the encoding of [%s] was guessed to be %s; save the file as UTF-8, or declare its charset in its media type", describe(part), text.Encoding))
+		w.add(warning.EncodingGuessed.New(describe(part),
+			"the encoding of [%s] was guessed to be %s; save the file as UTF-8, or declare its charset in its media type", describe(part), text.Encoding))
 	}
 }
 
-func (w *Warnings) add(warning string) {
+func (w *Warnings) add(one model.Warning) {
 	switch {
-	case len(*w) > maxWarnings, slices.Contains(*w, warning):
+	case len(*w) > maxWarnings, slices.Contains(*w, one):
 	case len(*w) == maxWarnings:
-		*w = append(*w, "the model did not get further images or files")
+		*w = append(*w, warning.FileOmitted.New("further files", "the model did not get further images or files"))
 	default:
-		*w = append(*w, warning)
+		*w = append(*w, one)
 	}
 }
 
 // Replace replaces an image or file with its [Placeholder], and records why.
 func (w *Warnings) Replace(part *model.Part, why string) {
 	if part.Type == model.PartImage || part.Type == model.PartFile {
-		w.Add(*part, "a placeholder", why)
+		w.AddPlaceholder(*part, why)
 		*part = Placeholder(*part)
 	}
 }

@@ -61,6 +61,9 @@ func (r *Rejection) Unwrap() error {
 	return nil
 }
 
+// Status returns the HTTP status of the error, or 0 for an error within a stream that names none.
+func (r *Rejection) Status() int { return r.status }
+
 // Retryable reports whether the same request may succeed.
 func (r *Rejection) Retryable() bool { return r.Class == Transient || r.Class == Malformed }
 

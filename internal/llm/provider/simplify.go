@@ -149,5 +149,5 @@ const (
 )
 
 // SimplerPrefix starts each warning about a request that was answered only after something was removed, as in "a simpler
-// request was sent without thinking". The reconstruction of a past request looks for it.
+// request was sent without thinking". In the records of earlier releases, it is the only sign of such a request.
 const SimplerPrefix = "a simpler request was sent "

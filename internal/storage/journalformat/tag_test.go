@@ -24,6 +24,8 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	labels := []journal.Label{{Name: "n", RunID: "r", CallID: "c", Tool: "t"}}
 	fileLabels := []journal.Label{{Name: "n", File: "/files/a"}}
 	files := []journal.File{{Path: "/files/a", Digest: "d", MediaType: "text/plain", Labels: fileLabels, RunID: "r", Attached: true, Deleted: true}}
+	warnings := []model.Warning{{Code: "other", Subject: "s", Text: "t"}}
+	unknown := []journal.UnknownCall{{RunID: "r", CallID: "c", Name: "n"}}
 	large := strings.Repeat("x", 1<<20)
 	excerpts := []model.Message{{Role: model.RoleTool, Text: large}}
 	withSpec := func(definition string) journal.Entry { return journal.RunStarted{Definition: []byte(definition)} }
@@ -32,6 +34,9 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
 			journal.RunStarted{Input: `"parts"`},
 			journal.ModelCallFinished{Replaced: journal.ReplacedSettings{NoReasoningEffort: true}, ShortenedLater: `{"1":0}`},
+			journal.RunStarted{WarningDetails: warnings}, journal.TurnStarted{WarningDetails: warnings},
+			journal.WithWarnings(journal.ToolCallFinished{}, warnings...), journal.Suspended{WarningDetails: warnings, UnknownCalls: unknown},
+			journal.ModelCallFinished{WarningDetails: warnings, FailedAttempts: []journal.FailedAttempt{{}}, Sent: &model.Sent{}, Simplified: true, Unpriced: true},
 			journal.TurnStarted{}, journal.ModelCallFinished{Model: "m"}, journal.ToolCallStarted{Arguments: []byte(`{"parts":1}`)},
 			journal.ToolCallFinished{}, journal.Suspended{}, journal.Resumed{}, journal.CancelRequested{}, journal.RunContinued{}, journal.RunFinished{},
 		},
@@ -40,6 +45,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.RunStarted{Attachments: parts}, journal.RunStarted{Retries: "run"}, journal.RunStarted{History: []model.Message{{Text: "hello"}}},
 			journal.ModelCallFinished{Parts: parts}, journal.ToolCallFinished{Parts: parts}, journal.RunFinished{Output: journal.JSON("{}")},
 			journal.ToolCallFinished{Raw: []byte("{}")},
+			journal.WithWarnings(journal.ContextCompacted{Unpriced: true}, warnings...), journal.WithWarnings(journal.ModelCallDiscarded{Unpriced: true}, warnings...),
 			journal.RetryScheduled{}, journal.ContextCompacted{}, journal.OutputRejected{}, journal.TaskStarted{}, journal.ModelCallDiscarded{},
 			journal.ToolCallFinished{Error: &journal.Error{Kind: failure.KindMcpToolError}},
 			journal.RunStarted{Conversation: "c", Metadata: map[string]string{"k": "v"}, TraceParent: "p", TraceState: "s", Webhooks: "w", Compaction: compaction},
@@ -57,6 +63,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.RunStarted{Requires: "rules", Queued: true, Interrupts: "r", Instructions: "i", Imported: 1, Delegate: "d"},
 			journal.RunStarted{Requires: "conditions", ClientTools: []journal.ClientTool{{Name: "n", Description: "d", InputSchema: []byte("{}")}}},
 			journal.RunStarted{History: excerpts}, journal.HistoryJoined{From: "r", History: excerpts, Compaction: compaction, Labels: labels},
+			journal.ChildFinished{WarningDetails: warnings, UnknownCalls: unknown},
 			journal.ModelCallFinished{Refusal: "no", Empty: true, Warnings: []string{"w"}},
 			journal.ToolCallStarted{Labels: []string{"l"}, Child: "r"}, journal.ToolCallFinished{Result: large, Structured: []byte(`"` + large + `"`)},
 			journal.Suspended{Reason: journal.ReasonInput, Origin: journal.Origin{RunID: "r", CallID: "c", Seq: 1, Agent: "a"}, Labels: labels},

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
@@ -182,9 +183,9 @@ func isPathNote(part model.Part) bool {
 
 // Warnings returns a warning for the user about each text or attachment that [journal.Compaction.Shortened] truncates
 // or replaces with a placeholder.
-func (h History) Warnings() []string {
+func (h History) Warnings() []model.Warning {
 	const why = "a request with all of it was not accepted"
-	var texts []string
+	var texts []model.Warning
 	var files content.Warnings
 	for i := 0; h.Compaction.Shortened != "" && i < len(h.Messages); i++ {
 		limit, limited := h.limit(i)
@@ -197,7 +198,7 @@ func (h History) Warnings() []string {
 		for j, part := range sent.Parts {
 			switch before := whole.Parts[j]; {
 			case part.Type != before.Type:
-				files.Add(h.Messages[i].Parts[j], "a placeholder", why)
+				files.AddPlaceholder(h.Messages[i].Parts[j], why)
 			case part.StoredBytes != before.StoredBytes:
 				files.Add(h.Messages[i].Parts[j], "the start", why)
 			case part.Text != before.Text:
@@ -205,7 +206,8 @@ func (h History) Warnings() []string {
 			}
 		}
 		if isCut {
-			texts = append(texts, fmt.Sprintf("the model got a shortened form of message %d of the conversation (%s, %d bytes): %s", i+1, whole.Role, len(whole.Text), why))
+			texts = append(texts, warning.MessageShortened.New(strconv.Itoa(i+1),
+				"the model got a shortened form of message %d of the conversation (%s, %d bytes): %s", i+1, whole.Role, len(whole.Text), why))
 		}
 	}
 	return append(texts, files...)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -53,7 +54,12 @@ type attempt struct {
 	discarded []journal.Entry
 	// refusals holds the responses in which a model refused, after which a fallback was tried.
 	refusals []journal.ModelCallFinished
+	// failed describes the models that have failed so far.
+	failed []journal.FailedAttempt
 }
+
+// subject returns the subject of a warning about the current model.
+func (a *attempt) subject() string { return warning.Model(a.request.Endpoint, a.request.Model) }
 
 // errEmpty is the result of a request whose response had no content. It never leaves this package.
 var errEmpty = errors.New("the model's response was empty")
@@ -87,7 +93,7 @@ func (a *attempt) acceptEmpty(entry journal.Entry, err error) (journal.Entry, er
 		return entry, err
 	}
 	a.response = a.empty
-	a.response.Warnings = append(slices.Clip(a.response.Warnings), err.Error())
+	warning.Add(&a.response, warning.ResponseEmpty.New(a.subject(), "%v", err))
 	return a.record(), nil
 }
 
@@ -145,11 +151,15 @@ func (a *attempt) record() journal.Entry {
 	if a.unshown {
 		a.show(a.response.Text)
 	}
-	a.response.Warnings = append(slices.Clip(a.response.Warnings), a.step.History.Warnings()...)
+	warning.Add(&a.response, a.step.History.Warnings()...)
 	finished := a.step.Record(a.request, a.response)
 	finished.Reasoning = a.reasoning.String()
 	finished.Empty = isEmpty(&a.response)
 	finished.Replaced = a.replaced
+	wanted := a.step.Spec.Model
+	if finished.Sent == nil && (a.request.MaxOutputTokens != wanted.MaxOutputTokens || a.request.ReasoningEffort != wanted.ReasoningEffort) {
+		finished.Sent = new(provider.SettingsOf(a.request))
+	}
 	// A content filter has blocked the Run's first request, so it objects to the user's new message. It would block every
 	// later request of the conversation that has this message, too.
 	if a.rules.client.Blocked && a.step.Turn == 1 && !a.responded && !a.diagnosed {
@@ -193,6 +203,7 @@ func (a *attempt) stream(ctx context.Context) (err error) {
 	if err == nil {
 		a.responded = a.responded || !a.rules.client.Blocked
 		separateReasoning(&a.response, a.answer(), a.request.Model)
+		a.warnOfUnopenedReasoning()
 		a.reconcile()
 	}
 	return withKind(err)
@@ -278,29 +289,26 @@ func (a *attempt) passOver(entry journal.Entry) bool {
 	return true
 }
 
-// lastRefusal returns the entries that record the latest refusal as the step's response, with err as a warning. It is
-// used when a model refused and no other model responded. err combines the errors of the models that failed.
-func (a *attempt) lastRefusal(err error) []journal.Entry {
+// lastRefusal returns the entries that record the latest refusal as the step's response. It is used when a model
+// refused and no other model responded.
+func (a *attempt) lastRefusal() []journal.Entry {
 	last := a.refusals[len(a.refusals)-1]
 	a.refusals = a.refusals[:len(a.refusals)-1]
-	last.Warnings = append(slices.Clip(last.Warnings), "another model failed: "+err.Error())
 	a.showReasoning(last.Reasoning)
 	a.show(last.Text)
 	return a.entries(last)
 }
 
 // entries returns everything that a step records, given its response or compaction. The usage of discarded requests comes
-// first, and each model that refused earlier becomes a warning on the response.
+// first, and each other model that refused or failed becomes a warning on the response.
 func (a *attempt) entries(result journal.Entry) []journal.Entry {
-	var warnings []string
 	for _, refusal := range a.refusals {
 		a.discard(refusal.Endpoint, refusal.Model, refusal.Usage)
-		warnings = append(warnings, fmt.Sprintf("model %q refused: %s", refusal.Model, refusal.Refusal))
 	}
 	response, ok := result.(journal.ModelCallFinished)
 	if !ok {
 		return append(a.discarded, result)
 	}
-	response.Warnings = append(warnings, response.Warnings...)
+	response = a.withOtherModels(response)
 	return slices.Concat(a.discarded, a.compacted, []journal.Entry{response}, a.step.checkOutput(response))
 }

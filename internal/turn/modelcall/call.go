@@ -18,6 +18,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -92,6 +93,7 @@ func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 			return nil, err
 		}
 		errs = append(errs, err)
+		a.noteFailure(candidates[i], err)
 	}
 	return a.recover(ctx, candidates, errs)
 }
@@ -146,7 +148,7 @@ func (a *attempt) recover(ctx context.Context, candidates []spec.Fallback, errs 
 		outage.error = failed
 		return nil, outage
 	case len(a.refusals) > 0:
-		return a.lastRefusal(failed), nil
+		return a.lastRefusal(), nil
 	}
 	return nil, failed
 }
@@ -155,7 +157,7 @@ func (a *attempt) recover(ctx context.Context, candidates []spec.Fallback, errs 
 func (a *attempt) selectModel(candidates []spec.Fallback, i int) {
 	a.request = a.step.request(candidates[i])
 	a.replaced = a.step.Meter.rejected.remembered(candidates[i])
-	ReplaceSettings(&a.request, a.replaced)
+	replaceSettings(&a.request, a.replaced)
 	a.response = model.Response{}
 	a.started = a.Now()
 	if candidates[i].Endpoint != candidates[0].Endpoint {
@@ -278,6 +280,7 @@ func (s Step) Record(request model.Request, response model.Response) journal.Mod
 			parts[i].Endpoint = request.Endpoint
 		}
 	}
+	warnings := warning.Of(response)
 	return journal.ModelCallFinished{
 		Turn:         s.Turn,
 		Text:         response.Text,
@@ -290,7 +293,10 @@ func (s Step) Record(request model.Request, response model.Response) journal.Mod
 		Model:        request.Model,
 		OmittedTools: response.OmittedTools,
 		Refusal:      response.Refusal,
-		Warnings:     response.Warnings,
+		Sent:         response.Sent,
+
+		Warnings:       warning.Texts(warnings),
+		WarningDetails: warnings,
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -46,7 +47,7 @@ func (l *Loading) Generate(ctx context.Context, request model.Request, onText fu
 		return model.Response{}, err
 	}
 	response, err := l.Port.Generate(ctx, request, onText)
-	response.Warnings = append(slices.Clip(response.Warnings), warnings...)
+	warning.Add(&response, warnings...)
 	return response, err
 }
 

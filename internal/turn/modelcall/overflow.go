@@ -216,6 +216,7 @@ func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow, 
 		entry.Usage = writer.usage
 		entry.Endpoint = request.Endpoint
 		entry.Model = request.Model
+		entry = journal.WithWarnings(entry, writer.warnings()...)
 	}
 	return entry, nil
 }

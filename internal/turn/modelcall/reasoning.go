@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -55,6 +56,18 @@ func (a *attempt) answer() string {
 		return bare
 	}
 	return answer
+}
+
+// warnOfUnopenedReasoning adds a warning if text was removed from the latest response only because a closing tag followed it.
+// The model may just have written about that tag.
+func (a *attempt) warnOfUnopenedReasoning() {
+	reasoning, _ := reasoningIn(a.response.Parts)
+	reasoning = strings.TrimSpace(reasoning)
+	_, opening := leadingMarker(reasoning)
+	if closing := thinkClosing.FindStringIndex(reasoning); opening == 0 && closing != nil && closing[0] > 0 {
+		warning.Add(&a.response, warning.TextAsReasoning.New(a.subject(),
+			"the text before %s, which had no opening tag, was treated as reasoning and is not in the answer", reasoning[closing[0]:closing[1]]))
+	}
 }
 
 // reasoningIn returns the reasoning that [separateReasoning] has stored among the parts of a response, including its

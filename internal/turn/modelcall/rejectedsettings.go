@@ -50,8 +50,8 @@ func (r rejectedSettings) remembered(candidate spec.Fallback) journal.ReplacedSe
 	return r[candidate].replaced
 }
 
-// ReplaceSettings applies a recorded replacement to a request that has the Spec's settings.
-func ReplaceSettings(request *model.Request, replaced journal.ReplacedSettings) {
+// replaceSettings applies a recorded replacement to a request that has the Spec's settings.
+func replaceSettings(request *model.Request, replaced journal.ReplacedSettings) {
 	request.MaxOutputTokens = cmp.Or(replaced.MaxOutputTokens, request.MaxOutputTokens)
 	if replaced.NoReasoningEffort {
 		request.ReasoningEffort = ""

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
@@ -37,6 +38,9 @@ type simplification struct {
 	// tried describes each simpler request that was sent, such as "with a shorter history", for the error message if
 	// none succeeds.
 	tried []string
+	// summary is the summary that the model wrote for a shorter history, if any, and summaryWarnings says what it lacks.
+	summary         string
+	summaryWarnings []model.Warning
 }
 
 // simplify sends simpler versions of the failed request, first with other settings and then with less history, and
@@ -172,11 +176,14 @@ func (s *simplification) shorterHistory(ctx context.Context) (journal.Compaction
 	shorter, err := h.Reduce(half, func(previous, transcript string, limit int) (string, error) {
 		summary, err := writer.summarize(ctx, previous, transcript, limit)
 		if symptomOf(err) != noSymptom { // the transcript may contain what the model does not accept
+			writer.loss = "could not be written, and was replaced by excerpts"
 			return history.Excerpts(previous, transcript, limit)
 		}
 		return summary, err
 	})
 	s.discard(s.full.Endpoint, s.full.Model, writer.usage)
+	s.summary = shorter.Summary
+	s.summaryWarnings = writer.warnings()
 	return shorter, err
 }
 
@@ -221,24 +228,27 @@ func (s *simplification) send(ctx context.Context, name string) (answered bool, 
 // Later turns leave the same history or reasoning out only if the full request was rejected twice. Status 500 and an
 // empty response are weaker evidence, so after those the next turn starts from the full request again.
 func (s *simplification) accept() journal.Entry {
-	var warnings []string
 	for _, change := range append([]string{s.describe(s.settings)}, s.historyChanges...) {
 		if change != "" {
-			warnings = append(warnings, fmt.Sprintf("%s%s, because %v", provider.SimplerPrefix, change, s.cause))
+			warning.Add(&s.response, warning.RequestSimplified.New(s.subject()+": "+change, "%s%s, because %v", provider.SimplerPrefix, change, s.cause))
 		}
 	}
-	s.response.Warnings = append(warnings, s.response.Warnings...)
 
 	compaction := s.step.History.Compaction
 	switch {
 	case !s.rejectedTwice, s.response.Refusal != "": // a filter may block a request before it is validated
 	case compaction != s.whole:
 		s.compacted = []journal.Entry{journal.ContextCompacted{Turn: s.step.Turn, Compaction: compaction}}
+		if compaction.Summary == s.summary {
+			s.compacted[0] = journal.WithWarnings(s.compacted[0], s.summaryWarnings...)
+		}
 	case s.settings == s.withoutEarlierReasoning(s.fullSettings()):
 		markReasoningRejected(&s.response)
 	}
 	s.noteRejectedSettings()
-	return s.record()
+	finished := s.record().(journal.ModelCallFinished)
+	finished.Simplified = s.settings.noReasoning || len(s.historyChanges) > 0
+	return finished
 }
 
 // afterLastRequest ends a step in which no simpler request got a usable response. If the last one overflowed the

@@ -183,7 +183,7 @@ func TestSimplify_PrefersFallback(t *testing.T) {
 	response, requests, err := do(&step, func(request model.Request) (model.Response, error) {
 		return model.Response{Text: "ok"}, statusError(map[string]int{"m": 400, "other": 200}[request.Model], "nope")
 	})
-	if err != nil || len(requests) != 2 || response.Warnings != nil {
+	if err != nil || len(requests) != 2 || response.Simplified || len(response.Warnings) != 1 || response.WarningDetails[0].Code != "fallback_answered" {
 		t.Errorf("%d requests, warnings %q, error %v", len(requests), response.Warnings, err)
 	}
 }

@@ -1,12 +1,14 @@
 package modelcall
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -25,11 +27,46 @@ type summarizer struct {
 	// chunk is how many bytes of transcript one request carries.
 	chunk int
 	usage model.Usage
+	// loss says why the summary is incomplete, as in "was empty", or is "".
+	loss string
+}
+
+// gapMark ends an incomplete summary. The model would otherwise assume that nothing else has happened.
+const gapMark = "\n[This summary is incomplete: some earlier events are missing.]"
+
+// warnings returns the warning about an incomplete summary, or nil.
+func (s *summarizer) warnings() []model.Warning {
+	if s.loss == "" {
+		return nil
+	}
+	return []model.Warning{warning.SummaryIncomplete.New(warning.Model(s.base.Endpoint, s.base.Model),
+		"the summary of the earlier conversation %s, so the model has lost some of it", s.loss)}
+}
+
+// fit returns at most limit bytes of a summary, and notes the loss if it was longer.
+func (s *summarizer) fit(summary string, limit int) string {
+	if len(summary) > limit {
+		s.loss = cmp.Or(s.loss, "was too long and was truncated")
+	}
+	return wholeWords(summary, limit)
+}
+
+// wholeWords returns at most limit bytes from the start of text. A part of a word, such as the first digits of an amount,
+// would mislead the model, so it ends at white space if there is any nearby.
+func wholeWords(text string, limit int) string {
+	const maxWord = 100
+	if len(text) <= limit {
+		return text
+	}
+	if end := strings.LastIndexAny(text[:limit+1], whiteSpace); end > 0 && limit-end < maxWord {
+		return text[:end]
+	}
+	return truncate.Bytes(text, limit)
 }
 
 // summarize returns a summary of at most limit bytes that covers an earlier summary and the transcript after it. The
 // transcript may not fit one request, so each request has one chunk of it and the summary so far. If a request overflows,
-// the chunks are halved.
+// the chunks are halved. An incomplete summary ends with [gapMark].
 func (s *summarizer) summarize(ctx context.Context, summary, transcript string, limit int) (string, error) {
 	s.chunk = max(s.chunk, len(summaryInstructions))
 	if summary != "" {
@@ -39,7 +76,7 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 	for transcript != "" {
 		limit = min(limit, s.chunk)
 		chunk := truncate.Bytes(transcript, s.chunk)
-		request := s.request(truncate.Bytes(summary, limit), chunk, limit)
+		request := s.request(s.fit(summary, limit), chunk, limit)
 		var rules reasoningRules
 		response, err := s.port.Generate(provider.WithReport(ctx, &rules.client), request, func(string) {})
 		if _, overflow := errors.AsType[*model.ContextOverflow](err); overflow {
@@ -58,13 +95,22 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 		s.base.Attempts = 0
 		s.usage = s.usage.Add(response.Usage).Add(response.ExtraUsage)
 		transcript = transcript[len(chunk):]
-		if text := strings.TrimSpace(rules.answer(&response)); text != "" && response.Refusal == "" {
+		switch text := strings.TrimSpace(rules.answer(&response)); {
+		case text == "" || response.Refusal != "": // excerpts are better than forgetting what was done
+			s.loss = cmp.Or(s.loss, "was empty or refused, and was replaced by excerpts")
+			summary = wholeWords(summary, limit/2) + "\n" + wholeWords(chunk, limit/2)
+		case response.Cut != "":
+			s.loss = cmp.Or(s.loss, "ended at the output limit")
+			summary = wholeWords(text, len(text)-1) // its last word may be incomplete
+		default:
 			summary = text
-		} else { // excerpts are better than forgetting what was done
-			summary = truncate.Bytes(summary, limit/2) + "\n" + truncate.Bytes(chunk, limit/2)
 		}
 	}
-	return truncate.Bytes(summary, limit), nil
+	summary = s.fit(summary, limit)
+	if s.loss != "" {
+		summary = truncate.Bytes(wholeWords(summary, max(limit-len(gapMark), 0))+gapMark, limit)
+	}
+	return summary, nil
 }
 
 func (s *summarizer) request(summary, chunk string, limit int) model.Request {

@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -128,12 +129,12 @@ func (a *attempt) requestRealCall(ctx context.Context) error {
 			return err
 		}
 		first.Usage = model.Usage{} // it was counted when the response was discarded
-		first.Warnings = append(slices.Clip(first.Warnings), "the request for a real tool call failed: "+err.Error())
+		warning.Add(&first, warning.CallAsText.New(a.subject()+": correction", "the request for a real tool call failed: %v", err))
 		a.response = first
 		a.show(first.Text)
 	}
 	if a.wroteCallAsText() {
-		a.response.Warnings = append(slices.Clip(a.response.Warnings), textCallWarning)
+		warning.Add(&a.response, warning.CallAsText.New(a.subject(), textCallWarning))
 	}
 	return nil
 }

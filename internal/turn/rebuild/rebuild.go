@@ -51,9 +51,12 @@ type Turn struct {
 	// Responded is false while the request is in flight, and if it failed.
 	Responded bool `json:"responded"`
 	// Instructions is the whole system prompt.
-	Instructions string          `json:"instructions"`
-	Messages     []model.Message `json:"messages"`
-	Tools        []Tool          `json:"tools"`
+	Instructions string `json:"instructions"`
+	// InstructionsAsMessage reports that the model has no system role. Instructions is then empty, and the first of Messages
+	// holds the system prompt.
+	InstructionsAsMessage bool            `json:"instructions_as_message,omitempty"`
+	Messages              []model.Message `json:"messages"`
+	Tools                 []Tool          `json:"tools"`
 	// OmittedTools lists the tools that the endpoint could not be offered. They are not in Tools.
 	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
 	Settings     Settings            `json:"settings"`
@@ -70,6 +73,9 @@ func (t *Turn) withholdSpec() {
 	t.Withheld = true
 	t.Instructions = ""
 	t.Settings = Settings{}
+	if t.InstructionsAsMessage {
+		t.Messages[0].Text = ""
+	}
 	if t.Change != nil {
 		t.Change.PreviousInstructions = nil
 	}
@@ -221,7 +227,7 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 	if r.resumed && len(r.turn.Servers) > 0 {
 		out.Missing = append(out.Missing, "The Run was resumed during this turn and listed its tools again. These are the tools of the first attempt.")
 	}
-	if response != nil && slices.ContainsFunc(response.Warnings, func(warning string) bool { return strings.HasPrefix(warning, provider.SimplerPrefix) }) {
+	if response != nil && wasSimplified(response) {
 		out.Missing = append(out.Missing, "The response is to a simpler request, which the Run's warnings describe. Its settings and history may have been reduced.")
 	}
 	step := modelcall.NewStep(&r.spec, &r.log, &r.guards, servers, tools)
@@ -229,8 +235,9 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 		out.Missing = append(out.Missing, "The reasoning in earlier responses is withheld, because it can quote the instructions.")
 	}
 	request := step.Preview(candidate)
-	if response != nil {
-		modelcall.ReplaceSettings(&request, response.Replaced)
+	if response != nil && response.Sent != nil {
+		request = provider.AsSent(request, response.Sent)
+		out.InstructionsAsMessage = response.Sent.NoSystemRole
 	}
 	out.Endpoint = cmp.Or(request.Endpoint, "default")
 	out.Model = request.Model
@@ -243,6 +250,15 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 		}
 	}
 	return out, nil
+}
+
+// wasSimplified reports whether a response is to a request that the journal cannot reproduce. Earlier releases, which recorded
+// no codes, said so only in the text of a warning.
+func wasSimplified(response *journal.ModelCallFinished) bool {
+	if len(response.WarningDetails) > 0 {
+		return response.Simplified
+	}
+	return response.Simplified || slices.ContainsFunc(response.Warnings, func(text string) bool { return strings.HasPrefix(text, provider.SimplerPrefix) })
 }
 
 // asSent applies the changes that the adapters of all APIs make to a schema, such as merging a top-level oneOf.

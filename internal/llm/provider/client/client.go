@@ -45,6 +45,8 @@ type API struct {
 	// Rules map this API's error messages to changes of the request. Earlier rules are tried first, and all before the
 	// rules that the APIs share.
 	Rules []Rule
+	// Effort, if not nil, returns the reasoning effort that Encode really sends, which may differ from the request's.
+	Effort func(Request) string
 	// OtherFileForm is set if Encode supports the quirk [FilesAsImages], which sends a PDF in an image part.
 	OtherFileForm bool
 	// Guesses are changes to try on a rejected request when no rule has helped, whatever the error message is.
@@ -158,12 +160,7 @@ func (s *session) respond(ctx context.Context, onText func(string)) (response *m
 			if response.Refusal == "" { // a filter may block a request before it is validated
 				s.remember(current.plan)
 			}
-			response.Warnings = append(response.Warnings, current.warnings...)
-			response.Warnings = append(response.Warnings, s.lossWarnings(current.plan)...)
-			if warning := current.truncationWarning(response.Usage); warning != "" {
-				response.Warnings = append(response.Warnings, warning)
-				s.warn(warning)
-			}
+			s.reportLosses(current, response)
 			break
 		}
 		first = cmp.Or(first, err)
@@ -296,22 +293,6 @@ func (s *session) firstChange(ctx context.Context, rejected *encoded, plans []pl
 		}
 	}
 	return nil, nil
-}
-
-// lossWarnings returns a warning for each change in p that may make the response worse. These changes are turning
-// thinking off, lowering the output limit that the caller set, and not asking for summaries of the reasoning.
-func (s *session) lossWarnings(p plan) (warnings []string) {
-	const because = ", because the model endpoint rejected the request"
-	if p.quirks.Has(NoThinking) {
-		warnings = append(warnings, provider.SimplerPrefix+"without thinking"+because)
-	}
-	if p.quirks.Has(NoSummaries) && s.request.OnReasoning != nil {
-		warnings = append(warnings, summariesRejected)
-	}
-	if p.outputLimit > 0 && p.outputLimit < s.request.MaxOutputTokens {
-		warnings = append(warnings, fmt.Sprintf("%swith an output limit of %d%s", provider.SimplerPrefix, p.outputLimit, because))
-	}
-	return warnings
 }
 
 func (s *session) warn(message string, fields ...zap.Field) {

@@ -29,9 +29,6 @@ func (r Request) WantsSummaries() bool {
 	return r.OnReasoning != nil && r.ReasoningEffort != "none" && !r.Quirks.Has(NoSummaries)
 }
 
-// summariesRejected is the warning for a response whose request succeeded only without asking for summaries.
-const summariesRejected = "the model's reasoning may not be shown, because the model endpoint rejected a request for its summaries"
-
 // trackReasoning wraps the request's callbacks, so that s.reasoned specifies whether the caller holds reasoning of the
 // current attempt.
 func (s *session) trackReasoning() {

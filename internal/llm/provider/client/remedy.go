@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -68,10 +69,13 @@ type Rule struct {
 	patterns []*regexp.Regexp
 	shared   bool
 	first    bool
+	// lossless or code declares what the change costs; see losses.go.
+	lossless bool
+	code     warning.Code
 }
 
 // NewRule returns a rule for rejections whose lower-case text matches all patterns. The change argument
-// describes the adaptation in the log.
+// describes the adaptation in the log. Declare its cost with [Rule.Lossless] or [Rule.Warns].
 func NewRule(quirk Quirk, change string, patterns ...string) Rule {
 	rule := Rule{quirk: quirk, change: change}
 	for _, pattern := range patterns {
@@ -89,6 +93,13 @@ func (r Rule) Shared() Rule { r.shared = true; return r }
 // doubt about the cause, such as the name of a field that only the client adds.
 func (r Rule) First() Rule { r.first = true; return r }
 
+// Lossless returns a copy of r which declares that the model gets the same content and settings after the change.
+func (r Rule) Lossless() Rule { r.lossless = true; return r }
+
+// Warns returns a copy of r which declares that a response has a warning with the given code if the change took
+// something from its request. [session.reportLosses] raises it.
+func (r Rule) Warns(code warning.Code) Rule { r.code = code; return r }
+
 func (r Rule) matches(rejection *provider.Rejection) bool {
 	return !slices.ContainsFunc(r.patterns, func(pattern *regexp.Regexp) bool { return !rejection.Matches(pattern) })
 }
@@ -100,34 +111,34 @@ const Unsupported = `unsupported|not support|n't support|unrecognized|unknown (n
 var commonRules = []Rule{
 	NewRule(toolHistoryAsText, "send earlier tool calls as text",
 		`tool.?config.{0,40}(must be|required|missing)|without .?tools\b|must (define|include|provide|specify) .?tools\b|`+
-			`\btools\b.{0,20} (must be (defined|provided|specified)|(is|are) required)`).First(),
-	NewRule(NoSummaries, omitSummaries.change, `reasoning[. _]summar|include_?thoughts|thinking_?config|thinking[.\w]*\.display`).First(),
-	NewRule(noCacheTTL, "use the default cache lifetime", `\bttl\b`),
-	NewRule(noCache, omitCache.change, `cache.?(control|point)|prompt.caching`),
-	NewRule(noTopP, "omit top_p", `top_p`, Unsupported+`|cannot both|thinking`),
-	NewRule(noTemperature, "omit temperature", `temperature`, Unsupported+`|thinking|only 1 is allowed`),
-	NewRule(noOutputSchema, omitSchema.change, `response_format|json_schema|(output_config|output|text).format`),
+			`\btools\b.{0,20} (must be (defined|provided|specified)|(is|are) required)`).Lossless().First(),
+	NewRule(NoSummaries, omitSummaries.change, `reasoning[. _]summar|include_?thoughts|thinking_?config|thinking[.\w]*\.display`).Warns(warning.SettingDropped).First(),
+	NewRule(noCacheTTL, "use the default cache lifetime", `\bttl\b`).Warns(warning.SettingDropped),
+	NewRule(noCache, omitCache.change, `cache.?(control|point)|prompt.caching`).Lossless(),
+	NewRule(noTopP, "omit top_p", `top_p`, Unsupported+`|cannot both|thinking`).Warns(warning.SettingDropped),
+	NewRule(noTemperature, "omit temperature", `temperature`, Unsupported+`|thinking|only 1 is allowed`).Warns(warning.SettingDropped),
+	NewRule(noOutputSchema, omitSchema.change, `response_format|json_schema|(output_config|output|text).format`).Lossless(),
 	NewRule(noImages, "replace images with placeholders",
 		`image_url.? is only supported|unknown variant .image|(not|n't|that) support (image(s|_url| input| content)|vision|multi-?modal)|`+
-			`not a (multi-?modal|vision|vlm)|(image inputs?|^images|vision) (is|are) not (supported|enabled)|required for image input|content.{0,3} must be a string`),
+			`not a (multi-?modal|vision|vlm)|(image inputs?|^images|vision) (is|are) not (supported|enabled)|required for image input|content.{0,3} must be a string`).Warns(warning.FileOmitted),
 	NewRule(noFiles, "replace files with placeholders",
-		`(unknown variant|invalid value:|part type:) .?(file|document)|(not|n't|that) support (file|pdf|document)|content.{0,3} must be a string`),
-	NewRule(AlternateRoles, "alternate message roles", `after role|must alternate|successive|message.order`),
+		`(unknown variant|invalid value:|part type:) .?(file|document)|(not|n't|that) support (file|pdf|document)|content.{0,3} must be a string`).Warns(warning.FileOmitted),
+	NewRule(AlternateRoles, "alternate message roles", `after role|must alternate|successive|message.order`).Lossless(),
 	NewRule(noSystemRole|AlternateRoles, "send instructions as a user message",
-		`system role not supported|not support 'system'|developer instruction is not enabled|system messages are not allowed`),
+		`system role not supported|not support 'system'|developer instruction is not enabled|system messages are not allowed`).Warns(warning.SystemRoleDropped),
 	NewRule(NoTextWithCalls, "omit the text beside tool calls",
-		`either content or tool.calls|(content and tool.calls|tool.calls and content).{0,40}(same|both)|both content and tool.calls|^(unprocessable \w+)? *$`),
-	NewRule(noBlankContent, "fill empty messages", `content|text|output|message`, `empty|blank|non-whitespace|at least 1 char|missing|required`),
-	NewRule(endWithUser, "end with a user message", `prefill|last (role|message)|end with a user|final assistant`),
+		`either content or tool.calls|(content and tool.calls|tool.calls and content).{0,40}(same|both)|both content and tool.calls|^(unprocessable \w+)? *$`).Warns(warning.HistoryOmitted),
+	NewRule(noBlankContent, "fill empty messages", `content|text|output|message`, `empty|blank|non-whitespace|at least 1 char|missing|required`).Lossless(),
+	NewRule(endWithUser, "end with a user message", `prefill|last (role|message)|end with a user|final assistant`).Lossless(),
 }
 
 // Some gateways do not name the cause of a rejection, so these changes are tried if no rule helps.
 var (
-	simplifySchemas   = NewRule(simpleSchemas, "simplify tool schemas")
-	omitSchema        = NewRule(noOutputSchema, "omit the native output schema")
-	sendFilesAsImages = NewRule(FilesAsImages, "send PDFs as image_url")
-	omitCache         = NewRule(noCache, "omit cache markers")
-	omitSummaries     = NewRule(NoSummaries, "do not request reasoning summaries")
+	simplifySchemas   = NewRule(simpleSchemas, "simplify tool schemas").Lossless()
+	omitSchema        = NewRule(noOutputSchema, "omit the native output schema").Lossless()
+	sendFilesAsImages = NewRule(FilesAsImages, "send PDFs as image_url").Lossless()
+	omitCache         = NewRule(noCache, "omit cache markers").Lossless()
+	omitSummaries     = NewRule(NoSummaries, "do not request reasoning summaries").Warns(warning.SettingDropped)
 )
 
 var (

@@ -73,6 +73,8 @@ type encoded struct {
 	length     int64
 	newDecoder func() Decoder
 	omitted    []model.OmittedTool
+	// omitsState reports that provider state was left out because the endpoint has rejected it.
+	omitsState bool
 	// state holds the fixCache key of each piece of provider state in the body, so that they can be excluded if the
 	// endpoint rejects them.
 	state []key
@@ -226,11 +228,14 @@ func (s *session) selectState(e *encoded, parts []model.Part) (selected []model.
 	for _, part := range parts {
 		if len(part.State) > 0 {
 			k := s.scope.with("state", string(part.State))
-			if strings.HasPrefix(part.Origin, e.request.Origin) && !e.plan.quirks.Has(NoState|NoThinking) &&
-				s.exclusion(e.plan, k) == "" && json.Valid(part.State) {
-				e.state = append(e.state, k)
-			} else {
+			switch {
+			case !strings.HasPrefix(part.Origin, e.request.Origin), e.plan.quirks.Has(NoThinking), !json.Valid(part.State):
 				part.State = nil
+			case e.plan.quirks.Has(NoState), s.exclusion(e.plan, k) != "":
+				part.State = nil
+				e.omitsState = true
+			default:
+				e.state = append(e.state, k)
 			}
 		}
 		if part.Type != model.PartState || len(part.State) > 0 {
