@@ -18,10 +18,15 @@ var tagPattern = regexp.MustCompile(`_v((\d+)\.(\d+)\.(\d+)(\+dev)?)`)
 
 // Of returns the release in a name, or "" if the name has no tag.
 func Of(name string) string {
-	if match := tagPattern.FindStringSubmatch(name); match != nil {
+	match := tagPattern.FindStringSubmatch(name)
+	switch {
+	case match == nil:
+		return ""
+	case match[1] == "0.5.0+dev": // the commit that became 0.6.0 has this version in its source
+		return "0.6.0"
+	default:
 		return match[1]
 	}
-	return ""
 }
 
 // IsOlder reports whether a name belongs to a process of an older release than the current one.
