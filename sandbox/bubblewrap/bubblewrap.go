@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
@@ -56,7 +57,7 @@ func New(options Options) *Sandbox {
 	options.Limits = options.Limits.WithDefaults()
 	// A program keeps its slot while it waits for a tool, so taking turns alone would not let other tenants start.
 	slots := fair.New(fair.Limits{Total: int64(options.Programs), HeldPerFree: 3})
-	removeAbandonedCopies()
+	_ = skillcopy.RemoveAbandoned() // a runtime tries again every hour, and in each erasure
 	return &Sandbox{
 		options:  options,
 		packages: new(listPackages(options.Venv)),

@@ -9,31 +9,20 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
-	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// Skills are copied to the host's temporary directory, because bwrap takes at most 9,000 arguments, which is too few to
-// pass each file as a descriptor. The process holds a lock on each of its copies.
-const (
-	copyPrefix = "psych-copy-"
-	// unlockedPrefix is that of releases up to 0.4.0, whose copies last for one program of at most an hour.
-	unlockedPrefix, maxUnlockedAge = "psych-skills-", 2 * time.Hour
-)
-
-// copySkills writes files to a new directory that only the users who run bwrap can enter.
-func copySkills(ctx context.Context, files []sandbox.File) (dir string, remove func(), err error) {
-	if dir, err = os.MkdirTemp("", copyPrefix); err != nil {
+// copySkills writes files to a new directory that only the users who run bwrap can enter. Skills are copied to the
+// host's temporary directory, because bwrap takes at most 9,000 arguments, which is too few to pass each file as a
+// descriptor.
+func copySkills(ctx context.Context, files []sandbox.File) (_ string, remove func(), _ error) {
+	lock, err := skillcopy.Create()
+	if err != nil {
 		return "", nil, err
 	}
-	lock, err := lockDir(dir, unix.LOCK_EX)
-	if err != nil {
-		return "", nil, errors.Join(err, os.Remove(dir))
-	}
+	dir := lock.Name()
 	remove = func() {
 		_ = os.RemoveAll(dir)
 		_ = lock.Close()
@@ -71,45 +60,4 @@ func copySkillFile(ctx context.Context, root string, file sandbox.File) error {
 		return err
 	}
 	return errors.Join(file.Copy(ctx, out), out.Chmod(public), out.Close())
-}
-
-// lockDir locks a directory until the result is closed or the process exits.
-func lockDir(path string, how int) (*os.File, error) {
-	dir, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.Flock(int(dir.Fd()), how); err != nil {
-		return nil, errors.Join(err, dir.Close())
-	}
-	return dir, nil
-}
-
-// removeAbandonedCopies removes the copies that this user's crashed processes have left. An erasure would miss them.
-func removeAbandonedCopies() {
-	entries, _ := os.ReadDir(os.TempDir()) // without that directory there are no copies
-	for _, entry := range entries {
-		locked := strings.HasPrefix(entry.Name(), copyPrefix)
-		path := filepath.Join(os.TempDir(), entry.Name())
-		if !locked && !strings.HasPrefix(entry.Name(), unlockedPrefix) {
-			continue
-		}
-		// A copy gets its first file only after it is locked.
-		about, err := os.Lstat(filepath.Join(path, sandbox.SkillsDir))
-		if err != nil || !ownedByUs(about) {
-			continue
-		}
-		if !locked && time.Since(about.ModTime()) < maxUnlockedAge {
-			continue
-		}
-		if lock, err := lockDir(path, unix.LOCK_EX|unix.LOCK_NB); err == nil {
-			_ = os.RemoveAll(path)
-			_ = lock.Close()
-		}
-	}
-}
-
-func ownedByUs(about os.FileInfo) bool {
-	stat, ok := about.Sys().(*syscall.Stat_t)
-	return ok && int(stat.Uid) == os.Geteuid()
 }

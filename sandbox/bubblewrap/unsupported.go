@@ -20,5 +20,3 @@ func (s *Sandbox) Findings(context.Context) []Finding {
 func (s *Sandbox) run(context.Context, sandbox.Program, func(sandbox.Call)) (sandbox.Result, error) {
 	return sandbox.Result{}, failure.New(failure.KindInternal, errUnsupported.Error(), errUnsupported)
 }
-
-func removeAbandonedCopies() {}
