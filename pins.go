@@ -60,9 +60,8 @@ func (r *Runtime) PinChanges(ctx context.Context, scope messages.Scope, version 
 			pinned = append(pinned, server)
 		}
 	}
-	definition.MCPServers = pinned
 	var changes []PinChange
-	for i, server := range r.servers(ctx, scope, definition, listOptions{unreviewed: true}) {
+	for i, server := range r.servers(ctx, scope, version, pinned, listOptions{unreviewed: true}) {
 		if server.Snapshot.GetEtag() == "" { // the server is unreachable, or closed for the tenant
 			continue
 		}

@@ -82,12 +82,12 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 		return found, err
 	}
 	how := listOptions{fresh: true, unreviewed: true}
-	snapshot, err := r.catalogueAt(ctx, how, find)
+	snapshot, err := r.catalogueAt(ctx, scope, server, how, find)
 	if err == nil && target.OAuth != nil && !target.ListOnly {
 		// The tools were first listed without requesting a token, so that the server's authentication
 		// challenge, if any, selects the OAuth metadata and scopes.
 		how.authorize = true
-		if authorized, err := r.catalogueAt(ctx, how, find); err == nil {
+		if authorized, err := r.catalogueAt(ctx, scope, server, how, find); err == nil {
 			snapshot = authorized
 		} else if ctx.Err() != nil {
 			return ProbeReport{}, err

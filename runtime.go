@@ -60,6 +60,7 @@ type Runtime struct {
 	planes        *policy.Planes
 	targets       *targets.Targets
 	admin         registry.Host
+	sources       *schedules.Sources
 	data          *lifecycle.Manager
 	hosts         hosts
 	store         journal.Store
@@ -191,6 +192,9 @@ func New(options Options) (*Runtime, error) {
 	r.model = options.Faults.Model(modelrouter.New(ports, r.planes.AdmitModel, r.admin.Secrets))
 	r.targets, err = targets.New(targets.Options{
 		Secrets:         r.admin.Secrets,
+		Registry:        r.admin.Registry,
+		Authors:         r.admin.Authors,
+		Journal:         r.store,
 		Planes:          r.planes,
 		Egress:          r.egress,
 		Logger:          options.Logger,
@@ -249,6 +253,7 @@ func New(options Options) (*Runtime, error) {
 	r.engineProvider = agentrun.NewProvider(&agentrun.Engine{
 		Service: r.conversations,
 		Tokens:  r.schedules.Sources,
+		Targets: r.targets,
 		Hub:     &r.events,
 		Admin:   r.Admin(),
 	})
@@ -276,7 +281,6 @@ func (r *Runtime) spawn(mcp MCP) {
 			CatalogueTTL:   mcp.CatalogueTTL,
 			ConnectTimeout: mcp.ConnectTimeout,
 			IdleClose:      mcp.IdleClose,
-			Journal:        r.store,
 			OnSupervision:  r.options.OnSupervision,
 			Middleware:     r.hooks.Middleware,
 			Faults:         r.options.Faults,
@@ -286,6 +290,7 @@ func (r *Runtime) spawn(mcp MCP) {
 			Opened:         opened,
 			Ended:          ended,
 			Admit:          r.planes.AdmitTarget,
+			CatchUp:        r.admin.CatchUp,
 			MaxConnections: mcp.MaxConnections,
 			MaxPerTenant:   mcp.MaxConnectionsPerTenant,
 			Logger:         r.options.Logger,

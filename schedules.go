@@ -124,13 +124,7 @@ func (r *Runtime) newSchedules() *schedules.Service {
 		ErasedAt:     r.admin.ErasedAt,
 		PollInterval: 500 * time.Millisecond,
 		Logger:       r.options.Logger,
-		Sources: &schedules.Sources{
-			Sync:          r.admin.Sync,
-			StoredToken:   r.admin.TokenCaller,
-			PublishedSpec: r.PublishedSpec,
-			PermitsSpec:   r.PermitsSpec,
-			Expiry:        r.options.ScheduleExpiry,
-		},
+		Sources:      r.sources,
 		CheckQuota: func(ctx context.Context, scope messages.Scope) error {
 			return cmp.Or(r.data.Quotas.CheckNow(ctx, inventory.ScheduleQuota, scope.Tenant),
 				r.data.Quotas.CheckNow(ctx, inventory.PrincipalScheduleQuota, inventory.Owner(scope.Tenant, scope.Principal)))

@@ -16,8 +16,10 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/internal/core/quota"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
@@ -141,10 +143,27 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 	if r.admin.Registry, err = registry.Load(context.Background(), r.adminFeatures(), r.applyStored, r.options.Logger); err != nil {
 		return err
 	}
-	r.admin.Registry.OnErasure = func(scope messages.Scope) { r.memory.DropCached(memory.Scope(scope)) }
+	r.admin.Registry.OnErasure = r.dropCached
 	r.planes.CheckErasure = r.admin.CheckErasure
+	r.sources = &schedules.Sources{
+		Sync:          r.admin.Sync,
+		StoredToken:   r.admin.TokenCaller,
+		PublishedSpec: r.PublishedSpec,
+		PermitsSpec:   r.PermitsSpec,
+		Expiry:        r.options.ScheduleExpiry,
+	}
+	r.admin.Authors = registry.Authors{Registry: r.admin.Registry, Files: r.sources, Memory: r.memory}
 	r.admin.Secrets, err = registry.NewSecrets(r.admin.Registry, r.planes, configured, r.options.SecretKeys)
 	return err
+}
+
+// dropCached discards what this process has cached for a Scope that is being erased. An operator who has tried a tenant's
+// draft has a copy of its skills under their own Scope, so the erasure of a whole tenant discards all such copies.
+func (r *Runtime) dropCached(scope messages.Scope) {
+	r.memory.DropCached(memory.Scope(scope))
+	if r.planes.Policy().Erased(scope.Tenant) {
+		programfiles.DropSkillCopies(r.memory)
+	}
 }
 
 // adminFeatures returns the features of the store that holds the administered resources.

@@ -44,7 +44,7 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 	if err := r.planes.AdmitSpec(scope.Tenant, version.Spec().Name); err != nil {
 		return Tools{}, err
 	}
-	servers := r.servers(ctx, scope, version.Spec(), listOptions{})
+	servers := r.servers(ctx, scope, version, version.Spec().MCPServers, listOptions{})
 	for _, server := range servers {
 		if server.Unreachable != nil && failure.KindOf(server.Unreachable) != failure.KindMcpServerUnreachable {
 			return Tools{}, server.Unreachable
@@ -81,7 +81,7 @@ func (r *Runtime) Offer(ctx context.Context, scope messages.Scope, version spec.
 		return nil, err
 	}
 	definition.MCPServers = call.Needs(definition.MCPServers)
-	return r.offer(previous, r.serversFor(ctx, scope, definition, call, previous), definition)
+	return r.offer(previous, r.serversFor(ctx, scope, version, definition.MCPServers, call, previous), definition)
 }
 
 // ReadPage reads the MCP Apps page with the given URI from its server, and returns the contents array of resources/read.
@@ -95,7 +95,10 @@ func (r *Runtime) ReadPage(ctx context.Context, scope messages.Scope, version sp
 		return nil, failure.New(failure.KindAccessDenied, "the URI is not the page of a tool that may be called", nil)
 	}
 	for rekeyed := 0; rekeyed <= messages.MaxRekeys; rekeyed++ {
-		target, err := r.targets.Target(ctx, scope, definition.MCPServers[i], toolcall.ClientSession(definition.Name, session))
+		if rekeyed > 0 {
+			r.targets.Reload(ctx, scope, definition.MCPServers[i])
+		}
+		target, err := r.targets.TargetInSpec(ctx, scope, version, definition.MCPServers[i], toolcall.ClientSession(definition.Name, session))
 		if err != nil {
 			return nil, err
 		}
@@ -148,12 +151,12 @@ func (r *Runtime) offer(previous *offer.Offer, servers []offer.Server, definitio
 	return resolved.WithProgramsIn(&definition, r.options.Sandbox), nil
 }
 
-// servers lists the tools of a Spec's servers concurrently.
-func (r *Runtime) servers(ctx context.Context, scope messages.Scope, definition spec.Spec, how listOptions) []offer.Server {
-	servers := make([]offer.Server, len(definition.MCPServers))
+// servers lists the tools of some of a Version's servers concurrently.
+func (r *Runtime) servers(ctx context.Context, scope messages.Scope, version spec.Version, wanted []spec.Server, how listOptions) []offer.Server {
+	servers := make([]offer.Server, len(wanted))
 	var listing sync.WaitGroup
-	for i, server := range definition.MCPServers {
-		listing.Go(func() { servers[i] = r.server(ctx, scope, server, "", how) })
+	for i, server := range wanted {
+		listing.Go(func() { servers[i] = r.server(ctx, scope, version, server, "", how) })
 	}
 	listing.Wait()
 	return servers
@@ -167,9 +170,9 @@ func (r *Runtime) budget() int {
 }
 
 // server lists the tools of one server. A server that is closed for the tenant has none.
-func (r *Runtime) server(ctx context.Context, scope messages.Scope, server spec.Server, session string, how listOptions) offer.Server {
-	snapshot, err := r.catalogueAt(ctx, how, func() (*messages.Target, error) {
-		return r.targets.Target(ctx, scope, server, session)
+func (r *Runtime) server(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string, how listOptions) offer.Server {
+	snapshot, err := r.catalogueAt(ctx, scope, server, how, func() (*messages.Target, error) {
+		return r.targets.TargetInSpec(ctx, scope, version, server, session)
 	})
 	if errors.Is(err, policy.ErrServerClosed) {
 		snapshot = &messages.Snapshot{}
@@ -191,9 +194,9 @@ func (r *Runtime) server(ctx context.Context, scope messages.Scope, server spec.
 // listOptions holds the flags of a [messages.GetCatalogue].
 type listOptions struct{ authorize, fresh, unreviewed bool }
 
-// catalogueAt returns the tool list of the target that find resolves. It resolves the target again if its pool
+// catalogueAt returns the tool list of a server, whose target find resolves. It resolves the target again if its pool
 // key is stale, because the credential was rotated or the user gave consent.
-func (r *Runtime) catalogueAt(ctx context.Context, how listOptions, find func() (*messages.Target, error)) (*messages.Snapshot, error) {
+func (r *Runtime) catalogueAt(ctx context.Context, scope messages.Scope, server spec.Server, how listOptions, find func() (*messages.Target, error)) (*messages.Snapshot, error) {
 	for rekeyed := 0; ; rekeyed++ {
 		target, err := find()
 		if err != nil {
@@ -203,6 +206,7 @@ func (r *Runtime) catalogueAt(ctx context.Context, how listOptions, find func() 
 		if !errors.Is(err, messages.ErrStaleKey) || rekeyed == messages.MaxRekeys {
 			return snapshot, err
 		}
+		r.targets.Reload(ctx, scope, server)
 	}
 }
 
@@ -225,12 +229,12 @@ func (r *Runtime) catalogue(ctx context.Context, target *messages.Target, how li
 	return response.GetSnapshot(), response.GetFailure().Err()
 }
 
-// serversFor lists the tools of a Spec's servers for a client. previous is the client's last offer, or nil.
-func (r *Runtime) serversFor(ctx context.Context, scope messages.Scope, definition spec.Spec, call Client, previous *offer.Offer) []offer.Server {
-	session := toolcall.ClientSession(definition.Name, call.Session)
-	servers := make([]offer.Server, len(definition.MCPServers))
+// serversFor lists the tools of some of a Version's servers for a client. previous is the client's last offer, or nil.
+func (r *Runtime) serversFor(ctx context.Context, scope messages.Scope, version spec.Version, wanted []spec.Server, call Client, previous *offer.Offer) []offer.Server {
+	session := toolcall.ClientSession(version.Name(), call.Session)
+	servers := make([]offer.Server, len(wanted))
 	var listing sync.WaitGroup
-	for i, server := range definition.MCPServers {
+	for i, server := range wanted {
 		listing.Go(func() {
 			ctx := ctx
 			if wait, isBrief := briefWait(server, call, previous); isBrief {
@@ -238,7 +242,7 @@ func (r *Runtime) serversFor(ctx context.Context, scope messages.Scope, definiti
 				ctx, cancel = context.WithTimeout(ctx, wait)
 				defer cancel()
 			}
-			servers[i] = r.server(ctx, scope, server, session, listOptions{})
+			servers[i] = r.server(ctx, scope, version, server, session, listOptions{})
 		})
 	}
 	listing.Wait()

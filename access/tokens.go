@@ -95,6 +95,20 @@ func (t *Tokens) Recheck(_ context.Context, digest string) (Caller, error) {
 	return caller, nil
 }
 
+// WithRole returns the Scope of each token in the file that has a role. It returns none while the file cannot be read.
+func (t *Tokens) WithRole(role Role) (scopes []messages.Scope) {
+	callers, _, err := t.source.Read()
+	if err != nil {
+		return nil
+	}
+	for _, caller := range callers {
+		if caller.Is(role) {
+			scopes = append(scopes, caller.Scope)
+		}
+	}
+	return scopes
+}
+
 // tokenEntry is one entry of the file.
 type tokenEntry struct {
 	SHA256    string `yaml:"sha256"`

@@ -120,10 +120,14 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 		asAgent:   isForAgent(r),
 		stateless: mcpserver.IsStateless(r),
 	}
-	switch {
-	case !g.Proxied && mcpserver.IsRebound(r):
+	if !g.Proxied && mcpserver.IsRebound(r) {
 		http.Error(w, "a loopback listener accepts only a loopback Host header; behind a proxy, set http.behind_proxy", http.StatusForbidden)
-	case !v.findSpec():
+		return
+	}
+	switch found, err := v.findSpec(r.Context()); {
+	case err != nil:
+		g.writeError(w, r, err)
+	case !found:
 		http.Error(w, "there is no such Spec", http.StatusNotFound)
 	default:
 		if err := v.serveHTTP(r.Context()); err != nil {

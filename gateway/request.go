@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
@@ -43,12 +44,12 @@ type clientRequest struct {
 }
 
 // findSpec loads the currently published Version of the Spec, and reports whether the caller may use it.
-func (v *clientRequest) findSpec() bool {
-	version, ok := v.Runtime.PublishedSpec(v.caller.Scope.Tenant, v.name, v.Specs())
-	if ok {
+func (v *clientRequest) findSpec(ctx context.Context) (found bool, _ error) {
+	version, found, err := agentrun.EngineOf(v.Runtime).FindSpec(ctx, v.caller.Scope.Tenant, v.name, v.Specs())
+	if found {
 		v.version = version
 	}
-	return ok
+	return found, err
 }
 
 // serveHTTP handles the request and writes the response. If the request fails as a whole, it returns the error

@@ -142,7 +142,7 @@ func (v *clientRequest) watch(ctx context.Context, known string, params []byte) 
 		if time.Since(changedAt) >= quietAfter {
 			poll.Reset(quietPollInterval)
 		}
-		if !v.findSpec() || v.sessionHasEnded(ctx, keepAliveInterval) {
+		if found, _ := v.findSpec(ctx); !found || v.sessionHasEnded(ctx, keepAliveInterval) {
 			return
 		}
 		found, err := v.offered(ctx, handshakeWait, last)

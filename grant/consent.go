@@ -3,6 +3,7 @@ package grant
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -10,9 +11,9 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// consentCacheTTL is how long a consent ID is cached. A replacement by another process can go unnoticed for
-// that long. A replacement in this process takes effect immediately.
-const consentCacheTTL = 2 * time.Second
+// maxReadLag is how long a read may keep using a grant that another process has replaced or deleted. A change in this
+// process takes effect immediately.
+const maxReadLag = 2 * time.Second
 
 // maxCachedConsents limits the cache, which is cleared when it is full.
 const maxCachedConsents = 10_000
@@ -36,13 +37,14 @@ func NewConsents(store tokenstore.Store) *Consents {
 	return &Consents{store: overwritingStore{store}, cache: map[tokenstore.Key]cachedConsent{}}
 }
 
-// Latest returns the ID of a grant's latest consent, or "" if there is none.
+// Latest returns the ID of a grant's latest consent, or "" if there is none. The result may be two seconds old, unless
+// the user is not logged in: a login in another process then takes effect immediately.
 func (c *Consents) Latest(ctx context.Context, scope messages.Scope, url string, transport messages.Transport, config *messages.Grant) (string, error) {
 	key := consentKey(scope, url, transport, config)
 	c.mu.Lock()
 	found, known := c.cache[key]
 	c.mu.Unlock()
-	if known && time.Since(found.from) < consentCacheTTL {
+	if known && time.Since(found.from) < maxReadLag {
 		return found.id, nil
 	}
 	stored, err := c.store.Load(ctx, key)
@@ -50,8 +52,15 @@ func (c *Consents) Latest(ctx context.Context, scope messages.Scope, url string,
 		return "", err
 	}
 	id := string(stored.Value)
-	c.remember(key, id)
+	if id != "" && !strings.HasPrefix(id, endedPrefix) {
+		c.remember(key, id)
+	}
 	return id, nil
+}
+
+// Invalidate makes the next call of [Consents.Latest] for a grant read the store.
+func (c *Consents) Invalidate(scope messages.Scope, url string, transport messages.Transport, config *messages.Grant) {
+	c.forget(consentKey(scope, url, transport, config))
 }
 
 func (c *Consents) remember(key tokenstore.Key, id string) {

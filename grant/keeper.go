@@ -69,6 +69,8 @@ type Keeper struct {
 	unread atomic.Bool
 	// foundConsent reports that the store has a consent of the user to this server, with any settings.
 	foundConsent atomic.Bool
+	// confirmed is when the last successful [Keeper.Confirm] started, or nil.
+	confirmed atomic.Pointer[time.Time]
 	// restored is closed when the first call to Restore returns.
 	restored chan struct{}
 	once     sync.Once
@@ -156,14 +158,8 @@ const (
 // [Keeper.Restore]. It returns [messages.TokenSpentError] if the token has expired, the grant has ended or it has yet to be
 // restored, and [messages.ErrStaleKey] if a newer consent has replaced the grant.
 func (k *Keeper) Value(ctx context.Context) (secret.Text, uint64, error) {
-	select {
-	case <-k.restored:
-	default:
-		select {
-		case <-k.restored:
-		case <-ctx.Done():
-			return secret.Text{}, 0, ctx.Err()
-		}
+	if err := k.awaitRestore(ctx); err != nil {
+		return secret.Text{}, 0, err
 	}
 	unread := k.unread.Load() // first, because Restore sets current before it resets this
 	current := k.current.Load()
@@ -175,6 +171,21 @@ func (k *Keeper) Value(ctx context.Context) (secret.Text, uint64, error) {
 	}
 	k.used.Store(current.version)
 	return current.access, current.version, nil
+}
+
+// awaitRestore waits for the first call to [Keeper.Restore]. Once that has returned, it succeeds even if ctx is done.
+func (k *Keeper) awaitRestore(ctx context.Context) error {
+	select {
+	case <-k.restored:
+		return nil
+	default:
+	}
+	select {
+	case <-k.restored:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // checkAnonymous fails unless a request may be sent without a token. A server with public tools would execute it, and a

@@ -28,6 +28,9 @@ type target struct {
 	// owner is the tenant on whose behalf an operator is trying the draft. It is "" for a published Version, and if the
 	// caller is not an operator.
 	owner string
+	// repeats is set if the Spec is not published here, but the request's idempotency key belongs to a Run. It is that
+	// Run's ID, and version is the Run's.
+	repeats string
 }
 
 // startDraft runs a draft: it sends a message to the unpublished Spec in the request's body. The caller must be allowed

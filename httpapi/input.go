@@ -55,6 +55,7 @@ func (u userInput) request(r request, to target) (admission.Request, error) {
 		TimeZone:     u.TimeZone,
 		Key:          r.Header.Get("Idempotency-Key"),
 		Draft:        to.draft,
+		Repeats:      to.repeats,
 	}, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
@@ -29,6 +30,11 @@ func (a *API) sendMessage(r request) (response, error) {
 		draftID = newest.RunID
 	}
 	to, err := a.continued(r, draftID, newest.Spec)
+	if err != nil {
+		to, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
+			return a.service(r).FirstMessage(r.Context(), newest.Conversation, key)
+		})
+	}
 	if err != nil {
 		return response{}, err
 	}

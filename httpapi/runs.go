@@ -1,9 +1,12 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
+	"errors"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/journal"
@@ -46,13 +49,48 @@ func (a *API) startRun(r request) (response, error) {
 		return response{}, err
 	}
 	version, err := a.visibleSpec(r, body.Spec)
+	to := target{version: version}
+	if err != nil {
+		to, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
+			return a.findFirstStart(r, body.Spec, body.Thread, key)
+		})
+	}
 	if err != nil {
 		return response{}, err
 	}
 	if body.Thread != nil {
-		return a.startInThread(r, version, *body.Thread, body.userInput)
+		return a.startInThread(r, to, *body.Thread, body.userInput)
 	}
-	return a.admit(r, target{version: version}, body.userInput, "")
+	return a.admit(r, to, body.userInput, "")
+}
+
+// findFirstStart returns the Run of the named Spec that an earlier start with the same idempotency key has created or
+// joined. thread is nil if the start names none.
+func (a *API) findFirstStart(r request, specName string, thread *string, key string) (first agentrun.FirstUse, err error) {
+	if thread == nil {
+		first, err = a.service(r).FirstStart(r.Context(), r.Pattern, key, false)
+	} else {
+		first, err = a.service(r).FirstInThread(r.Context(), specName, *thread, key)
+	}
+	if first.Version.Name() != specName {
+		return agentrun.FirstUse{}, err
+	}
+	return first, err
+}
+
+// targetOfRepeat handles the error of looking up a request's Spec. The Spec may have been deleted since the first request
+// with the same idempotency key, or this process may lack its file. If find returns the Run of such a request, the
+// result is the target for a repeat. Otherwise it is the original error.
+func targetOfRepeat(r request, lookupErr error, find func(key string) (agentrun.FirstUse, error)) (target, error) {
+	key := r.Header.Get("Idempotency-Key")
+	if key == "" || !errors.Is(lookupErr, errcode.SpecNotFound) {
+		return target{}, lookupErr
+	}
+	first, err := find(key)
+	if err != nil || first.RunID == "" {
+		return target{}, cmp.Or(err, lookupErr)
+	}
+	return target{version: first.Version, repeats: first.RunID}, nil
 }
 
 func (a *API) followUp(r request, before journal.Summary) (response, error) {
@@ -67,6 +105,11 @@ func (a *API) followUp(r request, before journal.Summary) (response, error) {
 		return response{}, err
 	}
 	to, err := a.continued(r, before.RunID, before.Spec)
+	if err != nil {
+		to, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
+			return a.service(r).FirstStart(r.Context(), r.Pattern, key, true)
+		})
+	}
 	if err != nil {
 		return response{}, err
 	}
@@ -94,14 +137,26 @@ func (a *API) retry(r request, before journal.Summary) (response, error) {
 	}
 	if to.draft == nil {
 		var published bool
-		to.version, published = a.Runtime.PublishedSpec(before.Scope.Tenant, before.Spec, a.Specs())
+		to.version, published, err = a.service(r).Engine.FindSpec(r.Context(), before.Scope.Tenant, before.Spec, a.Specs())
+		if err != nil {
+			return response{}, err
+		}
 		if !published && !operator {
-			return response{}, forbidden("the Spec " + before.Spec + " is not published; only an operator may retry this Run")
+			return a.repeatRetry(r, mode, before)
 		}
 	}
 	return a.launch(r, mode, func(ctx context.Context) (string, error) {
 		return a.service(r).Agent(to.version).Retry(ctx, before.RunID, to.draft)
 	})
+}
+
+// repeatRetry responds with the existing retry of a Run whose Spec is not published, and fails if there is none.
+func (a *API) repeatRetry(r request, mode responseMode, before journal.Summary) (response, error) {
+	id, err := a.service(r).Engine.FindRetry(r.Context(), before.Scope, before.RunID)
+	if id == "" {
+		return response{}, cmp.Or(err, forbidden("the Spec "+before.Spec+" is not published; only an operator may retry this Run"))
+	}
+	return a.launch(r, mode, func(context.Context) (string, error) { return id, nil })
 }
 
 // accepting returns an error if the runtime is not accepting new Runs. Each route that queues a Run calls it first.

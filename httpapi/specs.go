@@ -25,11 +25,11 @@ const probeTimeout = time.Minute
 
 // visibleSpec returns a published Spec. One that the caller's tenant may not use is reported as not found.
 func (a *API) visibleSpec(r request, name string) (spec.Version, error) {
-	version, known := a.Runtime.PublishedSpec(r.caller.Scope.Tenant, name, a.Specs())
-	if !known {
+	version, known, err := a.service(r).Engine.FindSpec(r.Context(), r.caller.Scope.Tenant, name, a.Specs())
+	if err == nil && !known {
 		return spec.Version{}, missing(errcode.SpecNotFound, "there is no Spec "+name)
 	}
-	return version, nil
+	return version, err
 }
 
 // listSpecs lists the Specs that a tenant may use. If the request has a limit, it responds with one page. Otherwise it
@@ -87,7 +87,10 @@ func (a *API) server(r request) (spec.Server, error) {
 	if at < 0 {
 		return spec.Server{}, notFound("the Spec has no server " + r.PathValue("server"))
 	}
-	return servers[at], nil
+	if of.draft != nil { // continued has checked the draft as its publication would be
+		return servers[at], nil
+	}
+	return servers[at], a.service(r).Engine.Targets.CheckIdentity(r.Context(), r.caller.Scope.Tenant, of.version, servers[at])
 }
 
 // probe connects to a Spec's server as a Run of the caller would. A failed probe is reported in the body of a

@@ -115,9 +115,11 @@ type Target struct {
 	// server without OAuth.
 	Grant *Grant `protobuf:"bytes,5,opt,name=grant,proto3" json:"grant,omitempty"`
 	// Absent for a server that uses none of these settings.
-	Http          *HTTPSettings `protobuf:"bytes,6,opt,name=http,proto3" json:"http,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Http *HTTPSettings `protobuf:"bytes,6,opt,name=http,proto3" json:"http,omitempty"`
+	// The server gets identity tokens because the tenant's identity_urls lists it. The target is stale once that changes.
+	IdentityListed bool `protobuf:"varint,7,opt,name=identity_listed,json=identityListed,proto3" json:"identity_listed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Target) Reset() {
@@ -190,6 +192,13 @@ func (x *Target) GetHttp() *HTTPSettings {
 		return x.Http
 	}
 	return nil
+}
+
+func (x *Target) GetIdentityListed() bool {
+	if x != nil {
+		return x.IdentityListed
+	}
+	return false
 }
 
 // HTTPSettings holds a server's headers and client certificate. Secrets appear by name.
@@ -3378,7 +3387,7 @@ const file_messages_proto_rawDesc = "" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x10\n" +
 	"\x03url\x18\x03 \x01(\tR\x03url\x12\x1c\n" +
 	"\ttransport\x18\x04 \x01(\tR\ttransport\x12/\n" +
-	"\x13credential_identity\x18\x05 \x01(\tR\x12credentialIdentity\"\xe9\x01\n" +
+	"\x13credential_identity\x18\x05 \x01(\tR\x12credentialIdentity\"\x92\x02\n" +
 	"\x06Target\x12(\n" +
 	"\x03key\x18\x01 \x01(\v2\x16.psych.messages.v1.KeyR\x03key\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12\x1e\n" +
@@ -3387,7 +3396,8 @@ const file_messages_proto_rawDesc = "" +
 	"credential\x12\x18\n" +
 	"\asession\x18\x04 \x01(\tR\asession\x12.\n" +
 	"\x05grant\x18\x05 \x01(\v2\x18.psych.messages.v1.GrantR\x05grant\x123\n" +
-	"\x04http\x18\x06 \x01(\v2\x1f.psych.messages.v1.HTTPSettingsR\x04http\"\x83\x02\n" +
+	"\x04http\x18\x06 \x01(\v2\x1f.psych.messages.v1.HTTPSettingsR\x04http\x12'\n" +
+	"\x0fidentity_listed\x18\a \x01(\bR\x0eidentityListed\"\x83\x02\n" +
 	"\fHTTPSettings\x12+\n" +
 	"\x11credential_header\x18\x01 \x01(\tR\x10credentialHeader\x12+\n" +
 	"\x11credential_scheme\x18\x02 \x01(\tR\x10credentialScheme\x127\n" +

@@ -19,7 +19,7 @@ func (q *GetCatalogue) Failed(why *Failure) proto.Message {
 // Failed returns a [CallDone] for an unsent call. An actor that may have sent the call
 // must build its own reply.
 func (q *CallTool) Failed(why *Failure) proto.Message {
-	return &CallDone{CallId: q.GetCallId(), Failure: why}
+	return &CallDone{CallId: q.GetCallId(), Failure: why, StaleKey: why.GetStaleKey()}
 }
 
 // Failed returns an empty [Connections].

@@ -207,7 +207,7 @@ func (c Client) publish(ctx context.Context, verb, tenant string, version spec.V
 	pasted := c.host.CheckPasted(ctx, tenant, version) // outside the write, because a lookup may be slow
 	entry, err := c.write(ctx, verb, key, func(detail *string) ([]journal.Resource, error) {
 		markers, err := c.checkSpec(tenant, version)
-		*detail = "version " + version.Hash()
+		*detail = "version " + version.Hash() + c.roleInAudit(tenant, version)
 		published := journal.Resource{ResourceKey: key, Data: version.Canonical(), Versioned: true}
 		return slices.Concat([]journal.Resource{published}, c.planOrder(key, version.OutputOrder()), markers), cmp.Or(err, pasted, c.checkPut(key, etag), c.checkSize(key, published.Data))
 	})
@@ -215,6 +215,23 @@ func (c Client) publish(ctx context.Context, verb, tenant string, version spec.V
 		return Spec{}, err
 	}
 	return specOf(entry.Resource, version.OutputOrder()), nil
+}
+
+// roleInAudit returns the text that adds the caller's role to the audit record of a publication. It is empty unless the
+// Version sends the users' identity. The role then decides whether the tenant's identity_urls applies; see
+// [registry.Authors].
+func (c Client) roleInAudit(tenant string, version spec.Version) string {
+	sendsIdentity := slices.ContainsFunc(version.Tree(), func(one spec.Version) bool {
+		return slices.ContainsFunc(one.Spec().MCPServers, func(server spec.Server) bool { return server.Identity })
+	})
+	switch {
+	case tenant == Platform || !sendsIdentity:
+		return ""
+	case c.isOperator():
+		return registry.ByOperator
+	default:
+		return registry.ByTenantAdmin
+	}
 }
 
 // planOrder returns the resource, if any, that must follow the write of a Spec to give it an order. An empty order

@@ -1,17 +1,14 @@
 package pool
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
-	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
-	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -42,6 +39,11 @@ type pool struct {
 	// retiring is true while the timer for a retireDue message is running, and dispatching while the timer for a
 	// dispatchDue message is. They prevent a second timer of the same kind.
 	retiring, dispatching bool
+	// held lists the requests that wait for Deps.CatchUp, oldest first.
+	held []heldRequest
+	// catchUps counts the calls of Deps.CatchUp that have started, and catchingUp is true while one is in flight.
+	catchUps   int
+	catchingUp bool
 }
 
 // address is an actor's address, which the machine treats as opaque.
@@ -102,6 +104,8 @@ func (p *pool) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case supervision.RestartDue:
 		p.restart(ctx, message)
+	case caughtUp:
+		p.onCaughtUp(ctx, message.err)
 	case dispatchDue:
 		p.dispatching = false
 		p.apply(ctx, p.machine.onDispatchDue(time.Now()))
@@ -134,6 +138,8 @@ func (p *pool) start(ctx actor.Context) {
 	p.children = map[*actor.PID]*entry{}
 	p.retiring = false
 	p.dispatching = false
+	p.held = nil
+	p.catchingUp = false
 	p.Supervise(p.deps.watch(), p.work.After, p.gaveUp)
 }
 
@@ -153,49 +159,6 @@ func (p *pool) removeChild(child *actor.PID) {
 	if p.deps.Ended != nil {
 		p.deps.Ended(key)
 	}
-}
-
-// routeRequest checks a tool call or tool list request with Deps.Admit. It then forwards the request to the connection
-// for target's pool key, or queues it until there is one.
-func (p *pool) routeRequest(ctx actor.Context, message messages.Question, target *messages.Target) {
-	asked := supervision.NameOf(ctx.Sender(), message)
-	key, err := messages.PoolKeyOf(target.GetKey())
-	if err == nil && p.deps.Admit != nil {
-		err = p.deps.Admit(key, target)
-	}
-	if request, listing := message.(*messages.GetCatalogue); listing && errors.Is(err, policy.ErrServerClosed) {
-		// The policy now forbids this server, but the sender does not know that yet. Respond with an empty
-		// list, so that its Run continues without the server's tools.
-		p.ledger.Answer(ctx, asked, &messages.Catalogue{RequestId: request.GetRequestId(), Snapshot: &messages.Snapshot{Etag: "closed"}})
-		return
-	}
-	if err != nil {
-		p.ledger.Fail(ctx, asked, err)
-		return
-	}
-	p.apply(ctx, p.machine.onRouted(key, envelope{
-		asked:     asked,
-		isRequest: true,
-		message:   message,
-		target:    target,
-	}, time.Now()))
-}
-
-// routeNotice forwards a CancelCall or ReleaseSession, which need no response, to the connection for target's pool key.
-// It never creates a connection.
-func (p *pool) routeNotice(ctx actor.Context, message any, target *messages.Target) {
-	key, err := messages.PoolKeyOf(target.GetKey())
-	if err != nil {
-		p.deps.Logger.Warn("dropped a message with an invalid pool key", zap.Error(err))
-		return
-	}
-	asked := supervision.Asked{Address: ctx.Sender().GetAddress(), Asker: ctx.Sender().GetId()}
-	p.apply(ctx, p.machine.onRouted(key, envelope{
-		asked:     asked,
-		isRequest: false,
-		message:   message,
-		target:    target,
-	}, time.Now()))
 }
 
 func (p *pool) apply(ctx actor.Context, effects []effect) {

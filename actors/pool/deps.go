@@ -1,6 +1,8 @@
 package pool
 
 import (
+	"context"
+
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
@@ -15,6 +17,9 @@ type Deps struct {
 	// Admit checks each request against the tenant's policy before it is routed; nil admits
 	// all. It must not block.
 	Admit func(key messages.PoolKey, target *messages.Target) error
+	// CatchUp, if not nil, loads the latest policy. A request that Admit rejects may come from a node that has a newer
+	// policy than this one, so the pool calls CatchUp on a worker goroutine, and then checks the request again.
+	CatchUp func(context.Context) error
 	// Opened and Ended, if not nil, are called when a connection is created and when it terminates. They must
 	// not block.
 	Opened, Ended func(key messages.PoolKey)

@@ -135,15 +135,20 @@ func (m *machine) cancelQueued(key messages.PoolKey, notice envelope) []effect {
 	if w == nil {
 		return nil
 	}
-	switch message := notice.message.(type) {
+	return m.rejectQueued(w, errCancelled, notice.cancels)
+}
+
+// cancels reports whether e is a CancelCall or ReleaseSession that applies to another message for the same pool key.
+func (e envelope) cancels(other envelope) bool {
+	switch message := e.message.(type) {
 	case *messages.CancelCall:
-		notice.asked.ID = message.GetCallId()
-		return m.rejectQueued(w, errCancelled, func(one envelope) bool { return one.asked == notice.asked })
+		e.asked.ID = message.GetCallId()
+		return other.asked == e.asked
 	case *messages.ReleaseSession:
-		session := notice.target.GetSession()
-		return m.rejectQueued(w, errCancelled, func(one envelope) bool { return session != "" && one.target.GetSession() == session })
+		session := e.target.GetSession()
+		return session != "" && other.target.GetSession() == session
 	default:
-		return nil
+		return false
 	}
 }
 

@@ -23,7 +23,8 @@ const maxTargets = 64
 // server and different names for the credential, and the policy depends on both.
 func (e *entry) remember(target *messages.Target) {
 	known := slices.ContainsFunc(e.targets, func(other *messages.Target) bool {
-		return other.GetServer() == target.GetServer() && other.GetCredential() == target.GetCredential()
+		sameNames := other.GetServer() == target.GetServer() && other.GetCredential() == target.GetCredential()
+		return sameNames && other.GetIdentityListed() == target.GetIdentityListed()
 	})
 	if !known && len(e.targets) < maxTargets {
 		e.targets = append(e.targets, target)

@@ -43,6 +43,8 @@ type (
 		server  *spec.Server
 		// after is how long to wait before resolving the target. It is set only for the retry of a call.
 		after time.Duration
+		// stale reports that a connection has rejected an earlier target of this request as out of date.
+		stale bool
 	}
 	// findTargetLater sets a timer for the retry of a failed tool listing. The actor receives the findAgain message
 	// when it fires.

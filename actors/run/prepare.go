@@ -25,14 +25,13 @@ func (r *run) prepareCall(e prepareCall) {
 		Memory:  r.deps.Memory,
 		Clock:   r.deps.Clock,
 	}
-	targets := r.deps.Targets
-	session := r.sessionName()
+	targets := r.targetFinder()
 	checkTree := r.treeCheck(e.purpose.callID)
 	r.onStopWork(async.Go(r.work, prepareTimeout,
 		func(ctx context.Context) (done targetDone, err error) {
 			done.checked, err = checker.Decide(ctx, e.Request)
 			if err == nil && e.server != nil && done.checked.Verdict != journal.VerdictDeny {
-				done.target, err = targets.Target(ctx, checker.Run.Scope, *e.server, session)
+				done.target, err = targets.find(ctx, *e.server)
 			}
 			if err == nil && done.checked.Verdict != journal.VerdictDeny {
 				// Check the shared limits last. The steps above can be slow, and other Runs may use up the limits

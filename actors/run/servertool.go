@@ -139,7 +139,12 @@ func (c *callRunner) postpone(call *toolCall, err error, now time.Time) ([]effec
 // the call, without recording the retry.
 func (c *callRunner) resend(call *toolCall, delay time.Duration) []effect {
 	c.table.move(call, retryPhase(call))
-	return []effect{findTarget{purpose: forCall(call.id), server: c.server(call.route.Tool.Server), after: delay}}
+	return []effect{findTarget{
+		purpose: forCall(call.id),
+		server:  c.server(call.route.Tool.Server),
+		after:   delay,
+		stale:   call.rekeys > 0,
+	}}
 }
 
 // hasUnsentFor reports whether the server with the given alias has a call that was approved or postponed, and has no

@@ -18,10 +18,9 @@ type taskCancelled struct{}
 func (r *run) cancelTasks(ctx actor.Context, e cancelTasks) {
 	root := ctx.ActorSystem().Root
 	deps := r.deps
-	scope := r.drive.Scope
 	runID := r.drive.RunID
 	own := r.sessions
-	session := r.sessionName()
+	targets := r.targetFinder()
 	r.cancelling = len(e.calls)
 	for _, call := range e.calls {
 		server := *r.machine.server(call.Started.Server)
@@ -35,7 +34,7 @@ func (r *run) cancelTasks(ctx actor.Context, e cancelTasks) {
 		request.DeadlineUnixMs = deps.Clock().Add(toolcall.CancelTimeout).UnixMilli()
 		async.Go(r.work, toolcall.CancelTimeout,
 			func(ctx context.Context) (response any, err error) {
-				if request.Target, err = deps.Targets.Target(ctx, scope, server, session); err != nil {
+				if request.Target, err = targets.find(ctx, server); err != nil {
 					return nil, err
 				}
 				own.add(request.GetTarget())

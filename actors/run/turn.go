@@ -108,7 +108,11 @@ func (t *turnRunner) becomeResolving() []effect {
 }
 
 func (t *turnRunner) findTarget(index int) effect {
-	return findTarget{purpose: forCatalogue(t.number(), index), server: &t.spec.MCPServers[index]}
+	return findTarget{
+		purpose: forCatalogue(t.number(), index),
+		server:  &t.spec.MCPServers[index],
+		stale:   t.listings[index].rekeys > 0,
+	}
 }
 
 // number returns the turn that is being resolved: the current one if it is unfinished, otherwise the next.

@@ -22,9 +22,7 @@ import (
 func (r *run) onStopWork(cancel func()) { r.cancels = append(r.cancels, cancel) }
 
 func (r *run) findTarget(e findTarget) {
-	targets := r.deps.Targets
-	scope := r.drive.Scope
-	id := r.sessionName()
+	targets := r.targetFinder()
 	store := r.store
 	resend := e.purpose.callID != ""
 	limit := prepareTimeout
@@ -38,7 +36,10 @@ func (r *run) findTarget(e findTarget) {
 					return nil, err
 				}
 			}
-			return targets.Target(ctx, scope, *e.server, id)
+			if e.stale {
+				targets.reload(ctx, *e.server)
+			}
+			return targets.find(ctx, *e.server)
 		},
 		func(target *messages.Target, err error) any {
 			return targetDone{purpose: e.purpose, target: target, err: err}

@@ -63,7 +63,7 @@ func (a Agent) StartOnce(ctx context.Context, route string, request admission.Re
 		otherRoute := (first.Follows == "") != (request.Follows == "") || first.Draft != (request.Draft != nil)
 		if otherRoute && !keyHasRoute {
 			keyHasRoute = true
-			request.Key = route + " " + request.Key
+			request.Key = keyForRoute(route, request.Key)
 			continue
 		}
 		republished := !first.Draft && first.Spec == a.Version.Name() && first.Version != a.Version.Hash()

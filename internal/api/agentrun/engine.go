@@ -8,8 +8,10 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
+	"github.com/psych-systems/psych-go/internal/engine/targets"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // Engine holds the parts of a runtime that a [Service] uses, and psych.New builds it. Through it, the protocol
@@ -20,6 +22,8 @@ type Engine struct {
 	// Tokens authenticates a stored token digest again later. It is used for the authors of drafts, and for the owners
 	// of schedules.
 	Tokens *schedules.Sources
+	// Targets checks whether a Spec may send the user's identity to a server.
+	Targets *targets.Targets
 	// Hub delivers the records and the streamed text of Runs to their watchers.
 	Hub *live.Hub
 	// Admin is the administration API. It acts for no caller yet, so use its As method to get a client for one.
@@ -33,6 +37,19 @@ func (e *Engine) Events(ctx context.Context, id string, after int64, detail jour
 		return runstore.Page(ctx, e.Store, id, after, detail)
 	}
 	return e.Hub.Events(ctx, read, id, after, detail)
+}
+
+// FindSpec is like psych.Runtime.PublishedSpec. Another process may have just published the Spec or permitted it, so
+// FindSpec reads the store before it reports that there is none.
+func (e *Engine) FindSpec(ctx context.Context, tenant, name string, files map[string]spec.Version) (_ spec.Version, found bool, _ error) {
+	if version, found := e.Tokens.PublishedSpec(tenant, name, files); found {
+		return version, true, nil
+	}
+	if err := e.Registry.CatchUp(ctx); err != nil {
+		return spec.Version{}, false, err
+	}
+	version, found := e.Tokens.PublishedSpec(tenant, name, files)
+	return version, found, nil
 }
 
 // Provider is embedded in psych.Runtime, so that an adapter can get the runtime's Engine with [EngineOf]. The released

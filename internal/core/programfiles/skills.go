@@ -60,3 +60,9 @@ func (s SharedSkills) copyOf(files []sandbox.File) *sandbox.SharedDir {
 	}
 	return dir
 }
+
+// DropSkillCopies releases the shared copies of all Scopes. Each one is removed when its last program has ended.
+func DropSkillCopies(budget *memory.Budget) {
+	copies := memory.Cache[string, *sandbox.SharedDir]{Budget: budget}
+	copies.DeleteFunc("", func(memory.Scope, *sandbox.SharedDir) bool { return true })
+}

@@ -10,13 +10,10 @@ package admission
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
@@ -115,6 +112,9 @@ func (a *Admitter) Start(ctx context.Context, r Request, newHandle func(id strin
 func (a *Admitter) Queue(ctx context.Context, r Request) (Result, error) {
 	ctx, done := a.Memory.Ensure(ctx, r.Scope.Tenant)
 	defer done()
+	if r.Repeats != "" {
+		return a.confirmRepeat(ctx, r)
+	}
 
 	c, err := a.Precheck(ctx, r)
 	if err == nil {
@@ -253,6 +253,5 @@ func (a *Admitter) write(ctx context.Context, c *Checked, records []journal.Reco
 	if stored != nil && c.matches(stored) {
 		return errRepeated
 	}
-	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(
-		"idempotency key %q was used for run %s with a different Spec or input, or different metadata or options", c.Key, c.ID), errcode.KeyReused)
+	return c.keyReused()
 }

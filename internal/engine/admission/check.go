@@ -32,7 +32,7 @@ func (a *Admitter) Precheck(ctx context.Context, r Request) (Checked, error) {
 	if err := a.CheckCanExecute(r.Version); err != nil {
 		return Checked{}, err
 	}
-	c, err := validate(r)
+	c, err := Validate(r)
 	if err != nil {
 		return Checked{}, err
 	}
@@ -47,7 +47,7 @@ func (a *Admitter) Precheck(ctx context.Context, r Request) (Checked, error) {
 // have a model, unless the Run is a gateway call. It validates the arguments first, so that a missing model does not
 // hide an error in them.
 func (a *Admitter) precheckStart(ctx context.Context, r Request) (Checked, error) {
-	c, err := validate(r)
+	c, err := Validate(r)
 	if err != nil {
 		return Checked{}, err
 	}
@@ -87,6 +87,11 @@ func (a *Admitter) checkPolicy(ctx context.Context, c *Checked) error {
 	if err := a.Registry.Fresh(ctx); err != nil {
 		return err
 	}
+	return a.Registry.RetryDenied(ctx, func() error { return a.checkLoadedPolicy(ctx, c) })
+}
+
+// checkLoadedPolicy is like [Admitter.checkPolicy], with the policy that this process has now.
+func (a *Admitter) checkLoadedPolicy(ctx context.Context, c *Checked) error {
 	if err := a.Planes.AdmitSpec(c.Scope.Tenant, c.Version.Name()); err != nil {
 		return err
 	}

@@ -1,13 +1,19 @@
 package admission
 
 import (
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -21,6 +27,30 @@ func (c *Checked) matches(stored *journal.RunStarted) bool {
 	sameContext := stored.Instructions == c.Instructions && stored.Imported == len(c.Imported) && stored.TimeZone == c.zone()
 	sameOptions := maps.Equal(stored.Metadata, c.Metadata) && c.SameOptions(stored.OptionsDigest)
 	return sameAgent && samePlace && sameMessage && sameContext && sameOptions
+}
+
+// keyReused returns the error for a request that differs from the first one with its key.
+func (c *Checked) keyReused() error {
+	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(
+		"idempotency key %q was used for run %s with a different Spec or input, or different metadata or options", c.Key, c.ID), errcode.KeyReused)
+}
+
+// confirmRepeat checks that a request is identical to the one that started the Run in [Request.Repeats].
+func (a *Admitter) confirmRepeat(ctx context.Context, r Request) (Result, error) {
+	c, err := Validate(r)
+	if err != nil {
+		return Result{}, err
+	}
+	c.ID = r.Repeats
+	stored, err := runstore.Start(ctx, a.Store, c.ID)
+	if stored == nil {
+		return Result{}, cmp.Or(err, runlog.UnknownRun(c.ID))
+	}
+	c.inherited.timeZone = stored.TimeZone
+	if !c.matches(stored) {
+		return Result{ID: c.ID}, c.keyReused()
+	}
+	return Result{ID: c.ID, Repeated: true, Started: stored}, nil
 }
 
 // SameAttachments reports whether two lists of normalized attachments have the same content. It compares digests, because

@@ -70,6 +70,9 @@ type Request struct {
 	// KeyIgnoresOptions means that Key identifies only the message, as the ID of a chat message does. The protocol's
 	// adapter then derives the options, and may derive others for a repeat.
 	KeyIgnoresOptions bool
+	// Repeats is the ID of the Run that already has Key, if the request may only be a repeat, as when its Spec is no
+	// longer published. Version is then that Run's. Nothing is stored, even if the Run has been deleted meanwhile.
+	Repeats string
 
 	retry retryOf
 	// optionsDigest is set by the first validation, because package conversation then changes the request to fit its
@@ -121,8 +124,8 @@ type Position struct {
 	Interrupts string
 }
 
-// validate makes the checks that need only the request itself, and returns its normalized copy with the Run's ID.
-func validate(r Request) (Checked, error) {
+// Validate makes the checks that need only the request itself, and returns its normalized copy with the Run's ID.
+func Validate(r Request) (Checked, error) {
 	if _, err := messages.NewScope(r.Scope.Tenant, r.Scope.Principal); err != nil {
 		return Checked{}, err
 	}
@@ -156,15 +159,15 @@ func (r *Request) runID() string {
 	case r.Position.ID != "":
 		return r.Position.ID
 	case r.Key != "":
-		return keyedRunID(r.Scope, r.Key)
+		return KeyedRunID(r.Scope, r.Key)
 	default:
 		return NewRunID()
 	}
 }
 
-// keyedRunID derives a Run's ID from an idempotency key. Requests with the same key therefore append
+// KeyedRunID derives a Run's ID from an idempotency key. Requests with the same key therefore append
 // to the same log, and only one of them can write its first record.
-func keyedRunID(scope messages.Scope, key string) string {
+func KeyedRunID(scope messages.Scope, key string) string {
 	encoded, _ := json.Marshal([]string{scope.Tenant, scope.Principal, key})
 	sum := sha256.Sum256(encoded)
 	return "run_" + hex.EncodeToString(sum[:16])

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // retryOf holds the ID of the Run that a request retries, and the history and settings that the retry inherits from it.
@@ -41,14 +42,11 @@ func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request
 	r.Scope = state.Started.Scope
 	r.Input = state.Started.Input
 
-	// A second retry of one Run would start from the same turn, and repeat the calls of the first retry. An idempotency
-	// key that is derived from the Run's ID allows only one.
-	idOf := func(key string) string { return keyedRunID(r.Scope, key) }
-	r.Key, err = runstore.UnusedKey(ctx, a.Store, r.Scope.Tenant, "psych.retry:"+id, idOf)
+	r.Key, err = a.retryKey(ctx, r.Scope, id)
 	if err != nil {
 		return Request{}, err
 	}
-	earlierRetry, err := runstore.Start(ctx, a.Store, idOf(r.Key))
+	earlierRetry, err := runstore.Start(ctx, a.Store, KeyedRunID(r.Scope, r.Key))
 	if err != nil {
 		return Request{}, err
 	}
@@ -73,6 +71,27 @@ func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request
 		r.ClientTools = added.Tools
 	}
 	return r, nil
+}
+
+// retryKey returns the idempotency key of a Run's retry. A second retry would start from the same turn, and repeat the
+// calls of the first one. A key that is derived from the Run's ID allows only one.
+func (a *Admitter) retryKey(ctx context.Context, scope messages.Scope, id string) (string, error) {
+	idOf := func(key string) string { return KeyedRunID(scope, key) }
+	return runstore.UnusedKey(ctx, a.Store, scope.Tenant, "psych.retry:"+id, idOf)
+}
+
+// FindRetry returns the ID of the Run that retries a Run of the given Scope, or "" if there is none.
+func (a *Admitter) FindRetry(ctx context.Context, scope messages.Scope, id string) (string, error) {
+	key, err := a.retryKey(ctx, scope, id)
+	if err != nil {
+		return "", err
+	}
+	retryID := KeyedRunID(scope, key)
+	started, err := runstore.Start(ctx, a.Store, retryID)
+	if started == nil {
+		return "", err
+	}
+	return retryID, nil
 }
 
 // inheritanceOfRetry returns what a retry takes over from a Run. It fails if the Run cannot be retried.

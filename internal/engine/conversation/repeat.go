@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // isIn reports whether a Run was started or steered by a message with this one's idempotency key.
@@ -24,6 +25,30 @@ func (d *delivery) isIn(run *journal.State) bool {
 		return true
 	}
 	return slices.ContainsFunc(run.Received, func(message journal.MessageReceived) bool { return message.Key == d.Key })
+}
+
+// FindByKey returns the ID of the Run that has received the message with an idempotency key, or "" if none of the
+// conversation's recent Runs has.
+func (s *Service) FindByKey(ctx context.Context, scope messages.Scope, conversation, key string) (string, error) {
+	d := &delivery{Service: s}
+	d.Scope = scope
+	d.Conversation = conversation
+	d.Key = key
+	return d.findByKey(ctx, "")
+}
+
+// confirmRepeat is [Service.Send] for a message with [admission.Request.Repeats].
+func (d *delivery) confirmRepeat(ctx context.Context) (Delivery, error) {
+	checked, err := admission.Validate(d.Request)
+	if err != nil {
+		return Delivery{}, err
+	}
+	d.Request = checked.Request
+	earlier, err := runstore.Summarize(ctx, d.Store, d.Repeats)
+	if err != nil {
+		return Delivery{}, err
+	}
+	return d.repeat(ctx, earlier)
 }
 
 // repeat returns the Delivery of the message in run that has the same idempotency key. It fails with

@@ -65,6 +65,9 @@ func (s *Service) Send(ctx context.Context, m Message) (Delivery, error) {
 	if m.Conversation == "" {
 		return d.create(ctx, admission.Position{}, "")
 	}
+	if m.Repeats != "" {
+		return d.confirmRepeat(ctx)
+	}
 	// Reject a bad message before anything is written, such as the note for its idempotency key or a steering record.
 	// If the message needs a new Run, admission repeats the checks once the Run that it follows is known.
 	d.Follows = ""

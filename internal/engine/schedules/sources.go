@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -54,6 +55,30 @@ func (s *Sources) current() ([]func() map[string]spec.Version, access.Chain) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.specs, s.callers
+}
+
+// HasSpec reports whether a source has the Version of a Spec with the given hash.
+func (s *Sources) HasSpec(name, hash string) bool {
+	sources, _ := s.current()
+	return slices.ContainsFunc(sources, func(source func() map[string]spec.Version) bool { return source()[name].Hash() == hash })
+}
+
+// Operators returns the Scopes to which a source's tokens file gives the operator role.
+func (s *Sources) Operators() []messages.Scope {
+	_, callers := s.current()
+	return operatorsOf(callers)
+}
+
+func operatorsOf(callers access.Authenticator) (scopes []messages.Scope) {
+	switch callers := callers.(type) {
+	case access.Chain:
+		for _, one := range callers {
+			scopes = append(scopes, operatorsOf(one)...)
+		}
+	case *access.Tokens:
+		scopes = callers.WithRole(access.Operator)
+	}
+	return scopes
 }
 
 // spec returns the current Version of a Spec, and whether it is a stored one.

@@ -12,7 +12,6 @@ import (
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionstore"
-	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -20,8 +19,6 @@ import (
 // children.
 type ConnectionOptions struct {
 	CatalogueTTL, ConnectTimeout, IdleClose time.Duration
-	// Journal is read to find out which Runs have finished. The saved MCP session of a Run is kept until then.
-	Journal journal.Store
 
 	OnSupervision func(supervision.Event)
 	Middleware    testhook.Middleware
@@ -34,7 +31,7 @@ func (t *Targets) Connection(key messages.PoolKey, options ConnectionOptions) *a
 	dialer := &keyDialer{Targets: t, key: key, connectTimeout: options.ConnectTimeout, saved: sessionstore.Store{
 		Key:     key,
 		Tokens:  t.grants.store,
-		Journal: options.Journal,
+		Journal: t.Journal,
 		Idle:    options.IdleClose,
 	}}
 	return connection.Props(key, connection.Deps{

@@ -44,6 +44,28 @@ func (a serverAccess) Resolve(ctx context.Context, scope messages.Scope, name st
 	return credential, err
 }
 
+// latestSecrets resolves the secrets of a token request. They are not part of the pool key, so nothing else would notice
+// that another process has just rotated one. Token requests are rare enough to read the store first.
+type latestSecrets struct{ serverAccess }
+
+// Resolve implements [secret.Resolver].
+func (s latestSecrets) Resolve(ctx context.Context, scope messages.Scope, name string) (secret.Credential, error) {
+	s.targets.Secrets.CatchUp(ctx, scope.Tenant)
+	return s.serverAccess.Resolve(ctx, scope, name)
+}
+
+// matchKey calls resolve, which reads the secrets of a pool key and fails with [messages.ErrStaleKey] if they do not
+// match it. The key may come from another node that already knows of a rotation. So after a mismatch, matchKey loads the
+// latest secrets and calls resolve again.
+func matchKey[T any](ctx context.Context, t *Targets, key messages.PoolKey, resolve func() (T, error)) (T, error) {
+	resolved, err := resolve()
+	if !errors.Is(err, messages.ErrStaleKey) {
+		return resolved, err
+	}
+	t.Secrets.CatchUp(ctx, key.Scope().Tenant)
+	return resolve()
+}
+
 // checkRestricted keeps a tenant's admin from sending the operator's secrets to an OAuth server that the admin chose.
 // It returns an error if the server needs such a secret. It resolves only the secrets for which Secrets.Restricted is
 // true, and discards their values.
@@ -87,13 +109,15 @@ func (t *Targets) authorize(key messages.PoolKey, use policy.Use) func(context.C
 			}
 			return mcpwire.Token{}, t.Planes.Admit(use)
 		}
-		resolved, err := serverAccess{t, use}.Resolve(ctx, key.Scope(), credential)
-		if err != nil {
-			return mcpwire.Token{}, err
-		}
-		if resolved.Identity != key.CredentialIdentity() {
-			return mcpwire.Token{}, messages.ErrStaleKey
-		}
-		return mcpwire.Token{Value: resolved.Value}, nil
+		return matchKey(ctx, t, key, func() (mcpwire.Token, error) {
+			resolved, err := serverAccess{t, use}.Resolve(ctx, key.Scope(), credential)
+			if err != nil {
+				return mcpwire.Token{}, err
+			}
+			if resolved.Identity != key.CredentialIdentity() {
+				return mcpwire.Token{}, messages.ErrStaleKey
+			}
+			return mcpwire.Token{Value: resolved.Value}, nil
+		})
 	}
 }

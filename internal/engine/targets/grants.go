@@ -25,8 +25,9 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// grantConfig converts a Spec's OAuth settings to their message form, with defaults filled in.
-func grantConfig(o *spec.OAuth) *messages.Grant {
+// grantOf converts a server's OAuth settings to their message form, with defaults filled in.
+func grantOf(server spec.Server) *messages.Grant {
+	o := server.OAuth
 	config := &messages.Grant{
 		Type:                   cmp.Or(o.Grant, spec.GrantClientCredentials),
 		ClientId:               o.PreregisteredClientID,
@@ -40,6 +41,7 @@ func grantConfig(o *spec.OAuth) *messages.Grant {
 		RedirectUris:           o.RedirectURIs,
 		Dpop:                   o.DPoP,
 		AssertionCredential:    o.AssertionCredential,
+		Http:                   httpSettingsOf(server),
 	}
 	if p := o.IdentityProvider; p != nil {
 		config.IdpIssuer = p.Issuer
@@ -135,7 +137,7 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 			Config:        config,
 			Server:        server,
 			HTTP:          k.grantClient(access, config, override),
-			Secrets:       access,
+			Secrets:       latestSecrets{access},
 			Store:         logUnreadable(k.grants.store, k.Logger),
 			Registrations: k.grants.registrations,
 			Consents:      k.grants.consents,

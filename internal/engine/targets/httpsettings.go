@@ -123,11 +123,14 @@ func (k *keyDialer) baseKey(settings *messages.HTTPSettings) messages.PoolKey {
 // currentHTTP reads the current secrets of a target's HTTP settings. It fails with [messages.ErrStaleKey] if one has
 // changed since the pool key was computed, because the new value belongs to another connection.
 func (k *keyDialer) currentHTTP(ctx context.Context, target *messages.Target) (httpSecrets, error) {
-	resolved, err := serverAccess{k.Targets, policy.UseOfTarget(k.key, target)}.resolveHTTP(ctx, k.key.Scope(), target.GetHttp())
-	if err == nil && !strings.HasSuffix(k.key.CredentialIdentity(), resolved.identity) {
-		return httpSecrets{}, messages.ErrStaleKey
-	}
-	return resolved, err
+	access := serverAccess{k.Targets, policy.UseOfTarget(k.key, target)}
+	return matchKey(ctx, k.Targets, k.key, func() (httpSecrets, error) {
+		resolved, err := access.resolveHTTP(ctx, k.key.Scope(), target.GetHttp())
+		if err == nil && !strings.HasSuffix(k.key.CredentialIdentity(), resolved.identity) {
+			return httpSecrets{}, messages.ErrStaleKey
+		}
+		return resolved, err
+	})
 }
 
 // credentials returns the function that a session calls before each request to get its token, together with the extra

@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// oauthSession wraps the session of a server with OAuth. It handles the servers whose login is optional, which do not
-// respond with 401 to a call without a token.
+// oauthSession wraps the session of a server with OAuth. It notices when another process has changed the grant. It also
+// handles the servers whose login is optional, which do not respond with 401 to a call without a token.
 type oauthSession struct {
 	connection.Session
 	keeper *grant.Keeper
@@ -23,18 +23,59 @@ type oauthSession struct {
 	forgetful bool
 }
 
-// CallTool implements [connection.Session]. If the user's grant has ended, the server would execute a write as an
-// anonymous user, so CallTool demands a token instead of sending it.
+// ListTools implements [connection.Session].
+func (s oauthSession) ListTools(ctx context.Context, credential, previousEtag string) (*messages.Listing, error) {
+	if err := s.confirmRead(ctx); err != nil {
+		return nil, err
+	}
+	return s.Session.ListTools(ctx, credential, previousEtag)
+}
+
+// Watch implements [connection.Session].
+func (s oauthSession) Watch(ctx context.Context, credential string, opened, changed func()) (again bool, err error) {
+	if err := s.confirmRead(ctx); err != nil {
+		return true, err
+	}
+	return s.Session.Watch(ctx, credential, opened, changed)
+}
+
+// confirmRead checks the grant against the token store, unless that was done within the last two seconds.
+func (s oauthSession) confirmRead(ctx context.Context) error {
+	return asRefusal(s.keeper.ConfirmRecent(ctx))
+}
+
+// asRefusal converts the error for a token that is no longer current, so that the connection requests another one.
+func asRefusal(err error) error {
+	if spent, ok := errors.AsType[*messages.TokenSpentError](err); ok {
+		return needsTokenError{have: spent.Version}
+	}
+	return err
+}
+
+// CallTool implements [connection.Session]. Before a write, and before any call without a token, it checks the grant
+// against the token store. If the user's grant has ended, the server would execute a write as an anonymous user, so
+// CallTool demands a token instead of sending it.
 func (s oauthSession) CallTool(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	_, version, err := s.keeper.Value(ctx)
 	if errors.Is(err, messages.ErrStaleKey) {
 		return nil, err
 	}
 	isWrite := !call.GetReadOnly() && call.GetTask() == nil
+	anonymous := version == 0 && err == nil
+	switch {
+	case call.GetCancelTask():
+		err = nil // a disconnection deletes the grant first, and then cancels its tasks
+	case isWrite, anonymous:
+		err = asRefusal(s.keeper.Confirm(ctx))
+	default:
+		err = s.confirmRead(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
 	if isWrite && version == 0 && s.keeper.HasLoggedIn() {
 		return nil, needsTokenError{}
 	}
-	anonymous := version == 0 && err == nil
 	wasAccepted := s.keeper.Accepted(version)
 	result, err := s.Session.CallTool(ctx, call)
 	if result == nil {
@@ -62,8 +103,11 @@ func statusOfChallenge(fields []string, version uint64) int32 {
 	return http.StatusUnauthorized
 }
 
-// needsTokenError is the [connection.Refused] of a call that was not sent, because there is no usable token.
-type needsTokenError struct{}
+// needsTokenError is the [connection.Refused] of a request that was not sent, because there is no usable token.
+type needsTokenError struct {
+	// have is the version of the token that must be replaced, or 0 if there is none.
+	have uint64
+}
 
 func (needsTokenError) Error() string { return "the call needs a token" }
 
@@ -73,8 +117,8 @@ func (e needsTokenError) Unwrap() error {
 }
 
 // Refusal implements [connection.Refused].
-func (needsTokenError) Refusal() (have uint64, status int, challenge []string, refused bool) {
-	return 0, 0, nil, true
+func (e needsTokenError) Refusal() (have uint64, status int, challenge []string, refused bool) {
+	return e.have, 0, nil, true
 }
 
 // isInMemory reports whether store is the memory store, or one of the runtime's wrappers around it.

@@ -89,15 +89,21 @@ func (t *Targets) checkDirectories(use policy.Use) error {
 func (t *Targets) launch(ctx context.Context, key messages.PoolKey, target *messages.Target) (*mcpwire.Session, error) {
 	use := policy.UseOfTarget(key, target)
 	base, apps := cutAppsTag(key)
+	current := func(ctx context.Context) (stdio.Environment, error) {
+		return matchKey(ctx, t, key, func() (stdio.Environment, error) {
+			env, err := t.environment(ctx, key.Scope(), use)
+			if err == nil && env.Identity() != base.CredentialIdentity() {
+				return stdio.Environment{}, messages.ErrStaleKey
+			}
+			return env, err
+		})
+	}
 	recheck := func(ctx context.Context, _ string) (mcpwire.Token, error) {
-		env, err := t.environment(ctx, key.Scope(), use)
-		if err == nil && env.Identity() != base.CredentialIdentity() {
-			err = messages.ErrStaleKey
-		}
+		_, err := current(ctx)
 		return mcpwire.Token{}, err
 	}
 	start := func(ctx context.Context) (mcpwire.Process, error) {
-		env, err := t.environment(ctx, key.Scope(), use)
+		env, err := current(ctx)
 		if err != nil {
 			return nil, err
 		}

@@ -21,7 +21,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/tenant/relabel"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/limiter"
 	"github.com/psych-systems/psych-go/mcpwire"
@@ -66,11 +68,20 @@ type Secrets interface {
 	// Restricted reports whether a tenant's admin, and not the operator, chose to send the named secret to the server
 	// at url. ResolveFor then fails unless the tenant itself supplied the secret's value.
 	Restricted(tenant, name, url string) bool
+	// CatchUp loads the changes that other processes have made to a tenant's stored secrets.
+	CatchUp(ctx context.Context, tenant string)
 }
 
 // Options configures [New]. Elicitation, Redirect and Overrides are optional.
 type Options struct {
 	Secrets Secrets
+	// Registry is the replica of the stored policies, which may lag behind other processes.
+	Registry *registry.Registry
+	// Authors finds the Specs to which a tenant's identity_urls applies.
+	Authors registry.Authors
+	// Journal is read for the root of a sub-agent's Run, and to find out which Runs have finished. The saved MCP session
+	// of a Run is kept until then.
+	Journal journal.Store
 	Planes  *policy.Planes
 	Egress  *egress.Egress
 	Logger  *zap.Logger
@@ -135,8 +146,14 @@ func (t *Targets) Close(ctx context.Context) error { return t.sessions.close(ctx
 //
 // If the server is optional and one of its secrets refers to an unset environment variable, Target fails with
 // failure.McpServerUnreachable. The Run then treats it like any other optional server that is down.
+//
+// Target does not know who wrote the server's settings. For a server of a Spec that may be a tenant admin's, use
+// [Targets.TargetInSpec] or [Targets.TargetInRun].
 func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
 	target, err := t.target(ctx, scope, server)
+	if t.mayBeOutdated(scope.Tenant, err) && t.Registry.CatchUp(ctx) == nil {
+		target, err = t.target(ctx, scope, server)
+	}
 	if err == nil && server.Session == spec.SessionRun {
 		target.Session = runID
 	}
@@ -144,6 +161,32 @@ func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.
 		return nil, failure.New(failure.KindMcpServerUnreachable, err.Error(), err)
 	}
 	return target, err
+}
+
+// mayBeOutdated reports whether err is a denial that is worth a read of the store, because another process may have just
+// changed the tenant's policy. A Spec may well name servers that are closed for some tenants, and each of their turns
+// meets that denial. So a closed server counts only if this process has never heard of the tenant.
+func (t *Targets) mayBeOutdated(tenant string, err error) bool {
+	if errors.Is(err, policy.ErrServerClosed) {
+		return !t.Planes.Policy().Knows(tenant)
+	}
+	return err != nil && failure.KindOf(err) == failure.KindAccessDenied
+}
+
+// Reload prepares for another call of [Targets.Target] after a connection has rejected a target as stale. The process that
+// owns the connection knows of a newer login, secret or policy, so Reload discards this process's copies of those.
+func (t *Targets) Reload(ctx context.Context, scope messages.Scope, server spec.Server) {
+	if server.Identity {
+		_ = t.Registry.CatchUp(ctx) // if it fails, the connection rejects the next target too
+	} else {
+		t.Secrets.CatchUp(ctx, scope.Tenant)
+	}
+	if server.OAuth == nil {
+		return
+	}
+	if url, err := messages.CanonicalURL(server.URL); err == nil {
+		t.grants.consents.Invalidate(scope, url, server.Transport, grantOf(server))
+	}
 }
 
 func (t *Targets) target(ctx context.Context, scope messages.Scope, server spec.Server) (*messages.Target, error) {
@@ -179,6 +222,7 @@ func (t *Targets) target(ctx context.Context, scope messages.Scope, server spec.
 			return nil, err
 		}
 		identity = signedIdentity
+		target.IdentityListed = t.Planes.Policy().ListsIdentityURL(scope.Tenant, use.URL)
 	case server.Credential != "":
 		resolved, err := serverAccess{t, use}.Resolve(ctx, scope, server.Credential)
 		if err != nil {
@@ -201,8 +245,7 @@ func (t *Targets) target(ctx context.Context, scope messages.Scope, server spec.
 // grant returns the OAuth configuration for a server. If the grant type is authorization code, the result also
 // identifies the user's latest consent, which is read from the token store.
 func (t *Targets) grant(ctx context.Context, scope messages.Scope, canonical string, server spec.Server) (*messages.Grant, error) {
-	config := grantConfig(server.OAuth)
-	config.Http = httpSettingsOf(server)
+	config := grantOf(server)
 	if config.GetType() != spec.GrantAuthorizationCode {
 		return config, nil
 	}

@@ -20,10 +20,15 @@ func (r *rules) setIdentityURLs(tenant Tenant) error {
 	return nil
 }
 
+// ListsIdentityURL reports whether a tenant's identity_urls setting has a canonical URL.
+func (p *Policy) ListsIdentityURL(tenant, url string) bool {
+	return hasSorted(p.rulesOf(tenant).identityURLs, url)
+}
+
 // CheckIdentity returns failure.AccessDenied unless a Spec from the tenant's admin may send identity tokens to the
 // server's URL. It does not apply to the operator's Specs.
 func (p *Policy) CheckIdentity(use Use) error {
-	if hasSorted(p.rulesOf(use.Tenant).identityURLs, use.URL) {
+	if p.ListsIdentityURL(use.Tenant, use.URL) {
 		return nil
 	}
 	return denied(nil, "server %q may not receive the users' identity; have an operator list its URL in the identity_urls setting of tenant %q", use.Server, use.Tenant)

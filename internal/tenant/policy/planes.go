@@ -68,7 +68,15 @@ func (p *Planes) AdmitTarget(key messages.PoolKey, target *messages.Target) erro
 			return err
 		}
 	}
-	return p.Admit(UseOfTarget(key, target))
+	if err := p.Admit(UseOfTarget(key, target)); err != nil {
+		return err
+	}
+	// The URL has been removed from identity_urls since the target was derived. Only the sender knows whether its Spec
+	// is exempt, so it must derive the target again.
+	if target.GetIdentityListed() && !p.current.Load().ListsIdentityURL(key.Scope().Tenant, key.URL()) {
+		return messages.ErrStaleKey
+	}
+	return nil
 }
 
 // AdmitSpec checks that a tenant may use the named Spec.

@@ -32,6 +32,11 @@ func (p *Policy) rulesOf(tenant string) *rules {
 	return cmp.Or(p.tenants[Unlisted], p.stored[Unlisted], openRules)
 }
 
+// Knows reports whether a tenant has an entry of its own, in the configuration or in the store.
+func (p *Policy) Knows(tenant string) bool {
+	return p.tenants[tenant] != nil || p.stored[tenant] != nil
+}
+
 // WithStored returns p's configured tenants combined with the stored tenants of another policy.
 func (p *Policy) WithStored(other *Policy) *Policy {
 	return &Policy{tenants: p.tenants, stored: other.stored}

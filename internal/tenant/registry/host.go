@@ -21,6 +21,7 @@ type Host struct {
 	*Registry
 	Planes  *policy.Planes
 	Secrets *Secrets
+	Authors Authors
 	Quotas  *quota.Meter
 	// Config names the model endpoints and launchers that policies and Specs may refer to.
 	Config config.Config

@@ -75,6 +75,15 @@ func (s *Secrets) ResolveFor(ctx context.Context, scope messages.Scope, name, ur
 	return credential, err
 }
 
+// CatchUp loads the changes that other processes have made to a tenant's stored secrets. It does nothing for a tenant
+// without any, because the search for a secret that is missing reads the store anyway. If the store is unavailable,
+// the replica remains usable for as long as [Registry.Fresh] permits.
+func (s *Secrets) CatchUp(ctx context.Context, tenant string) {
+	if s.registry.Count(KindSecret, tenant) > 0 {
+		_ = s.registry.CatchUp(ctx)
+	}
+}
+
 func (s *Secrets) resolve(ctx context.Context, scope messages.Scope, name string) (_ secret.Credential, byTenant bool, _ error) {
 	credential, configuredErr := s.Configured.Resolve(ctx, scope, name)
 	if configuredErr == nil || failure.KindOf(configuredErr) != failure.KindCredentialNotFound {

@@ -47,7 +47,7 @@ type Authenticator struct {
 func (a Authenticator) Authenticate(ctx context.Context, token string) (access.Caller, error) {
 	caller, err := a.identify(ctx, token)
 	if err == nil {
-		err = a.Planes.Policy().CheckTenant(caller.Scope.Tenant)
+		err = a.Registry.RetryDenied(ctx, func() error { return a.Planes.Policy().CheckTenant(caller.Scope.Tenant) })
 	}
 	if err != nil {
 		return access.Caller{}, err
@@ -102,7 +102,7 @@ func (r *Registry) find(ctx context.Context, lookup func() *Entry) (*Entry, erro
 	if entry := lookup(); entry != nil {
 		return entry, nil
 	}
-	if err := r.Sync(ctx); err != nil {
+	if err := r.CatchUp(ctx); err != nil {
 		return nil, err
 	}
 	return lookup(), nil

@@ -1,0 +1,123 @@
+package targets
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// specSource identifies the Spec that names a server. For a sub-agent's server it is the Spec of the root, because that is
+// what was published.
+type specSource struct {
+	name, hash string
+	draft      bool
+	// draftByOperator reports that the draft's author had the operator role.
+	draftByOperator bool
+}
+
+func sourceOf(root *journal.RunStarted) specSource {
+	return specSource{
+		name:            root.Spec,
+		hash:            root.Version,
+		draft:           root.Draft,
+		draftByOperator: root.Metadata[runstore.DraftOwnerLabel] != "",
+	}
+}
+
+// TargetInSpec is like [Targets.Target] for a server of a published Version. It also applies the tenant's
+// identity_urls, if the Version is from the tenant's admin.
+func (t *Targets) TargetInSpec(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string) (*messages.Target, error) {
+	return t.targetFrom(ctx, scope, server, session, published(version))
+}
+
+// TargetInRun is like [Targets.TargetInSpec] for a server of the Run with the given first entry.
+func (t *Targets) TargetInRun(ctx context.Context, started *journal.RunStarted, server spec.Server, session string) (*messages.Target, error) {
+	return t.targetFrom(ctx, started.Scope, server, session, func() (specSource, error) { return t.sourceOfRun(ctx, started) })
+}
+
+// CheckIdentity makes only the additional check of [Targets.TargetInSpec].
+func (t *Targets) CheckIdentity(ctx context.Context, tenant string, version spec.Version, server spec.Server) error {
+	_, err := t.checkIdentity(ctx, tenant, server, published(version))
+	return err
+}
+
+func published(version spec.Version) func() (specSource, error) {
+	return func() (specSource, error) { return specSource{name: version.Name(), hash: version.Hash()}, nil }
+}
+
+func (t *Targets) targetFrom(ctx context.Context, scope messages.Scope, server spec.Server, session string, find func() (specSource, error)) (*messages.Target, error) {
+	target, err := t.Target(ctx, scope, server, session)
+	if err != nil {
+		return nil, err
+	}
+	if target.IdentityListed, err = t.checkIdentity(ctx, scope.Tenant, server, find); err != nil {
+		return nil, err
+	}
+	return target, nil
+}
+
+// checkIdentity fails if a server would get identity tokens that its Spec may not send. listed reports whether the
+// server gets them because the tenant's identity_urls lists it. Only otherwise does the Spec's author matter, and only
+// then is find called.
+func (t *Targets) checkIdentity(ctx context.Context, tenant string, server spec.Server, find func() (specSource, error)) (listed bool, _ error) {
+	if !server.Identity {
+		return false, nil
+	}
+	use, err := policy.UseOfServer(tenant, server)
+	if err != nil {
+		return false, err
+	}
+	if t.Planes.Policy().ListsIdentityURL(tenant, use.URL) {
+		return true, nil
+	}
+	restricted, err := t.isByTenantAdmin(ctx, tenant, find)
+	if err != nil {
+		return false, failure.New(failure.KindMcpServerUnreachable,
+			"cannot find out who published the Spec: the journal store is unavailable", messages.OwnFault(err))
+	}
+	if !restricted {
+		return false, nil
+	}
+	err = t.Registry.RetryDenied(ctx, func() error { return t.Planes.Policy().CheckIdentity(use) })
+	return err == nil, err
+}
+
+func (t *Targets) isByTenantAdmin(ctx context.Context, tenant string, find func() (specSource, error)) (bool, error) {
+	from, err := find()
+	if err != nil {
+		return false, err
+	}
+	if from.draft {
+		return !from.draftByOperator, nil
+	}
+	return t.Authors.IsByTenantAdmin(ctx, tenant, from.name, from.hash)
+}
+
+// sourceOfRun returns the source of a Run's servers. For a sub-agent, it reads the root's first record and caches the
+// result under the root's ID.
+func (t *Targets) sourceOfRun(ctx context.Context, started *journal.RunStarted) (specSource, error) {
+	if started.Parent == nil {
+		return sourceOf(started), nil
+	}
+	id := started.Parent.Root
+	cache := memory.Cache[string, specSource]{Budget: t.Memory}
+	owner := memory.Scope(started.Scope)
+	if cached, found := cache.Get(owner, id); found {
+		return cached, nil
+	}
+	root, err := runstore.Start(ctx, t.Journal, id)
+	if root == nil {
+		return specSource{}, cmp.Or(err, runlog.UnknownRun(id))
+	}
+	from := sourceOf(root)
+	cache.Put(owner, id, from, int64(len(id)+len(from.name)+len(from.hash)))
+	return from, nil
+}
