@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
@@ -84,6 +85,21 @@ func TestIdentity_SurvivesEachStepOfAKeyRotation(t *testing.T) {
 	}
 }
 
+func TestIdentity_VerifierNeedsOnlyTheDiscoveryDocument(t *testing.T) {
+	t.Parallel()
+	d := newShopDeployment(t)
+	shop := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "my_orders", Annotations: `{"readOnlyHint":true}`}))
+	d.write("support.yaml", shopSpec("support", shop.URL()))
+	d.serve()
+	d.callGateway("acme/user0")
+	issuer, err := oidc.NewProvider(t.Context(), d.origin())
+	must(t, err)
+	token, err := issuer.Verifier(&oidc.Config{ClientID: shop.URL()}).Verify(t.Context(), shop.Requests("tools/call")[0].Token())
+	if err != nil || token.Subject != "acme/user0" {
+		t.Errorf("got %+v, %v", token, err)
+	}
+}
+
 func TestIdentity_CheckSaysWhatToSet(t *testing.T) {
 	t.Parallel()
 	d := newShopDeployment(t)
@@ -111,6 +127,7 @@ func TestIdentity_CheckSaysWhatToSet(t *testing.T) {
 	d.write("support.yaml", "{name: support, model: m}")
 	d.serve()
 	d.request(http.StatusNotFound, "", "GET /.well-known/jwks.json", "")
+	d.request(http.StatusNotFound, "", "GET /.well-known/openid-configuration", "")
 }
 
 func TestIdentity_NeedsTheOperatorsPermission(t *testing.T) {

@@ -69,6 +69,25 @@ func (i *Issuer) Err() error { return i.unusable }
 // KeySet returns the public keys as a JWK Set (RFC 7517), or the error of [Issuer.Err].
 func (i *Issuer) KeySet() ([]byte, error) { return append([]byte(nil), i.keySet...), i.unusable }
 
+// KeySetPath is where the key set is served, relative to the issuer's URL.
+const KeySetPath = "/.well-known/jwks.json"
+
+// Discovery returns the issuer's metadata (OpenID Connect Discovery 1.0), or the error of [Issuer.Err]. No user logs in
+// at this issuer, so the metadata names no endpoints. It has only what a verifier needs.
+func (i *Issuer) Discovery() ([]byte, error) {
+	if i.unusable != nil {
+		return nil, i.unusable
+	}
+	return json.Marshal(map[string]any{
+		"issuer":                                i.url,
+		"jwks_uri":                              strings.TrimSuffix(i.url, "/") + KeySetPath,
+		"id_token_signing_alg_values_supported": []jose.SignatureAlgorithm{jose.ES256},
+		"response_types_supported":              []string{"id_token"},
+		"subject_types_supported":               []string{"public"},
+		"claims_supported":                      []string{"iss", "sub", "aud", "iat", "exp", "tenant", "principal"},
+	})
+}
+
 type claims struct {
 	jwt.Claims
 
