@@ -87,6 +87,45 @@ func TestPoolKey_EqualOnlyIfAllFieldsMatch(t *testing.T) {
 	})
 }
 
+// The digest names a connection's actor, so keys with equal digests would share a connection. These keys differ in one
+// field, or only in where one field ends and the next starts. Random keys are almost never that similar.
+func TestPoolKey_DigestSeparatesSimilarKeys(t *testing.T) {
+	type fields struct {
+		tenant, principal, path string
+		transport               messages.Transport
+		identity                string
+	}
+	keys := []fields{
+		{"acme", "ann", "/", messages.TransportHTTP, "k"},
+		{"other", "ann", "/", messages.TransportHTTP, "k"},
+		{"acme", "bob", "/", messages.TransportHTTP, "k"},
+		{"acme", "ann", "/v2", messages.TransportHTTP, "k"},
+		{"acme", "ann", "/", messages.TransportSSE, "k"},
+		{"acme", "ann", "/", messages.TransportHTTP, ""},
+		{"ann", "acme", "/", messages.TransportHTTP, "k"},
+		{"acmea", "nn", "/", messages.TransportHTTP, "k"},
+		{"acmeann", "", "/", messages.TransportHTTP, "k"},
+		{"acme", "ann", "/", messages.TransportHTTP, "httpk"},
+		{"acme", "ann", "/http", messages.TransportHTTP, "k"},
+	}
+	for _, separator := range []string{":", "/", "|", " ", "1:"} {
+		keys = append(keys,
+			fields{"a" + separator + "b", "c", "/", messages.TransportHTTP, "k"},
+			fields{"a", "b" + separator + "c", "/", messages.TransportHTTP, "k"})
+	}
+	seen := map[string]fields{}
+	for _, f := range keys {
+		key, err := messages.NewPoolKey(messages.Scope{Tenant: f.tenant, Principal: f.principal}, "https://example.com"+f.path, f.transport, f.identity)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if other, taken := seen[key.Digest()]; taken {
+			t.Errorf("%q and %q have the same digest", f, other)
+		}
+		seen[key.Digest()] = f
+	}
+}
+
 func TestNewPoolKey_RequiresScopeAndTransport(t *testing.T) {
 	for name, build := range map[string]func() (messages.PoolKey, error){
 		"no tenant": func() (messages.PoolKey, error) {

@@ -174,6 +174,31 @@ func TestRoute_AgreesWithCallable(t *testing.T) {
 	})
 }
 
+// The tenant's policy may change after the turn's offer was resolved.
+func TestRoute_AppliesTheCurrentPolicy(t *testing.T) {
+	for _, call := range []struct {
+		name, arguments string
+		preload         bool
+	}{
+		{"crm__find", `{}`, true},
+		{"call_tool", `{"server":"crm","tool":"find"}`, false},
+	} {
+		one := server("crm", snapshot("1", "find"))
+		one.Preload = new(call.preload)
+		made, err := offer.Resolve(nil, []offer.Server{one}, nil, 1000)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := made.Route(call.name, call.arguments, all); err != nil {
+			t.Errorf("%s: %v", call.name, err)
+		}
+		narrowed := func(string) narrow.Grant { return narrow.Of("other") }
+		if _, err := made.Route(call.name, call.arguments, narrowed); failure.KindOf(err) != failure.KindAccessDenied {
+			t.Errorf("%s after the tenant lost the tool: %v", call.name, err)
+		}
+	}
+}
+
 func TestRoute_ValidatesBuiltInArguments(t *testing.T) {
 	one := server("crm", snapshot("1", "find"))
 	one.Preload = new(false)
