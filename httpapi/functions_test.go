@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -160,10 +161,23 @@ func TestFunctions_ChatClientCannotAnswerAClaimedCall(t *testing.T) {
 		t.Fatalf("the chat client's result got the status %d", got.status)
 	}
 
-	// A result that comes with a new message is skipped, and the message cancels the Run.
+	// A result that comes with a new message is skipped, and the message cancels the Run. The backend's own result counts.
 	withMessage := strings.TrimSuffix(answered, "]") + `,{"id":"next","role":"user","parts":[{"type":"text","text":"Hello"}]}]`
-	n.must("POST /v1/specs/support/ai-sdk", `{"id":"t","messages":`+withMessage+`}`)
-	n.wantOutcome("unknown")
+	var sent sync.WaitGroup
+	defer sent.Wait()
+	sent.Go(func() {
+		if got := n.send(0, "all", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":`+withMessage+`}`); got.status != http.StatusOK {
+			t.Errorf("the new message got %d %s", got.status, got.Raw)
+		}
+	})
+	for record, err := range n.runs.Follow(t.Context(), n.values["{run}"], 0) {
+		n.check(err)
+		if record.Entry.Type() == journal.TypeCancelRequested {
+			break
+		}
+	}
+	n.wantCode(n.returnResult("p", "ok"), "")
+	n.wantOutcome("ok")
 }
 
 func TestFunctions_ExpiredWriteIsUnknown(t *testing.T) {
@@ -207,14 +221,35 @@ func TestFunctions_UnclaimedCallAcceptsAnAnswer(t *testing.T) {
 	n.wantOutcome("ok")
 }
 
-func TestFunctions_CancelledWriteIsUnknown(t *testing.T) {
+func TestFunctions_CancelledWriteKeepsItsResult(t *testing.T) {
 	t.Parallel()
 	n := newTwoNodes(t)
 	n.startFunction(false)
-	n.wantCode(n.claim(0, "p", 60), "")
+	n.wantCode(n.claim(0, "p", 600), "")
+	if status := n.must("POST /v1/runs/{run}/cancel", "{}").Get("status").Str; status != "cancelling" {
+		t.Errorf("while its write executes, the Run is %s", status)
+	}
+	n.wantCode(n.claim(0, "p", 600), "not_waiting")
+	n.wantCode(n.returnResult("other", "ok"), "not_claimant")
+	n.wantCode(n.returnResult("p", "ok"), "")
+	n.wantOutcome("ok")
+	if status := n.must("GET /v1/runs/{run}", "").Get("status").Str; status != "aborted" {
+		t.Errorf("after the result, the Run is %s", status)
+	}
+}
+
+func TestFunctions_CancelledWriteIsUnknownAfterItsLease(t *testing.T) {
+	t.Parallel()
+	n := newTwoNodes(t)
+	n.startFunction(false)
+	lease := n.claim(0, "p", 2)
+	n.wantCode(lease, "")
 	n.must("POST /v1/runs/{run}/cancel", "{}")
 	n.wantOutcome("unknown")
-	n.wantCode(n.claim(0, "p", 60), "not_waiting")
+	if ended := n.must("GET /v1/runs/{run}", "").Get("changed_at").Time(); ended.Before(lease.Get("expires_at").Time().Truncate(time.Millisecond)) {
+		t.Errorf("the Run finished at %s, during the lease %s", ended, lease.Raw)
+	}
+	n.wantCode(n.returnResult("p", "ok"), "not_waiting")
 }
 
 func TestFunctions_OnlyFunctionsCanBeClaimed(t *testing.T) {

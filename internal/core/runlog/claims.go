@@ -18,6 +18,31 @@ func IsClaimable(state *journal.State, wait journal.Suspended) bool {
 // IsWrite reports whether the call of a wait may have an effect, so that it must not be executed twice.
 func IsWrite(wait journal.Suspended) bool { return wait.Class != string(narrow.ReadOnly) }
 
+// WritesClaimedUntil returns when the last valid claim on a waiting write expires, or the zero time if there is none. A
+// cancelled Run does not finish before then, because a client is executing that write and can still report its outcome.
+func WritesClaimedUntil(state *journal.State, now time.Time) time.Time {
+	var until time.Time
+	if state.Expired(now) != nil {
+		return until // the Run accepts no more results
+	}
+	for _, call := range state.Waiting() {
+		isClaimed := call.Claim != nil && now.Before(call.Claim.ExpiresAt)
+		if isClaimed && IsWrite(*call.Wait) && call.Claim.ExpiresAt.After(until) {
+			until = call.Claim.ExpiresAt
+		}
+	}
+	return until
+}
+
+// ExpectsResult reports whether finishing a Run without its actor would lose the result of a claimed call. That is so
+// while a write has a valid claim, and once a result has arrived but is not yet recorded as the call's outcome.
+func ExpectsResult(state *journal.State, now time.Time) bool {
+	hasResult := slices.ContainsFunc(state.Calls, func(call journal.Call) bool {
+		return call.Claim != nil && call.Decision != nil && call.Finished == nil
+	})
+	return hasResult || !WritesClaimedUntil(state, now).IsZero()
+}
+
 // LostWrites returns the waiting writes whose claims have expired.
 func LostWrites(state *journal.State, now time.Time) []journal.Call {
 	return slices.DeleteFunc(state.Waiting(), func(call journal.Call) bool {

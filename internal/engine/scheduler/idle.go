@@ -53,6 +53,23 @@ func maxCheckInterval(lease time.Duration) time.Duration {
 	return min(cmp.Or(lease/2, maxIdleCheck), maxIdleCheck)
 }
 
+// awaitClaimedWrites returns when to check a cancelled Run again, if a client is still executing one of its writes. The
+// Run is idle until the result arrives or the claim expires. For any other Run, it returns the zero value.
+func awaitClaimedWrites(summary *runlog.Summary) idleness {
+	now := time.Now()
+	until := runlog.WritesClaimedUntil(&summary.State, now)
+	if summary.Cancelled == nil || until.IsZero() {
+		return idleness{}
+	}
+	if summary.HasChildren() || summary.HasTasks() {
+		return idleness{} // its actor must cancel those now
+	}
+	if next := now.Add(minIdleCheck); next.Before(until) {
+		until = next
+	}
+	return idleness{summary.Seq, until}
+}
+
 // checkIdle finds out whether a parent whose retry time has passed is idle, which means that none of its sub-agents has
 // changed. Executing the parent would then achieve nothing, so checkIdle returns when to check again. It returns the
 // zero value for a Run that is not idle, or that has passed its deadline. limit is the time limit in the Run's Spec.

@@ -86,6 +86,9 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 		found.ends = found.takeover.end(&summary.State, time.Now()) != nil
 		return nil
 	}
+	if found.idle = awaitClaimedWrites(summary); !found.idle.until.IsZero() {
+		return nil
+	}
 	if found.idle, err = s.checkIdle(ctx, e, summary, found.drive.Version.Limits().Deadline); err != nil || !found.idle.until.IsZero() {
 		return err
 	}
@@ -226,7 +229,8 @@ func (e inspect) entries(state *journal.State, owner string, now time.Time) (ent
 		if state.Cancelled == nil {
 			entries = append(entries, journal.CancelRequested{})
 		}
-		if release || (available && !state.HasTasks()) {
+		needsActor := state.HasTasks() || runlog.ExpectsResult(state, now)
+		if release || (available && !needsActor) {
 			entries = append(entries, journal.Settle(state, runstore.Cancelled)...)
 		}
 	case e.fail != nil && available:

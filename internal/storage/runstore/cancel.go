@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/journal"
@@ -22,9 +23,10 @@ const errFinished = errcode.RunFinished
 // Cancel records a cancellation request for a Run and its descendants. by names the user who cancels.
 //
 // Normally the process that owns a Run sees the request and finishes the Run. If no process owns it, as when it is
-// suspended, Cancel finishes it as aborted itself. There are two exceptions, in which a process must claim the Run and
-// finish it. One is a Run with an MCP task or a child still in progress. The other is a Run with a user's answer, as to
-// ask_user, that is not yet recorded as the call's result.
+// suspended, Cancel finishes it as aborted itself. There are three exceptions, in which a process must claim the Run and
+// finish it. One is a Run with an MCP task or a child still in progress. Another is a Run with a user's answer, as to
+// ask_user, that is not yet recorded as the call's result. The third is a Run whose client is executing a claimed
+// write; see [runlog.WritesClaimedUntil].
 func Cancel(ctx context.Context, store journal.Store, id, by string) error {
 	// Cancelling can take several appends, and each one wakes the schedulers. If one of them claimed the Run between
 	// two appends, the Run would have an owner and could not be finished here. So delay the wake-ups until the end.
@@ -47,15 +49,15 @@ func Cancel(ctx context.Context, store journal.Store, id, by string) error {
 // it, the result is the link to its parent, which the caller may need to wake. Otherwise the result is nil.
 func cancel(ctx context.Context, store journal.Store, id, by string) (parent *journal.Parent, err error) {
 	hasChildren := false
-	finish := func(state *journal.State) []journal.Entry {
+	finish := func(state *journal.State, now time.Time) []journal.Entry {
 		parent = nil
-		if state.Owner != "" || state.HasTasks() || hasAnswers(state) {
+		if state.Owner != "" || state.HasTasks() || hasAnswers(state) || runlog.ExpectsResult(state, now) {
 			return nil
 		}
 		parent = state.Started.Parent
 		return journal.Settle(state, Cancelled)
 	}
-	err = write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
+	err = write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
 		hasChildren = state.HasChildren()
 		switch {
 		case state.Finished != nil:
@@ -65,7 +67,7 @@ func cancel(ctx context.Context, store journal.Store, id, by string) (parent *jo
 		case hasChildren:
 			return []journal.Entry{journal.CancelRequested{By: by}}, nil
 		default:
-			return append([]journal.Entry{journal.CancelRequested{By: by}}, finish(state)...), nil
+			return append([]journal.Entry{journal.CancelRequested{By: by}}, finish(state, now)...), nil
 		}
 	})
 	if err != nil || !hasChildren {
@@ -74,12 +76,12 @@ func cancel(ctx context.Context, store journal.Store, id, by string) (parent *jo
 	// The Run has unfinished children. Its own cancellation request was stored above, before any child is stopped: in
 	// the other order, a crash could leave a running parent whose children were cancelled. Now stop the children, and
 	// finish the Run if all of them have finished.
-	err = write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
+	err = write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
 		stopped, err := StopChildren(ctx, store, Delegations(state))
 		if err != nil || state.Finished != nil || len(stopped.Stopping) > 0 {
 			return nil, err
 		}
-		return finish(state), nil
+		return finish(state, now), nil
 	})
 	return parent, err
 }

@@ -44,6 +44,9 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 		if err != nil {
 			return nil, err
 		}
+		if state.Cancelled != nil { // a claimant learns of the cancellation when it renews its claim
+			return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s is being cancelled", id), errcode.NotWaiting)
+		}
 		wait = *call.Wait
 		until = now.Add(lease)
 		switch held := call.Claim; {
@@ -73,7 +76,7 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 }
 
 // ReturnResult records the result of a call that the claimant has executed. It fails unless that claimant made the
-// latest claim on the call.
+// latest claim on the call. A cancelled Run accepts the result until it has finished.
 func ReturnResult(ctx context.Context, store journal.Store, id string, claimant Claimant, outcome journal.Outcome, text string) error {
 	return write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
 		call, err := findClaimable(state, claimant.CallID, now)
@@ -143,9 +146,6 @@ func lostResult(call journal.Call) journal.Resumed {
 func findClaimable(state *journal.State, callID string, now time.Time) (*journal.Call, error) {
 	if _, err := approval.Decide(state, approval.Decision{Reason: journal.ReasonInput, CallID: callID}, now); err != nil {
 		return nil, err
-	}
-	if state.Cancelled != nil {
-		return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s is being cancelled", state.RunID), errcode.NotWaiting)
 	}
 	call := state.Call(callID)
 	if call == nil || !runlog.IsClaimable(state, *call.Wait) {
