@@ -7,6 +7,7 @@ import asyncio
 import datetime
 import enum
 import errno
+import functools
 import json
 import os
 import socket
@@ -18,6 +19,7 @@ import urllib.request
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from decimal import Decimal
 from email.message import Message
 from typing import Annotated, Any
 
@@ -102,6 +104,77 @@ def converts_arguments_and_results() -> None:
     run = client.conversations.send(run.id, calls(("describe", arguments | {"to": {"floor": 0}})), tools=[describe])
     run.result()
     assert outcomes(run.id) == ["refused"]
+
+
+def knows_its_user() -> None:
+    def charge(account: str, amount: Decimal, call: ToolCall) -> str:
+        return f"{account} {amount} {call.tenant}/{call.principal} {call.cancelled}"
+
+    mine = tool(functools.partial(charge, account="mine"), read_only=True)
+    run = client.runs.start("agent", '[["charge", {"amount": 0.12345678901234567890123}]]', tools=[mine])
+    scope = run.read()["scope"]
+    assert run.result().text == f"mine 0.12345678901234567890123 {scope['tenant']}/{scope['principal']} False"
+    run = client.runs.start("agent", calls(("charge", {"amount": 1, "account": "yours"})), tools=[mine])
+    run.result()
+    assert outcomes(run.id) == ["refused"]
+
+
+def keeps_connections_between_calls() -> None:
+    http = httpx.AsyncClient(headers={"Authorization": f"Bearer {TOKEN}"}, trust_env=False)
+
+    @tool(read_only=True)
+    async def fetch(attempt: int) -> int:
+        return (await http.get(URL + "/v1/caller")).status_code
+
+    text = client.runs.start("agent", calls(*[("fetch", {"attempt": one}) for one in range(4)]), tools=[fetch]).result().text
+    assert text.split() == ["200"] * 4, text
+
+
+def is_suspended_after_a_read_beside_a_held_write() -> None:
+    for _ in range(5):
+        result = client.runs.start("agent", calls(("look", {}), ("pay", {"seconds": 0})), tools=[look, pay]).result()
+        assert result.status == "suspended" and [wait.data["kind"] for wait in result.waits] == ["approval"], result
+
+
+def cancel_and_wait(call: ToolCall) -> str:
+    """Cancels its own Run, and returns once it has been told."""
+    other.runs.get(call.run_id).cancel()
+    while not call.cancelled:
+        time.sleep(0.05)
+    return "finished"
+
+
+@tool(lease=300)
+async def finish_write(call: ToolCall) -> str:
+    return await asyncio.to_thread(cancel_and_wait, call)
+
+
+@tool(read_only=True, lease=300)
+async def hang_read(call: ToolCall) -> None:
+    other.runs.get(call.run_id).cancel()
+    await asyncio.Event().wait()
+
+
+def signals_a_cancellation() -> None:
+    async def follow(run_id: str, function: Callable[..., Any]) -> None:
+        async with psych_client.AsyncClient(URL, TOKEN) as asynchronous:
+            await asynchronous.runs.get(run_id, tools=[function]).result()
+
+    def attempt(function: Any, want: str, asynchronous: bool) -> None:
+        run = client.runs.start("agent", calls((function.__name__, {})), tools=[function])
+        if function is not hang_read:
+            approved(client.runs.get(run.id))
+        try:
+            asyncio.run(follow(run.id, function)) if asynchronous else run.result()
+        except psych_client.RunFailed:
+            assert run.read()["status"] == "aborted" and outcomes(run.id) == [want], (function.__name__, outcomes(run.id))
+        else:
+            raise AssertionError("the cancelled Run has completed")
+
+    functions = [(tool(cancel_and_wait, lease=300), "ok"), (finish_write, "ok"), (hang_read, "unknown")]
+    with ThreadPoolExecutor(6) as pool:
+        for future in [pool.submit(attempt, *case, asynchronous) for case in functions for asynchronous in (False, True)]:
+            future.result()
 
 
 def reports_exceptions() -> None:
@@ -234,6 +307,10 @@ else:
     for scenario in (converts_arguments_and_results, reports_exceptions, runs_a_blocking_write_once, continues_after_kill):
         executed.clear()
         scenario()
+    knows_its_user()
+    keeps_connections_between_calls()
+    is_suspended_after_a_read_beside_a_held_write()
+    signals_a_cancellation()
     recognizes_lost_responses()
     asyncio.run(renews_while_the_loop_is_blocked())
     asyncio.run(reports_a_cancelled_write())

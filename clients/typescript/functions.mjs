@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { Client, tool, ToolError } from "psych-client";
+import { Client, RunFailed, tool, ToolError } from "psych-client";
 
 const { PSYCH_URL = "", OTHER_URL = "", PSYCH_TOKEN = "" } = process.env;
 const client = new Client(PSYCH_URL, PSYCH_TOKEN);
@@ -73,6 +73,56 @@ async function usesAStandardSchema() {
   assert.match((await next.result()).text, /day: not a date/);
 }
 
+async function changesNoValue() {
+  const echo = tool({ name: "echo", readOnly: true, execute: (input) => input });
+  const rounded = ["1234567890123456789", "[-9007199254740993]", "1234567890123456800", "1234567890123456789.0"];
+  const exact = ["9007199254740991", "10000000000000000000", "6.02e23", "0.1234567890123456789", '"\\"1234567890123456789"'];
+  const input = `[${[...rounded, ...exact].map((value) => `["echo", {"id": ${value}}]`)}]`;
+  const run = await client.runs.start("agent", input, { tools: [echo] });
+  assert.match((await run.result()).text, /cannot receive the number 1234567890123456789 exactly/);
+  assert.deepEqual(await outcomes(run.id), [...rounded.map(() => "error"), ...exact.map(() => "ok")]);
+
+  const results = [{ mean: NaN }, { order: Promise.resolve(7) }, new Response("7"), (function* () { yield 7; })()];
+  const give = tool({ name: "give", readOnly: true, execute: ({ index }) => results[Number(index)] });
+  const next = await client.runs.start("agent", JSON.stringify(results.map((_, index) => ["give", { index }])), { tools: [give] });
+  assert.match((await next.result()).text, /"mean":"NaN"/);
+  assert.deepEqual(await outcomes(next.id), ["ok", "error", "error", "error"]);
+}
+
+async function knowsItsUser() {
+  const who = tool({ name: "who", readOnly: true, execute: (_, { tenant, principal, signal }) => [{ tenant, principal }, signal.aborted] });
+  const { text, data } = await (await client.runs.start("agent", calls(["who", {}]), { tools: [who] })).result();
+  assert.deepEqual(JSON.parse(text), [data.scope, false]);
+}
+
+async function isSuspendedAfterAReadBesideAHeldWrite() {
+  for (let i = 0; i < 5; i++) {
+    const run = await client.runs.start("agent", calls(["look", {}], ["pay", { seconds: 0 }]), { tools: [look, pay] });
+    const { status, waits } = await run.result();
+    assert.deepEqual([status, waits.map(({ data }) => data.kind)], ["suspended", ["approval"]]);
+  }
+}
+
+async function signalsACancellation() {
+  await Promise.all([true, false].map(async (readOnly) => {
+    let signalled = false;
+    const wait = tool({
+      name: "wait",
+      readOnly,
+      leaseSeconds: 300,
+      async execute(_, { runId, signal }) {
+        await Promise.all([once(signal, "abort"), other.runs.get(runId).cancel()]);
+        signalled = true;
+        return readOnly ? new Promise(() => {}) : "finished";
+      },
+    });
+    const run = await client.runs.start("agent", calls(["wait", {}]), { tools: [wait] });
+    if (!readOnly) await approved(client.runs.get(run.id));
+    await assert.rejects(run.result(), RunFailed);
+    assert.deepEqual([signalled, await outcomes(run.id)], [true, [readOnly ? "unknown" : "ok"]]);
+  }));
+}
+
 /** Returns the errors of fetch for a connection that is reset, and for a server that does not respond. */
 async function errorsOfFetch() {
   const server = createServer((socket) => socket.on("error", () => {}).once("data", (data) => String(data).includes("/reset") && socket.destroy()));
@@ -131,7 +181,10 @@ async function continuesAfterKill() {
 if (killedRun) {
   await client.runs.get(killedRun, { tools: [pay, look] }).result();
 } else {
-  for (const scenario of [usesAStandardSchema, reportsErrors, runsABlockingWriteOnce, continuesAfterKill]) {
+  for (const scenario of [
+    usesAStandardSchema, changesNoValue, knowsItsUser, isSuspendedAfterAReadBesideAHeldWrite, signalsACancellation,
+    reportsErrors, runsABlockingWriteOnce, continuesAfterKill,
+  ]) {
     executed.length = 0;
     await scenario();
   }

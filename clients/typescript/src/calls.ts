@@ -1,7 +1,8 @@
 import { ConflictError, PsychError } from "./errors.js";
-import { renew, startRenewer, type Claim } from "./lease.js";
-import { ToolError, type Tool, type ToolCall } from "./tools.js";
-import { isFinished, type Schemas, type Transport } from "./transport.js";
+import { isTaken, renew, startRenewer, type Claim } from "./lease.js";
+import { findRounded } from "./numbers.js";
+import { checkTools, ToolError, type Tool, type ToolCall } from "./tools.js";
+import { either, isFinished, type Schemas, type Transport } from "./transport.js";
 
 interface Outcome {
   outcome: "ok" | "error" | "unknown";
@@ -11,9 +12,14 @@ interface Outcome {
 /** A call that this process has claimed. */
 interface Held {
   tool: Tool;
-  call: ToolCall;
+  call: Required<ToolCall>;
   claimant: string;
-  lease: Schemas["Lease"];
+  /** The JSON text of the Lease. */
+  lease: string;
+  /** Resolves if the Run is cancelled or no longer waits for the call. */
+  cancelled: Promise<undefined>;
+  /** Notes that the function has returned. A claim that is rejected after that is no cancellation. */
+  finish(): void;
   stopRenewing(): void;
 }
 
@@ -41,6 +47,7 @@ export class Executor {
   readonly #transport: Transport;
 
   constructor(transport: Transport, readonly tools: readonly Tool[]) {
+    checkTools(tools);
     this.#transport = transport;
   }
 
@@ -55,16 +62,16 @@ export class Executor {
 
   /** Executes the calls concurrently. It returns false if the Run waits for none. Otherwise the caller must read the Run again. */
   async execute(run: Schemas["Run"], signal?: AbortSignal): Promise<boolean> {
-    const calls = (isFinished(run) ? [] : run.waits).flatMap((wait) => {
+    const calls = (isFinished(run) || run.status === "cancelling" ? [] : run.waits).flatMap((wait) => {
       const tool = this.find(wait);
-      return tool ? [{ tool, call: { runId: run.run_id, callId: wait.call_id, idempotencyKey: `${run.run_id}/${wait.call_id}`, signal } }] : [];
+      return tool ? [{ tool, callId: wait.call_id }] : [];
     });
     if (calls.length === 0) return false;
     await startRenewer(); // before any lease starts
     // A function may block the event loop, so none starts before every lease is being renewed.
-    const claims = await Promise.allSettled(calls.map(({ tool, call }) => this.#claim(tool, call)));
+    const claims = await Promise.allSettled(calls.map(({ tool, callId }) => this.#claim(tool, run, callId, signal)));
     const held = claims.flatMap((claim) => (claim.status === "fulfilled" && claim.value ? [claim.value] : []));
-    const executions = await Promise.allSettled(held.map((one) => this.#execute(one)));
+    const executions = await Promise.allSettled(held.map((one) => this.#execute(one, signal)));
     for (const settled of [...claims, ...executions]) {
       if (settled.status === "rejected") throw settled.reason;
     }
@@ -73,25 +80,49 @@ export class Executor {
   }
 
   /** Returns undefined if another process has the call. */
-  async #claim(tool: Tool, call: ToolCall): Promise<Held | undefined> {
+  async #claim(tool: Tool, run: Schemas["Run"], callId: string, signal?: AbortSignal): Promise<Held | undefined> {
     const claimant = crypto.getRandomValues(new Uint32Array(4)).join("-");
-    const claim: Claim = { call_id: call.callId, claimant, lease_seconds: tool.leaseSeconds };
+    const claim: Claim = { call_id: callId, claimant, lease_seconds: tool.leaseSeconds };
+    let response: Response;
     try {
-      const lease = await this.#transport.request("post", "/v1/runs/{run}/claim", { path: { run: call.runId }, body: claim, signal: call.signal });
-      return { tool, call, claimant, lease, stopRenewing: await renew(this.#transport, call.runId, claim) };
+      response = await this.#transport.send("post", "/v1/runs/{run}/claim", { path: { run: run.run_id }, body: claim, signal });
     } catch (error) {
-      if (error instanceof ConflictError && ["not_claimant", "not_waiting", "wait_expired"].includes(error.code)) return undefined;
+      if (isTaken(error)) return undefined;
       throw error;
     }
+    const lease = await response.text();
+    const cancellation = new AbortController();
+    const cancelled = new Promise<undefined>((resolve) => cancellation.signal.addEventListener("abort", () => resolve(undefined)));
+    const call = {
+      runId: run.run_id,
+      callId,
+      idempotencyKey: `${run.run_id}/${callId}`,
+      tenant: run.scope.tenant,
+      principal: run.scope.principal,
+      signal: either(cancellation, signal),
+    };
+    let finished = false;
+    const finish = () => {
+      finished = true;
+    };
+    const stopRenewing = await renew(this.#transport, run.run_id, claim, () => {
+      if (!finished) cancellation.abort(new DOMException("The Run no longer waits for this call", "AbortError"));
+    });
+    return { tool, call, claimant, lease, cancelled, finish, stopRenewing };
   }
 
-  async #execute({ tool, call, claimant, lease, stopRenewing }: Held): Promise<void> {
+  /** After a cancellation, this still waits for a write, so that the Run can record what it has done. */
+  async #execute({ tool, call, claimant, lease, cancelled, finish, stopRenewing }: Held, callerSignal?: AbortSignal): Promise<void> {
     const path = { run: call.runId };
+    const readOnly = tool.definition.read_only;
     try {
-      const outcome = await tool.call(lease.arguments, call).then((value) => returned(tool, value), (error) => thrown(tool, call, error));
-      const aborted = call.signal?.aborted;
-      if (aborted && tool.definition.read_only && outcome.outcome !== "ok") return; // another process can claim it later
-      const signal = aborted ? AbortSignal.timeout(lastReportMs) : call.signal;
+      const pending = invoke(tool, lease, call).then((value) => returned(tool, value), (error) => thrown(tool, call, error));
+      const outcome = await (readOnly ? Promise.race([cancelled, pending]) : pending);
+      if (!outcome) return;
+      const aborted = callerSignal?.aborted;
+      if (aborted && readOnly && outcome.outcome !== "ok") return; // another process can claim it later
+      const signal = aborted ? AbortSignal.timeout(lastReportMs) : callerSignal;
+      finish();
       await this.#transport.request("post", "/v1/runs/{run}/result", { path, body: { call_id: call.callId, claimant, ...outcome }, signal });
     } catch (error) {
       if (!(error instanceof ConflictError)) throw error;
@@ -102,8 +133,24 @@ export class Executor {
   }
 }
 
+/** Calls a tool with the arguments in the JSON text of a Lease, unless parsing would change one. */
+async function invoke(tool: Tool, lease: string, call: ToolCall): Promise<unknown> {
+  const rounded = findRounded(lease);
+  if (rounded) throw new ToolError(`invalid arguments: the function cannot receive the number ${rounded.slice(0, 80)} exactly, so it was not run`);
+  return tool.call((JSON.parse(lease) as Schemas["Lease"]).arguments, call);
+}
+
+/** Returns the name of a value's built-in type, such as Object, Promise or AsyncGenerator. */
+function tagOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
 /** Returns the outcome of a call that has returned. A write has then taken effect, even if its result cannot be sent. */
 function returned({ definition }: Tool, value: unknown): Outcome {
+  if (tagOf(value).endsWith("Generator")) {
+    console.error(`psych-client: the tool ${definition.name} returned a generator, whose body has not run; return its result instead`);
+    return { outcome: definition.read_only ? "error" : "unknown", text: "The function returned a generator, which was not run." };
+  }
   let problem = `exceeds ${maxResultBytes} bytes`;
   let cause: unknown = "";
   try {
@@ -117,16 +164,22 @@ function returned({ definition }: Tool, value: unknown): Outcome {
   return { outcome: definition.read_only ? "error" : "ok", text: `The function has completed, but its result is omitted because it ${problem}.` };
 }
 
-/** Converts the values that JSON.stringify rejects or turns into {}. */
+/** Converts the values that JSON.stringify rejects, or turns into null or {}. It throws for one that has no JSON, such as a Promise. */
 function toJSON(_: string, value: unknown): unknown {
-  if (typeof value === "bigint") return String(value);
+  if (typeof value === "bigint" || (typeof value === "number" && !Number.isFinite(value))) return String(value);
   if (value instanceof Map || value instanceof Set) return [...value];
+  if (value instanceof RegExp) return String(value);
+  if (value instanceof Error) return { ...value, name: value.name }; // its message may hold secrets
+  if (/^(Promise|Response|Blob|File|ArrayBuffer|Headers|FormData|URLSearchParams)$|Stream$|Generator$|Iterator/.test(tagOf(value))) {
+    throw new TypeError(`a ${tagOf(value)} has no JSON; await it or read its content`);
+  }
   return value;
 }
 
 /** Logs an error and returns the outcome. Only a ToolError's text is sent, because any other may hold secrets. */
 function thrown({ definition }: Tool, call: ToolCall, error: unknown): Outcome {
-  console.error(`psych-client: the tool ${definition.name} failed in call ${call.idempotencyKey}:`, error);
+  const obeysSignal = definition.read_only && call.signal?.aborted;
+  if (!obeysSignal) console.error(`psych-client: the tool ${definition.name} failed in call ${call.idempotencyKey}:`, error);
   if (error instanceof ToolError) {
     const wrapsLostResponse = !definition.read_only && isUncertain(error.cause, new Set());
     return { outcome: wrapsLostResponse ? "unknown" : "error", text: error.message.slice(0, 100_000) };

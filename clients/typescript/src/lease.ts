@@ -1,11 +1,19 @@
 import type { Transport } from "./transport.js";
-import { ConflictError } from "./errors.js";
+import { ConflictError, NotFoundError } from "./errors.js";
 
 /** The body of a claim, which also renews it. */
 export interface Claim {
   call_id: string;
   claimant: string;
   lease_seconds: number;
+}
+
+/** The longest time between two checks whether the Run still waits for a call. */
+const checkMs = 2000;
+
+/** Reports whether the server has rejected a claim because the Run does not expect the call from this claimant. */
+export function isTaken(error: unknown): boolean {
+  return error instanceof ConflictError && ["not_claimant", "not_waiting", "wait_expired"].includes(error.code);
 }
 
 /** Sends a message to the worker thread. */
@@ -43,28 +51,39 @@ export function startRenewer(): Promise<Renewer | undefined> {
   return renewer;
 }
 
-/** Renews a claim until the returned function is called. */
-export async function renew(transport: Transport, run: string, claim: Claim): Promise<() => void> {
+/** Renews a claim until the returned function is called. It calls onCancel once if the Run is cancelled or no longer waits for the call. */
+export async function renew(transport: Transport, run: string, claim: Claim, onCancel: () => void): Promise<() => void> {
   const intervalMs = (claim.lease_seconds * 1000) / 3;
   const stopped = new AbortController();
-  let pending = false;
-  const timer = setInterval(async () => {
-    if (pending) return;
-    pending = true;
-    try {
-      await transport.request("post", "/v1/runs/{run}/claim", { path: { run }, body: claim, signal: stopped.signal });
-    } catch (error) {
-      const expected = stopped.signal.aborted || error instanceof ConflictError; // the call has an outcome
-      if (!expected) console.warn(`psych-client: could not renew the claim on call ${run}/${claim.call_id}:`, error);
-    }
-    pending = false;
-  }, intervalMs);
+  const repeat = (body: Claim, everyMs: number) => {
+    let pending = false;
+    const timer = setInterval(async () => {
+      if (pending) return;
+      pending = true;
+      try {
+        await transport.request("post", "/v1/runs/{run}/claim", { path: { run }, body, signal: stopped.signal });
+      } catch (error) {
+        if (stopped.signal.aborted) return;
+        if (isTaken(error) || (error instanceof NotFoundError && error.code)) {
+          stopped.abort();
+          onCancel();
+        } else {
+          console.warn(`psych-client: could not renew the claim on call ${run}/${claim.call_id}:`, error);
+        }
+      }
+      pending = false;
+    }, everyMs);
+    stopped.signal.addEventListener("abort", () => clearInterval(timer));
+  };
+  repeat(claim, intervalMs);
+  // Each renewal adds a record to the Run. A claim whose lease is too short to extend the current one adds none, and
+  // only checks that the Run still waits.
+  if (intervalMs > checkMs) repeat({ ...claim, lease_seconds: 1 }, checkMs);
 
   const direct = transport.direct("/v1/runs/{run}/claim", { run });
   const notifyWorker = direct && (await startRenewer());
   notifyWorker?.({ claimant: claim.claimant, ...direct, body: JSON.stringify(claim), intervalMs });
   return () => {
-    clearInterval(timer);
     stopped.abort();
     notifyWorker?.({ claimant: claim.claimant });
   };

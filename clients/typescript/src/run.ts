@@ -55,6 +55,12 @@ export interface Result {
   data: Schemas["Run"];
 }
 
+/** Reports whether a Run has waits and nothing else to do. After one call's result, it runs briefly and is suspended again. */
+function needsDecision(run: Schemas["Run"]): boolean {
+  const isIdle = run.status === "suspended" || (run.status === "running" && run.waits_for !== undefined);
+  return isIdle && run.waits.length > 0;
+}
+
 /** A handle of a Run. */
 export class Run {
   readonly #transport: Transport;
@@ -116,7 +122,7 @@ export class Run {
     let run = await this.#executeCalls(signal);
     let blocker: Schemas["Run"] | undefined;
     let delayMs = 50;
-    for (; !isFinished(run) && run.waits.length === 0; run = await this.#executeCalls(signal)) {
+    for (; !isFinished(run) && !needsDecision(run); run = await this.#executeCalls(signal)) {
       if (run.waits_for === "conversation") {
         // This Run's events do not report that an earlier one has been suspended, so poll.
         blocker = await this.#findBlocker(run, signal);
@@ -126,7 +132,7 @@ export class Run {
         continue;
       }
       for await (const event of this.#transport.events(this.id, run.seq, signal)) {
-        if (event?.type === "suspended") break;
+        if (event?.type === "suspended" || (event?.type === "retry_scheduled" && run.waits.length > 0)) break;
       }
     }
     if (isFinished(run) && run.status !== "completed") throw new RunFailed(run);

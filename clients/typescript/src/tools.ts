@@ -1,16 +1,21 @@
+import { checkOptions, schemaOf } from "./definition.js";
 import { PsychError } from "./errors.js";
 import type { Schemas } from "./transport.js";
 
 /** Throw it in a function to report a failure whose text the model may read. */
 export class ToolError extends PsychError {}
 
-/** The call that a function executes. */
+/** The call that a function executes. The library sets every field. */
 export interface ToolCall {
   runId: string;
   callId: string;
   /** A key that no other call has. callId alone is unique only within its Run. */
   idempotencyKey: string;
-  /** The signal that was passed to events() or result(). */
+  /** The tenant of the Run's user. */
+  tenant?: string;
+  /** The Run's user. */
+  principal?: string;
+  /** Is aborted if the Run is cancelled or no longer waits for this call, and with the signal that was passed to events() or result(). */
   signal?: AbortSignal;
 }
 
@@ -21,9 +26,12 @@ type Validated<Output> =
 /** The part of https://standardschema.dev that a tool uses. Zod, Valibot and ArkType implement it. */
 export interface StandardSchema<Output = unknown> {
   readonly "~standard": {
+    readonly vendor?: string;
     readonly validate: (value: unknown) => Validated<Output> | Promise<Validated<Output>>;
     readonly types?: { readonly output: Output };
-    readonly jsonSchema?: { readonly input: (options: { readonly target: "draft-2020-12" }) => Record<string, unknown> };
+    readonly jsonSchema?: {
+      readonly input: (options: { readonly target: "draft-2020-12"; readonly libraryOptions?: Record<string, unknown> }) => Record<string, unknown>;
+    };
   };
 }
 
@@ -57,7 +65,7 @@ export interface ToolOptions<Schema> {
   /** The time after which a process that has stopped renewing its claim on a call counts as dead. The default is 30. */
   leaseSeconds?: number;
   /** Returns a string, or a value that is sent as JSON. */
-  execute(input: ArgumentsOf<Schema>, call: ToolCall): unknown;
+  execute(input: ArgumentsOf<Schema>, call: Required<ToolCall>): unknown;
 }
 
 /** A function that a Run can call. Create it with tool(). */
@@ -72,13 +80,11 @@ export interface Tool {
 export function tool<const Schema extends object = { type: "object" }>(options: ToolOptions<Schema>): Tool {
   const { name, description, inputSchema, readOnly = false, leaseSeconds = 30 } = options;
   if (!/^[\w-]{1,56}$/.test(name ?? "")) throw new TypeError(`a tool's name needs 1 to 56 letters, digits, hyphens or underscores, unlike ${JSON.stringify(name)}`);
-  if (typeof options.execute !== "function") throw new TypeError(`the tool ${name} needs the function execute`);
+  checkOptions(name, options);
   if (!Number.isInteger(leaseSeconds) || leaseSeconds < 1 || leaseSeconds > 3600) throw new TypeError("leaseSeconds must be a whole number from 1 to 3600");
   const standard = (inputSchema as Partial<StandardSchema> | undefined)?.["~standard"];
-  const schema = options.jsonSchema ?? (standard ? standard.jsonSchema?.input({ target: "draft-2020-12" }) : inputSchema);
-  if (standard && !schema) throw new TypeError(`the inputSchema of the tool ${name} cannot convert itself to a JSON Schema; pass that as jsonSchema`);
   return {
-    definition: { name, description, input_schema: schema as Record<string, unknown> | undefined, read_only: readOnly },
+    definition: { name, description, input_schema: schemaOf(name, inputSchema, options.jsonSchema), read_only: readOnly },
     leaseSeconds,
     async call(input, call) {
       const checked: Validated<unknown> = standard ? await standard.validate(input) : { value: input };
@@ -86,13 +92,19 @@ export function tool<const Schema extends object = { type: "object" }>(options: 
         const problems = checked.issues.map(({ path = [], message }) => `${path.map((one) => String(typeof one === "object" ? one.key : one)).join(".")}: ${message}`);
         throw new ToolError(`invalid arguments: ${problems.join("; ")}`);
       }
-      return options.execute(checked.value as ArgumentsOf<Schema>, call);
+      return options.execute(checked.value as ArgumentsOf<Schema>, call as Required<ToolCall>);
     },
   };
 }
 
+export function checkTools(tools: readonly Tool[]): void {
+  if (!Array.isArray(tools) || tools.some((one) => !one?.definition)) throw new TypeError("tools must be an array, and each of them must be created with tool()");
+  const repeated = tools.find((one, index) => tools.findIndex((other) => other.definition.name === one.definition.name) < index);
+  if (repeated) throw new TypeError(`two tools have the name ${repeated.definition.name}`);
+}
+
 /** Returns the value of a message's field "tools". */
 export function definitionsOf(tools: readonly Tool[] = []): Schemas["FunctionTool"][] | undefined {
-  if (tools.some((one) => !one?.definition)) throw new TypeError("each of tools must be created with tool()");
+  checkTools(tools);
   return tools.length > 0 ? tools.map((one) => one.definition) : undefined;
 }

@@ -320,6 +320,6 @@ export function isFinished({ status }: Schemas["Run"]): boolean {
   return ["completed", "failed", "aborted", "abandoned"].includes(status);
 }
 
-function either(attempt: AbortController, signal?: AbortSignal): AbortSignal {
+export function either(attempt: AbortController, signal?: AbortSignal): AbortSignal {
   return signal ? AbortSignal.any([attempt.signal, signal]) : attempt.signal;
 }

@@ -17,16 +17,19 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/mcptest/npm"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// Each client runs the example of its README, and then its scenario for functions, in a project that "runtime init" made.
+// Each client runs the example of its README, its tests of signatures, and then its scenario for functions, in a
+// project that "runtime init" made.
 func TestFunctions(t *testing.T) {
 	for _, program := range []string{"python3", "npm", "git"} {
 		testenv.Program(t, program)
 	}
 	t.Parallel()
 	run(t, "", testenv.Path("clients", "check"), "--tools")
+	zod := filepath.Join(npm.Install(t, "agentclients", os.DirFS("testdata/agents")), "node_modules", "zod", "index.js")
 	for _, client := range []struct {
 		name, language, scenario string
 		install                  func(t *testing.T, source, project string) (interpreter string)
@@ -37,7 +40,7 @@ func TestFunctions(t *testing.T) {
 			run(t, "", "sh", "-c", `mkdir -p "$2" && tar -C "$1" --exclude node_modules --exclude dist -c . | tar -C "$2" -x`, "sh", testenv.Path("clients", client.name), source)
 			project := t.TempDir()
 			interpreter := client.install(t, source, project)
-			environment := append(serveNewProject(t), "PYTHONPATH="+project)
+			environment := append(serveNewProject(t), "PYTHONPATH="+project, "ZOD="+zod)
 			execute := func(code string) string {
 				t.Helper()
 				script := filepath.Join(project, client.scenario)
@@ -55,6 +58,7 @@ func TestFunctions(t *testing.T) {
 			if got := execute(harness.Fenced(readme, client.language)[0]); !strings.Contains(got, "shipped") {
 				t.Errorf("the README's example printed %q", got)
 			}
+			execute(harness.ReadFile(t, filepath.Join("clients", client.name, "signatures"+filepath.Ext(client.scenario))))
 			execute(harness.ReadFile(t, filepath.Join("clients", client.name, client.scenario)))
 		})
 	}

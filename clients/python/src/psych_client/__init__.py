@@ -16,7 +16,8 @@ from ._errors import (
     WebhookError,
 )
 from ._sync import Client, Event, File, Result, Run, RunEvent, WaitEvent
-from ._tools import Tool, ToolCall, ToolError, tool
+from ._toolcall import ToolCall
+from ._tools import Tool, ToolError, tool
 from ._webhooks import verify_webhook
 from ._wire import attachment
 

@@ -1,22 +1,24 @@
 """Executes the calls that a Run waits for: it claims each, renews the lease while the function runs, and returns the result."""
 
 import asyncio
-import contextvars
 import inspect
+import json
+import math
 import sys
 import threading
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 import httpx
 
-from . import types
-from ._errors import ConflictError, PsychError
-from ._tools import Function, Functions, Outcome, ToolCall, log
+from . import _loop, types
+from ._errors import ConflictError, NotFoundError, PsychError, error_of
+from ._schema import Number
+from ._toolcall import ToolCall
+from ._tools import Function, Functions, Outcome, log
 from ._wire import FINISHED, expand
 
 if TYPE_CHECKING:
@@ -27,32 +29,69 @@ if TYPE_CHECKING:
 _POLL = 1.0
 # The seconds for which a process that is being interrupted tries to report that. If it fails, the lease expires.
 _LAST_REPORT = 5.0
+# The longest time in seconds between two checks whether the Run still waits for a call.
+_CHECK = 2.0
+
+_CLAIM = "/v1/runs/{run}/claim"
+# The codes with which the server rejects a claim on a call that the Run does not expect from this claimant.
+_TAKEN = ("not_claimant", "not_waiting", "wait_expired")
 
 
 class _Claim:
     """One attempt to execute a call."""
 
-    def __init__(self, run_id: str, call_id: str, function: Function) -> None:
-        self.call = ToolCall(run_id, call_id)
+    def __init__(self, run: types.Run, call_id: str, function: Function) -> None:
+        self.call = ToolCall(run["run_id"], call_id, run["scope"]["tenant"], run["scope"]["principal"])
         self.function = function
-        self.interval = function.lease / 3
-        self._earlier = sys.exception()
+        self.path = {"run": run["run_id"]}
         self.request: types.ClaimCallRequest = {"call_id": call_id, "claimant": str(uuid.uuid4()), "lease_seconds": function.lease}
+        checks_per_renewal = math.ceil(function.lease / 3 / _CHECK)
+        self._interval = function.lease / 3 / checks_per_renewal
+        self.delay = self._interval  # the seconds until the next renewal or check
+        self._renew_at = time.monotonic() + function.lease / 3
+        self._earlier = sys.exception()
+        self._has_result = False
+        self._interrupt: Callable[[], object] | None = None
+
+    async def interruptible(self, pending: Awaitable[Any]) -> Any:
+        """Awaits the function. A cancellation of the call interrupts it only if it is read-only."""
+        if not self.function.read_only:
+            return await pending
+        task = asyncio.ensure_future(pending)
+        self._interrupt = lambda: task.get_loop().call_soon_threadsafe(task.cancel)
+        if self.call.cancelled:
+            task.cancel()
+        return await task
+
+    def _cancel(self) -> None:
+        if self._has_result:
+            return  # the claim was rejected because of this process's own result
+        self.call._cancel()
+        if self._interrupt:
+            with suppress(RuntimeError):  # the function has returned, and its loop is closed
+                self._interrupt()
 
     def raised(self, error: BaseException) -> Outcome:
+        if self.call.cancelled and self.function.read_only and isinstance(error, asyncio.CancelledError):
+            return Outcome("error", "The call was cancelled.")
         return self.function.raised(error, self.call, self._earlier)
 
     def result(self, outcome: Outcome) -> types.ReturnResultRequest:
+        self._has_result = True
         return {"call_id": self.call.call_id, "claimant": self.request["claimant"], "outcome": outcome.outcome, "text": outcome.text}
 
+    def is_wanted(self) -> bool:
+        """Reports whether to send the result. After a cancellation, the Run still records what a write has done."""
+        return not (self.call.cancelled and self.function.read_only)
+
     @contextmanager
-    def renewed_by_thread(self, renew: Callable[[], object]) -> Iterator[None]:
+    def renewed_by_thread(self, renew: Callable[[types.ClaimCallRequest], object]) -> Iterator[None]:
         done = threading.Event()
 
         def loop() -> None:
-            while not done.wait(self.interval):
-                with self.renewing():
-                    renew()
+            while not done.wait(self.delay) and not self.call.cancelled:
+                with self.renewing() as request:
+                    renew(request)
 
         threading.Thread(target=loop, name="psych-lease", daemon=True).start()
         try:
@@ -61,13 +100,26 @@ class _Claim:
             done.set()
 
     @contextmanager
-    def renewing(self) -> Iterator[None]:
+    def renewing(self) -> Iterator[types.ClaimCallRequest]:
+        """Yields the next claim to send while the function runs. The server rejects it once the Run is cancelled.
+
+        Each renewal adds a record to the Run. So between two renewals, the claim is for a lease that is too short to
+        extend the current one, and only checks that the Run still waits.
+        """
+        now = time.monotonic()
+        is_due = now + self._interval / 2 >= self._renew_at
+        self.delay = self._interval
         try:
-            yield
-        except ConflictError:
-            pass  # the call has an outcome; if that is not this process's, returning logs it
+            yield self.request if is_due else {**self.request, "lease_seconds": 1}
+            if is_due:
+                self._renew_at = now + self.function.lease / 3
+            elif time.monotonic() > self._renew_at:  # the check took long, as when the server restarted
+                self.delay = 0
         except (PsychError, httpx.HTTPError) as error:
-            log.warning("Could not renew the claim on call %s: %s", self.call.idempotency_key, error)
+            if (isinstance(error, NotFoundError) and error.code) or (isinstance(error, ConflictError) and error.code in _TAKEN):
+                self._cancel()
+            else:
+                log.warning("Could not renew the claim on call %s: %s", self.call.idempotency_key, error)
 
     @contextmanager
     def returning(self) -> Iterator[None]:
@@ -78,27 +130,19 @@ class _Claim:
 
 
 def _claims(run: types.Run, functions: Functions) -> list[_Claim]:
-    waits = [] if run["status"] in FINISHED else run["waits"]
+    waits = [] if run["status"] in (*FINISHED, "cancelling") else run["waits"]
     found = [(wait, functions.find(wait)) for wait in waits]
-    return [_Claim(run["run_id"], wait["call_id"], function) for wait, function in found if function]
+    return [_Claim(run, wait["call_id"], function) for wait, function in found if function]
 
 
 def _raise_unless_taken(error: ConflictError) -> None:
-    if error.code not in ("not_claimant", "not_waiting", "wait_expired"):
+    if error.code not in _TAKEN:
         raise error
 
 
-def _wait_for(pending: Awaitable[Any]) -> Any:
-    """Runs an async function for the synchronous client. It uses another thread, because a notebook's already has a loop."""
-
-    async def main() -> Any:
-        return await pending
-
-    pool = ThreadPoolExecutor(1)
-    try:
-        return pool.submit(contextvars.copy_context().run, asyncio.run, main()).result()
-    finally:
-        pool.shutdown(wait=False)
+def _lease_of(response: httpx.Response) -> types.Lease:
+    lease: types.Lease = json.loads(response.content, parse_float=Number)
+    return lease
 
 
 class Executor:
@@ -118,21 +162,24 @@ class Executor:
     def _execute(self, claim: _Claim) -> bool:
         api = self._client.api
         try:
-            lease = api.claim_call(claim.call.run_id, claim.request)
+            lease = _lease_of(self._client._send("POST", _CLAIM, path=claim.path, body=claim.request))
         except ConflictError as error:
             _raise_unless_taken(error)
             return False
-        with claim.renewed_by_thread(lambda: api.claim_call(claim.call.run_id, claim.request)):
+        with claim.renewed_by_thread(lambda request: api.claim_call(claim.call.run_id, request)):
             try:
                 value = claim.function.bind(lease["arguments"], claim.call)()
-                outcome = claim.function.returned(_wait_for(value) if inspect.isawaitable(value) else value)
+                if inspect.isawaitable(value):
+                    value = _loop.wait_for(claim.interruptible(value))
+                outcome = claim.function.returned(value)
             except (Exception, asyncio.CancelledError) as error:
                 outcome = claim.raised(error)
             except BaseException as error:
                 self._report_interruption(claim, error)
                 raise
-            with claim.returning():
-                api.return_result(claim.call.run_id, claim.result(outcome))
+            if claim.is_wanted():
+                with claim.returning():
+                    api.return_result(claim.call.run_id, claim.result(outcome))
         return True
 
     def _report_interruption(self, claim: _Claim, error: BaseException) -> None:
@@ -173,7 +220,7 @@ class AsyncExecutor:
 
     async def _claim(self, claim: _Claim, renewals: ExitStack) -> types.Lease | None:
         try:
-            lease = await self._client.api.claim_call(claim.call.run_id, claim.request)
+            lease = _lease_of(await self._client._send("POST", _CLAIM, path=claim.path, body=claim.request))
         except ConflictError as error:
             _raise_unless_taken(error)
             return None
@@ -182,15 +229,17 @@ class AsyncExecutor:
 
     async def _execute(self, claim: _Claim, lease: types.Lease) -> None:
         outcome = await self._call(claim, lease["arguments"])
-        with claim.returning():
-            await self._client.api.return_result(claim.call.run_id, claim.result(outcome))
+        if claim.is_wanted():
+            with claim.returning():
+                await self._client.api.return_result(claim.call.run_id, claim.result(outcome))
 
     async def _call(self, claim: _Claim, arguments: Any) -> Outcome:
         function = claim.function
         try:
             bound = function.bind(arguments, claim.call)
-            value = bound() if inspect.iscoroutinefunction(function.callable) else await asyncio.to_thread(bound)
-            return function.returned(await value if inspect.isawaitable(value) else value)
+            is_async = inspect.iscoroutinefunction(function.callable)
+            value = bound() if is_async else await claim.interruptible(asyncio.to_thread(bound))
+            return function.returned(await claim.interruptible(value) if inspect.isawaitable(value) else value)
         except Exception as error:
             return claim.raised(error)
         except asyncio.CancelledError as error:
@@ -212,22 +261,22 @@ class AsyncExecutor:
         """
         client = self._client
         if client._owns_http:
-            url = client._url + expand("/v1/runs/{run}/claim", {"run": claim.call.run_id})
+            url = client._url + expand(_CLAIM, claim.path)
 
-            def renew() -> None:
-                response = httpx.post(url, headers=client._headers, json=claim.request, timeout=claim.function.lease)
-                if response.status_code != httpx.codes.CONFLICT:
-                    response.raise_for_status()
+            def renew(request: types.ClaimCallRequest) -> None:
+                response = httpx.post(url, headers=client._headers, json=request, timeout=claim.function.lease)
+                if not response.is_success:
+                    raise error_of(response)
 
             with claim.renewed_by_thread(renew):
                 yield
             return
 
         async def loop() -> None:
-            while True:
-                await asyncio.sleep(claim.interval)
-                with claim.renewing():
-                    await client.api.claim_call(claim.call.run_id, claim.request)
+            while not claim.call.cancelled:
+                await asyncio.sleep(claim.delay)
+                with claim.renewing() as request:
+                    await client.api.claim_call(claim.call.run_id, request)
 
         task = asyncio.create_task(loop())
         try:

@@ -4,13 +4,18 @@ import dataclasses
 import datetime
 import decimal
 import enum
+import inspect
 import json
+import math
+import re
 import types
 import typing
 import uuid
 from collections import abc
 from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Self
+
+from ._toolcall import ToolCall
 
 Schema = dict[str, Any]
 
@@ -31,27 +36,122 @@ class Member(NamedTuple):
 
     hint: Any
     required: bool
+    default: Any = inspect.Parameter.empty
+    description: str = ""
+
+
+class _Property(NamedTuple):
+    """A member as the model sees it. fill returns the value for an omitted member, if Python's own default is not that."""
+
+    key: str
+    shape: Shape
+    required: bool
+    fill: Callable[[], Any] | None = None
+
+
+class Number(float):
+    """A JSON number with a fraction or an exponent. It keeps its text, because a float has only 17 digits."""
+
+    text: str
+
+    def __new__(cls, text: str) -> Self:
+        number = super().__new__(cls, text)
+        number.text = text
+        return number
+
+
+def _time(text: str) -> datetime.time:
+    if "." in text and text.count(":") < 2:  # Python would read 19.30 as 0.3 seconds after 19:00
+        raise ValueError(text)
+    return datetime.time.fromisoformat(text)
 
 
 _SCALARS: dict[Any, str] = {str: "string", bool: "boolean", int: "integer", float: "number", types.NoneType: "null"}
 _STRINGS: dict[Any, Shape] = {
     datetime.datetime: Shape({"format": "date-time"}, datetime.datetime.fromisoformat),
     datetime.date: Shape({"format": "date"}, datetime.date.fromisoformat),
-    datetime.time: Shape({"format": "time"}, datetime.time.fromisoformat),
+    datetime.time: Shape({"format": "time"}, _time),
     uuid.UUID: Shape({"format": "uuid"}, uuid.UUID),
-    decimal.Decimal: Shape({"pattern": r"^-?[0-9]+(\.[0-9]+)?$"}, decimal.Decimal),
 }
 _COLLECTIONS: dict[Any, type] = {list: list, set: set, frozenset: frozenset, tuple: tuple, abc.Sequence: list, abc.Iterable: list}
 
+_DECIMAL = r"^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]{1,3})?$"
+
+# Other frameworks use these classes to supply a parameter themselves. Here, the model would choose its value.
+_INJECTED = re.compile(r"Depends|_?Dependency|_Depends|Security|Provide|FromDishka|_FromComponent|Inject(ed\w*)?")
+# These have a default or constraints that only another library would apply.
+_FOREIGN = {"dataclasses.Field", "msgspec.Meta", "pydantic.v1.fields.FieldInfo", "typer.models.ParameterInfo", "attr._make._CountingAttr"}
+
+_HIDDEN_CALL = "a ToolCall must be a parameter of its own, as in call: ToolCall, because the model would supply it anywhere else"
+
+
+def _exact(value: float) -> decimal.Decimal:
+    if not math.isfinite(value):
+        raise Mismatch("a number is too large")
+    return decimal.Decimal(value.text if isinstance(value, Number) else repr(value))
+
 
 def _expect(value: Any, kind: type) -> Any:
-    if kind is int and isinstance(value, float) and value.is_integer():
-        return int(value)
+    if kind is int and isinstance(value, float) and _exact(value) == int(_exact(value)):
+        return int(_exact(value))
+    if kind is float and isinstance(value, float):
+        return float(_exact(value))
     if kind is float and type(value) is int:
         return value
     if type(value) is not kind:
         raise Mismatch(f"{value!r:.80} is not of type {kind.__name__}")
     return value
+
+
+def _decimal(value: Any) -> decimal.Decimal:
+    if isinstance(value, float):
+        return _exact(value)
+    if type(value) is int or (isinstance(value, str) and re.search(_DECIMAL, value)):
+        return decimal.Decimal(value)
+    raise Mismatch(f"{value!r:.80} is not a decimal number")
+
+
+def _describe(shape: Shape, *texts: str) -> Shape:
+    """Adds to the description of a shape."""
+    distinct = dict.fromkeys(text for text in (shape.schema.get("description"), *texts) if text)
+    return Shape(shape.schema | {"description": " ".join(distinct)}, shape.convert) if distinct else shape
+
+
+def _classes_of(value: Any) -> list[str]:
+    """Returns the qualified names of a class or of a value's class, and of its bases. It needs no import of their library."""
+    return [f"{base.__module__}.{base.__name__}" for base in (value if isinstance(value, type) else type(value)).__mro__]
+
+
+def _is_field(value: Any) -> bool:
+    return "pydantic.fields.FieldInfo" in _classes_of(value)
+
+
+def _needs_pydantic(value: Any) -> bool:
+    """Reports whether only Pydantic can apply a type or a note, such as HttpUrl or Field(gt=0)."""
+    if hasattr(value, "__get_pydantic_core_schema__") or hasattr(value, "__pydantic_validator__"):
+        return True
+    return any(name.startswith(("pydantic", "annotated_types")) for name in _classes_of(value))
+
+
+def _reject_foreign(marker: Any) -> None:
+    """Raises TypeError for a default or a note that has its meaning only in another library."""
+    for name in _classes_of(marker):
+        if _INJECTED.fullmatch(name.rpartition(".")[2]):
+            raise TypeError(f"{name} has no effect here, so the model would choose the value; bind it with functools.partial instead")
+        if name in _FOREIGN:
+            raise TypeError(f"{name} has no effect here; use a plain default, or Field of Pydantic 2")
+
+
+def _notes_of(hint: Any) -> tuple[Any, ...]:
+    if typing.get_origin(hint) in (typing.Required, typing.NotRequired):
+        return _notes_of(typing.get_args(hint)[0])
+    return typing.get_args(hint)[1:] if typing.get_origin(hint) is typing.Annotated else ()
+
+
+def _texts_of(notes: tuple[Any, ...]) -> list[str]:
+    """Returns the descriptions among the notes of Annotated, which are strings or instances of typing_extensions.Doc."""
+    texts = [getattr(note, "documentation", note) for note in notes]
+    return [text for text in texts if isinstance(text, str)]
 
 
 def _choice(choices: abc.Iterable[Any]) -> Shape:
@@ -65,6 +165,8 @@ def _choice(choices: abc.Iterable[Any]) -> Shape:
 
     schema: Schema = {"enum": [encoded for encoded, _ in pairs]}
     kinds = {_SCALARS.get(type(encoded)) for encoded, _ in pairs}
+    if any(not isinstance(encoded, str | int | float | list | dict | None) for encoded, _ in pairs):
+        raise TypeError(f"JSON cannot express the values {schema['enum']!r:.80}; use strings or numbers")
     if len(kinds) == 1 and None not in kinds:
         schema = {"type": kinds.pop()} | schema
     return Shape(schema, convert)
@@ -118,7 +220,9 @@ class Builder:
         origin = typing.get_origin(hint) or hint
         arguments = typing.get_args(hint)
         if hint is Any or hint is object:
-            return Shape({}, lambda value: value)
+            return Shape({}, lambda value: json.loads(json.dumps(value)))  # each Number becomes a float
+        if isinstance(origin, type) and issubclass(origin, ToolCall):
+            raise TypeError(_HIDDEN_CALL)
         if origin is typing.Annotated:
             return self._annotated(arguments[0], arguments[1:])
         if origin in (typing.Required, typing.NotRequired):
@@ -129,6 +233,8 @@ class Builder:
             return _union([self.shape(one) for one in arguments])
         if origin in _SCALARS:
             return Shape({"type": _SCALARS[origin]}, lambda value: _expect(value, origin))
+        if origin is decimal.Decimal:
+            return Shape({"anyOf": [{"type": "number"}, {"type": "string", "pattern": _DECIMAL}]}, _decimal)
         if origin in _STRINGS:
             return _string(_STRINGS[origin])
         if origin is tuple and arguments and arguments[-1] is not ...:
@@ -145,7 +251,7 @@ class Builder:
             return self.shape(hint.__value__)
         if isinstance(hint, enum.EnumType):
             return _choice(hint)
-        if hasattr(hint, "model_json_schema"):
+        if _needs_pydantic(origin) or hasattr(hint, "__pydantic_config__"):
             return self._pydantic(hint)
         if dataclasses.is_dataclass(hint) or hasattr(hint, "__required_keys__"):
             return self._class(hint)
@@ -153,33 +259,99 @@ class Builder:
 
     def object(self, members: Mapping[str, Member], build: Callable[..., Any]) -> Shape:
         """Returns the shape of an object, whose converted members are passed to build by name."""
-        shapes = {name: self.shape(member.hint) for name, member in members.items()}
-        required = [name for name, member in members.items() if member.required]
+        properties = {name: self._property(name, member) for name, member in members.items()}
+        names = {one.key: name for name, one in properties.items()}
+        if len(names) < len(properties):
+            raise TypeError("two parameters or fields have the same alias; rename one")
+        required = [one.key for one in properties.values() if one.required]
 
         def convert(value: Any) -> Any:
-            unknown = _expect(value, dict).keys() - shapes.keys()
+            unknown = _expect(value, dict).keys() - names.keys()
             missing = required - value.keys()
             if unknown or missing:
                 raise Mismatch(f"unknown fields: {sorted(unknown)}; missing fields: {sorted(missing)}")
-            return build(**{name: shapes[name].convert(one) for name, one in value.items()})
+            given = {names[key]: properties[names[key]].shape.convert(one) for key, one in value.items()}
+            defaults = {name: one.fill() for name, one in properties.items() if one.fill and name not in given}
+            return build(**given, **defaults)
 
-        properties = {name: shape.schema for name, shape in shapes.items()}
-        return Shape({"type": "object", "properties": properties, "required": required, "additionalProperties": False}, convert)
+        schemas = {one.key: one.shape.schema for one in properties.values()}
+        return Shape({"type": "object", "properties": schemas, "required": required, "additionalProperties": False}, convert)
+
+    def _property(self, name: str, member: Member) -> _Property:
+        try:
+            _reject_foreign(member.default)
+            if _is_field(member.default) or any(map(_is_field, _notes_of(member.hint))):
+                found = self._field(name, member)
+            else:
+                found = _Property(name, self.shape(member.hint), member.required)
+        except TypeError as error:
+            raise TypeError(f"{name}: {error}") from error
+        return found._replace(shape=_describe(found.shape, member.description))
+
+    def _field(self, name: str, member: Member) -> _Property:
+        """Returns a member that has Pydantic's Field as its default or in Annotated.
+
+        A Field's default and alias have an effect only in a model, so this makes a model with that one field.
+        """
+        import pydantic  # the application has it, because it has made the Field
+
+        hint = member.hint
+        if typing.get_origin(hint) in (typing.Required, typing.NotRequired):
+            hint = typing.get_args(hint)[0]
+        for note in _notes_of(hint):
+            _reject_foreign(note)
+        namespace: dict[str, Any] = {"__annotations__": {"value": hint}, "__module__": __name__}
+        if _is_field(member.default):
+            namespace["value"] = member.default
+        try:
+            model: Any = type("Parameter", (pydantic.BaseModel,), namespace)
+        except pydantic.PydanticUserError as error:
+            raise TypeError(f"Pydantic cannot validate {hint!r}: {error}") from error
+        field = model.model_fields["value"]
+        alias = field.validation_alias or field.alias
+        if not isinstance(alias, str | None):
+            raise TypeError("the model can be shown only one name; use a string as the alias")
+        if getattr(field, "default_factory_takes_validated_data", False):
+            raise TypeError("a default_factory cannot read other arguments; use None as the default, and compute it in the function")
+        whole = self._pydantic(model)
+        inner = alias or "value"
+        if inner not in whole.schema["properties"]:
+            raise TypeError("SkipJsonSchema does not keep the model from sending a value; bind it with functools.partial instead")
+        schema = whole.schema["properties"][inner]
+        if field.title is None:
+            schema.pop("title", None)
+        key = alias or name
+
+        def convert(value: Any) -> Any:
+            try:
+                return whole.convert({inner: value}).value
+            except Mismatch as problem:
+                raise Mismatch(key + str(problem).removeprefix(inner)) from None
+
+        shape = _describe(Shape(schema, convert), *_texts_of(_notes_of(hint)))
+        has_plain_default = not member.required and not _is_field(member.default)
+        if has_plain_default:
+            schema.pop("default", None)
+            return _Property(key, shape, False)
+        if field.is_required():
+            return _Property(key, shape, True)
+        return _Property(key, shape, False, lambda: whole.convert({}).value)
 
     def _annotated(self, hint: Any, notes: tuple[Any, ...]) -> Shape:
-        if any(type(note).__module__.startswith(("pydantic", "annotated_types")) for note in notes):
-            return self._pydantic(typing.Annotated[(hint, *notes)])  # its constraints, such as Field(gt=0), must be enforced
-        shape = self.shape(hint)
-        descriptions = [note for note in notes if isinstance(note, str)]
-        return Shape(shape.schema | {"description": " ".join(descriptions)}, shape.convert) if descriptions else shape
+        for note in notes:
+            _reject_foreign(note)
+        if any(map(_needs_pydantic, notes)):
+            return _describe(self._pydantic(typing.Annotated[(hint, *notes)]), *_texts_of(notes))
+        return _describe(self.shape(hint), *_texts_of(notes))
 
     def _mapping(self, key_hint: Any, value_hint: Any) -> Shape:
         key = self.shape(key_hint)
         item = self.shape(value_hint)
         if key.schema.get("type", "string") != "string":
             raise TypeError(f"the keys of a JSON object are strings, not {key_hint!r}")
+        names = {} if key_hint in (str, Any) else {"propertyNames": key.schema}
         return Shape(
-            {"type": "object", "additionalProperties": item.schema},
+            {"type": "object", "additionalProperties": item.schema} | names,
             lambda value: {key.convert(name): item.convert(one) for name, one in _expect(value, dict).items()},
         )
 
@@ -188,14 +360,9 @@ class Builder:
             name = self._references.setdefault(hint, f"{hint.__name__}_{len(self._references)}")
             return Shape({"$ref": f"#/$defs/{name}"}, lambda value: self._classes[hint].convert(value))
         hints = typing.get_type_hints(hint, include_extras=True)
-        if dataclasses.is_dataclass(hint):
-            fields = [one for one in dataclasses.fields(hint) if one.init]
-            required = {one.name for one in fields if one.default is dataclasses.MISSING and one.default_factory is dataclasses.MISSING}
-            hints = {one.name: hints[one.name] for one in fields}
-        else:
-            required = {name for name in hint.__required_keys__ if typing.get_origin(hints[name]) is not typing.NotRequired}
+        members = _fields_of(hint, hints) if dataclasses.is_dataclass(hint) else _keys_of(hint, hints)
         self._unfinished.add(hint)
-        shape = self.object({name: Member(one, name in required) for name, one in hints.items()}, typing.cast(Any, hint))
+        shape = self.object(members, hint)
         self._unfinished.remove(hint)
         self._classes[hint] = shape
         if hint in self._references:
@@ -203,11 +370,19 @@ class Builder:
         return shape
 
     def _pydantic(self, hint: Any) -> Shape:
-        import pydantic  # the application has it, because it has made the hint
-
-        adapter = pydantic.TypeAdapter(hint)
-        schema: Schema = adapter.json_schema()
+        try:
+            import pydantic
+            import pydantic_core
+        except ImportError as error:
+            raise TypeError(f"{hint!r} can be enforced only with Pydantic 2; install it") from error
+        try:
+            adapter = pydantic.TypeAdapter(hint)
+            schema: Schema = adapter.json_schema()
+        except (pydantic.PydanticUserError, pydantic_core.PydanticOmit) as error:
+            raise TypeError(f"Pydantic has no JSON Schema for {hint!r}: {error}") from error
         for name, definition in schema.pop("$defs", {}).items():
+            if {"run_id", "call_id", "tenant", "principal", "cancelled"} <= definition.get("properties", {}).keys():
+                raise TypeError(_HIDDEN_CALL)
             if self.definitions.setdefault(name, definition) != definition:
                 raise TypeError(f"two different Pydantic models have the name {name}; rename one")
 
@@ -218,6 +393,28 @@ class Builder:
                 raise Mismatch("; ".join(f"{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors())) from None
 
         return Shape(schema, convert)
+
+
+def _fields_of(dataclass: Any, hints: dict[str, Any]) -> dict[str, Member]:
+    """Returns the members that the constructor of a dataclass takes, which include each InitVar."""
+    members = {}
+    for name, field in dataclass.__dataclass_fields__.items():
+        hint = hints[name]
+        if not field.init or (typing.get_origin(hint) or hint) is typing.ClassVar:
+            continue
+        required = field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING
+        members[name] = Member(hint.type if isinstance(hint, dataclasses.InitVar) else hint, required, field.default)
+    return members
+
+
+def _keys_of(typed_dict: Any, hints: dict[str, Any]) -> dict[str, Member]:
+    """Returns the members of a TypedDict. Its own __required_keys__ misses Required and NotRequired in a quoted hint."""
+    members = {}
+    for name, hint in hints.items():
+        origin = typing.get_origin(hint.__origin__ if typing.get_origin(hint) is typing.Annotated else hint)
+        required = origin is typing.Required or (name in typed_dict.__required_keys__ and origin is not typing.NotRequired)
+        members[name] = Member(hint, required)
+    return members
 
 
 def to_text(value: Any) -> str:
@@ -240,4 +437,8 @@ def _to_json(value: Any) -> Any:
         return dict(value)
     if isinstance(value, abc.Set):
         return list(value)
+    if _needs_pydantic(value):
+        import pydantic
+
+        return pydantic.TypeAdapter(type(value)).dump_python(value, mode="json")
     raise TypeError(f"{type(value).__name__} cannot be converted to JSON")

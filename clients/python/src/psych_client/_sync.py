@@ -33,6 +33,7 @@ from ._wire import (
     Stream,
     expand,
     is_expected,
+    needs_decision,
     query_of,
     with_times,
 )
@@ -342,7 +343,7 @@ class Run:
         while True:
             run = self._execute_calls()
             waiting = run
-            if run["status"] in FINISHED or run["waits"]:
+            if run["status"] in FINISHED or needs_decision(run):
                 break
             if run.get("waits_for") == "conversation":
                 # This Run's events do not report that an earlier one has been suspended, so poll.
@@ -354,7 +355,7 @@ class Run:
                 continue
             with closing(self._client._events(self.id, run["seq"])) as events:
                 for data, _ in events:
-                    if data["type"] == "suspended":
+                    if data["type"] == "suspended" or (data["type"] == "retry_scheduled" and run["waits"]):
                         break
         if run["status"] in FINISHED and run["status"] != "completed":
             raise RunFailed(run)

@@ -12,7 +12,9 @@ from typing import Any, Generic, Literal, NamedTuple, ParamSpec, TypeVar, overlo
 
 from . import types
 from ._errors import PsychError
-from ._schema import Builder, Member, Mismatch, to_text
+from ._schema import Builder, Mismatch, to_text
+from ._signature import Signature, layers_of
+from ._toolcall import ToolCall
 from ._uncertain import is_uncertain
 
 P = ParamSpec("P")
@@ -30,19 +32,6 @@ class ToolError(PsychError):
 
 
 @dataclass(frozen=True)
-class ToolCall:
-    """The call that a function executes. A parameter of this type receives it, and is hidden from the model."""
-
-    run_id: str
-    call_id: str
-
-    @property
-    def idempotency_key(self) -> str:
-        """A key that no other call has. call_id alone is unique only within its Run."""
-        return f"{self.run_id}/{self.call_id}"
-
-
-@dataclass(frozen=True)
 class _Options:
     name: str | None = None
     description: str | None = None
@@ -53,15 +42,19 @@ class _Options:
 class Tool(Generic[P, R]):
     """A function with the options that the decorator tool has given it. It can still be called directly."""
 
-    def __init__(self, function: Callable[P, R], options: _Options) -> None:
+    def __init__(self, function: Callable[P, R], options: dict[str, Any]) -> None:
+        if not callable(function) and not isinstance(function, classmethod):
+            raise TypeError(f"tool needs a function, not {function!r:.80}; pass options by name, as in tool(name=...)")
         functools.update_wrapper(self, function, updated=())
         self._function: Callable[P, R] = function
-        self._options: _Options = options
+        self._options: dict[str, Any] = options
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         return self._function(*args, **kwargs)
 
     def __get__(self, instance: object, owner: type | None = None) -> "Tool[..., R]":
+        if isinstance(self._function, functools.partial) or not hasattr(self._function, "__get__"):
+            return self
         return Tool(self._function.__get__(instance, owner), self._options)
 
 
@@ -82,9 +75,20 @@ def tool(function: Any = None, /, **options: Any) -> Any:
     checked = _Options(**options)
     if not isinstance(checked.lease, int) or not 1 <= checked.lease <= 3600:
         raise ValueError("lease must be a whole number of seconds from 1 to 3600")
+    if checked.read_only not in (True, False, None):
+        raise TypeError(f"read_only must be True or False, not {checked.read_only!r}")
     if function is None:
-        return lambda decorated: Tool(decorated, checked)
-    return Tool(function, checked)
+        return lambda decorated: Tool(decorated, options)
+    return Tool(function, options)
+
+
+def _options_of(layers: list[Any]) -> _Options:
+    """Returns the options of a callable that may wrap a Tool, as a partial does. An outer option replaces an inner one."""
+    options: dict[str, Any] = {}
+    for layer in reversed(layers):
+        if isinstance(layer, Tool):
+            options |= layer._options
+    return _Options(**options)
 
 
 class Outcome(NamedTuple):
@@ -96,44 +100,27 @@ class Function:
     """A tool whose type hints have been resolved."""
 
     def __init__(self, given: Callable[..., Any]) -> None:
-        options = given._options if isinstance(given, Tool) else _Options()
+        layers = layers_of(given)
+        options = _options_of(layers)
         self.callable: Callable[..., Any] = given._function if isinstance(given, Tool) else given
-        self.name: str = options.name or getattr(self.callable, "__name__", "")
+        self.name: str = options.name or next((layer.__name__ for layer in layers if hasattr(layer, "__name__")), "")
         self.read_only = options.read_only
         self.lease = options.lease
         if not re.fullmatch(r"[A-Za-z0-9_-]{1,56}", self.name):
             raise ValueError(f"the tool name {self.name!r} needs 1 to 56 letters, digits, hyphens or underscores; use tool(name=...)")
-        self._call_parameters: list[str] = []
         builder = Builder()
         try:
-            self._shape = builder.object(self._members(), dict)
+            signature = Signature(self.callable)
+            self._shape = builder.object(signature.members, dict)
         except (TypeError, NameError) as error:
             raise TypeError(f"the tool {self.name} has no schema: {error}") from error
+        self._call_parameters = signature.call_parameters
         self.definition: types.FunctionTool = {
             "name": self.name,
-            "description": options.description or inspect.getdoc(self.callable) or "",
+            "description": options.description or signature.description,
             "input_schema": self._shape.schema | ({"$defs": builder.definitions} if builder.definitions else {}),
             "read_only": self.read_only,
         }
-
-    def _members(self) -> dict[str, Member]:
-        target = inspect.unwrap(self.callable)
-        if inspect.isgeneratorfunction(target) or inspect.isasyncgenfunction(target):
-            raise TypeError("it is a generator; return its result instead")
-        members = {}
-        for name, parameter in inspect.signature(self.callable).parameters.items():
-            if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
-                raise TypeError(f"its parameter {name} cannot be passed by name")
-            if parameter.annotation is parameter.empty:
-                raise TypeError(f"its parameter {name} has no type hint")
-            # Resolve each hint on its own, because the return type may be imported only for type checkers.
-            holder = type("Parameter", (), {"__annotations__": {name: parameter.annotation}})
-            hint = typing.get_type_hints(holder, getattr(target, "__globals__", {}), {}, include_extras=True)[name]
-            if hint in (ToolCall, ToolCall | None):
-                self._call_parameters.append(name)
-            else:
-                members[name] = Member(hint, parameter.default is parameter.empty)
-        return members
 
     def bind(self, arguments: Any, call: ToolCall) -> Callable[[], Any]:
         """Returns the function with its arguments."""
@@ -145,6 +132,9 @@ class Function:
 
     def returned(self, value: Any) -> Outcome:
         """Returns the outcome of a call that has returned. A write has then taken effect, even if its result cannot be sent."""
+        if inspect.isasyncgen(value) or (inspect.isgenerator(value) and value.gi_code.co_name != "<genexpr>"):
+            log.error("The tool %s returned a generator, whose body has not run; return its result instead", self.name)
+            return Outcome("error" if self.read_only else "unknown", "The function returned a generator, which was not run.")
         try:
             text = _encodable(to_text(value))
             if len(json.dumps(text, ensure_ascii=False).encode()) <= _MAX_RESULT_BYTES:

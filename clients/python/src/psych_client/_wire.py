@@ -83,6 +83,12 @@ def query_of(values: Mapping[str, Any]) -> dict[str, Any]:
     return query | {"metadata." + key.removeprefix("metadata."): value for key, value in labels.items()}
 
 
+def needs_decision(run: types.Run) -> bool:
+    """Reports whether a Run has waits and nothing else to do. After one call's result, it runs briefly and is suspended again."""
+    is_idle = run["status"] == "suspended" or (run["status"] == "running" and "waits_for" in run)
+    return is_idle and bool(run["waits"])
+
+
 def is_temporary(error: Exception) -> bool:
     """A 502 or 504 with a code reports that a tool's server failed, and one without that a proxy did."""
     return not isinstance(error, APIError) or error.status in (429, 503) or (error.status in (502, 504) and not error.code)
