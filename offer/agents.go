@@ -33,21 +33,35 @@ func AgentTools(definition spec.Spec) (tools []HostTool) {
 			Kind:        toolkind.SubAgent,
 		})
 	}
+	return append(tools, builtInTools(definition)...)
+}
+
+// builtInTools returns the built-in tools that a Spec's fields turn on.
+func builtInTools(definition spec.Spec) (tools []HostTool) {
 	granted := definition.ToolKinds()
+	hasFileTool := false
 	for _, row := range toolkind.Table {
-		for _, tool := range row.Tools {
-			if !row.Reserved && granted[tool.Name] == row.Kind {
-				if row.Kind == toolkind.File {
-					tool.Description += describeRoots(definition.FileRoots(), tool)
-				}
-				tools = append(tools, HostTool{
-					Name:        tool.Name,
-					Description: tool.Description,
-					InputSchema: tool.InputSchema,
-					Class:       tool.Class,
-					Kind:        row.Kind,
-				})
+		for _, defined := range row.Tools {
+			if row.Reserved || granted[defined.Name] != row.Kind {
+				continue
 			}
+			tool := HostTool{
+				Name:        defined.Name,
+				Description: defined.Description,
+				InputSchema: defined.InputSchema,
+				Class:       defined.Class,
+				Kind:        row.Kind,
+			}
+			switch row.Kind {
+			case toolkind.File:
+				tool.Description += describePaths(definition.FileRoots(), defined, !hasFileTool)
+				hasFileTool = true
+			case toolkind.Skill:
+				for _, skill := range definition.Skills {
+					tool.skills = append(tool.skills, skill.Name)
+				}
+			}
+			tools = append(tools, tool)
 		}
 	}
 	return tools
@@ -56,21 +70,28 @@ func AgentTools(definition spec.Spec) (tools []HostTool) {
 var rootPurposes = map[string]string{
 	filename.Files:  "this conversation's attachments and results; the user can download them",
 	filename.Memory: "kept between conversations; to remember a fact, add it to /memory/MEMORY.md, which you are shown in each one",
-	filename.Skills: "the files of skills",
+	filename.Skills: "the files of skills; read-only",
 }
 
-// describeRoots returns a sentence for the description of a file tool, which lists the directories that it accepts.
-// /skills is read-only, so only tools that read list it. Small models tend to give write_file a directory without a
-// file name, so its sentence ends with an example.
-func describeRoots(roots []string, tool toolkind.Tool) string {
-	var described []string
-	for _, root := range roots {
-		if root != filename.Skills || tool.Class == narrow.ReadOnly {
-			described = append(described, root+" ("+rootPurposes[root]+")")
+// describePaths returns what the description of a file tool says about paths. Every request carries the descriptions, so
+// only the first file tool lists the directories. Small models tend to give write_file a directory without a file name,
+// so that tool has an example.
+func describePaths(roots []string, tool toolkind.Tool, isFirst bool) (text string) {
+	if isFirst {
+		var described []string
+		for _, root := range roots {
+			if root != filename.Skills || tool.Class == narrow.ReadOnly {
+				described = append(described, root+" ("+rootPurposes[root]+")")
+			}
 		}
+		text = " In all file tools, a path starts with " + strings.Join(described, " or ") + "."
 	}
 	if tool.Name == toolkind.WriteFile {
-		return " A path starts with " + strings.Join(described, " or ") + ", and ends with the file's name, as in " + roots[0] + "NAME.md."
+		example := roots[0] + "NAME.md"
+		if roots[0] == filename.Memory {
+			example = filename.Memory + "MEMORY.md"
+		}
+		text += " The path ends with the file's name, as in " + example + "."
 	}
-	return " A path starts with " + strings.Join(described, " or ") + "."
+	return text
 }

@@ -1,6 +1,7 @@
 package offer
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -9,23 +10,25 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/internal/turn/toolsearch"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// listPageSize limits the tools in one list_tools result, and maxListedChars the characters of each
-// description.
 const (
+	// listPageSize limits the tools in one list_tools result, and maxListedChars the characters of each description.
 	listPageSize   = 50
 	maxListedChars = 120
+	// bestHits is the number of tools that the result of a model's search describes, with up to maxHitChars characters
+	// of their descriptions.
+	bestHits    = 10
+	maxHitChars = 200
 )
 
 var discoveryTools = builtIn(toolkind.Discovery)
 
-// listTools returns the result of list_tools: one line for each callable server tool that matches the arguments, up to
-// listPageSize lines. The last argument is true if a program made the call. The result then uses public names, and
-// lists only the tools that programs may call.
-func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program bool) (string, error) {
+// listTools returns the result of list_tools: up to listPageSize of the callable server tools that match the arguments.
+func (o *Offer) listTools(arguments json.RawMessage, by caller) (string, error) {
 	var query struct {
 		Server, Search string
 		Offset         int
@@ -36,18 +39,9 @@ func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program
 	if query.Server != "" && o.server(query.Server) == nil {
 		return "", o.unknownServer(query.Server)
 	}
-	var found []Tool
-	for _, tool := range o.table.All() {
-		ofOtherServer := query.Server != "" && tool.Server != query.Server
-		unbound := program && !o.bindings.Permits(tool.Public)
-		if tool.Server == "" || ofOtherServer || unbound {
-			continue
-		}
-		if o.removedBy(tool, tenant) == "" {
-			found = append(found, tool)
-		}
-	}
-	if strings.Trim(query.Search, "* \t\r\n") != "" {
+	found := o.listable(query.Server, by)
+	isSearch := strings.Trim(query.Search, "* \t\r\n") != ""
+	if isSearch {
 		found = o.search(found, query.Search)
 	}
 	if len(found) == 0 {
@@ -56,12 +50,10 @@ func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program
 	first := min(max(query.Offset, 0), len(found))
 	last := min(first+listPageSize, len(found))
 	var out strings.Builder
-	for _, tool := range found[first:last] {
-		name := tool.Server + " " + tool.Name
-		if program {
-			name = tool.Public + parameters(tool.InputSchema)
-		}
-		fmt.Fprintf(&out, "%s: %s\n", name, shorten(tool.Description, maxListedChars))
+	if isSearch && by.role == byModel {
+		writeHits(&out, found[first:last])
+	} else {
+		writeListing(&out, found[first:last], by)
 	}
 	if last < len(found) || first > 0 {
 		fmt.Fprintf(&out, "Tools %d to %d of %d; search, or continue with offset %d.\n", min(first+1, last), last, len(found), last)
@@ -69,16 +61,71 @@ func (o *Offer) listTools(arguments json.RawMessage, tenant TenantPlane, program
 	return out.String(), nil
 }
 
+// listable returns the tools of the server with the given alias that the caller may call, or those of all servers if
+// alias is "".
+func (o *Offer) listable(alias string, by caller) (tools []Tool) {
+	for _, tool := range o.table.All() {
+		isSelected := tool.Server != "" && (alias == "" || tool.Server == alias)
+		if isSelected && o.permits(tool, by) {
+			tools = append(tools, tool)
+		}
+	}
+	return tools
+}
+
+// writeListing writes one line for each tool. A program gets public names and parameters, because it calls a tool as a
+// function.
+func writeListing(out *strings.Builder, tools []Tool, by caller) {
+	for _, tool := range tools {
+		name := tool.Server + " " + tool.Name
+		if by.role == byProgram {
+			name = tool.Public + parameters(tool.InputSchema)
+		}
+		fmt.Fprintf(out, "%s: %s\n", name, shorten(tool.Description, maxListedChars))
+	}
+}
+
+// writeHits writes the results of a model's search, best first. The first ones have their arguments, so that the model
+// can usually call one without spending a turn on get_tool_info. The others have only their names.
+func writeHits(out *strings.Builder, tools []Tool) {
+	best := min(bestHits, len(tools))
+	for _, tool := range tools[:best] {
+		arguments, complete := tooldefs.Parameters(tool.InputSchema)
+		if !complete {
+			arguments = strings.TrimPrefix(arguments+"; see "+narrow.GetToolInfo+" for all arguments", "; ")
+		}
+		description := shorten(toolsearch.Gist(tool.Description), maxHitChars)
+		fmt.Fprintf(out, "%s %s: %s\n  %s\n", tool.Server, tool.Name, description, cmp.Or(arguments, "no arguments"))
+	}
+	var servers []string
+	names := map[string][]string{}
+	for _, tool := range tools[best:] {
+		if names[tool.Server] == nil {
+			servers = append(servers, tool.Server)
+		}
+		names[tool.Server] = append(names[tool.Server], tool.Name)
+	}
+	for _, server := range servers {
+		fmt.Fprintf(out, "More of server %s: %s\n", server, strings.Join(names[server], ", "))
+	}
+	if len(tools) > 0 {
+		out.WriteString("Use call_tool now, or get_tool_info if you need more detail.\n")
+	}
+}
+
 // getToolInfo returns the result of get_tool_info: the class, description and input schema of the server's tool that
 // the arguments name. It fails if that tool is not callable.
-func (o *Offer) getToolInfo(arguments json.RawMessage, tenant TenantPlane) (string, error) {
+func (o *Offer) getToolInfo(arguments json.RawMessage, by caller) (string, error) {
 	var query struct{ Server, Tool string }
 	if err := json.Unmarshal(arguments, &query); err != nil {
 		return "", invalidArguments(narrow.GetToolInfo, "they do not match its input schema", err)
 	}
-	tool, err := o.serverTool(query.Server, query.Tool, tenant)
+	tool, err := o.serverTool(query.Server, query.Tool, by)
 	if err != nil {
 		return "", err
+	}
+	if by.role == byModel {
+		tool.InputSchema = tooldefs.WithoutUnusedDefs(tool.InputSchema)
 	}
 	return describeTool(tool.Name, tool), nil
 }

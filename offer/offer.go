@@ -84,6 +84,9 @@ type HostTool struct {
 	// Kind selects how the Run executes the tool, for example as a sub-agent or as a file tool. The default is "host",
 	// a Go function of the embedding program.
 	Kind narrow.Kind
+
+	// skills holds the names of the skills that the tool loads, if it is load_skill.
+	skills []string
 }
 
 // Tool is a tool that may be called in a turn.
@@ -151,6 +154,8 @@ type Offer struct {
 	bindings narrow.Grant
 	// outputs reports that read_tool_output is offered. The table field does not include it.
 	outputs bool
+	// skills holds the names of the skills that load_skill loads.
+	skills []string
 	// table holds every callable tool, the deferred ones too; public names are
 	// unique in it.
 	table *narrow.Table[Tool]
@@ -194,6 +199,7 @@ func Resolve(previous *Offer, servers []Server, hosts []HostTool, budget int) (*
 			return nil, failure.New(failure.KindNameConflict,
 				fmt.Sprintf("the host tool %q has the name of a built-in tool", host.Name), nil)
 		}
+		o.skills = append(o.skills, host.skills...)
 		tools = append(tools, Tool{
 			Public:          host.Name,
 			Name:            host.Name,

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -46,20 +47,11 @@ func (o *Offer) WithProgramsIn(definition *spec.Spec, box sandbox.Sandbox) *Offe
 	with := *o
 	with.code = code
 	with.bindings = narrow.All()
-	tool := runCode
-	if venv, ok := box.(interface{ Packages() []string }); ok && len(venv.Packages()) > 0 {
-		tool.Description = strings.Replace(tool.Description, "Only the standard library is", "The standard library and the packages "+strings.Join(venv.Packages(), ", ")+" are", 1)
-	}
 	if len(code.Bindings) > 0 {
 		with.bindings = narrow.Of(code.Bindings...)
-		tool.Description += " It can call " + strings.Join(code.Bindings, ", ") + " only."
 	}
-	if definition.Files {
-		tool.Description += " The program reads and writes /files with open(), and its changes are saved when it ends. Files elsewhere are discarded."
-	}
-	if len(definition.Skills) > 0 {
-		tool.Description += " /skills is a read-only directory; run a skill's script with subprocess."
-	}
+	tool := runCode
+	tool.Description = with.describeRunCode(definition, box)
 	with.Shown = slices.Clone(o.Shown)
 	with.Recorded = slices.Clone(o.Recorded)
 	with.show([]Tool{tool})
@@ -130,10 +122,11 @@ func (o *Offer) RouteBinding(name, arguments string, tenant TenantPlane) (Route,
 	}
 	tool, known := o.table.Lookup(name)
 	if !known {
-		return Route{}, o.unknownTool(name, tenant)
+		return Route{}, o.unknownTool(name, caller{byProgram, tenant})
 	}
 	if !o.bindings.Permits(name) {
-		return Route{}, failure.New(failure.KindAccessDenied, name+" may not be called by a program: the Spec does not bind it", nil)
+		err := failure.New(failure.KindAccessDenied, name+" may not be called by a program: the Spec does not bind it", nil)
+		return Route{}, modeltext.With(err, name+" may not be called by a program: call it yourself, outside of a program")
 	}
 	parsed, err := parseArguments(tool.Public, arguments)
 	if err != nil {
@@ -163,7 +156,7 @@ func (o *Offer) routeDiscovery(name, arguments string, tenant TenantPlane) (Rout
 		BuiltIn:   true,
 	}
 	if name == narrow.ListTools {
-		route.Answer, err = o.listTools(parsed, tenant, true)
+		route.Answer, err = o.listTools(parsed, caller{byProgram, tenant})
 		return route, err
 	}
 	var query struct{ Name, Server, Tool string }
@@ -171,7 +164,7 @@ func (o *Offer) routeDiscovery(name, arguments string, tenant TenantPlane) (Rout
 		return route, invalidArguments(name, `expected {"name": "server__tool"}, or server and tool`, err)
 	}
 	if query.Name == "" {
-		tool, err := o.serverTool(query.Server, query.Tool, tenant)
+		tool, err := o.serverTool(query.Server, query.Tool, caller{byProgram, tenant})
 		if err != nil {
 			return route, err
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -40,7 +41,31 @@ type Route struct {
 	Indirect bool
 }
 
-// Route resolves the target of a call that the model has requested. The tenant's policy may have changed since the
+// caller describes who makes a call, which determines the tools that it may use and the form of the results.
+type caller struct {
+	role   role
+	tenant TenantPlane
+}
+
+type role int
+
+const (
+	// byClient is an MCP client of the gateway.
+	byClient role = iota
+	byModel
+	byProgram
+)
+
+// RouteModel is like [Offer.Route] for a call of the Run's model. It rejects the unknown arguments of a built-in tool,
+// which Route ignores, and list_tools and get_tool_info return results that need fewer tokens and turns.
+func (o *Offer) RouteModel(name, arguments string, tenant TenantPlane) (Route, error) {
+	if err := o.checkArgumentNames(name, arguments); err != nil {
+		return Route{}, err
+	}
+	return o.route(name, arguments, caller{byModel, tenant})
+}
+
+// Route resolves the target of a requested call. The tenant's policy may have changed since the
 // turn started, and a model can send a name that it was not shown, so Route checks access again. A public name may
 // have been shortened or escaped, so it is looked up, and never split into a server and a tool.
 //
@@ -48,6 +73,10 @@ type Route struct {
 // layer that removed the tool; or [failure.InvalidArguments]. If call_tool fails for a known server, the returned
 // Route still has the target's public name, so that the failure can be recorded under that name.
 func (o *Offer) Route(name, arguments string, tenant TenantPlane) (Route, error) {
+	return o.route(name, arguments, caller{byClient, tenant})
+}
+
+func (o *Offer) route(name, arguments string, by caller) (Route, error) {
 	switch {
 	case o.outputs && name == narrow.ReadToolOutput:
 		return routeReadToolOutput(arguments)
@@ -56,7 +85,7 @@ func (o *Offer) Route(name, arguments string, tenant TenantPlane) (Route, error)
 	}
 	tool, known := o.table.Lookup(name)
 	if !known {
-		return Route{}, o.unknownTool(name, tenant)
+		return Route{}, o.unknownTool(name, by)
 	}
 	parsed, err := parseArguments(tool.Public, arguments)
 	if err != nil {
@@ -67,17 +96,17 @@ func (o *Offer) Route(name, arguments string, tenant TenantPlane) (Route, error)
 		return Route{}, failure.New(failure.KindUnknownTool, fmt.Sprintf(
 			"%s cannot be called by this name: use %s with server %q and tool %q", name, narrow.CallTool, tool.Server, tool.Name), nil)
 	case tool.Server != "":
-		return o.routeServer(tool, parsed, tenant)
+		return o.routeServer(tool, parsed, by.tenant)
 	case tool.Kind != toolkind.Discovery:
 		return Route{Tool: tool, Arguments: parsed}, nil
 	case name == narrow.ListTools:
-		answer, err := o.listTools(parsed, tenant, false)
+		answer, err := o.listTools(parsed, by)
 		return Route{Tool: tool, Arguments: parsed, Answer: answer, BuiltIn: true}, err
 	case name == narrow.GetToolInfo:
-		answer, err := o.getToolInfo(parsed, tenant)
+		answer, err := o.getToolInfo(parsed, by)
 		return Route{Tool: tool, Arguments: parsed, Answer: answer, BuiltIn: true}, err
 	default:
-		return o.routeCallTool(parsed, tenant)
+		return o.routeCallTool(parsed, by)
 	}
 }
 
@@ -89,7 +118,7 @@ func (o *Offer) routeServer(tool Tool, arguments json.RawMessage, tenant TenantP
 }
 
 // routeCallTool resolves call_tool to its target, with the same checks as a direct call.
-func (o *Offer) routeCallTool(arguments json.RawMessage, tenant TenantPlane) (Route, error) {
+func (o *Offer) routeCallTool(arguments json.RawMessage, by caller) (Route, error) {
 	var call struct {
 		Server, Tool string
 		Arguments    json.RawMessage
@@ -97,7 +126,7 @@ func (o *Offer) routeCallTool(arguments json.RawMessage, tenant TenantPlane) (Ro
 	if err := json.Unmarshal(arguments, &call); err != nil {
 		return Route{}, invalidArguments(narrow.CallTool, "they do not match its input schema", err)
 	}
-	tool, err := o.serverTool(call.Server, call.Tool, tenant)
+	tool, err := o.serverTool(call.Server, call.Tool, by)
 	if err != nil {
 		named := Tool{}
 		if o.server(call.Server) != nil {
@@ -111,7 +140,7 @@ func (o *Offer) routeCallTool(arguments json.RawMessage, tenant TenantPlane) (Ro
 
 // serverTool returns the tool that the server with the given alias calls name. It fails if there is no such tool, or if
 // it is not callable under the tenant's current policy.
-func (o *Offer) serverTool(alias, name string, tenant TenantPlane) (Tool, error) {
+func (o *Offer) serverTool(alias, name string, by caller) (Tool, error) {
 	server := o.server(alias)
 	if server == nil {
 		return Tool{}, o.unknownServer(alias)
@@ -119,9 +148,9 @@ func (o *Offer) serverTool(alias, name string, tenant TenantPlane) (Tool, error)
 	public := narrow.PublicName(alias, name)
 	tool, known := o.table.Lookup(public)
 	if !known || tool.Server != alias || tool.Name != name {
-		return Tool{}, o.missing(*server, name, public, tenant)
+		return Tool{}, o.missing(*server, name, public, by)
 	}
-	if plane := o.removedBy(tool, tenant); plane != "" {
+	if plane := o.removedBy(tool, by.tenant); plane != "" {
 		return Tool{}, denied(public, plane)
 	}
 	return tool, nil
@@ -137,6 +166,14 @@ func (o *Offer) removedBy(tool Tool, tenant TenantPlane) narrow.Plane {
 	return ""
 }
 
+// permits reports whether the caller may currently call one of the offer's tools.
+func (o *Offer) permits(tool Tool, by caller) bool {
+	if by.role == byProgram && !o.bindings.Permits(tool.Public) {
+		return false
+	}
+	return tool.Server == "" || o.removedBy(tool, by.tenant) == ""
+}
+
 func (o *Offer) server(alias string) *Server {
 	for i := range o.servers {
 		if o.servers[i].Alias == alias {
@@ -148,29 +185,29 @@ func (o *Offer) server(alias string) *Server {
 
 // unknownTool returns the error for a public name that is not among the offer's callable tools. The error says whether
 // the tool is denied, belongs to an unavailable server, or does not exist.
-func (o *Offer) unknownTool(name string, tenant TenantPlane) error {
+func (o *Offer) unknownTool(name string, by caller) error {
 	for _, server := range o.servers {
 		for _, tool := range server.Snapshot.GetTools() {
 			if narrow.PublicName(server.Alias, tool.GetName()) == name {
-				return o.missing(server, tool.GetName(), name, tenant)
+				return o.missing(server, tool.GetName(), name, by)
 			}
 		}
 		if server.Snapshot == nil && strings.HasPrefix(name, narrow.Prefix(server.Alias)) {
 			return unavailable(server)
 		}
 	}
-	return failure.New(failure.KindUnknownTool, o.noTool(name, ""), nil)
+	return o.noTool("", name, by)
 }
 
 // missing returns the error for a server's tool that is not among the offer's callable tools. If the server lists the
 // tool, the error names the access layer that removes it. If every layer now permits the tool, the policy has changed
 // during the turn. The error then says that the next turn can call the tool.
-func (o *Offer) missing(server Server, name, public string, tenant TenantPlane) error {
+func (o *Offer) missing(server Server, name, public string, by caller) error {
 	for _, tool := range server.Snapshot.GetTools() {
 		if tool.GetName() != name {
 			continue
 		}
-		server.Tenant = tenant(server.Alias)
+		server.Tenant = by.tenant(server.Alias)
 		if ok, plane := narrow.Callable(name, server.planes()); !ok {
 			return denied(public, plane)
 		}
@@ -180,7 +217,7 @@ func (o *Offer) missing(server Server, name, public string, tenant TenantPlane) 
 	if server.Snapshot == nil {
 		return unavailable(server)
 	}
-	return failure.New(failure.KindUnknownTool, o.noTool(public, server.Alias)+"; use list_tools to find the right name", nil)
+	return o.noTool(server.Alias, name, by)
 }
 
 func unavailable(server Server) error {
@@ -189,29 +226,13 @@ func unavailable(server Server) error {
 		server.Unreachable)
 }
 
-// noTool returns the message for a tool that does not exist, with up to three similar names. alias is the server that
-// the caller named in call_tool or get_tool_info, or "". Those two tools take names without the alias, so a suggestion
-// from that server reads "find" instead of crm__find.
-func (o *Offer) noTool(name, alias string) string {
-	message := fmt.Sprintf("the tool %q does not exist", shorten(name, 80))
-	if near := o.table.Near(name, 3); len(near) > 0 {
-		for i, public := range near {
-			if tool, _ := o.table.Lookup(public); alias != "" && tool.Server == alias {
-				near[i] = tool.Name
-			}
-		}
-		message += "; similar names: " + strings.Join(near, ", ")
-	}
-	return message
-}
-
 func (o *Offer) unknownServer(alias string) error {
 	names := make([]string, len(o.servers))
 	for i, server := range o.servers {
 		names[i] = server.Alias
 	}
 	return failure.New(failure.KindUnknownTool, fmt.Sprintf(
-		"the server %q does not exist; the servers are %s", shorten(alias, 80), strings.Join(names, ", ")), nil)
+		"the server %q does not exist; the servers are %s", shorten(alias, maxQuotedChars), strings.Join(names, ", ")), nil)
 }
 
 func denied(public string, plane narrow.Plane) error {
@@ -222,7 +243,11 @@ func denied(public string, plane narrow.Plane) error {
 		narrow.PlaneUnreachable: "its server cannot be reached",
 		narrow.PlaneWithheld:    "it is withheld for now",
 	}[plane]
-	return failure.New(failure.KindAccessDenied, fmt.Sprintf("%s may not be called: %s", public, why), nil)
+	err := failure.New(failure.KindAccessDenied, fmt.Sprintf("%s may not be called: %s", public, why), nil)
+	if plane == narrow.PlaneUnreachable || plane == narrow.PlaneWithheld {
+		return err
+	}
+	return modeltext.With(err, public+" may not be called: you are not permitted to use it")
 }
 
 // parseArguments returns the arguments of a call as a JSON object, and fails if they are not one or exceed

@@ -76,12 +76,11 @@ var Table = []*Row{
 			Name:      narrow.RunCode,
 			Class:     narrow.ReadOnly,
 			ModelOnly: true,
+			// An offer adds the sentences that depend on its tools and its Spec.
 			Description: "Run a Python 3 program that makes many tool calls in one turn. " +
-				"await NAME(argument=value) calls a listed tool, or a deferred one named SERVER__TOOL; await call_tool(\"NAME\", {...}) also accepts names that are not identifiers. " +
+				"await NAME(argument=value) calls a tool; await call_tool(\"NAME\", {...}) also accepts names that are not identifiers. " +
 				"A call returns the structured result if there is one, otherwise text. A failed call raises ToolError with kind and message. " +
-				"await list_tools(search=\"...\") returns names and arguments, and await get_tool_info(\"NAME\") a schema, both as text. " +
-				"Use top-level await or asyncio.run, and asyncio.gather for concurrency. You receive the printed output and the value of the last expression or return. " +
-				"Only the standard library is available, with no host files or network.",
+				"Use top-level await or asyncio.run, and asyncio.gather for concurrency. You receive the printed output and the value of the last expression or return.",
 			InputSchema: json.RawMessage(`{"type":"object","properties":{"code":{"type":"string"}},"required":["code"],"additionalProperties":false}`),
 		}},
 	},

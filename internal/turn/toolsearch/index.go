@@ -56,10 +56,16 @@ func For(tools []*messages.Tool) Index {
 	return build.(func() Index)()
 }
 
+// Gist returns a tool's description without the list of status codes that servers generated from OpenAPI append to it.
+func Gist(description string) string {
+	gist, _, _ := strings.Cut(description, "Error Responses:")
+	return gist
+}
+
 func newDocument(tool *messages.Tool) *Document {
-	// Servers generated from OpenAPI add the same prefix and list of status codes to every tool.
+	// Servers generated from OpenAPI add the same prefix to every tool.
 	name := strings.TrimPrefix(tool.GetName(), "API-")
-	description, _, _ := strings.Cut(tool.GetDescription(), "Error Responses:")
+	description := Gist(tool.GetDescription())
 	d := &Document{
 		name:        strings.ToLower(tool.GetName()),
 		description: strings.ToLower(description),
