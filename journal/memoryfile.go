@@ -89,7 +89,7 @@ const MemoryOff = "off"
 
 // MemoryShown is the start of MEMORY.md, as a Run's first turn shows it to the model.
 type MemoryShown struct {
-	// Name and Version are as in [MemoryFile]. Version is empty if the message announces that the file was deleted.
+	// Name and Version are as in [MemoryFile]. Version is empty if the message says that the file was deleted, or has no text yet.
 	Name    string `json:"memory"`
 	Version string `json:"version"`
 	// Text is the whole message.

@@ -122,7 +122,7 @@ function details(record) {
   switch (record.type) {
     case "turn_started":
       return facts(`turn ${record.turn}`, `${plural(record.tools.length, "tool")} offered`,
-        record.memory && (record.memory.version ? "MEMORY.md shown" : "MEMORY.md deleted"),
+        record.memory && (record.memory.version ? "MEMORY.md shown" : "no MEMORY.md"),
         h("a", { href: turnLink(record.run_id, record.turn) }, "View the request"));
     case "model_call_finished":
       return [

@@ -118,7 +118,7 @@ func (r *replay) relabel(entry journal.Entry) journal.Entry {
 		return entry
 	case journal.TurnStarted:
 		r.offered = entry.Tools
-		if entry.Memory != nil {
+		if entry.Memory != nil && !memories.IsEmptyNotice(entry.Memory.Text) {
 			entry.Memory = &journal.MemoryShown{Labels: journal.AddLabels(r.relabelFiles(entry.Memory.Labels), r.rules.ReadLabels(filename.Memory+memories.Index)...)}
 			return entry
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -51,7 +52,7 @@ func (s *Transcript) joined(entry journal.HistoryJoined) []string {
 
 // memory reports that the model was shown MEMORY.md, and the labels that came with it.
 func (s *Transcript) memory(shown *journal.MemoryShown) []string {
-	if shown == nil {
+	if shown == nil || memories.IsEmptyNotice(shown.Text) {
 		return nil
 	}
 	text := "MEMORY.md of " + shown.Name

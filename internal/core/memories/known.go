@@ -60,13 +60,14 @@ func (w Writer) Do(ctx context.Context, tree filetree.Tree, request filetree.Req
 const maxChunks = 64
 
 // continuation matches the line with which read_file ends a part of a file.
-var continuation = regexp.MustCompile(`\n\[bytes \d+ to \d+ of \d+; continue with offset \d+\]$`)
+var continuation = regexp.MustCompile(`\n\[bytes \d+ to \d+ of \d+; (search with grep, or )?continue with offset \d+\]$`)
 
 // chunksOf returns the texts that the writer has seen in a file, with its own later edits applied.
 func (w Writer) chunksOf(path string) (chunks []string) {
 	var requested []model.ToolCall
 	for _, message := range w.Messages {
 		switch {
+		case IsEmptyNotice(message.Text) && message.Role == model.RoleUser:
 		case message.Role == model.RoleAssistant:
 			requested = message.ToolCalls
 		case message.Role == model.RoleUser && path == indexPath && strings.HasPrefix(message.Text, ShownPrefix):

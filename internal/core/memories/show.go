@@ -1,6 +1,7 @@
 package memories
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -29,7 +30,19 @@ const (
 	// These messages have the form of any other version, so every reader of a conversation treats them as one.
 	deletedText = ShownPrefix + shownSuffix + "\n[This file has been deleted. Do not rely on what it contained earlier.]"
 	emptiedText = ShownPrefix + shownSuffix + "\n[This file is now empty. Do not rely on what it contained earlier.]"
+	// A conversation that has not seen the index is told that it has no text, so that the model does not look for it.
+	emptyMemoryText = ShownPrefix + shownSuffix + "\n[Memory is empty.]"
+	emptyIndexText  = ShownPrefix + shownSuffix + "\n[This file is empty, but " + filename.Memory + " has other files.]"
+
+	// replacesNote ends the message if the conversation has another version.
+	replacesNote = "\n[This file has changed. This version replaces the one earlier in this conversation.]"
 )
+
+// IsEmptyNotice reports whether a message of [Memory.Show] only says that nothing has been saved in the index. No file was
+// read for it, so it brings no labels.
+func IsEmptyNotice(message string) bool {
+	return message == emptyMemoryText || message == emptyIndexText
+}
 
 // Seen is what a conversation already knows of the index.
 type Seen struct {
@@ -40,9 +53,8 @@ type Seen struct {
 	Labels     []journal.Label
 }
 
-// Show reads the index with one query, and returns the message for a Run's first turn. It returns nil if the
-// conversation has both its text and its labels. A missing or empty index is news only to a conversation that has seen
-// text in it.
+// Show reads the index, and returns the message for a Run's first turn. It returns nil if the conversation has both its
+// text and its labels, or already knows that it is missing or empty.
 func (m Memory) Show(ctx context.Context, seen Seen) (*journal.MemoryShown, error) {
 	file, err := m.Store.MemoryFile(ctx, m.key(Index))
 	if err != nil {
@@ -51,7 +63,7 @@ func (m Memory) Show(ctx context.Context, seen Seen) (*journal.MemoryShown, erro
 	hasText := file != nil && file.Size > 0
 	switch {
 	case !hasText && !seen.hasText():
-		return nil, nil
+		return m.showEmpty(ctx, seen)
 	case file == nil:
 		return &journal.MemoryShown{Name: m.Name, Text: deletedText}, nil
 	case !hasText:
@@ -63,10 +75,31 @@ func (m Memory) Show(ctx context.Context, seen Seen) (*journal.MemoryShown, erro
 		Text:    shownText(string(file.Content)),
 		Labels:  entryOf(*file).Brings(),
 	}
-	if seen.hasLabels(file.Labels) && seen.LatestText() == shown.Text {
+	latest := seen.LatestText()
+	if latest == shown.Text && seen.hasLabels(file.Labels) {
 		return nil, nil
 	}
+	// A summary may repeat a version whose own message is no longer sent.
+	if earlier := cmp.Or(latest, Seen{Messages: seen.Summarized}.LatestText()); earlier != "" && earlier != shown.Text {
+		shown.Text += replacesNote
+	}
 	return shown, nil
+}
+
+// showEmpty returns the message for a conversation that has seen no text in an index which has none.
+func (m Memory) showEmpty(ctx context.Context, seen Seen) (*journal.MemoryShown, error) {
+	if seen.LatestText() != "" || (Seen{Messages: seen.Summarized}).LatestText() != "" {
+		return nil, nil
+	}
+	// One of the files may be the empty index itself.
+	files, err := m.Store.MemoryFiles(ctx, journal.MemoryQuery{Scope: m.Scope, Name: m.Name, Limit: 2})
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(files, func(file journal.MemoryFile) bool { return file.Path != Index }) {
+		return &journal.MemoryShown{Name: m.Name, Text: emptyIndexText}, nil
+	}
+	return &journal.MemoryShown{Name: m.Name, Text: emptyMemoryText}, nil
 }
 
 func shownText(content string) string {
@@ -106,7 +139,7 @@ func (s Seen) hasLabels(labels []journal.Label) bool {
 func (s Seen) LatestText() string {
 	for _, message := range slices.Backward(s.Messages) {
 		if message.Role == model.RoleUser && strings.HasPrefix(message.Text, ShownPrefix) {
-			return message.Text
+			return strings.TrimSuffix(message.Text, replacesNote)
 		}
 		for _, call := range slices.Backward(message.ToolCalls) {
 			var arguments struct{ Path, Content string }

@@ -12,7 +12,12 @@ import (
 // indexStore returns its file for every key.
 type indexStore struct {
 	journal.MemoryStore
-	file *journal.MemoryFile
+	file   *journal.MemoryFile
+	listed []journal.MemoryFile
+}
+
+func (s indexStore) MemoryFiles(context.Context, journal.MemoryQuery) ([]journal.MemoryFile, error) {
+	return s.listed, nil
 }
 
 func (s indexStore) MemoryFile(context.Context, journal.MemoryKey) (*journal.MemoryFile, error) {
@@ -51,8 +56,38 @@ func TestShow_AnnouncesDeletionToAConversationThatHasSeenText(t *testing.T) {
 	} {
 		for want, file := range map[string]*journal.MemoryFile{deletedText: nil, emptiedText: {Version: "v"}} {
 			got, err := Memory{Store: indexStore{file: file}}.Show(t.Context(), test.seen)
+			if got != nil && IsEmptyNotice(got.Text) {
+				got = nil
+			}
 			if err != nil || (got != nil) != test.announced || (got != nil && got.Text != want) {
 				t.Errorf("%s, with the file %+v: got %+v, %v", name, file, got, err)
+			}
+		}
+	}
+}
+
+func TestShow_SaysOnceThatMemoryIsEmptyOrHasChanged(t *testing.T) {
+	tea := indexStore{file: &journal.MemoryFile{Version: "1", Size: 3, Content: []byte("tea")}}
+	milk := indexStore{file: &journal.MemoryFile{Version: "2", Size: 4, Content: []byte("milk")}}
+	type step struct {
+		store indexStore
+		want  string
+	}
+	for _, conversation := range [][]step{
+		{{indexStore{}, emptyMemoryText}, {indexStore{}, ""}, {tea, shownText("tea") + replacesNote}, {tea, ""}},
+		{{indexStore{listed: []journal.MemoryFile{{MemoryKey: journal.MemoryKey{Path: "orders.md"}}}}, emptyIndexText}},
+		{{tea, shownText("tea")}, {milk, shownText("milk") + replacesNote}, {milk, ""}, {indexStore{}, deletedText}, {indexStore{}, ""}},
+	} {
+		var seen Seen
+		for i, step := range conversation {
+			shown, err := Memory{Store: step.store}.Show(t.Context(), seen)
+			got := ""
+			if shown != nil {
+				got = shown.Text
+				seen.Messages = append(seen.Messages, model.Message{Role: model.RoleUser, Text: got})
+			}
+			if err != nil || got != step.want {
+				t.Errorf("Run %d is shown %q (%v), want %q", i+1, got, err, step.want)
 			}
 		}
 	}

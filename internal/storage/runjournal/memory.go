@@ -68,7 +68,7 @@ func (a *MemoryAppender) show(ctx context.Context) (*journal.MemoryShown, error)
 		return nil, nil
 	}
 	shown, err := a.Memory.Show(ctx, a.Seen)
-	if shown != nil {
+	if shown != nil && !memories.IsEmptyNotice(shown.Text) {
 		shown.Labels = journal.AddLabels(shown.Labels, a.Reader.Labels(path)...)
 	}
 	return shown, err

@@ -29,11 +29,11 @@ func TestMemory_DeletionIsAnnouncedOnce(t *testing.T) {
 	if got := followUp("third"); strings.Count(got, notice) != 1 {
 		t.Errorf("in the next Run, the model read %q", got)
 	}
-	if got := n.textOf(agent, "new"); got != "new" {
+	if got := n.textOf(agent, "new"); !strings.HasSuffix(got, "[Memory is empty.]\nnew") || strings.Contains(got, notice) {
 		t.Errorf("in a new conversation, the model read %q", got)
 	}
 	n.remember("support", "MEMORY.md", "Likes tea.")
-	if got := followUp("fourth"); !strings.HasSuffix(got, "Likes tea.\n</memory>\nfourth") {
+	if got := followUp("fourth"); !strings.HasSuffix(got, "Likes tea.\n</memory>\n[This file has changed. This version replaces the one earlier in this conversation.]\nfourth") {
 		t.Errorf("after the file was restored, the model read %q", got)
 	}
 }
