@@ -123,7 +123,7 @@ func excerptOf(text, callID string) (string, *model.FullText) {
 		return text, nil
 	}
 	text = excerpt.Valid(text)
-	shown, full := excerpt.Of(text, callID, excerpt.Limits{})
+	shown, full := excerpt.Of(text, excerpt.Mark{Handle: callID, Stored: true}, excerpt.Limits{})
 	if full != nil {
 		full.Digest = resultDigest(text)
 	}

@@ -151,7 +151,7 @@ func (o *Offer) serverDocuments(tenant string) []journal.Document {
 
 // otherTools returns the shown tools that belong to no server.
 func (o *Offer) otherTools() tooldefs.Set {
-	set := tooldefs.Set{Description: o.Lines, AsWritten: true}
+	set := tooldefs.Set{Description: o.Lines, AsWritten: true, Wording: tooldefs.Wording}
 	for i, tool := range o.Shown {
 		if recorded := o.Recorded[i]; recorded.Server == "" {
 			set.Tools = append(set.Tools, tooldefs.Tool{

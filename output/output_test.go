@@ -23,13 +23,13 @@ func TestShow_KeepsHeadAndTail(t *testing.T) {
 		fmt.Fprintf(&text, "line %04d\n", i)
 	}
 	shown, cut := output.Show(text.String(), "call_1", output.Limits{})
-	const between = "line 0818\n[37720 of 50000 bytes in 3772 lines are left out here; read_tool_output with handle \"call_1\" reads them, from offset 8190 on]\nline 4591\n"
+	const between = "line 0818\n[37720 of 50000 bytes in 3772 lines are left out here; read_tool_output with handle \"call_1\" reads them, from offset 8190 on, or searches with grep]\nline 4591\n"
 	if !cut || !strings.HasPrefix(shown, "line 0000\n") || !strings.HasSuffix(shown, "line 4999\n") || !strings.Contains(shown, between) {
 		t.Errorf("cut is %v, and around the cut is %q", cut, shown[8100:8400])
 	}
 	oneLine := strings.Repeat("ä", 40_000)
 	shown, cut = output.Show(oneLine, "call_1", output.Limits{Above: 100, Head: 11, Tail: 5})
-	if want := "äääää\n[79986 of 80000 bytes in 1 line are left out here; read_tool_output with handle \"call_1\" reads them, from offset 10 on]\nää"; !cut || shown != want {
+	if want := "äääää\n[79986 of 80000 bytes in 1 line are left out here; read_tool_output with handle \"call_1\" reads them, from offset 10 on, or searches with grep]\nää"; !cut || shown != want {
 		t.Errorf("cut is %v, and %q is shown", cut, shown)
 	}
 }
@@ -73,7 +73,7 @@ func TestShow_ExcerptIsBoundedAndVerbatim(t *testing.T) {
 			}
 			return
 		}
-		marker := regexp.MustCompile(`\n?\[(\d+) of (\d+) bytes in \d+ lines? are left out here; .*, from offset (\d+) on\]\n`)
+		marker := regexp.MustCompile(`\n?\[(\d+) of (\d+) bytes in \d+ lines? are left out here; .*, from offset (\d+) on, or searches with grep\]\n`)
 		for _, place := range marker.FindAllStringSubmatchIndex(shown, -1) {
 			number := func(group int) int { n, _ := strconv.Atoi(shown[place[2*group]:place[2*group+1]]); return n }
 			left, size, offset := number(1), number(2), number(3)
@@ -161,6 +161,43 @@ func TestRead_GrepPagingFindsEachLineOnce(t *testing.T) {
 	})
 }
 
+// Each match in a long line must appear whole and be counted once, wherever it lies and however the search is paged.
+func TestRead_GrepFindsEveryMatchInLongLine(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		gaps := rapid.SliceOfN(rapid.IntRange(0, 700), 1, 60).Draw(t, "gaps")
+		var line strings.Builder
+		for i, gap := range gaps {
+			fmt.Fprintf(&line, `%s"id":%d,`, strings.Repeat("ä", gap), i)
+		}
+		line.WriteString(strings.Repeat("x", 600))
+		request := output.Request{Handle: "h", Grep: `"id":\d+,`}
+		request.Limit = rapid.IntRange(0, 5000).Draw(t, "limit")
+		request.Context = rapid.IntRange(0, 3).Draw(t, "context")
+		var shown string
+		counted := 0
+		for request.Offset >= 0 {
+			answer, err := output.Read("first\n"+line.String()+"\nlast", request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text, next := splitResponse(t, answer)
+			if next >= 0 && next <= request.Offset {
+				t.Fatalf("no progress at %d", next)
+			}
+			var count int
+			_, _ = fmt.Sscanf(answer, "[Found %d", &count) // "no match" leaves 0
+			counted += count
+			shown += text
+			request.Offset = next
+		}
+		for i := range gaps {
+			if n := strings.Count(shown, fmt.Sprintf(`"id":%d,`, i)); n != 1 || counted != len(gaps) {
+				t.Fatalf("match %d is shown %d times, and %d of %d are counted", i, n, counted, len(gaps))
+			}
+		}
+	})
+}
+
 func TestRead_Grep(t *testing.T) {
 	var rows strings.Builder
 	for i := range 1000 {
@@ -174,18 +211,24 @@ func TestRead_Grep(t *testing.T) {
 		hides    string
 	}{
 		"numbers and offsets": {"alpha\nbeta\r\ngamma\n", output.Request{Grep: "^[bg].*a$"}, []string{
-			"[2 lines, each with its number and @offset, match between offset 0 and 18 of 18; this is the end]\n2 @6: beta\n3 @12: gamma\n",
+			"[Found 2 matches; this is the end]\n2 @6: beta\n3 @12: gamma\n",
 		}, "alpha"},
-		"from an offset on":     {"alpha\nbeta\ngamma\n", output.Request{Grep: "a", Offset: 6}, []string{"2 @6: beta\n3 @11: gamma\n"}, "alpha"},
-		"from within a line":    {"alpha\nbeta\n", output.Request{Grep: "a", Offset: 7}, []string{"2 @7: eta\n"}, "beta"},
-		"nothing":               {"alpha\n", output.Request{Grep: "b"}, []string{"[no line matches between offset 0 and 6 of 6; this is the end]\n"}, "alpha"},
-		"at the end":            {"alpha", output.Request{Grep: "a", Offset: 5}, []string{"[no line matches between offset 5 and 5 of 5; this is the end]\n"}, "alpha"},
-		"an empty result":       {"", output.Request{Grep: "^$"}, []string{"this is the end"}, "@"},
-		"a hundred lines":       {rows.String(), output.Request{Grep: "row"}, []string{"[100 lines", "100 @683: row 99\n", "continue with offset 690]"}, "row 100"},
-		"byte limit":            {rows.String(), output.Request{Grep: "row", Limit: 30}, []string{"[2 lines", "2 @6: row 1\n", "continue with offset 12]"}, "row 2"},
-		"one at least":          {rows.String(), output.Request{Grep: "row", Limit: 1}, []string{"[1 line,", "continue with offset 6]"}, "row 1"},
-		"parts of a long line":  {long, output.Request{Grep: "needle"}, []string{"[2 lines", "1 @872: …xxx", "1 @2878: …ä", "xneedleä", "äneedle\n"}, "@0"},
-		"case-insensitive flag": {"ALPHA\n", output.Request{Grep: "(?i)alpha"}, []string{"1 @0: ALPHA"}, "no line"},
+		"from an offset on":    {"alpha\nbeta\ngamma\n", output.Request{Grep: "a", Offset: 6}, []string{"2 @6: beta\n3 @11: gamma\n"}, "alpha"},
+		"from within a line":   {"alpha\nbeta\n", output.Request{Grep: "a", Offset: 7}, []string{"2 @7: eta\n"}, "beta"},
+		"nothing":              {"alpha\n", output.Request{Grep: "b"}, []string{"[Found no match; this is the end]\n"}, "alpha"},
+		"at the end":           {"alpha", output.Request{Grep: "a", Offset: 5}, []string{"[Found no match from offset 5 on; this is the end]\n"}, "alpha"},
+		"an empty result":      {"", output.Request{Grep: "^$"}, []string{"this is the end"}, "@"},
+		"a hundred lines":      {rows.String(), output.Request{Grep: "row"}, []string{"[Found 100 matches so far", "100 @683: row 99\n", "continue with offset 690]"}, "row 100"},
+		"byte limit":           {rows.String(), output.Request{Grep: "row", Limit: 30}, []string{"[Found 2 matches", "2 @6: row 1\n", "continue with offset 12]"}, "row 2"},
+		"one at least":         {rows.String(), output.Request{Grep: "row", Limit: 1}, []string{"[Found 1 match so far", "continue with offset 6]"}, "row 1"},
+		"parts of a long line": {long, output.Request{Grep: "needle"}, []string{"[Found 2 matches", "1 @872: …xxx", "1 @2878: …ä", "xneedleä", "äneedle\n"}, "@0"},
+		"context": {rows.String(), output.Request{Grep: "^row [35]$", Context: 2}, []string{
+			"]\n2 @6- row 1\n3 @12- row 2\n4 @18: row 3\n5 @24- row 4\n6 @30: row 5\n7 @36- row 6\n8 @42- row 7\n",
+		}, "row 8"},
+		"context that is left":  {rows.String(), output.Request{Grep: "^row [16]$", Context: 1, Limit: 50}, []string{"continue with offset 30]"}, "row 5"},
+		"padded pattern":        {long, output.Request{Grep: ".*needle.*"}, []string{"[Found 2 matches", "xneedleä", "äneedle\n"}, "@0"},
+		"anchor in long line":   {long, output.Request{Grep: "^x"}, []string{"[Found 1 match;"}, "needle"},
+		"case-insensitive flag": {"ALPHA\n", output.Request{Grep: "(?i)alpha"}, []string{"1 @0: ALPHA"}, "no match"},
 	} {
 		test.request.Handle = "h"
 		answer, err := output.Read(test.whole, test.request)

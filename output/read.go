@@ -20,7 +20,7 @@ func Read(whole string, request Request) (string, error) {
 	}
 	start := excerpt.RuneStart(whole, request.Offset)
 	if pattern != nil {
-		return search(whole, start, request.limit(), pattern), nil
+		return excerpt.Search(whole, excerpt.Query{Pattern: pattern, Start: start, Limit: request.limit(), Context: request.Context}), nil
 	}
 	return readRange(whole, start, request.limit()), nil
 }
@@ -33,13 +33,5 @@ func readRange(whole string, start, limit int) string {
 		_, size := utf8.DecodeRuneInString(whole[start:])
 		end = start + size
 	}
-	return fmt.Sprintf("[bytes %d to %d of %d; %s]\n%s", start, end, len(whole), continuation(whole, end), whole[start:end])
-}
-
-// continuation tells the model how to read the next part.
-func continuation(whole string, next int) string {
-	if next == len(whole) {
-		return "this is the end"
-	}
-	return fmt.Sprintf("continue with offset %d", next)
+	return fmt.Sprintf("[bytes %d to %d of %d; %s]\n%s", start, end, len(whole), excerpt.Continuation(whole, end), whole[start:end])
 }

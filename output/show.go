@@ -16,6 +16,6 @@ type Limits struct {
 // becomes its head, a line with the omitted size and the handle for read_tool_output, and its
 // tail. It stays whole if that would be no shorter.
 func Show(text, handle string, limits Limits) (shown string, cut bool) {
-	shown, full := excerpt.Of(text, handle, excerpt.Limits(limits))
+	shown, full := excerpt.Of(text, excerpt.Mark{Handle: handle}, excerpt.Limits(limits))
 	return shown, full != nil
 }

@@ -48,3 +48,25 @@ func TestRequest_ShowsToolsAsEachReleaseSentThem(t *testing.T) {
 		})
 	}
 }
+
+// Truncation marks are not recorded, and their wording has changed.
+func TestRequest_ShowsTruncationMarkAsTheLastReleaseSentIt(t *testing.T) {
+	current := testenv.RuntimeBinary(t)
+	released := lastRelease.binary(t)
+	eachDatabase(t, func(t *testing.T, db *database) {
+		peers := startPeers(t, "127.0.0.1:0", "token")
+		old := serve(t, released, db, peers)
+		old.authorize()
+		id := old.start("large")
+		old.await(id, "completed")
+		old.kill()
+		messages := peers.model.Requests()[1].Messages
+		sent := messages[len(messages)-1].Content
+
+		execute(t, old.directory, current, "migrate")
+		request := execute(t, old.directory, current, "runs", "request", id, "--turn", "2", "--json")
+		if shown := gjson.Get(request, "messages.@reverse.0.text").Str; shown != sent || !strings.Contains(sent, "left out here") {
+			t.Errorf("the release sent %d bytes, but %d are shown", len(sent), len(shown))
+		}
+	})
+}

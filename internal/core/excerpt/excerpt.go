@@ -1,14 +1,13 @@
-// Package excerpt cuts a large tool result to its start and end, with a notice of what is omitted.
+// Package excerpt selects the parts of a large text that a model gets: the start and the end with a mark that stands for
+// the rest, or the lines that match a pattern.
 package excerpt
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/narrow"
 )
 
 // MaxWhole is the size of the largest result that is shown whole by default.
@@ -19,7 +18,7 @@ type Limits struct{ Above, Head, Tail int }
 
 // Of returns an excerpt of text, and a description of the full text whose Digest is not set. If text is short
 // enough, it returns text and nil.
-func Of(text, handle string, limits Limits) (string, *model.FullText) {
+func Of(text string, mark Mark, limits Limits) (string, *model.FullText) {
 	above := cmp.Or(limits.Above, MaxWhole)
 	headLimit := cmp.Or(limits.Head, 8<<10)
 	tailLimit := cmp.Or(limits.Tail, 4<<10)
@@ -34,7 +33,7 @@ func Of(text, handle string, limits Limits) (string, *model.FullText) {
 	if !strings.HasSuffix(omitted, "\n") {
 		full.Lines++
 	}
-	if shown := join(head, tail, handle, *full); len(shown) < len(text) {
+	if shown := mark.join(head, tail, *full); len(shown) < len(text) {
 		return shown, full
 	}
 	return text, nil
@@ -42,8 +41,8 @@ func Of(text, handle string, limits Limits) (string, *model.FullText) {
 
 // Shorten cuts an excerpt further. The omission notice still describes the original text, but its count of
 // omitted lines may be one too high.
-func Shorten(shown string, full model.FullText, handle string, limits Limits) string {
-	if full.Head < 0 || full.Tail < 0 || full.Head+full.Tail > len(shown) {
+func Shorten(shown string, full model.FullText, mark Mark, limits Limits) string {
+	if !describes(full, shown) {
 		return shown
 	}
 	head := shown[:full.Head]
@@ -54,20 +53,7 @@ func Shorten(shown string, full model.FullText, handle string, limits Limits) st
 		start = tailStart(tail, limits.Tail)
 	}
 	full.Lines += strings.Count(head[end:], "\n") + strings.Count(tail[:start], "\n")
-	return join(head[:end], tail[start:], handle, full)
-}
-
-func join(head, tail, handle string, full model.FullText) string {
-	lines := fmt.Sprintf("%d lines", full.Lines)
-	separator := ""
-	if full.Lines == 1 {
-		lines = "1 line"
-	}
-	if head != "" && !strings.HasSuffix(head, "\n") {
-		separator = "\n"
-	}
-	return fmt.Sprintf("%s%s[%d of %d bytes in %s are left out here; %s with handle %q reads them, from offset %d on]\n%s",
-		head, separator, full.Bytes-len(head)-len(tail), full.Bytes, lines, narrow.ReadToolOutput, handle, len(head), tail)
+	return mark.join(head[:end], tail[start:], full)
 }
 
 // lineSlack limits how much a chunk may be shortened so that it ends at a line break: by at most 1/lineSlack

@@ -22,6 +22,13 @@ import (
 // maxShown limits the text of a result. It leaves space for a final line, so that the result is never truncated again.
 const maxShown = excerpt.MaxWhole - 1<<10
 
+// maxProgramText replaces maxShown if a program reads an Office file. The program could read any other file with open(),
+// but has no other way to get this text.
+const maxProgramText = 4 << 20
+
+// defaultMatchBytes limits the result of a search that specifies no limit.
+const defaultMatchBytes = 16 << 10
+
 // IsText reports whether data can be shown and edited as text.
 func IsText(data []byte) bool { return utf8.Valid(data) && bytes.IndexByte(data, 0) < 0 }
 
@@ -72,6 +79,7 @@ func isOffice(file journal.File, data []byte) bool {
 func (t Tree) read(ctx context.Context, request Request, file journal.File, data []byte) (Result, error) {
 	decoded, isText := decode(file, data)
 	note := content.GuessNote(decoded)
+	most := maxShown
 	if !isText && isOffice(file, data) {
 		office, err := content.OfficeText(ctx, memory.Scope{Tenant: t.Tenant, Principal: t.Principal}, data)
 		if ctx.Err() != nil {
@@ -83,6 +91,9 @@ func (t Tree) read(ctx context.Context, request Request, file journal.File, data
 		decoded = charset.Text{UTF8: office.Text}
 		note = office.IncompleteNote()
 		isText = err == nil
+		if request.ByProgram {
+			most = maxProgramText
+		}
 	}
 	if !isText {
 		placeholder := fmt.Sprintf("[%s, %s, %d bytes]", file.Path, file.MediaType, len(data))
@@ -96,18 +107,40 @@ func (t Tree) read(ctx context.Context, request Request, file journal.File, data
 	if err != nil {
 		return Result{}, err
 	}
-	shownEnd := min(end, start+min(cmp.Or(request.Limit, maxShown), maxShown))
+	limit := min(cmp.Or(request.Limit, most), most)
+	shownEnd := min(end, start+limit)
 	for start > 0 && !utf8.RuneStart(data[start]) {
 		start--
+	}
+	if request.Grep != "" {
+		matches, err := request.search(string(data[:end]), start)
+		if err != nil {
+			return Result{}, err
+		}
+		return Result{Text: matches + note}, nil
 	}
 	for shownEnd < end && !utf8.RuneStart(data[shownEnd]) {
 		shownEnd++
 	}
 	text := string(data[start:shownEnd])
 	if shownEnd < end {
-		text += fmt.Sprintf("\n[bytes %d to %d of %d; continue with offset %d]", start, shownEnd, len(data), shownEnd)
+		advice := ""
+		if limit != request.Limit { // the caller did not ask for so little
+			advice = "search with grep, or "
+		}
+		text += fmt.Sprintf("\n[bytes %d to %d of %d; %scontinue with offset %d]", start, shownEnd, len(data), advice, shownEnd)
 	}
 	return Result{Text: text + note}, nil
+}
+
+// search returns the lines of text that match r.Grep, from the offset start on.
+func (r Request) search(text string, start int) (string, error) {
+	pattern, err := excerpt.Compile(r.Grep)
+	if err != nil {
+		return "", invalid("%v", err)
+	}
+	limit := min(cmp.Or(r.Limit, defaultMatchBytes), maxShown)
+	return excerpt.Search(text, excerpt.Query{Pattern: pattern, Start: start, Limit: limit, Context: r.Context}), nil
 }
 
 // span returns the bytes that a request's lines or offset select. With both, it starts at whichever comes later, so

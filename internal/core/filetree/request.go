@@ -23,11 +23,17 @@ type Request struct {
 	Offset int `json:"offset,omitempty"`
 	Limit  int `json:"limit,omitempty"`
 	// StartLine and EndLine count from 1, and are both included.
-	StartLine int    `json:"start_line,omitempty"`
-	EndLine   int    `json:"end_line,omitempty"`
-	Content   string `json:"content,omitempty"`
-	Old       string `json:"old,omitempty"`
-	New       string `json:"new,omitempty"`
+	StartLine int `json:"start_line,omitempty"`
+	EndLine   int `json:"end_line,omitempty"`
+	// Grep selects the lines that read_file returns, and Context is the number of lines that it adds around each.
+	Grep    string `json:"grep,omitempty"`
+	Context int    `json:"context,omitempty"`
+	// ByProgram means that a program has made the call, so the result does not enter a model's context.
+	ByProgram bool `json:"-"`
+
+	Content string `json:"content,omitempty"`
+	Old     string `json:"old,omitempty"`
+	New     string `json:"new,omitempty"`
 }
 
 // Parse decodes the arguments of a file tool, and rejects a path that is not canonical. It also returns the arguments
@@ -51,7 +57,7 @@ func Parse(tool string, arguments json.RawMessage) (Request, json.RawMessage, er
 	switch {
 	case err != nil:
 		return request, arguments, invalid("the arguments of %s do not match its input schema: %v", tool, err)
-	case min(request.Offset, request.Limit, request.StartLine, request.EndLine) < 0:
+	case min(request.Offset, request.Limit, request.StartLine, request.EndLine, request.Context) < 0:
 		return request, arguments, invalid("the range of %s must not be negative", tool)
 	case tool != toolkind.ListFiles:
 		err = filename.Check(request.Path)
@@ -68,7 +74,7 @@ func Parse(tool string, arguments json.RawMessage) (Request, json.RawMessage, er
 	return request, arguments, nil
 }
 
-var argumentNames = []string{"path", "offset", "limit", "start_line", "end_line", "content", "old", "new"}
+var argumentNames = []string{"path", "offset", "limit", "start_line", "end_line", "grep", "context", "content", "old", "new"}
 
 // checkNames rejects arguments that a rule would read differently than package json does, which takes "Path" for
 // "path".

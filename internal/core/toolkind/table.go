@@ -113,11 +113,13 @@ var Table = []*Row{
 		Noun:     builtIn,
 		Reserved: true,
 		Gate:     ByName,
+		// A turn to which a compaction adds this tool does not record it, so a change needs a new tooldefs.Wording.
 		Tools: []Tool{{
-			Name:        narrow.ReadToolOutput,
-			Class:       narrow.ReadOnly,
-			Description: "Read a truncated tool result: a byte range, or the lines that match a regular expression (RE2). Offset and limit are in bytes.",
-			InputSchema: json.RawMessage(`{"type":"object","properties":{"handle":{"type":"string"},"offset":{"type":"integer","minimum":0},"limit":{"type":"integer","minimum":0},"grep":{"type":"string"}},"required":["handle"],"additionalProperties":false}`),
+			Name:  narrow.ReadToolOutput,
+			Class: narrow.ReadOnly,
+			Description: "Read a truncated tool result: a byte range, or the lines that match a regular expression (RE2). Offset and limit are in bytes; " +
+				"context adds lines around each match.",
+			InputSchema: json.RawMessage(`{"type":"object","properties":{"handle":{"type":"string"},"offset":{"type":"integer","minimum":0},"limit":{"type":"integer","minimum":0},"grep":{"type":"string"},"context":{"type":"integer","minimum":0}},"required":["handle"],"additionalProperties":false}`),
 		}},
 	},
 }

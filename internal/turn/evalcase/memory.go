@@ -90,7 +90,8 @@ func (r *recorder) addMemoryCall(definition *spec.Spec, call *journal.Call) {
 	}
 	request, _, err := filetree.Parse(call.Started.Name, call.Started.Arguments)
 	path, inMemory := strings.CutPrefix(request.Path, filename.Memory)
-	if err != nil || !inMemory || request.Tool == toolkind.ListFiles || !r.firstUse(name, path) {
+	showsText := request.Tool != toolkind.ListFiles && request.Grep == ""
+	if err != nil || !inMemory || !showsText || !r.firstUse(name, path) {
 		return
 	}
 	switch request.Tool {

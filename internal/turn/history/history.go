@@ -6,11 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/output"
 )
 
 // History is a whole conversation, together with the notes and the compaction that determine how it is sent to a model.
@@ -28,6 +26,8 @@ type History struct {
 	// ListsWrites means that a request lists the writes (calls that changed something) that it otherwise omits, so that
 	// the model does not repeat them; see writes.go. It is false for Runs that older releases started.
 	ListsWrites bool
+	// FirstWording selects the truncation marks of 0.6.0 and earlier releases, to rebuild their requests; see marks.go.
+	FirstWording bool
 }
 
 // Render returns the messages for a model. While Compaction is unchanged, a longer
@@ -44,11 +44,16 @@ func (h History) Render() []model.Message {
 		}
 		rendered[0] = h.withSkills(withSummary(rendered[0], h.Compaction.Summary), from)
 	}
+	noticeAt := h.noticeAt()
 	for i := from; i < len(h.Messages); i++ {
 		if list != "" && listAt == i {
 			rendered = append(rendered, model.Message{Role: model.RoleUser, Text: list})
 		}
-		rendered = append(rendered, h.render(i))
+		message := h.render(i)
+		if i == noticeAt {
+			message = withNote(message, shortenedNotice)
+		}
+		rendered = append(rendered, message)
 	}
 	for i := range rendered {
 		rendered[i].Writes = nil
@@ -69,7 +74,7 @@ func (h History) View() []model.Message {
 			return h.Render()
 		}
 		if message.Role == model.RoleTool && message.Skill == nil {
-			if text, cut := output.Show(message.Text, message.CallID, output.Limits{}); cut || text != message.Text || message.Full != nil {
+			if text, cut := h.excerptOf(i); cut || text != message.Text {
 				return h.Render()
 			}
 		}
@@ -124,8 +129,8 @@ func (h History) render(i int) model.Message {
 	if _, limited := h.limit(i); limited || message.Role != model.RoleTool || message.Skill != nil {
 		return h.shortened(i)
 	}
-	text, cut := output.Show(message.Text, message.CallID, output.Limits{})
-	if (cut || message.Full != nil) && len(message.Parts) > 0 {
+	text, cut := h.excerptOf(i)
+	if cut && len(message.Parts) > 0 {
 		binaries := slices.DeleteFunc(slices.Clone(message.Parts), func(part model.Part) bool { return part.Type == model.PartText })
 		message.Parts = append([]model.Part{{Type: model.PartText, Text: text}}, binaries...)
 	}
@@ -137,27 +142,14 @@ func (h History) render(i int) model.Message {
 	}
 	if limit := truncation.Bytes; i < truncation.Messages && Size(message) > limit {
 		message.Parts = nil
-		if text := shorten(h.Messages[i], limit); len(text) < len(message.Text) {
+		if text := h.shorten(i, limit); len(text) < len(message.Text) {
 			message.Text = text
 		}
 	}
 	if note := h.Notes[message.CallID]; note != "" {
-		message.Text += "\n\n" + note
-		if len(message.Parts) > 0 {
-			message.Parts = append(slices.Clip(message.Parts), model.Part{Type: model.PartText, Text: note})
-		}
+		message = withNote(message, note)
 	}
 	return message
-}
-
-// shorten returns the start and the end of a tool result, about limit bytes in total, with a truncation notice.
-func shorten(result model.Message, limit int) string {
-	limits := excerpt.Limits{Above: 1, Head: max(limit*2/3, 1), Tail: max(limit/3, 1)}
-	if result.Full != nil {
-		return excerpt.Shorten(result.Text, *result.Full, result.CallID, limits)
-	}
-	text, _ := excerpt.Of(result.Text, result.CallID, limits)
-	return text
 }
 
 // imageWeight is the most that an image adds to [Size]: the bytes of text that cost about as many tokens as a large

@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/narrow"
 )
 
 // This file renders the messages that a model does not get whole: those that [journal.Compaction.Shortened] limits, and
@@ -25,9 +24,9 @@ import (
 // the data to that size when it loads it.
 
 const (
-	// savedStart is the number of bytes that a model gets from the start of a large attachment, if the agent can read
+	// PreviewBytes is the number of bytes that a model gets from the start of a large attachment, if the agent can read
 	// the whole file in /files.
-	savedStart = 8 << 10
+	PreviewBytes = 8 << 10
 	// minPiece is the size below which a text is not worth shortening, and the start of a file is not worth sending.
 	minPiece = 256
 )
@@ -74,7 +73,7 @@ func (h History) shortened(i int) model.Message {
 		message.Parts = nil
 		message.Full = nil
 		if message.Role == model.RoleTool && message.Skill == nil {
-			message.Text += fmt.Sprintf("\n[%s with handle %q reads parts of this result]", narrow.ReadToolOutput, message.CallID)
+			message.Text += h.readingHint(i)
 		}
 		return message
 	}
@@ -114,7 +113,7 @@ func withFileStarts(message model.Message) model.Message {
 		return message
 	}
 	message.Parts = slices.Clone(message.Parts)
-	for _, j := range SavedParts(message) {
+	for j := range SavedParts(message) {
 		switch part := &message.Parts[j]; {
 		case !isLargeFile(*part):
 		case content.IsOffice(part.MediaType):
@@ -122,14 +121,15 @@ func withFileStarts(message model.Message) model.Message {
 			// text, and sends at most this many bytes of that.
 			part.StoredBytes = excerpt.MaxWhole
 		default:
-			part.StoredBytes = savedStart
+			part.StoredBytes = PreviewBytes
 		}
 	}
 	return message
 }
 
-// SavedParts returns the indexes of the attachments of a user's message that the agent can also read in /files.
-func SavedParts(message model.Message) (indexes []int) {
+// SavedParts returns the paths of those attachments of a user's message that the agent can also read in /files, by the
+// index of the part. It returns nil if an attachment has become a placeholder, because the paths can then not be assigned.
+func SavedParts(message model.Message) (paths map[int]string) {
 	// The message ends with a note that says where each attachment was saved, or why it was not; see [isPathNote]. The
 	// note has one line for each image and file, in order.
 	var lines []string
@@ -138,16 +138,23 @@ func SavedParts(message model.Message) (indexes []int) {
 			lines = strings.Split(part.Text, "\n")
 		}
 	}
+	if len(lines) == 0 {
+		return nil
+	}
+	paths = map[int]string{}
 	for j, part := range message.Parts {
 		if part.Type == model.PartText || len(lines) == 0 {
 			continue
 		}
 		if strings.HasPrefix(lines[0], savedPrefix) {
-			indexes = append(indexes, j)
+			paths[j] = "/" + strings.TrimSuffix(lines[0][len(savedPrefix):], "]")
 		}
 		lines = lines[1:]
 	}
-	return indexes
+	if len(lines) > 0 {
+		return nil
+	}
+	return paths
 }
 
 // hasLargeFile reports whether message is a user's message that has a large attachment and a note on where its

@@ -50,12 +50,7 @@ func (h History) omits(i int, write model.Write) bool {
 	if write.Via == "" && write.Outcome == string(journal.OutcomeOK) {
 		return false
 	}
-	if i >= h.Compaction.Old.Messages && i >= h.Compaction.Recent.Messages {
-		return false
-	}
-	whole := h
-	whole.Compaction = journal.Compaction{}
-	return h.render(i).Text != whole.render(i).Text
+	return h.isTruncated(i)
 }
 
 // writeList returns the text that lists the writes which the request omits, or "" if there are none. at is the index of

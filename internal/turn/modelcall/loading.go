@@ -1,11 +1,8 @@
 package modelcall
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -55,7 +52,8 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 	if l.OnlyReads == nil || !l.OnlyReads(request.Endpoint) {
 		request.Messages = slices.Clone(request.Messages)
 	}
-	if err := l.readOfficeFiles(ctx, request, warnings); err != nil {
+	readable := readableFiles(request)
+	if err := l.readOfficeFiles(ctx, request, readable, warnings); err != nil {
 		return err
 	}
 	warnOfIncompleteReads(request.Messages, warnings)
@@ -66,6 +64,10 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 		return err
 	}
 	account.AllowResponse()
+	paths := make(map[*model.Part]string, len(readable))
+	for at, path := range readable {
+		paths[&request.Messages[at.message].Parts[at.part]] = path
+	}
 	loaded := map[string][]byte{}
 	for _, part := range stored {
 		if part.Data == nil {
@@ -79,7 +81,7 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 			}
 		}
 		if excess := len(part.Data) - part.StoredBytes; excess > 0 {
-			if replaceWithStart(part, warnings) {
+			if replaceWithStart(part, paths[part], warnings) {
 				continue
 			}
 			if err := account.Charge(ctx, int64(excess)*mediaCopies); err != nil {
@@ -90,20 +92,6 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 		part.StoredBytes = 0
 	}
 	return nil
-}
-
-// replaceWithStart replaces part, a text file, with its first part.StoredBytes bytes and a truncation notice, and
-// returns true. It returns false and changes nothing if the file is not text. It is called for a file whose data is
-// larger than StoredBytes, which is how the history marks a file as shortened.
-func replaceWithStart(part *model.Part, warnings *content.Warnings) bool {
-	decoded, ok := content.Read(part.MediaType, part.Data)
-	if text := decoded.UTF8; ok {
-		warnings.AddGuess(*part, decoded)
-		start := bytes.ToValidUTF8(text[:min(len(text), part.StoredBytes)], nil)
-		*part = model.Part{Type: model.PartText, Text: fmt.Sprintf("File %q:\n%s\n[truncated: the first %d of %d bytes]%s",
-			cmp.Or(part.Name, part.MediaType), start, len(start), len(text), content.GuessNote(decoded))}
-	}
-	return ok
 }
 
 func hasStoredPart(message model.Message) bool {

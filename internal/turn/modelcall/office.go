@@ -24,8 +24,9 @@ func hasOfficePart(message model.Message) bool {
 
 // readOfficeFiles replaces each Word, Excel and PowerPoint file in a request with a text file that holds its extracted
 // text. That file is then truncated, and counted against the memory budget, like any other. If the binary was built
-// without the reader for such files (content.ReadOffice is nil), the request is unchanged.
-func (l *Loading) readOfficeFiles(ctx context.Context, request *model.Request, warnings *content.Warnings) error {
+// without the reader for such files (content.ReadOffice is nil), the request is unchanged. readable is the result of
+// [readableFiles].
+func (l *Loading) readOfficeFiles(ctx context.Context, request *model.Request, readable map[position]string, warnings *content.Warnings) error {
 	if content.ReadOffice == nil || !slices.ContainsFunc(request.Messages, hasOfficePart) {
 		return nil
 	}
@@ -49,11 +50,14 @@ func (l *Loading) readOfficeFiles(ctx context.Context, request *model.Request, w
 				return err
 			}
 			switch {
-			case original == nil, part.StoredBytes <= excerpt.MaxWhole:
+			case original == nil:
+			case readable[position{i, j}] != "" && len(part.Data) > excerpt.MaxWhole:
+				part.StoredBytes = min(part.StoredBytes, history.PreviewBytes)
+			case part.StoredBytes <= excerpt.MaxWhole:
 			case message.Role == model.RoleTool:
 				warnings.Add(*original, "an excerpt", "it is too long for a tool result")
 				part.StoredBytes = excerpt.MaxWhole
-			case slices.Contains(saved, j): // the model can read the rest with read_file
+			case saved[j] != "": // the agent lacks read_file, but can pass the file on
 				part.StoredBytes = excerpt.MaxWhole
 			}
 		}

@@ -20,7 +20,8 @@ const (
 	textCallFeedback = "Your last reply was a tool call written as text, so no tool was called. " +
 		"Call the tool through the tool-calling interface, or answer without it."
 	textCallWarning = "the model wrote a tool call as text, so no tool was called; " +
-		"check that the model supports tool calling and that its server has the matching tool-call parser"
+		"check that the model supports tool calling, that its server has the matching tool-call parser, " +
+		"and that the chat template renders tool calls"
 
 	// callMarker is a regular expression for the markup with which chat templates start a tool call. It matches a tag
 	// whose name refers to a call, with any namespace and attributes, as in <tool_call id="1">, <minimax:tool_call> or

@@ -25,7 +25,6 @@ import (
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -168,6 +167,8 @@ type replay struct {
 	turn   journal.TurnStarted
 	// arrangement is that of the turn. It is set when the turn's definitions are read.
 	arrangement arrangement
+	// firstWording reports that the turn has no [tooldefs.Set.Wording]. It is set at the same time.
+	firstWording bool
 	// compacted and resumed report what has happened since the turn started.
 	compacted, resumed bool
 	// withholdsReasoning is set if the messages must not include the reasoning that the model wrote in its text.
@@ -231,6 +232,7 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 		out.Missing = append(out.Missing, "The response is to a simpler request, which the Run's warnings describe. Its settings and history may have been reduced.")
 	}
 	step := modelcall.NewStep(&r.spec, &r.log, &r.guards, servers, tools)
+	step.History.FirstWording = r.firstWording
 	if r.withholdsReasoning && step.RemoveInlineReasoning() {
 		out.Missing = append(out.Missing, "The reasoning in earlier responses is withheld, because it can quote the instructions.")
 	}
@@ -292,6 +294,7 @@ func (r *replay) offered(ctx context.Context) (servers string, tools []model.Too
 		return "", nil, false, err
 	}
 	add("", others)
+	r.firstWording = others == nil || others.Wording == 0
 	if others != nil {
 		servers = others.Description
 	}
@@ -316,7 +319,7 @@ func (r *replay) offered(ctx context.Context) (servers string, tools []model.Too
 	}
 	// A compaction adds read_tool_output in the middle of a turn.
 	if r.compacted && !slices.ContainsFunc(tools, func(tool model.Tool) bool { return tool.Name == narrow.ReadToolOutput }) {
-		tools = append(tools, new(offer.Offer).WithOutputs().Shown...)
+		tools = append(tools, readToolOutput(r.firstWording))
 	}
 	r.arrangement = arrangementOf(r.log.Started, marked)
 	return servers, r.arrangement.arrange(tools, r.turn.Tools), complete, nil

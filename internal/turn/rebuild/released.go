@@ -15,6 +15,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/offer"
 )
 
 // The journal stores tools as their servers listed them, but the releases differ in what they then sent. This file
@@ -57,6 +59,20 @@ func (a arrangement) arrange(tools []model.Tool, recorded []journal.OfferedTool)
 		return tooldefs.Arrange(tools, recorded, sortedSchema)
 	default:
 		return tools
+	}
+}
+
+// readToolOutput returns the definition that a compaction has added to a turn's tools. firstWording selects that of 0.6.0 and
+// earlier releases.
+func readToolOutput(firstWording bool) model.Tool {
+	if !firstWording {
+		return new(offer.Offer).WithOutputs().Shown[0]
+	}
+	return model.Tool{
+		Name:        narrow.ReadToolOutput,
+		Description: "Read a truncated tool result: a byte range, or the lines that match a regular expression (RE2). Offset and limit are in bytes.",
+		InputSchema: json.RawMessage(`{"type":"object","properties":{"handle":{"type":"string"},"offset":{"type":"integer","minimum":0},` +
+			`"limit":{"type":"integer","minimum":0},"grep":{"type":"string"}},"required":["handle"],"additionalProperties":false}`),
 	}
 }
 

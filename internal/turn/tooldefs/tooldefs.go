@@ -28,7 +28,13 @@ type Set struct {
 	// AsWritten reports that the model received the schemas in the order in which they are stored. It is absent in the
 	// documents of older releases, which sorted some or all of the keys.
 	AsWritten bool `json:"as_written"`
+	// Wording is the turn's [Wording]. It is set only for the tools of no server, and is absent up to release 0.6.0.
+	Wording int `json:"wording"`
 }
+
+// Wording numbers the texts that are added to a request without being recorded, such as truncation marks. A turn records
+// it, so that its request can be rebuilt after those texts have changed.
+const Wording = 1
 
 // Tool is the definition of a tool.
 type Tool struct {
@@ -56,6 +62,9 @@ func (s Set) encode() []byte {
 	out := rawjson.AppendQuoted([]byte(`{"description":`), s.Description)
 	if s.AsWritten {
 		out = append(out, `,"as_written":true`...)
+	}
+	if s.Wording > 0 {
+		out = fmt.Appendf(out, `,"wording":%d`, s.Wording)
 	}
 	out = append(out, `,"tools":[`...)
 	for i, tool := range s.Tools {

@@ -115,7 +115,12 @@ func TestOffice_LargeWorkbookArrivesAsItsStart(t *testing.T) {
 		}
 		_, _, result := runWithAttachment(t, psych.Options{Store: harness.NewStore(t)}, "big.xlsx", data, `read_file {"path":"/files/big.xlsx","start_line":7900}`)
 		read, attached, _ := strings.Cut(result.Text, "\nattached: ")
-		isStart := strings.Contains(attached, "City,Day") && strings.Contains(attached, "[truncated: the first 32768 of") && len(attached) < 34<<10
+		var shown, lines int
+		_, _ = fmt.Sscanf(attached, "File \"big.xlsx\":\n[This is only a preview: the first %d of %d lines.", &shown, &lines)
+		notice, preview, _ := strings.Cut(strings.Split(attached, "\n[end of the preview]")[0], "]\n")
+		office, err := content.ReadOffice(t.Context(), data)
+		hasWholeLines := err == nil && bytes.HasPrefix(office.Text, []byte(preview+"\n")) && strings.Count(preview, "\n")+1 == shown
+		isStart := hasWholeLines && lines > 7900 && strings.Contains(notice, "read_file on /files/big.xlsx") && len(attached) < 9<<10
 		if !strings.Contains(read, "\n424242\n") || !isStart || len(result.Warnings) > 0 {
 			t.Errorf("the model read %.500q, and got %d bytes; the warnings are %q", read, len(attached), result.Warnings)
 		}
