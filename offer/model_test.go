@@ -142,6 +142,7 @@ func TestRouteModel_SuggestsOnlyPermittedTools(t *testing.T) {
 		{"create_issue", `{}`, `similar names: issue_write (through call_tool, with server "hub")`},
 		{"call_tool", `{"server":"hub","tool":"create_issue"}`, "similar names: issue_write;"},
 		{"call_tool", `{"server":"hub","tool":"hub__issue_write"}`, "similar names: issue_write;"},
+		{"hub__create_issue", `{}`, "similar names: issue_write"},
 		{"find", `{}`, "similar names: crm__find"},
 		{"read_fil", `{}`, "similar names: read_file"},
 		{"hub__drop_tablez", `{}`, "does not exist"},

@@ -65,6 +65,9 @@ func (o *Offer) closest(public, name string, by caller) (tools []Tool) {
 			tools = append(tools, tool)
 		}
 	}
+	for _, server := range o.servers { // as a word of the search, an alias would match all of its server's tools
+		name = strings.TrimPrefix(name, narrow.Prefix(server.Alias))
+	}
 	listable := o.listable("", by)
 	for _, tool := range listable {
 		if tool.Name == name {
