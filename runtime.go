@@ -122,7 +122,8 @@ func New(options Options) (*Runtime, error) {
 	r := &Runtime{options: options, hosts: hosts, store: options.Store, owner: newOwner(), ended: make(chan struct{})}
 	r.features = storeext.Resolve(r.store)
 	if r.store.Durable() {
-		if r.durable, err = runtimestore.New(r.store, r.wake, failover.Options{Audit: r.features.Admin, Owner: r.owner, Logger: options.Logger}); err != nil {
+		guarding := failover.Options{Audit: r.features.Admin, Owner: r.owner, Logger: options.Logger}
+		if r.durable, err = runtimestore.New(r.store, r.wake, r.clientOutcomes().BeforeAppend, guarding); err != nil {
 			return nil, err
 		}
 		r.store = r.durable
@@ -146,6 +147,9 @@ func New(options Options) (*Runtime, error) {
 	}
 	compiled, err := compilePolicy(options.Tenants)
 	if err != nil {
+		return nil, err
+	}
+	if err := r.checkStoreEnforces(compiled, approvals); err != nil {
 		return nil, err
 	}
 	r.planes = policy.NewPlanes(compiled, mcp.Describe)
@@ -307,6 +311,10 @@ func (r *Runtime) spawn(mcp MCP) {
 	if r.lease != nil {
 		leaseUntil = r.lease.Until
 	}
+	var beforeAppend runtimestore.Hook
+	if r.durable == nil { // otherwise that wrapper calls it
+		beforeAppend = r.clientOutcomes().BeforeAppend
+	}
 	r.runs = r.system.Root.Spawn(run.SupervisorProps(run.Deps{
 		Memory:               r.memory,
 		Budgets:              r.budgets,
@@ -323,6 +331,8 @@ func (r *Runtime) spawn(mcp MCP) {
 		LeaseUntil:           leaseUntil,
 		Gate:                 r.gate,
 		Notes:                r.features.Notes,
+		Totals:               r.features.Internal,
+		BeforeAppend:         beforeAppend,
 		MemoryFiles:          r.features.Memory,
 		CheckMemoryQuota:     r.checkMemoryQuota,
 		CheckFileQuota:       r.data.Quotas.CheckFiles,

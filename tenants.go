@@ -63,8 +63,8 @@ type Tenant struct {
 	Launchers []string
 	// MaxProcesses limits the tenant's stdio servers on each node. The default is 32.
 	MaxProcesses int
-	// Budget limits the tenant's model usage across all processes. It requires the SQLite or
-	// PostgreSQL store.
+	// Budget limits the model usage of the tenant, and of each of its users, across all processes. It requires the
+	// SQLite or PostgreSQL store.
 	Budget model.Budget
 	// Webhooks, by name, are notified when a Run suspends or finishes. They require the SQLite
 	// or PostgreSQL store, and [Runtime.Serve] delivers them.
@@ -273,6 +273,9 @@ func (r *Runtime) replacePolicy(tenants map[string]Tenant, approvals approval.Ru
 	}
 	settings, err := gate.Compile(approvals)
 	if err := cmp.Or(err, r.data.CheckStore(compiled, r.Retention())); err != nil {
+		return err
+	}
+	if err := r.checkStoreEnforces(compiled, settings); err != nil {
 		return err
 	}
 	compiled = compiled.WithStored(r.planes.Policy())

@@ -33,6 +33,10 @@ type Call struct {
 	// of them appears in a trusted source of the conversation. If not, why explains, as in "eve@evil.example came from
 	// web__fetch". It may read the journal, and is valid only until Decide returns.
 	Trusted func(value any) (trusted bool, why string) `json:"-"`
+	// Unknown is the variable unknown of conditions. It returns the Name of each tool that is not read-only, and that has
+	// had an unknown outcome in the conversation and no approved call since. It may read the journal, and is valid only
+	// until Decide returns.
+	Unknown func() []string `json:"-"`
 }
 
 // Action is the outcome that a [Policy] selects.

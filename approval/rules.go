@@ -110,11 +110,26 @@ type Rule struct {
 	// every tool. Built-in tools such as run_code are the exception: a rule applies to one only if it lists the
 	// exact name.
 	Tools []string `json:"tools,omitempty" yaml:"tools,nonnull"`
-	// When is a CEL condition over args, tool, scope, metadata and labels. If omitted, the rule always applies.
+	// When is a CEL condition over args, tool, scope, metadata, labels and unknown. If omitted, the rule always applies.
 	// A Go program must import the package approval/cel to use it.
 	When string `json:"when,omitempty" yaml:"when,nonnull"`
+	// Total makes the rule apply only to a call that would take a sum above a limit. Tools and When then select the
+	// calls that count.
+	Total *Total `json:"total,omitempty" yaml:"total,nonnull"`
 	// Then is allow, ask or deny. An allow waives only the approval that the selectors would require.
 	Then journal.Verdict `json:"then" yaml:"then"`
 	// Reason is shown to the approver of a held call, and to the model for a denied call.
 	Reason string `json:"reason,omitempty" yaml:"reason"`
+}
+
+// Total limits the sum of a [Rule]'s calls across all Runs and processes. It requires a built-in store.
+type Total struct {
+	// Of is a CEL number with the variables of a condition, such as args.amount. The default is 1, which counts calls.
+	Of string `json:"of,omitempty" yaml:"of,nonnull"`
+	// Max is the most that the calls may add up to, from 0 to 1e12. Amounts are rounded to millionths.
+	Max *float64 `json:"max" yaml:"max"`
+	// Per is user or tenant. Runs without a principal share one user's total.
+	Per string `json:"per" yaml:"per"`
+	// Period is day or month, by the calendar in UTC.
+	Period string `json:"period" yaml:"period"`
 }

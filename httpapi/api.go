@@ -131,6 +131,7 @@ var operations = map[string]operation{
 	"POST /v1/connections/{connection}/reconnect":       (*API).reconnect,
 	"POST /v1/connections/{connection}/refresh":         (*API).refresh,
 	"POST /v1/connections/{connection}/disconnect":      (*API).disconnect,
+	"GET /v1/budget":                                    (*API).readBudget,
 	"GET /v1/usage":                                     (*API).readUsage,
 	"GET /v1/grants":                                    (*API).listGrants,
 	"POST /v1/grants/{grant}/disconnect":                (*API).disconnectGrant,

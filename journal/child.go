@@ -50,6 +50,8 @@ type ChildFinished struct {
 	Cost   float64     `json:"cost,omitempty"`
 	// Labels holds the labels of the child's conversation, which its result brings to the parent's.
 	Labels []Label `json:"labels,omitempty"`
+	// Unknown is the child's [State.Unknown].
+	Unknown []UnknownWrite `json:"unknown,omitempty"`
 	// Writes describes the calls that took effect or may have, apart from read-only ones.
 	Writes []string `json:"writes,omitempty"`
 	// Calls describes the same calls for [model.Message.Writes]. It is absent in Runs of older versions.

@@ -38,10 +38,11 @@ type ContextCompacted struct {
 	Usage    model.Usage `json:"usage,omitzero"`
 	Endpoint string      `json:"endpoint,omitempty"`
 	Model    string      `json:"model,omitempty"`
-	// Cost, UsageEstimated and Unpriced are as in [ModelCallFinished].
+	// Cost, UsageEstimated, Unpriced and PerUser are as in [ModelCallFinished].
 	Cost           float64 `json:"cost,omitempty"`
 	UsageEstimated bool    `json:"usage_estimated,omitempty"`
 	Unpriced       bool    `json:"unpriced,omitempty"`
+	PerUser        bool    `json:"per_user,omitempty"`
 	// WarningDetails is an array of warnings; see [WarningsOf].
 	WarningDetails JSON `json:"warning_details,omitempty"`
 }

@@ -28,6 +28,7 @@ type HistoryJoined struct {
 	History    []model.Message `json:"-"`
 	Compaction Compaction      `json:"compaction,omitzero"`
 	Labels     []Label         `json:"labels,omitempty"`
+	Unknown    []UnknownWrite  `json:"unknown,omitempty"`
 	Skills     []string        `json:"skills,omitempty"`
 	Files      []File          `json:"-"`
 	// ToolDefinitions is [State.ToolDefinitions] of the Run named in From.

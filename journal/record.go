@@ -104,10 +104,13 @@ type RunStarted struct {
 	Parent *Parent `json:"parent,omitempty"`
 	// Labels holds the labels of History and of AgentClient, or those of a sub-agent's task.
 	Labels []Label `json:"labels,omitempty"`
+	// Unknown is the [State.Unknown] that the Run inherits from its conversation or its parent.
+	Unknown []UnknownWrite `json:"unknown,omitempty"`
 	// Skills names the skills that History has loaded; see [LoadedSkills].
 	Skills []string `json:"skills,omitempty"`
 	// Requires is "rules" if custom rules or labels applied when the Run started, and "conditions" if a rule also
-	// had a condition. A process that cannot evaluate them makes none of the Run's calls.
+	// had a condition. A process that cannot evaluate them makes none of the Run's calls. The word "limits" is added for a
+	// total, a rule that reads unknown, or a budget per user.
 	Requires string `json:"requires,omitempty"`
 	// ClientSession is a digest of the session in which Client made the call; absent without a session.
 	ClientSession string `json:"client_session,omitempty"`
@@ -278,6 +281,8 @@ type Suspended struct {
 	// Rule names the check that requires approval, and Labels holds the labels that it saw.
 	Rule   string  `json:"rule,omitempty"`
 	Labels []Label `json:"labels,omitempty"`
+	// Unknown is an earlier call of the same tool whose outcome is unknown. Approving this call clears it.
+	Unknown *UnknownWrite `json:"unknown,omitempty"`
 	// InputSchema is the tool's schema, for validating edited arguments. It is absent if it exceeds 32 KiB.
 	InputSchema json.RawMessage `json:"input_schema,omitempty"`
 	// Definition is the digest of the tool's definition at suspension. An approval applies only to

@@ -50,6 +50,9 @@ type State struct {
 	UnknownCalls []UnknownCall
 	// Labels holds the labels of the results in Conversation. Compaction does not remove them.
 	Labels []Label
+	// Unknown has an entry for each tool that has had an unknown outcome in the conversation; see [State.UnknownWrites]. A
+	// change replaces the slice.
+	Unknown []UnknownWrite
 	// Files holds the conversation's files, sorted by path. A change replaces the slice, so earlier values stay valid.
 	Files []File
 	// Skills names the skills in Conversation, so it omits those of the current turn until all of its calls have finished.
@@ -192,6 +195,7 @@ func (s *State) Apply(record Record) error {
 		return &Contradiction{RunID: record.RunID, Seq: record.Seq, Why: why}
 	}
 	s.Seq = record.Seq
+	s.trackUnknown(record)
 	s.collectLosses(record.Entry)
 	if s.Takeovers > 0 && IsProgress(record.Entry) {
 		s.Takeovers = 0

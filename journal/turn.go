@@ -82,6 +82,8 @@ type ModelCallFinished struct {
 	UsageEstimated bool `json:"usage_estimated,omitempty"`
 	// Unpriced reports that the endpoint has prices, but none for Model, so that Cost omits this request.
 	Unpriced bool `json:"unpriced,omitempty"`
+	// PerUser reports that Usage and Cost also count against the budget of the Run's user.
+	PerUser bool `json:"per_user,omitempty"`
 	// OmittedTools lists the turn's tools that had to be left out of the request to this endpoint.
 	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
 	// Replaced describes the settings that the request had instead of the Spec's, because the endpoint rejects those.

@@ -14,10 +14,11 @@ type ModelCallDiscarded struct {
 	Endpoint string      `json:"endpoint,omitempty"`
 	Model    string      `json:"model"`
 	Usage    model.Usage `json:"usage"`
-	// Cost, UsageEstimated and Unpriced are as in [ModelCallFinished].
+	// Cost, UsageEstimated, Unpriced and PerUser are as in [ModelCallFinished].
 	Cost           float64 `json:"cost,omitempty"`
 	UsageEstimated bool    `json:"usage_estimated,omitempty"`
 	Unpriced       bool    `json:"unpriced,omitempty"`
+	PerUser        bool    `json:"per_user,omitempty"`
 	// WarningDetails is an array of warnings; see [WarningsOf].
 	WarningDetails JSON `json:"warning_details,omitempty"`
 }
@@ -86,10 +87,20 @@ type Reservation struct {
 	// At selects the day and the month.
 	At time.Time
 	Spend
+	// Principal is the Run's user if the tenant has a budget per user, and otherwise empty.
+	Principal string
 }
 
 // Balance is a tenant's recorded usage in a day and in its month, and the sum of its reservations.
-type Balance struct{ Day, Month, Reserved Spend }
+type Balance struct {
+	Day, Month, Reserved Spend
+	// User is the balance of [Reservation.Principal], if that is set. A store that leaves it nil cannot enforce a budget
+	// per user, and the request fails.
+	User *UserBalance
+}
+
+// UserBalance is one user's part of a [Balance]. Its usage is that of the records with [ModelCallFinished.PerUser].
+type UserBalance struct{ Day, Month, Reserved Spend }
 
 // UsageLedger is the optional interface of a [Store] that supports usage reports and budgets. Append
 // atomically adds the usage in its records to the totals. Deleting a Run does not change the totals.

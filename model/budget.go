@@ -21,6 +21,16 @@ type Budget struct {
 	Daily Allowance `json:"daily,omitzero" yaml:"daily,nonnull"`
 	// Monthly applies to each calendar month in UTC.
 	Monthly Allowance `json:"monthly,omitzero" yaml:"monthly,nonnull"`
+	// PerUser also limits each of the tenant's users. Runs without a principal count only for the tenant.
+	PerUser UserBudget `json:"per_user,omitzero" yaml:"per_user,nonnull"`
+}
+
+// UserBudget limits the model usage of one user. The zero value is unlimited.
+type UserBudget struct {
+	// Daily applies to each calendar day in UTC.
+	Daily Allowance `json:"daily,omitzero" yaml:"daily,nonnull"`
+	// Monthly applies to each calendar month in UTC.
+	Monthly Allowance `json:"monthly,omitzero" yaml:"monthly,nonnull"`
 }
 
 // Allowance is the budget of one period. A nil field is unlimited.

@@ -430,8 +430,14 @@ func (r *run) append(e appendEntries) {
 		return
 	}
 	remembering := r.memoryAppender()
+	before := r.deps.BeforeAppend
 	async.Go(r.journal, r.storeRetryTimeout(),
 		func(ctx context.Context) ([]journal.Record, error) {
+			if before != nil {
+				if err := before(ctx, records[0].RunID, e.expected, records); err != nil {
+					return nil, err
+				}
+			}
 			if err := remembering.Append(ctx, store, e.expected, records); err != nil {
 				return nil, err
 			}

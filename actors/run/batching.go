@@ -124,7 +124,9 @@ func (j *journalWriter) canApplyEarly() bool {
 		}
 	}
 	for _, entry := range j.queued {
-		if outcome, ok := entry.(journal.ToolCallFinished); ok && outcome.ParentCallID == "" && isSmall(outcome) {
+		outcome, ok := entry.(journal.ToolCallFinished)
+		// The state keeps the time of an unknown outcome, and that time is not fixed before the record is stored.
+		if ok && outcome.ParentCallID == "" && isSmall(outcome) && outcome.Outcome != journal.OutcomeUnknown {
 			unfinished--
 		} else if entry.Type() != journal.TypeChildFinished { // which precedes the outcome of its call
 			return false

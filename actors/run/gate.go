@@ -53,6 +53,16 @@ func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, rou
 func (c *callRunner) prepare(call *toolCall, next phase) []effect {
 	c.table.move(call, next)
 	tool := call.route.Tool
+	counting := callcheck.Counting{RunStartedAt: c.log.StartedAt, Turn: c.log.Turn, Started: next != phasePreparing}
+	approved := call.lastWait != nil
+	if !counting.Started {
+		counting.Rejected = call.executor().checkLimit(c, call) != nil
+		approved = call.isApproved()
+	}
+	var shown *journal.UnknownWrite
+	if approved {
+		shown = call.lastWait.Unknown
+	}
 	return []effect{prepareCall{
 		purpose: forCall(call.id),
 		server:  c.server(tool.Server),
@@ -63,7 +73,10 @@ func (c *callRunner) prepare(call *toolCall, next phase) []effect {
 			Arguments:   call.route.Arguments,
 			Indirect:    call.route.Indirect,
 			Labels:      c.log.LabelsFor(c.parentOf(call.id)),
-			Approved:    call.lastWait != nil,
+			Approved:    approved,
+			Unknown:     c.log.UnknownWrites(),
+			Shown:       shown,
+			Counting:    counting,
 			Ungated:     next == phasePreparing && !c.rules.checks(tool),
 			Position:    trust.PositionOf(c.log, c.parentOf(call.id)),
 			Skills:      c.log.Skills,
@@ -71,6 +84,11 @@ func (c *callRunner) prepare(call *toolCall, next phase) []effect {
 			Repairs:     next == phasePreparing && c.repairs(call.id),
 		},
 	}}
+}
+
+// isApproved reports whether a call that has not started has an approval, and its tool has not changed since.
+func (c *toolCall) isApproved() bool {
+	return c.lastWait != nil && matchesDefinition(c.lastWait, c.route.Tool)
 }
 
 // onPrepared handles the result of [run.prepareCall]: the gate's decision and the call's target. A new call starts if
@@ -110,7 +128,7 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 	case result.Verdict == journal.VerdictAllow, result.Ungated:
 	case result.Verdict != journal.VerdictAsk:
 		return c.stop(call, tool.Public, result.Decision)
-	case call.lastWait != nil && matchesDefinition(call.lastWait, tool): // approved, and the tool is unchanged
+	case call.isApproved():
 	case c.parentOf(callID) != "":
 		return c.programs.requireApproval(call, now)
 	case !c.waits.canWait(journal.ReasonApproval):
@@ -152,6 +170,7 @@ func (c *callRunner) newApproval(call *toolCall, now time.Time) journal.Suspende
 	wait := c.waits.newWait(journal.ReasonApproval, call, call.checked.Because, now)
 	wait.Rule = call.checked.Rule
 	wait.Labels = call.checked.Seen
+	wait.Unknown = call.checked.Earlier
 	if schema := call.route.Tool.InputSchema; len(schema) <= maxRecordedSchema && c.client == nil {
 		wait.InputSchema = schema
 	}

@@ -12,7 +12,7 @@ import (
 
 // prepareCall does the slow checks of a call on a worker goroutine. It passes the call through the gate and, unless the
 // gate denies it, resolves the server's credential and pool key and checks the limits that the Run shares with others.
-// The result reaches [callRunner.onPrepared] as a targetDone message.
+// Last, it adds the call to the totals of rules. The result reaches [callRunner.onPrepared] as a targetDone message.
 func (r *run) prepareCall(e prepareCall) {
 	checker := callcheck.Checker{
 		RunID:   r.drive.RunID,
@@ -20,6 +20,7 @@ func (r *run) prepareCall(e prepareCall) {
 		Journal: r.store,
 		Rules:   r.deps.rulesFor,
 		Policy:  r.deps.Policy,
+		Totals:  r.deps.Totals,
 		Notes:   r.deps.Notes,
 		Schemas: r.toolCache(),
 		Memory:  r.deps.Memory,
@@ -34,9 +35,12 @@ func (r *run) prepareCall(e prepareCall) {
 				done.target, err = targets.find(ctx, *e.server)
 			}
 			if err == nil && done.checked.Verdict != journal.VerdictDeny {
-				// Check the shared limits last. The steps above can be slow, and other Runs may use up the limits
+				// Check the shared limits late. The steps above can be slow, and other Runs may use up the limits
 				// meanwhile.
 				err = checkTree(ctx)
+			}
+			if err == nil {
+				done.checked, err = checker.Commit(ctx, e.Request, done.checked)
 			}
 			return done, err
 		},

@@ -113,7 +113,7 @@ func (a *analysis) visitIdent(e ast.Expr, vars scope) origins {
 		return a.args
 	}
 	value := ofType(a.checked.GetType(e.ID()))
-	if name == "labels" || name == "skills" {
+	if name == "labels" || name == "skills" || name == "unknown" {
 		value[0].elements[0].variable = name
 		value[0].others[0].variable = name
 	} else {

@@ -17,12 +17,29 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 
 	"github.com/psych-systems/psych-go/internal/base/celcost"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 )
 
-func init() { gate.CompileCondition = compile }
+func init() {
+	gate.CompileCondition = compile
+	gate.CompileNumber = func(expression string) (gate.Condition, error) { return compileField(ofField, expression) }
+}
+
+// field is a place in a rule that holds an expression.
+type field struct {
+	name string
+	// types lists the types that the result may have, and described names them in an error message.
+	types     []*celgo.Type
+	described string
+}
+
+var (
+	whenField = field{"when", []*celgo.Type{celgo.BoolType, celgo.DynType}, "true or false"}
+	ofField   = field{"total.of", []*celgo.Type{celgo.IntType, celgo.UintType, celgo.DoubleType, celgo.DynType}, "a number"}
+)
 
 const maxExpressionLength = 4096
 
@@ -35,6 +52,7 @@ var environment = sync.OnceValues(func() (*celgo.Env, error) {
 		celgo.Variable("metadata", celgo.MapType(celgo.StringType, celgo.StringType)),
 		celgo.Variable("labels", celgo.ListType(celgo.StringType)),
 		celgo.Variable("skills", celgo.ListType(celgo.StringType)),
+		celgo.Variable("unknown", celgo.ListType(celgo.StringType)),
 		celgo.OptionalTypes(), celgo.CrossTypeNumericComparisons(true), celgo.ParserExpressionSizeLimit(maxExpressionLength),
 		celgo.ASTValidators(celgo.ValidateDurationLiterals(), celgo.ValidateTimestampLiterals()),
 	}
@@ -51,6 +69,7 @@ type condition struct {
 	labels      []string
 	readsLabels bool
 	usesTrust   bool
+	usesUnknown bool
 	// compared holds the strings that each variable is compared with.
 	compared map[string][]string
 	// contradictory means that the condition is never true.
@@ -58,34 +77,36 @@ type condition struct {
 	complexity    int
 }
 
-func compile(expression string) (gate.Condition, error) {
+func compile(expression string) (gate.Condition, error) { return compileField(whenField, expression) }
+
+func compileField(f field, expression string) (gate.Condition, error) {
 	env, err := environment()
 	if err != nil {
 		return nil, err
 	}
 	parsed, issues := env.Parse(expression)
 	if issues.Err() != nil {
-		return nil, describe(issues.Errors()[0])
+		return nil, f.describe(issues.Errors()[0])
 	}
 	complexity, err := celcost.Estimate(env, parsed)
 	if err != nil {
-		return nil, fmt.Errorf("when %w", err)
+		return nil, fmt.Errorf("%s %w", f.name, err)
 	}
 	checked, issues := env.Check(parsed)
 	if issues.Err() != nil {
-		return nil, describe(issues.Errors()[0])
+		return nil, f.describe(issues.Errors()[0])
 	}
-	if result := checked.OutputType(); !result.IsExactType(celgo.BoolType) && !result.IsExactType(celgo.DynType) {
-		return nil, fmt.Errorf("when must be true or false, but its type is %s", result)
+	if result := checked.OutputType(); !slices.ContainsFunc(f.types, func(t *celgo.Type) bool { return result.IsExactType(t) }) {
+		return nil, fmt.Errorf("%s must be %s, but its type is %s", f.name, f.described, result)
 	}
 	c := &condition{}
-	c.findLabels(checked.NativeRep().Expr())
+	c.findVariables(checked.NativeRep().Expr())
 	c.contradictory = contradicts(checked.NativeRep().Expr())
 	found := analyze(checked.NativeRep())
 	c.compared = found.compared
 	c.complexity = complexity + found.visited/originsPerUnit
 	if c.complexity > celcost.Max {
-		return nil, fmt.Errorf("when %w", celcost.ErrTooComplex)
+		return nil, fmt.Errorf("%s %w", f.name, celcost.ErrTooComplex)
 	}
 	c.complexity += len(expression) / textBytesPerUnit
 	if err := addMeter(checked.NativeRep()); err != nil {
@@ -97,23 +118,24 @@ func compile(expression string) (gate.Condition, error) {
 	return c, err
 }
 
-func describe(issue *celgo.Error) error {
+func (f field) describe(issue *celgo.Error) error {
 	message, _, _ := strings.Cut(issue.Message, " (in container")
 	if strings.HasPrefix(message, "undeclared reference") {
-		message += "; the variables are args, tool, tool.server, tool.class, tool.kind, scope.tenant, scope.principal, metadata, labels and skills"
+		message += "; the variables are args, tool, tool.server, tool.class, tool.kind, scope.tenant, scope.principal, metadata, labels, skills and unknown"
 	}
 	if issue.Location.Column() < 0 {
-		return fmt.Errorf("when is invalid: %s", message)
+		return fmt.Errorf("%s is invalid: %s", f.name, message)
 	}
-	return fmt.Errorf("when is invalid at column %d: %s", issue.Location.Column()+1, message)
+	return fmt.Errorf("%s is invalid at column %d: %s", f.name, issue.Location.Column()+1, message)
 }
 
-// findLabels notes how an expression uses labels.
-func (c *condition) findLabels(root ast.Expr) {
+// findVariables notes how an expression uses labels, and whether it uses unknown.
+func (c *condition) findVariables(root ast.Expr) {
 	// A leading dot selects the variable even where a loop's variable has the same name.
 	isLabels := func(e ast.Expr) bool { return strings.TrimPrefix(e.AsIdent(), ".") == "labels" }
 	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		c.readsLabels = c.readsLabels || isLabels(e)
+		c.usesUnknown = c.usesUnknown || strings.TrimPrefix(e.AsIdent(), ".") == "unknown"
 		if call := e.AsCall(); call.FunctionName() == operators.In && isLabels(call.Args()[1]) {
 			if name, ok := call.Args()[0].AsLiteral().(types.String); ok {
 				c.labels = append(c.labels, string(name))
@@ -127,6 +149,8 @@ func (c *condition) Complexity() int { return c.complexity }
 func (c *condition) Labels() ([]string, bool) { return c.labels, c.readsLabels }
 
 func (c *condition) UsesTrust() bool { return c.usesTrust }
+
+func (c *condition) UsesUnknown() bool { return c.usesUnknown }
 
 func (c *condition) Compared(variable string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(c.compared[variable])))
@@ -145,7 +169,8 @@ func (c *condition) Excludes(cases []map[string]string) bool {
 	return true
 }
 
-func (c *condition) Holds(facts *gate.Facts) (bool, error) {
+// evaluate runs the expression, and adds its cost to facts.Spent.
+func (c *condition) evaluate(facts *gate.Facts) (ref.Val, error) {
 	input, ok := facts.Shared.(*variables)
 	if !ok {
 		input = &variables{call: &facts.Call, meter: meter{Val: types.NullValue, facts: facts}}
@@ -155,6 +180,28 @@ func (c *condition) Holds(facts *gate.Facts) (bool, error) {
 	input.meter.left = allowance
 	result, _, err := c.program.Eval(input)
 	facts.Spent += allowance - max(input.meter.left, 0)
+	return result, err
+}
+
+func (c *condition) Number(facts *gate.Facts) (float64, error) {
+	result, err := c.evaluate(facts)
+	if err != nil {
+		return 0, err
+	}
+	switch number := result.(type) {
+	case types.Int:
+		return float64(number), nil
+	case types.Uint:
+		return float64(number), nil
+	case types.Double:
+		return float64(number), nil
+	default:
+		return 0, fmt.Errorf("the result is a %s, not a number", result.Type().TypeName())
+	}
+}
+
+func (c *condition) Holds(facts *gate.Facts) (bool, error) {
+	result, err := c.evaluate(facts)
 	if err != nil {
 		return false, err
 	}

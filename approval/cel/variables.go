@@ -37,6 +37,8 @@ func (v *variables) ResolveName(name string) (any, bool) {
 		return v.labels, true
 	case "skills":
 		return types.NewStringList(types.DefaultTypeAdapter, v.call.Skills), true
+	case "unknown":
+		return types.NewStringList(types.DefaultTypeAdapter, v.call.UnknownNames()), true
 	case "metadata":
 		return v.call.Metadata, true
 	case "tool", "tool.name":

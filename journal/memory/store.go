@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -71,9 +72,13 @@ type provider = storeext.Provider
 
 // internal implements [storeext.Internal].
 type internal struct {
-	storeext.NoInternal
+	fallbacks
 	*Store
+	*totals.Memory
 }
+
+// fallbacks embeds NoInternal one level deeper than the other fields of internal, so that their methods take precedence.
+type fallbacks struct{ storeext.NoInternal }
 
 // New returns an empty store that retains the given number of finished Runs and evicts the
 // oldest; 0 means 1000. Unfinished Runs are never evicted. The Runs of sub-agents count toward the number, and are
@@ -89,7 +94,7 @@ func New(kept int) *Store {
 		files:     memoryFiles{},
 		schedules: map[string]journal.StoredSchedule{},
 	}
-	s.provider = storeext.Provide(internal{Store: s}, nil)
+	s.provider = storeext.Provide(internal{Store: s, Memory: &totals.Memory{}}, nil)
 	return s
 }
 

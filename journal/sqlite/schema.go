@@ -63,7 +63,7 @@ CREATE INDEX runs_by_owner ON runs ((CASE owner WHEN 'newer-version' THEN execut
 CREATE INDEX runs_by_expiry ON runs ((CASE owner WHEN 'newer-version' THEN suspended_until ELSE expires_at END))
 	WHERE status = 'suspended';
 INSERT INTO owners (owner, until) VALUES ('newer-version', 9223372036854775807);
-`, sqljournal.Schema(4, sqljournal.SQLite), sqljournal.Schema(5, sqljournal.SQLite)}
+`, sqljournal.Schema(4, sqljournal.SQLite), sqljournal.Schema(5, sqljournal.SQLite), sqljournal.Schema(6, sqljournal.SQLite)}
 
 // migrate creates or upgrades the tables, and returns their version. If oldest is positive, it only checks that they have
 // at least that version.

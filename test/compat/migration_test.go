@@ -40,8 +40,8 @@ func TestMigration_KeepsRecordsAndIsNotRunByDiagnostics(t *testing.T) {
 		if err != nil || len(found) != 3 {
 			t.Errorf("got %d conversations, %v; want 3", len(found), err)
 		}
-		if got := column[int](db, `SELECT count(*) FROM records`)[0]; got != records || db.schemaVersion() != 5 {
-			t.Errorf("got %d records in schema %d, want %d in schema 5", got, db.schemaVersion(), records)
+		if got := column[int](db, `SELECT count(*) FROM records`)[0]; got != records || db.schemaVersion() != 6 {
+			t.Errorf("got %d records in schema %d, want %d in schema 6", got, db.schemaVersion(), records)
 		}
 	})
 }

@@ -101,6 +101,13 @@ func (p *player) startTurn(runID string, turn int) {
 	p.turns[runID] = turn
 }
 
+// lostResponse reports whether the trial's fault has made an outcome unknown.
+func (p *player) lostResponse() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.injected && p.fault.Outcome == journal.OutcomeUnknown
+}
+
 // record logs how a call in a Run's current turn was answered. id is {Run ID, call ID}. p.mu is held.
 func (p *player) record(id [2]string, answer played) {
 	p.answers++

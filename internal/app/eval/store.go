@@ -108,7 +108,7 @@ func (s *scratchStore) Append(ctx context.Context, runID string, expected int64,
 }
 
 func (s *scratchStore) ReserveUsage(_ context.Context, _ journal.Reservation, admit func(journal.Balance) bool) error {
-	admit(journal.Balance{})
+	admit(journal.Balance{User: &journal.UserBalance{}})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.budgeted = true

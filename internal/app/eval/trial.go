@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
@@ -237,8 +238,20 @@ func (o *observed) finish(ctx context.Context, runtime *psych.Runtime, id string
 	}
 }
 
-// decide approves a call, with the case's edit, unless the case denies it. It answers a client's tool or a question
-// from the case, and declines a question that the case lacks.
+// isPossibleRepeat reports whether a call is held because of the unknown outcome that the trial's fault has caused. An
+// approver would not let such a call through, so approving it would hide that the rule prevents the repeat.
+func (o *observed) isPossibleRepeat(runtime *psych.Runtime, wait journal.Suspended) bool {
+	if wait.Reason != journal.ReasonApproval || !o.player.lostResponse() {
+		return false
+	}
+	if wait.Rule == gate.ByPolicy {
+		return wait.Unknown != nil
+	}
+	return agentrun.EngineOf(runtime).Gate(o.player.c.Tenant).ReadsUnknown(wait.Rule)
+}
+
+// decide approves a call, with the case's edit, unless the case denies it or it may be a repeat. It answers a client's
+// tool or a question from the case, and declines a question that the case lacks.
 func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID string, wait journal.Suspended) error {
 	record := func(d agentrun.Decision) error {
 		d.CallID = wait.CallID
@@ -247,6 +260,9 @@ func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID str
 	id := [2]string{runID, wait.CallID}
 	if wait.Origin.RunID != "" {
 		id = [2]string{wait.Origin.RunID, wait.Origin.CallID}
+	}
+	if o.isPossibleRepeat(runtime, wait) {
+		return record(agentrun.Decision{Action: waitkind.Deny, Why: "an earlier call may already have taken effect"})
 	}
 	entry := o.player.decision(id, wait.Name, wait.Arguments)
 	denied := entry.Outcome == evalcase.Denied

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -36,6 +37,8 @@ type call struct {
 	indirect bool
 	labels   []journal.Label
 	skills   []string
+	unknown  []gate.Unknown
+	turn     int
 	// old has no verdict if the call did not reach the gate, and no rule if an older release recorded it.
 	old Decision
 
@@ -122,6 +125,8 @@ func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
 	c.labels = labels
 	c.laterLabels = labels
 	c.skills = r.state.Skills
+	c.unknown = gate.OpenUnknown(r.state.Unknown)
+	c.turn = r.state.Turn
 	c.position = trust.PositionOf(&r.state, c.program)
 	c.position.Until = at
 	if logged := r.state.Call(c.id); logged != nil {
@@ -228,6 +233,20 @@ func (r *replay) policyFor(ctx context.Context, c *call, input gate.Call) func()
 	}
 }
 
+// count applies the totals of the calls that have been tested so far, and adds the call to them if it may be sent.
+func (r *replay) count(ctx context.Context, c *call, decision gate.Decision, approved bool) gate.Decision {
+	tally := gate.Tally{
+		Counter:  r.totals,
+		Scope:    r.state.Started.Scope,
+		Call:     fmt.Sprint(r.state.RunID, " ", c.turn, " ", c.id),
+		Tool:     c.tool.Name,
+		Now:      c.at,
+		Approved: approved,
+	}
+	counted, _ := tally.Count(context.WithoutCancel(ctx), decision) // totals in memory fail only if the context is done
+	return counted
+}
+
 // decide passes a call through the gate without a schema, which its arguments matched when it was recorded.
 func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Example {
 	started := r.state.Started
@@ -237,12 +256,14 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 		Arguments: c.arguments,
 		Labels:    c.labels,
 		Skills:    c.skills,
+		Unknown:   func() []gate.Unknown { return c.unknown },
 		Tool:      r.gateTool(c.tool, class),
 		Indirect:  c.indirect,
 		Sources:   r.sources(r.rules).Sources(ctx, c.position),
 	}
 	input.Policy = r.policyFor(ctx, c, input)
 	decision := r.rules.Decide(input)
+	decision = r.count(ctx, c, decision, false)
 	edited := false
 	if decision.Verdict == journal.VerdictAsk && c.approved {
 		// After an approval, only a denial changes what happens.
@@ -252,7 +273,7 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 			again.Arguments = c.edit
 			again.Policy = r.policyFor(ctx, c, again)
 		}
-		if second := r.rules.Decide(again); second.Verdict == journal.VerdictDeny {
+		if second := r.count(ctx, c, r.rules.Decide(again), true); second.Verdict == journal.VerdictDeny {
 			decision = second
 			input = again
 			edited = c.edit != nil

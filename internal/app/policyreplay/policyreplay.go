@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -50,6 +51,8 @@ type tester struct {
 	indexes *memory.Budget
 	// kinds caches the kinds of tool of recently read Versions.
 	kinds map[string]toolkind.Set
+	// totals sums the tested calls. The store's own totals are neither read nor changed.
+	totals *totals.Memory
 }
 
 const maxCachedVersions = 1000
@@ -76,6 +79,7 @@ func Run(ctx context.Context, options Options) (Report, error) {
 		finalLabels: map[string]inherited{},
 		kinds:       map[string]toolkind.Set{},
 		hasLabels:   len(options.Gate(options.Tenant).LabelNames()) > 0,
+		totals:      &totals.Memory{KeepsExpired: true},
 		indexes:     memory.New(sourceCacheBytes),
 	}
 	defer t.indexes.DropCached(memory.Scope{})

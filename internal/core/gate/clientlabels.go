@@ -76,14 +76,17 @@ var (
 	agentSessions  = labelGroup{"agent", SessionlessPeriod}
 )
 
-// groups returns the groups from which this client's labels are read, and the groups to which its new labels are
-// written.
-func (c ClientLabels) groups() (reads, writes []labelGroup) {
-	session := c.Run.ClientSession
+// clientSpec returns the name of the Spec that a Run's client has called.
+func clientSpec(run *journal.RunStarted) string { return cmp.Or(run.AgentClient.Spec, run.Spec) }
+
+// clientGroups returns the groups from which the labels of a Run's client are read, and the groups to which its new labels
+// are written.
+func clientGroups(run *journal.RunStarted) (reads, writes []labelGroup) {
+	session := run.ClientSession
 	same := toolSessions
 	other := agentSessions
-	if c.Run.Client == "" {
-		session = c.Run.AgentClient.Session
+	if run.Client == "" {
+		session = run.AgentClient.Session
 		same = agentSessions
 		other = toolSessions
 	}
@@ -97,7 +100,7 @@ func (c ClientLabels) groups() (reads, writes []labelGroup) {
 // note returns the name of the stored note that marks group as having the label. The name includes the number of the
 // period that contains the given time.
 func (c ClientLabels) note(group labelGroup, label string, at time.Time) string {
-	return inventory.ClientLabel.Name(cmp.Or(c.Run.AgentClient.Spec, c.Run.Spec), group.name, label, strconv.FormatInt(at.UnixNano()/int64(group.period), 10))
+	return inventory.ClientLabel.Name(clientSpec(c.Run), group.name, label, strconv.FormatInt(at.UnixNano()/int64(group.period), 10))
 }
 
 // Load returns those of the named labels that the client has.
@@ -119,7 +122,7 @@ func (c ClientLabels) Load(ctx context.Context, names []string) (labels []journa
 // find returns the value of a note which shows that the client has the label, or nil if it does not have it. It checks
 // the previous and the current period of each group that the client reads.
 func (c ClientLabels) find(ctx context.Context, label string) ([]byte, error) {
-	reads, _ := c.groups()
+	reads, _ := clientGroups(c.Run)
 	for _, group := range reads {
 		for _, at := range [...]time.Time{c.Now.Add(-group.period), c.Now} {
 			if value, err := c.read(ctx, c.note(group, label, at)); value != nil || err != nil {
@@ -160,7 +163,7 @@ func (c ClientLabels) Add(ctx context.Context, label journal.Label) error {
 	// Just after a period has started, a node whose clock is slightly behind is still in the previous period, and would
 	// not look for a note of the new one. So during the first minute, write the note for both periods.
 	const clockSkew = time.Minute
-	_, writes := c.groups()
+	_, writes := clientGroups(c.Run)
 	for _, group := range writes {
 		for _, name := range slices.Compact([]string{c.note(group, label.Name, c.Now.Add(-clockSkew)), c.note(group, label.Name, c.Now)}) {
 			if err := c.write(ctx, name, label, 2*group.period); err != nil {

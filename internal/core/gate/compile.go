@@ -40,12 +40,9 @@ func Compile(settings approval.Rules) (*Settings, error) {
 	settings.Selectors = slices.Clone(settings.Selectors)
 	settings.Always = slices.Clone(settings.Always)
 	settings.Never = slices.Clone(settings.Never)
-	settings.Custom = slices.Clone(settings.Custom)
+	settings.Custom = CloneRules(settings.Custom)
 	settings.Labels = maps.Clone(settings.Labels)
 	settings.TrustedTools = slices.Clone(settings.TrustedTools)
-	for i := range settings.Custom {
-		settings.Custom[i].Tools = slices.Clone(settings.Custom[i].Tools)
-	}
 	for name, patterns := range settings.Labels {
 		settings.Labels[name] = slices.Clone(patterns)
 	}
@@ -64,7 +61,7 @@ func FirstError(problems document.Problems) error {
 // has the field "rules", such as "$", and is used to locate the problems. The list is usable only if there are no
 // problems.
 func CompileList(path string, rules []approval.Rule) (*List, document.Problems) {
-	return compileList(path, rules, func(source approval.Rule) (Condition, error) { return CompileCondition(source.When) })
+	return compileList(path, rules, expression.compile)
 }
 
 // CompileSubmitted is like [CompileList], for a tenant's rules that a client submits to be stored. It also limits the
@@ -72,11 +69,11 @@ func CompileList(path string, rules []approval.Rule) (*List, document.Problems) 
 func CompileSubmitted(path string, rules []approval.Rule) (*List, document.Problems) {
 	total := 0
 	failed := false
-	return compileList(path, rules, func(source approval.Rule) (condition Condition, err error) {
+	return compileList(path, rules, func(source expression) (condition Condition, err error) {
 		if failed {
 			return nil, nil
 		}
-		if condition, err = CompileCondition(source.When); err == nil {
+		if condition, err = source.compile(); err == nil {
 			total += condition.Complexity()
 			if total > maxListComplexity {
 				err = errors.New("the conditions up to this one are too complex in total; shorten them, or use fewer")
@@ -87,9 +84,9 @@ func CompileSubmitted(path string, rules []approval.Rule) (*List, document.Probl
 	})
 }
 
-// conditionCompiler compiles a rule's condition. It is called only if [CompileCondition] is not nil, that is, if the
+// conditionCompiler compiles one of a rule's expressions. It is called only if [CompileCondition] is not nil, that is, if the
 // program links approval/cel.
-type conditionCompiler func(approval.Rule) (Condition, error)
+type conditionCompiler func(expression) (Condition, error)
 
 func compileList(path string, rules []approval.Rule, compile conditionCompiler) (list *List, found document.Problems) {
 	if len(rules) == 0 {
@@ -102,28 +99,38 @@ func compileList(path string, rules []approval.Rule, compile conditionCompiler) 
 	}
 	list = &List{byVerdict: map[journal.Verdict][]rule{}}
 	names := map[string]bool{}
-	for i, source := range rules {
+	for i, source := range CloneRules(rules) {
 		at := document.Index(path, i)
 		if names[source.Name] {
 			found.Add(at+".name", "two rules have the name %.80q", source.Name)
 		}
 		names[source.Name] = true
-		one := compileRule(at, source, compile, &found)
-		list.byVerdict[one.Then] = append(list.byVerdict[one.Then], one)
-		if one.condition != nil {
-			list.hasConditions = true
-			list.usesTrust = list.usesTrust || one.condition.UsesTrust()
-			if _, reads := one.condition.Labels(); reads {
-				list.labelReaders = append(list.labelReaders, one)
-			}
-		}
+		list.add(compileRule(at, source, compile, &found))
 	}
 	return list, found
 }
 
+func (l *List) add(one rule) {
+	if one.Total != nil {
+		l.totals = append(l.totals, one)
+	} else {
+		l.byVerdict[one.Then] = append(l.byVerdict[one.Then], one)
+	}
+	for _, compiled := range [...]Condition{one.condition, one.amount} {
+		if compiled == nil {
+			continue
+		}
+		l.hasConditions = true
+		l.usesTrust = l.usesTrust || compiled.UsesTrust()
+		l.usesUnknown = l.usesUnknown || compiled.UsesUnknown()
+		if _, reads := compiled.Labels(); reads {
+			l.labelReaders = append(l.labelReaders, one)
+		}
+	}
+}
+
 func compileRule(path string, source approval.Rule, compile conditionCompiler, found *document.Problems) rule {
 	one := rule{Rule: source}
-	one.Tools = slices.Clone(source.Tools)
 	what := fmt.Sprintf("the rule %.80q", source.Name)
 	if source.Name == "" {
 		found.Add(path, "each rule needs a name, which the journal records")
@@ -144,16 +151,24 @@ func compileRule(path string, source approval.Rule, compile conditionCompiler, f
 	if len(source.Reason) > maxReasonBytes {
 		found.Add(path+".reason", "%s: reason has more than %d bytes", what, maxReasonBytes)
 	}
-	var err error
-	switch {
-	case source.When == "":
-	case CompileCondition == nil:
-		err = ErrNoConditions
-	default:
-		one.condition, err = compile(source)
+	compileField := func(field, text string, isNumber bool) (compiled Condition) {
+		var err error
+		switch {
+		case text == "":
+		case CompileCondition == nil:
+			err = ErrNoConditions
+		default:
+			compiled, err = compile(expression{rule: source.Name, text: text, isNumber: isNumber})
+		}
+		if err != nil {
+			found.Add(path+field, "%s: %v", what, err)
+		}
+		return compiled
 	}
-	if err != nil {
-		found.Add(path+".when", "%s: %v", what, err)
+	one.condition = compileField(".when", source.When, false)
+	if source.Total != nil {
+		checkTotal(path, what, source, found)
+		one.amount = compileField(".total.of", source.Total.Of, true)
 	}
 	return one
 }

@@ -8,9 +8,11 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 )
 
-// Condition is the compiled "when" of a rule. It is safe for concurrent use.
+// Condition is the compiled "when" of a rule, or the "of" of its total. It is safe for concurrent use.
 type Condition interface {
+	// Holds evaluates a "when", and Number an "of".
 	Holds(facts *Facts) (bool, error)
+	Number(facts *Facts) (float64, error)
 	// Complexity estimates the work that compiling the condition took. The unit is about one operator or operand.
 	Complexity() int
 	// Labels reports whether the condition reads the variable labels, and returns the label names that appear in it as
@@ -18,6 +20,8 @@ type Condition interface {
 	Labels() (names []string, reads bool)
 	// UsesTrust reports whether the condition calls the CEL function trusted, which checks where a value came from.
 	UsesTrust() bool
+	// UsesUnknown reports whether the condition reads the variable unknown.
+	UsesUnknown() bool
 	// Compared returns the sorted strings that the condition compares a variable with. For example, it returns "write"
 	// for tool.class in tool.class != 'write', and "private" for labels in 'private' in labels.
 	Compared(variable string) []string
@@ -39,6 +43,8 @@ type Facts struct {
 
 	// onlyByName means that a rule applies only if it lists the tool's exact name.
 	onlyByName bool
+	// onlyUnknown means that a rule applies only if it reads the variable unknown.
+	onlyUnknown bool
 	// untrusted collects the texts that the condition being evaluated has passed to [Facts.Explain].
 	untrusted []string
 }
@@ -59,6 +65,22 @@ func (f *Facts) Explain(why string) {
 // program that does not link that package, so that such a program does not link CEL either.
 var CompileCondition func(expression string) (Condition, error)
 
+// CompileNumber is like [CompileCondition], for an expression whose result is a number.
+var CompileNumber func(expression string) (Condition, error)
+
+// expression is the source of a [Condition].
+type expression struct {
+	rule, text string
+	isNumber   bool
+}
+
+func (e expression) compile() (Condition, error) {
+	if e.isNumber {
+		return CompileNumber(e.text)
+	}
+	return CompileCondition(e.text)
+}
+
 // ErrNoConditions means that the program cannot evaluate a rule's condition.
 var ErrNoConditions = errors.New(`this program cannot evaluate CEL conditions; add the import _ "github.com/psych-systems/psych-go/approval/cel"`)
 
@@ -68,15 +90,15 @@ var ErrNoConditions = errors.New(`this program cannot evaluate CEL conditions; a
 // A condition that does not compile is passed to report, and then fails in every evaluation. That errs on the safe
 // side: its rule applies if it denies or asks, and does not apply if it allows.
 func CompileLater(rules []approval.Rule, report func(rule string, err error)) (list func() *List, err error) {
-	skip := func(approval.Rule) (Condition, error) { return nil, nil }
+	skip := func(expression) (Condition, error) { return nil, nil }
 	if _, problems := compileList("$", rules, skip); len(problems) > 0 {
 		return nil, FirstError(problems)
 	}
 	return sync.OnceValue(func() *List {
-		compiled, _ := compileList("$", rules, func(source approval.Rule) (Condition, error) { // the rest is valid
-			condition, err := CompileCondition(source.When)
+		compiled, _ := compileList("$", rules, func(source expression) (Condition, error) { // the rest is valid
+			condition, err := source.compile()
 			if err != nil {
-				report(source.Name, err)
+				report(source.rule, err)
 				return brokenCondition{err}, nil
 			}
 			return condition, nil
@@ -90,6 +112,8 @@ func CompileLater(rules []approval.Rule, report func(rule string, err error)) (l
 type brokenCondition struct{ err error }
 
 func (c brokenCondition) Holds(*Facts) (bool, error)        { return false, c.err }
+func (c brokenCondition) Number(*Facts) (float64, error)    { return 0, c.err }
+func (c brokenCondition) UsesUnknown() bool                 { return false }
 func (c brokenCondition) Complexity() int                   { return 0 }
 func (c brokenCondition) Labels() ([]string, bool)          { return nil, false }
 func (c brokenCondition) UsesTrust() bool                   { return false }

@@ -56,6 +56,9 @@ type Call struct {
 	// Sources looks up where a value came from in the conversation, for conditions that call the function trusted. If
 	// it is nil, such a condition fails.
 	Sources Sources
+	// Unknown returns the tools that have had an unknown outcome. It may be nil. It is called only if a rule or the policy
+	// uses the list.
+	Unknown func() []Unknown
 	// Policy returns the verdict of the application's [approval.Policy]; it is nil without one. It is called at
 	// most once, and only for valid arguments.
 	Policy func() approval.Verdict
@@ -73,6 +76,7 @@ func (c Call) Judge(ctx context.Context, policy approval.Policy, runID, callID s
 		Kind:      c.Tool.Kind,
 		Arguments: slices.Clone(c.Arguments),
 		Trusted:   c.Sources.Ask,
+		Unknown:   c.publicUnknownNames,
 	}
 	if call.Server != "" {
 		call.Tool = c.Tool.Full[len(call.Server+"__"):]
@@ -106,11 +110,13 @@ type Decision struct {
 	Because string
 	// Err is the error that the caller receives. It is set for [journal.VerdictDeny].
 	Err error
+	// Charges is what the call adds to the totals of rules. Pass the Decision to [Tally.Count] before sending the call.
+	Charges []Charge
 }
 
 // Decide returns whether a call is allowed, denied or held for an approver. It validates the arguments, and then checks
 // the custom rules, the application's policy and the approval settings, in the order that docs/guides/policy.md lists.
-// The first check that has a verdict decides. Decide itself does no I/O.
+// The first check that has a verdict decides. Decide itself does no I/O, so it does not check totals; see [Tally].
 func (r Rules) Decide(call Call) Decision {
 	if r.Denied != nil {
 		return Refusal(r.Denied)
@@ -119,7 +125,46 @@ func (r Rules) Decide(call Call) Decision {
 		return Refusal(err)
 	}
 	facts := &Facts{Call: call}
+	decision := r.check(facts)
+	if decision.Verdict == journal.VerdictAsk && r.UsesUnknown() {
+		// An approval takes the tool off the list, so the approver must see the earlier call whichever check has asked.
+		decision.Because += call.explainUnknown(r.ReadsUnknown(decision.Rule))
+	}
+	if decision.Verdict == journal.VerdictDeny || !r.HasTotals() {
+		return decision
+	}
+	return decision.withCharges(call.Tool.Public, r.charges(facts))
+}
+
+// ExplainUnknown adds the earlier call of the same tool to a decision on which a Go policy has consulted [Call.Unknown].
+func (r Rules) ExplainUnknown(call Call, decision Decision) Decision {
+	switch {
+	case decision.Verdict == journal.VerdictAsk && !r.UsesUnknown(): // otherwise Decide has added it
+		decision.Because += call.explainUnknown(false)
+	case decision.Verdict == journal.VerdictDeny && decision.Rule == ByPolicy:
+		return deny(ByPolicy, decision.Err.Error()+call.explainUnknown(false))
+	}
+	return decision
+}
+
+// matchAsk finds a rule that asks for approval. It prefers one that reads the variable unknown, so that the journal shows
+// which calls were held as possible repeats.
+func (r Rules) matchAsk(facts *Facts) (because, name string) {
+	if r.UsesUnknown() && len(facts.unknown()) > 0 {
+		if because, name = r.match(journal.VerdictAsk, &Facts{Call: facts.Call, onlyUnknown: true}); name != "" {
+			return because, name
+		}
+	}
+	return r.matchAll(journal.VerdictAsk, facts)
+}
+
+// check applies the checks that follow the validation of the arguments, except for totals.
+func (r Rules) check(facts *Facts) Decision {
+	call := &facts.Call
 	if because, rule := r.matchAll(journal.VerdictDeny, facts); rule != "" {
+		if r.UsesUnknown() && r.ReadsUnknown(rule) {
+			because += call.explainUnknown(true)
+		}
 		return deny(rule, fmt.Sprintf("%s is denied by %s", call.Tool.Public, because))
 	}
 	var policy approval.Verdict
@@ -129,7 +174,7 @@ func (r Rules) Decide(call Call) Decision {
 	if policy.Action == approval.Deny {
 		return deny(ByPolicy, cmp.Or(policy.Reason, "the policy denies it"))
 	}
-	if because, rule := r.matchAll(journal.VerdictAsk, facts); rule != "" {
+	if because, rule := r.matchAsk(facts); rule != "" {
 		return ask(rule, because)
 	}
 	if call.Tool.ByName() {

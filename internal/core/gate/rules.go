@@ -34,11 +34,15 @@ func (s *Settings) Source() approval.Rules { return s.settings }
 
 // List is a compiled list of custom rules. It is immutable, and nil is an empty list.
 type List struct {
+	// byVerdict holds the rules without a total, and totals the others.
 	byVerdict map[journal.Verdict][]rule
+	totals    []rule
 	// hasConditions reports whether any rule has a condition.
 	hasConditions bool
 	// usesTrust reports whether any condition calls the CEL function trusted.
 	usesTrust bool
+	// usesUnknown reports whether any condition reads the variable unknown.
+	usesUnknown bool
 	// labelReaders holds the rules whose conditions read labels.
 	labelReaders []rule
 }
@@ -47,6 +51,8 @@ type rule struct {
 	approval.Rule
 	// condition is nil if the rule always applies.
 	condition Condition
+	// amount is the compiled total.of. It is nil if each call counts as 1.
+	amount Condition
 }
 
 func (r *rule) covers(tool *Tool) bool {
@@ -70,14 +76,22 @@ func (r Rules) Checks(tool Tool) bool {
 	if !tool.ByName() || r.Denied != nil {
 		return true
 	}
+	return r.anyRule(func(one rule) bool { return one.covers(&tool) })
+}
+
+// anyRule reports whether selects is true for any custom rule.
+func (r Rules) anyRule(selects func(rule) bool) bool {
 	for _, list := range [...]*List{r.Process.custom, r.Tenant} {
 		if list == nil {
 			continue
 		}
 		for _, rules := range list.byVerdict {
-			if slices.ContainsFunc(rules, func(one rule) bool { return one.covers(&tool) }) {
+			if slices.ContainsFunc(rules, selects) {
 				return true
 			}
+		}
+		if slices.ContainsFunc(list.totals, selects) {
+			return true
 		}
 	}
 	return false
@@ -104,7 +118,7 @@ func (r Rules) matchAll(verdict journal.Verdict, facts *Facts) (because, name st
 // (the rule known-address does not allow it: ...)". The caller appends that to its reason for requiring approval.
 func (r Rules) match(verdict journal.Verdict, facts *Facts) (because, name string) {
 	if facts.Indirect && verdict != journal.VerdictAllow && r.Checks(callTool) {
-		if because, name := r.match(verdict, &Facts{Call: facts.asCallTool()}); name != "" {
+		if because, name := r.match(verdict, &Facts{Call: facts.asCallTool(), onlyUnknown: facts.onlyUnknown}); name != "" {
 			return because, name
 		}
 	}
@@ -116,6 +130,9 @@ func (r Rules) match(verdict journal.Verdict, facts *Facts) (because, name strin
 		for i := range rules {
 			rule := &rules[i]
 			if !rule.covers(&facts.Tool) || (facts.onlyByName && !slices.Contains(rule.Tools, facts.Tool.Public)) {
+				continue
+			}
+			if facts.onlyUnknown && !rule.readsUnknown() {
 				continue
 			}
 			holds := true
@@ -211,12 +228,30 @@ func (r Rules) ReadsLabels(tool Tool) bool {
 const (
 	requiresRules      = "rules"
 	requiresConditions = "conditions"
+	requiresLimits     = "limits"
 )
 
 // Requires returns the value of [journal.RunStarted.Requires] for a new Run under these rules: "conditions" if a rule
 // has a condition, "rules" if there are other custom rules or labels, and otherwise "". It is stored so that a process
 // which cannot enforce such rules does not execute the Run without them.
-func (r Rules) Requires() string {
+//
+// The word "limits" follows if a rule has a total or reads unknown, or if hasUserBudget is set. Older releases do not know
+// that value, and so cannot claim the Run.
+func (r Rules) Requires(hasUserBudget bool) string {
+	if hasUserBudget || r.UsesUnknown() || r.HasTotals() {
+		return strings.TrimSpace(r.requiredChecks() + " " + requiresLimits)
+	}
+	return r.requiredChecks()
+}
+
+// HasTotals reports whether any rule has a total.
+func (r Rules) HasTotals() bool {
+	inProcess := r.Process.custom != nil && len(r.Process.custom.totals) > 0
+	inTenant := r.Tenant != nil && len(r.Tenant.totals) > 0
+	return inProcess || inTenant
+}
+
+func (r Rules) requiredChecks() string {
 	switch process := r.Process.custom; {
 	case process != nil && process.hasConditions, r.Tenant != nil && r.Tenant.hasConditions:
 		return requiresConditions
@@ -230,7 +265,7 @@ func (r Rules) Requires() string {
 // For returns the rules to apply to the calls of a Run. Normally that is r. But if the Run was started under rules with
 // conditions, and this program does not link approval/cel to evaluate them, the result denies every call.
 func (r Rules) For(run *journal.RunStarted) Rules {
-	if r.Denied == nil && run.Requires == requiresConditions && CompileCondition == nil {
+	if r.Denied == nil && strings.HasPrefix(run.Requires, requiresConditions) && CompileCondition == nil {
 		r.Denied = failure.New(failure.KindAccessDenied, "the run was started under rules with conditions, but "+ErrNoConditions.Error(), nil)
 	}
 	return r

@@ -40,7 +40,7 @@ func (r Rules) Unmatched(servers []journal.OfferedServer, list func() []Tool) (w
 	}
 	for _, list := range [...]*List{r.Process.custom, r.Tenant} {
 		if list != nil {
-			for _, one := range slices.Concat(list.byVerdict[journal.VerdictDeny], list.byVerdict[journal.VerdictAsk]) {
+			for _, one := range slices.Concat(list.byVerdict[journal.VerdictDeny], list.byVerdict[journal.VerdictAsk], list.totals) {
 				check("the rule "+one.Name, one.Tools)
 			}
 		}

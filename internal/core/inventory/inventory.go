@@ -69,6 +69,7 @@ const (
 	EraseDirectories
 	EraseDeliveries
 	EraseUsage
+	EraseTotals
 	EraseNotes
 	EraseMemory
 	EraseFeedback
@@ -91,6 +92,8 @@ const (
 	ExportAudit
 	ExportGrants
 	ExportUsage
+	ExportUserUsage
+	ExportTotals
 	ExportDeliveries
 	ExportNotes
 	ExportMemory
@@ -112,6 +115,8 @@ const (
 	ExpireTokenRecords
 	// ExpireSkills deletes the skills that no Run and no published Version has.
 	ExpireSkills
+	// ExpireTotals deletes the totals of rules and the usage of users, once their day or month has passed.
+	ExpireTotals
 )
 
 // Erasure returns the steps that erase a Scope.

@@ -56,6 +56,8 @@ var (
 	DraftAuthor = &Note{prefix: "draft-authors", Lifetime: 30 * day, Fallback: Memory}
 	// ClientLabel holds a label of a gateway client.
 	ClientLabel = &Note{prefix: "labels", Lifetime: 60 * day}
+	// ClientUnknown holds an unknown outcome of a gateway client's call, or the approval that has cleared one.
+	ClientUnknown = &Note{prefix: "unknown", Lifetime: time.Hour}
 	// SessionCall holds the ID of one of a gateway session's Runs, if rules depend on the results of earlier ones.
 	SessionCall = &Note{prefix: "gateway/calls", Lifetime: 60 * day}
 	// EndedSession marks a gateway session that its client has ended.

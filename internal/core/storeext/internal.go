@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -17,6 +18,7 @@ import (
 //  2. Implement it once for SQLite and PostgreSQL, on the type internal of package sqljournal.
 //  3. If the fallback is wrong for the memory store, implement it on the type internal of that package too.
 type Internal interface {
+	totals.Store
 	// SchemaVersion returns the version of a SQL store's tables, which is old if it was opened without a migration.
 	SchemaVersion() int
 	// FinishUpgrade records that no process of an older release shares the store. Processes that open it afterwards
@@ -90,6 +92,24 @@ func (NoInternal) NotesOfKind(context.Context, string, *inventory.Note) ([]journ
 func (NoInternal) AgreeOnNote(context.Context, messages.Scope, string, []byte, time.Duration) ([]byte, error) {
 	return nil, errNoNotes
 }
+
+// CountCall fails.
+func (NoInternal) CountCall(context.Context, totals.Call) ([]totals.Amount, error) {
+	return nil, Unsupported("rules with a total")
+}
+
+// Totals returns none.
+func (NoInternal) Totals(context.Context, messages.Scope, totals.ID, int) ([]totals.Total, error) {
+	return nil, nil
+}
+
+// UserUsage returns none.
+func (NoInternal) UserUsage(context.Context, messages.Scope, totals.UserUsage, int) ([]totals.UserUsage, error) {
+	return nil, nil
+}
+
+// DeleteTotals does nothing.
+func (NoInternal) DeleteTotals(context.Context, totals.Deletion) (int64, error) { return 0, nil }
 
 // Provider gives the store that embeds it an [Internal], without adding exported methods to the store. outer, if set, is
 // that store, so that it can be told from a wrapper that embeds it and so has all of its methods.

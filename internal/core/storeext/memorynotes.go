@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -114,6 +115,19 @@ func (m *memoryNotes) list(tenant string) (all []journal.Note) {
 		}
 	}
 	return all
+}
+
+// withPrefix implements [Notes.NotesWithPrefix].
+func (m *memoryNotes) withPrefix(scope messages.Scope, prefix string) (found []journal.Note) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	for key, n := range m.byTenant[scope.Tenant] {
+		if key.scope == scope && strings.HasPrefix(key.name, prefix) && !n.expired(now) {
+			found = append(found, journal.Note{Scope: scope, Name: key.name, Value: n.value})
+		}
+	}
+	return found
 }
 
 // deleteAll selects notes as [Notes.DeleteNotes] does.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -43,7 +44,7 @@ type Notes struct {
 	memory  memoryNotes
 
 	// inSQL means that a built-in SQL store handles the notes itself.
-	canStore, canReplace, inSQL bool
+	canStore, canList, canReplace, inSQL bool
 }
 
 func newNotes(store journal.Store) *Notes {
@@ -54,7 +55,7 @@ func newNotes(store journal.Store) *Notes {
 	n := &Notes{store: store}
 	stored.NoteStore, n.canStore = lookup[journal.NoteStore](store)
 	stored.noteRemover, n.canReplace = lookup[noteRemover](store)
-	n.NoteLister, _ = lookup[journal.NoteLister](store)
+	n.NoteLister, n.canList = lookup[journal.NoteLister](store)
 	n.deleter, _ = lookup[noteDeleter](store)
 	p, isBuiltIn := stored.NoteStore.(provider)
 	n.stored = stored
@@ -157,6 +158,35 @@ func (n *Notes) Note(ctx context.Context, scope messages.Scope, name string) ([]
 		return nil, err
 	}
 	return home.Note(ctx, scope, name)
+}
+
+// NotesWithPrefix returns the notes of exactly this Scope whose names start with prefix, which includes their kind.
+func (n *Notes) NotesWithPrefix(ctx context.Context, scope messages.Scope, prefix string) (found []journal.Note, _ error) {
+	const pageSize = 50
+	row, _, err := n.home(prefix)
+	switch {
+	case err != nil:
+		return nil, err
+	case !n.inStore(row.Note):
+		return n.memory.withPrefix(scope, prefix), nil
+	case !n.canList:
+		return nil, errNoNotes
+	}
+	for after := (journal.Note{Scope: scope, Name: prefix}); ; {
+		page, err := n.ListNotes(ctx, scope, after, pageSize)
+		if err != nil {
+			return nil, err
+		}
+		for _, after = range page {
+			if after.Scope != scope || !strings.HasPrefix(after.Name, prefix) {
+				return found, nil
+			}
+			found = append(found, after)
+		}
+		if len(page) < pageSize {
+			return found, nil
+		}
+	}
 }
 
 // DeleteNote deletes one note, if it exists.

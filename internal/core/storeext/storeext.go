@@ -33,7 +33,11 @@ type Features struct {
 
 	// Has reports which features are the store's own. It is for rejecting work before it starts, such as the Run
 	// of a tenant with webhooks that could never be delivered.
-	Has struct{ Admin, Counter, Deleter, Feedback, Grouper, Ledger, Memory, Outbox, Schedules, Searcher, OwnedLister, KeyMigrator bool }
+	Has struct {
+		Admin, Counter, Deleter, Feedback, Grouper, Ledger, Memory, Outbox, Schedules, Searcher, OwnedLister, KeyMigrator bool
+		// Totals and UserBudgets are for the settings total and budget.per_user.
+		Totals, UserBudgets bool
+	}
 }
 
 // OwnedLister lists the unfinished Runs of an owner. It may fail with [errors.ErrUnsupported].
@@ -67,6 +71,8 @@ func Resolve(store journal.Store) Features {
 	f.Internal = NoInternal{}
 	if p := Find[provider](store); p != nil {
 		f.Internal = p.provided().methods
+		f.Has.Totals = true
+		f.Has.UserBudgets = f.Has.Ledger
 	}
 	skills, hasSkills := lookup[journal.SkillStore](store)
 	if !hasSkills && store != nil && !store.Durable() {

@@ -110,11 +110,15 @@ func (a *Admitter) checkLoadedPolicy(ctx context.Context, c *Checked) error {
 	return a.checkEndpoints(c)
 }
 
-// checkStoreFeatures returns an error if the tenant has a budget or webhooks, and the store does not support them.
+// checkStoreFeatures returns an error if the tenant has a budget, totals or webhooks, and the store does not support them.
 func (a *Admitter) checkStoreFeatures(tenant string) error {
 	switch {
 	case !a.Features.Has.Ledger && a.Planes.Budget(tenant) != (model.Budget{}):
 		return storeext.Unsupported("tenant budgets")
+	case !a.Features.Has.UserBudgets && a.Planes.Budget(tenant).PerUser != (model.UserBudget{}):
+		return storeext.Unsupported("budgets per user")
+	case !a.Features.Has.Totals && a.Gate(tenant).HasTotals():
+		return storeext.Unsupported("rules with a total")
 	case !a.Features.Has.Outbox && len(a.Planes.Webhooks(tenant)) > 0:
 		return storeext.Unsupported("webhooks")
 	default:

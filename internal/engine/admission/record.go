@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -54,7 +55,8 @@ func (a *Admitter) newFirstRecord(ctx context.Context, c *Checked) *firstRecord 
 		Webhooks:        webhook.Names(a.Planes.Webhooks(c.Scope.Tenant)),
 		Guard:           writelist.Rules,
 		Labels:          history.Labels,
-		Requires:        rules.Requires(),
+		Unknown:         history.Unknown,
+		Requires:        rules.Requires(a.Planes.Budget(c.Scope.Tenant).PerUser != model.UserBudget{}),
 		AgentClient:     c.inherited.agentClient,
 		Request:         c.MCPRequest,
 		Queued:          c.Position.Queued,

@@ -110,6 +110,7 @@ func (a *Admitter) inheritanceOfRetry(ctx context.Context, retried *runstore.Fol
 			History:         history,
 			Compaction:      state.Compaction,
 			Labels:          state.Labels,
+			Unknown:         state.Unknown,
 			Files:           state.Files,
 			ToolDefinitions: state.ToolDefinitions,
 		},

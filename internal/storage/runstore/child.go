@@ -51,6 +51,8 @@ type Delegation struct {
 	// Labels holds the labels, such as "untrusted", of everything that the parent had read when it wrote the task. The
 	// child starts with them.
 	Labels []journal.Label
+	// Unknown holds the unknown outcomes of the parent's conversation, which the child also starts with.
+	Unknown []journal.UnknownWrite
 	// RetriesConsent is set if the user may have completed an OAuth login since the child suspended to wait for one.
 	// [Delegation.Poll] then reports NeedsResume instead of the same wait again, so that the child tries the server
 	// again.
@@ -70,6 +72,7 @@ func NewDelegation(parent *journal.State, call journal.Call) Delegation {
 		Parent:      parent.Started,
 		Call:        call,
 		Labels:      parent.LabelsFor(call.ParentCallID),
+		Unknown:     parent.UnknownWrites(),
 		LikelyRests: parent.ChildChangedSeq == parent.Seq-1,
 		files:       parent.Files,
 		ParentZone:  messagecontext.LatestZone(parent),
@@ -116,6 +119,7 @@ func (d Delegation) Start(parent spec.Version, deadline time.Time) (journal.RunS
 		Input:        gjson.GetBytes(d.Call.Started.Arguments, "task").Str,
 		Metadata:     d.Parent.Metadata,
 		Labels:       d.Labels,
+		Unknown:      d.Unknown,
 		Conversation: cmp.Or(d.Parent.Conversation, d.ParentID),
 		Guard:        d.Parent.Guard,
 		Requires:     d.Parent.Requires,

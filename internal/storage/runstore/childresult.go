@@ -20,12 +20,13 @@ import (
 func (d Delegation) outcome(child *journal.State, work childWork) []journal.Entry {
 	end := child.Finished
 	summary := journal.ChildFinished{
-		CallID: d.Call.CallID,
-		Child:  d.ID(),
-		State:  end.State,
-		Labels: child.Labels,
-		Writes: work.writes,
-		Calls:  writelist.Fit(work.calls, writelist.MaxBytes),
+		CallID:  d.Call.CallID,
+		Child:   d.ID(),
+		State:   end.State,
+		Labels:  child.Labels,
+		Unknown: child.Unknown,
+		Writes:  work.writes,
+		Calls:   writelist.Fit(work.calls, writelist.MaxBytes),
 
 		WarningDetails: child.WarningDetails,
 		UnknownCalls:   child.UnknownCalls,

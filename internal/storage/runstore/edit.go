@@ -60,6 +60,8 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		Tool:      gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class)).In(gate.KindsOf(started, wait.Origin.Agent)),
 		Skills:    state.Skills,
 	}
+	unknown := state.UnknownWrites()
+	call.Unknown = func() []gate.Unknown { return gate.OpenUnknown(unknown) }
 	call.Indirect = state.Call(resumed.CallID).Name == narrow.CallTool
 	runID := state.RunID
 	callID := wait.CallID
@@ -75,6 +77,7 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		requested := child.Call(callID)
 		call.Indirect = requested != nil && requested.Name == narrow.CallTool
 		call.Skills = child.Skills
+		unknown = child.Unknown
 		position = trust.PositionOf(&child.State, "")
 		if requested != nil {
 			position = trust.PositionOf(&child.State, requested.ParentCallID)

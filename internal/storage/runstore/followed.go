@@ -137,7 +137,21 @@ func (u writeUpdate) removeDeleted(ctx context.Context, runs []string, isComplet
 		found, known := exists[write.RunID]
 		return known && !found
 	})
+	u.forgetArguments(exists)
 	return nil
+}
+
+// forgetArguments removes the arguments of deleted Runs from the unknown outcomes. exists reports which root Runs do. The
+// tools stay on the list, because deleting a Run does not show whether its call took effect.
+func (u writeUpdate) forgetArguments(exists map[string]bool) {
+	u.next.Unknown = slices.Clone(u.next.Unknown)
+	for id, found := range exists {
+		for i, entry := range u.next.Unknown {
+			if !found && InTree(id, entry.RunID) {
+				u.next.Unknown[i].Arguments = ""
+			}
+		}
+	}
 }
 
 // remove deletes from the history the writes for which selects returns true. It copies what it changes, because a cache
@@ -177,6 +191,7 @@ func (u writeUpdate) readBranches(ctx context.Context, runs []string) error {
 // conversation. A write's arguments may quote labelled data, so addBranch also adds the labels that the Run had at each
 // write.
 func (u writeUpdate) addBranch(id string, run *runWrites) {
+	u.next.Unknown = journal.MergeUnknown(u.next.Unknown, run.unknown...)
 	var writes []model.Write
 	for _, call := range run.calls {
 		if call.onlyFiles { // each branch has its own /files, so this one does not have the change

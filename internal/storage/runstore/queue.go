@@ -95,6 +95,7 @@ func History(from *journal.State) journal.HistoryJoined {
 		History:         history,
 		Compaction:      compaction,
 		Labels:          from.Labels,
+		Unknown:         from.Unknown,
 		Skills:          from.Skills,
 		Files:           from.Files,
 		ToolDefinitions: from.ToolDefinitions,

@@ -21,6 +21,8 @@ type runWrites struct {
 	// continues is the ID of the Run that this one follows or retries, or "".
 	continues string
 	finished  bool
+	// unknown is the [journal.State.Unknown] of the Run, merged with those of its sub-agents.
+	unknown []journal.UnknownWrite
 }
 
 // sentWrite describes one started call of a tool that is not read-only, or of a sub-agent. The call may not have
@@ -66,6 +68,7 @@ func readWrites(ctx context.Context, store journal.Store, scope messages.Scope, 
 		return nil, nil
 	}
 	run := &runWrites{continues: cmp.Or(started.Follows, started.Retries), finished: reader.log.Finished != nil}
+	run.unknown = reader.log.Unknown
 	for _, call := range reader.calls {
 		if call.child == "" {
 			if call.sent {
@@ -80,6 +83,7 @@ func readWrites(ctx context.Context, store journal.Store, scope messages.Scope, 
 		if child == nil { // it has not been created
 			continue
 		}
+		run.unknown = journal.MergeUnknown(run.unknown, child.unknown...)
 		for _, delegated := range child.calls {
 			delegated.write.RunID = id
 			delegated.write.Via = call.write.Via

@@ -17,14 +17,18 @@ type Store struct {
 	Guard *failover.Guard
 
 	stalls *stalls
+	before Hook
 }
 
-// New wraps a store. wake receives the hints, and must not block.
-func New(store journal.Store, wake func(wakeup.Hint), options failover.Options) (*Store, error) {
+// Hook is called before each append, which fails with its error.
+type Hook func(ctx context.Context, runID string, expected int64, records []journal.Record) error
+
+// New wraps a store. wake receives the hints, and must not block. before may be nil.
+func New(store journal.Store, wake func(wakeup.Hint), before Hook, options failover.Options) (*Store, error) {
 	hinted := wakeup.Diverted{Store: store, To: wake}
 	// The guard's own appends bypass it, and are not counted twice.
-	guard, err := failover.New(&Store{Diverted: hinted, stalls: &stalls{store: store}}, options)
-	return &Store{Diverted: hinted, Guard: guard, stalls: &stalls{store: store}}, err
+	guard, err := failover.New(&Store{Diverted: hinted, stalls: &stalls{store: store}, before: before}, options)
+	return &Store{Diverted: hinted, Guard: guard, stalls: &stalls{store: store}, before: before}, err
 }
 
 // WithoutClaims returns a store that drops [wakeup.Claimable] hints. It is for writers that continue the Run themselves,
@@ -47,6 +51,11 @@ func WithoutClaims(store journal.Store) journal.Store {
 func (s *Store) Append(ctx context.Context, runID string, expected int64, records []journal.Record) (err error) {
 	s.stalls.begin()
 	defer func() { s.stalls.end(err) }()
+	if s.before != nil {
+		if err := s.before(ctx, runID, expected, records); err != nil {
+			return err
+		}
+	}
 	if s.Guard != nil {
 		return s.Guard.Append(ctx, runID, expected, records)
 	}

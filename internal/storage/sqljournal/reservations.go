@@ -10,9 +10,12 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
+// limitIdleTime is a PostgreSQL expression for a transaction that takes locks. If its process freezes, the server ends
+// the session after 10 seconds, which releases them.
+const limitIdleTime = `set_config('idle_in_transaction_session_timeout', '10s', true)`
+
 // lockBudget takes a PostgreSQL advisory lock, so that only one transaction at a time reserves from a tenant's budget.
-// If a process freezes while it holds the lock, the server ends its session after 10 seconds, which releases the lock.
-const lockBudget = `SELECT set_config('idle_in_transaction_session_timeout', '10s', true),
+const lockBudget = `SELECT ` + limitIdleTime + `,
 	pg_advisory_xact_lock(hashtext('psych budget'), hashtext($1))`
 
 // dropReservations deletes those of a tenant's reservations that are no longer needed. A Run reserves part of the
@@ -56,16 +59,24 @@ const selectBalance = `SELECT * FROM
 // things count against the budget: the recorded usage, the stored reservations, and the earlier reservations in the
 // list. A NULL limit is unlimited. A tiny margin is added to the costs, so that floating-point rounding never admits a
 // request that [journal.Spend.Add] would not.
-const insertFitting = `WITH balance (day_tokens, day_cost, month_tokens, month_cost, held_tokens, held_cost) AS (` + selectBalance + `),
-	wanted AS (
+const insertFitting = `WITH ` + balanceTable + `, ` + insertFittingFrom +
+	`unnest($5::text[], $6::bigint[], $7::text[], $8::bigint[], $9::float8[]) WITH ORDINALITY AS one (run_id, seq, owner, tokens, cost, n)` +
+	insertFittingEnd
+
+// These are the parts of insertFitting. The list goes between insertFittingFrom and insertFittingEnd.
+const (
+	balanceTable      = `balance (day_tokens, day_cost, month_tokens, month_cost, held_tokens, held_cost) AS (` + selectBalance + `)`
+	insertFittingFrom = `wanted AS (
 		SELECT *, coalesce(sum(tokens) OVER earlier, 0) AS earlier_tokens, coalesce(sum(cost) OVER earlier, 0) + 1e-9 AS earlier_cost
-		FROM unnest($5::text[], $6::bigint[], $7::text[], $8::bigint[], $9::float8[]) WITH ORDINALITY AS one (run_id, seq, owner, tokens, cost, n)
+		FROM `
+	insertFittingEnd = `
 		WINDOW earlier AS (ORDER BY n ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING))
 	INSERT INTO psych_journal.usage_reservations (tenant, run_id, seq, owner, tokens, cost)
 	SELECT $1, run_id, seq, owner, tokens, cost FROM wanted, balance
 	WHERE (earlier_tokens + held_tokens + day_tokens < $10::bigint AND earlier_cost + held_cost + day_cost < $11::float8
 		AND earlier_tokens + held_tokens + month_tokens < $12::bigint AND earlier_cost + held_cost + month_cost < $13::float8) IS NOT FALSE
 	ON CONFLICT DO NOTHING RETURNING run_id, seq`
+)
 
 // ReserveStatements returns the statements of a PostgreSQL transaction that stores those of the reservations that fit
 // the budget. All reservations must have the same Tenant and At. The last statement returns the Run ID and sequence
@@ -81,23 +92,30 @@ func ReserveStatements(budget model.Budget, reservations []journal.Reservation) 
 	ids := make([]string, n)
 	seqs := make([]int64, n)
 	owners := make([]string, n)
+	principals := make([]string, n)
 	tokens := make([]int64, n)
 	costs := make([]float64, n)
 	for i, r := range reservations {
 		ids[i] = r.RunID
 		seqs[i] = r.Seq
 		owners[i] = r.Owner
+		principals[i] = r.Principal
 		tokens[i] = r.Tokens
 		costs[i] = r.Cost
 	}
 	month := usageMonth(at)
+	insert := Statement{insertFitting, []any{
+		tenant, usageDay(at), month + "-01", month + "-31", ids, seqs, owners, tokens, costs,
+		budget.Daily.MaxTokens, budget.Daily.MaxCost, budget.Monthly.MaxTokens, budget.Monthly.MaxCost,
+	}}
+	if user := budget.PerUser; user != (model.UserBudget{}) {
+		insert.SQL = insertFittingUsers
+		insert.Args = append(insert.Args, principals, user.Daily.MaxTokens, user.Daily.MaxCost, user.Monthly.MaxTokens, user.Monthly.MaxCost)
+	}
 	return []Statement{
 		{lockBudget, []any{tenant}},
 		{dropStatement(Postgres), []any{tenant, "", int64(0)}},
-		{insertFitting, []any{
-			tenant, usageDay(at), month + "-01", month + "-31", ids, seqs, owners, tokens, costs,
-			budget.Daily.MaxTokens, budget.Daily.MaxCost, budget.Monthly.MaxTokens, budget.Monthly.MaxCost,
-		}},
+		insert,
 	}
 }
 
@@ -110,7 +128,6 @@ func dropStatement(dialect Dialect) string {
 // ReserveUsage implements [journal.UsageLedger].
 func (s *Store) ReserveUsage(ctx context.Context, r journal.Reservation, admit func(journal.Balance) bool) error {
 	dialect := s.db.Dialect()
-	month := usageMonth(r.At)
 	return s.db.Write(forTenant(ctx, r.Tenant), func(ctx context.Context, tx Tx) error {
 		if dialect == Postgres {
 			if _, err := tx.Exec(ctx, lockBudget, r.Tenant); err != nil {
@@ -120,14 +137,29 @@ func (s *Store) ReserveUsage(ctx context.Context, r journal.Reservation, admit f
 		if _, err := tx.Exec(ctx, dropStatement(dialect), r.Tenant, r.RunID, r.Seq); err != nil {
 			return err
 		}
-		var b journal.Balance
-		err := tx.Query(ctx, Into(&b.Day.Tokens, &b.Day.Cost, &b.Month.Tokens, &b.Month.Cost, &b.Reserved.Tokens, &b.Reserved.Cost),
-			selectBalance, r.Tenant, usageDay(r.At), month+"-01", month+"-31")
-		if err != nil || !admit(b) {
+		balance, err := readBalance(ctx, tx, r)
+		if err != nil || !admit(balance) {
 			return err
 		}
 		_, err = tx.Exec(ctx, `INSERT INTO psych_journal.usage_reservations (tenant, run_id, seq, owner, tokens, cost)
 			VALUES ($1, $2, $3, $4, $5, $6)`, r.Tenant, r.RunID, r.Seq, r.Owner, r.Tokens, r.Cost)
 		return err
 	})
+}
+
+// readBalance returns the balance of a reservation's tenant and, if it names one, of its user.
+func readBalance(ctx context.Context, q Querier, r journal.Reservation) (b journal.Balance, err error) {
+	month := usageMonth(r.At)
+	query := selectBalance
+	args := []any{r.Tenant, usageDay(r.At), month + "-01", month + "-31"}
+	columns := []any{&b.Day.Tokens, &b.Day.Cost, &b.Month.Tokens, &b.Month.Cost, &b.Reserved.Tokens, &b.Reserved.Cost}
+	if r.Principal != "" {
+		u := &journal.UserBalance{}
+		b.User = u
+		query = selectUserBalance
+		args = append(args, r.Principal)
+		columns = append(columns, &u.Day.Tokens, &u.Day.Cost, &u.Month.Tokens, &u.Month.Cost, &u.Reserved.Tokens, &u.Reserved.Cost)
+	}
+	err = q.Query(ctx, Into(columns...), query, args...)
+	return b, err
 }

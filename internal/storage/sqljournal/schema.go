@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-//go:embed schema4/*.sql schema5/*.sql
+//go:embed schema4/*.sql schema5/*.sql schema6/*.sql
 var schemaFiles embed.FS
 
 var (

@@ -41,14 +41,19 @@ const (
 			reasoning = usage_totals.reasoning + excluded.reasoning, cost = usage_totals.cost + excluded.cost`
 )
 
-// addUsage returns the statement that adds the tokens and cost of the appends' model requests to the table
-// usage_totals, or nil if they record no model request.
+// addUsage returns the statements that add the tokens and cost of the appends' model requests to the tables
+// usage_totals and user_usage, or nil if they record no model request.
 func addUsage(s *Store, appends []*group.Append) []Statement {
-	var rows [][]any
+	var rows, userRows [][]any
 	for _, one := range appends {
 		for _, record := range one.Records {
-			if row := usageRow(one.RunID, record); row != nil {
-				rows = append(rows, row)
+			row := usageRow(one.RunID, record)
+			if row == nil {
+				continue
+			}
+			rows = append(rows, row)
+			if row := userUsageRow(one.RunID, record); row != nil {
+				userRows = append(userRows, row)
 			}
 		}
 	}
@@ -56,10 +61,14 @@ func addUsage(s *Store, appends []*group.Append) []Statement {
 		return nil
 	}
 	encoded, _ := json.Marshal(rows) // all numbers were parsed from JSON
-	return []Statement{{
+	statements := []Statement{{
 		SQL:  s.db.Dialect().Pick(addUsageFrom+`json_each($1)`+addUsageEnd, addUsageFrom+`jsonb_array_elements(CAST($1 AS jsonb))`+addUsageEnd),
 		Args: []any{string(encoded)},
 	}}
+	if userRows != nil {
+		statements = append(statements, addUserUsage(s.db.Dialect(), userRows))
+	}
+	return statements
 }
 
 // usageRow returns the usage of a record's model request as an array for addUsageFrom: the Run's ID, the day, the
@@ -77,9 +86,13 @@ func usageRow(runID string, record journal.Stored) []any {
 	row := []any{runID, usageDay(time.Unix(0, record.At)), cmp.Or(get("endpoint").Str, "default"), name, get("usage_estimated").Int()}
 	usage := get("usage")
 	for _, key := range []string{"input", "output", "cache_read", "cache_write", "reasoning"} {
-		row = append(row, min(max(usage.Get(key).Int(), 0), maxTokenCount))
+		row = append(row, tokenCount(usage, key))
 	}
 	return append(row, get("cost").Float())
+}
+
+func tokenCount(usage gjson.Result, key string) int64 {
+	return min(max(usage.Get(key).Int(), 0), maxTokenCount)
 }
 
 func usageDay(at time.Time) string { return at.UTC().Format(time.DateOnly) }

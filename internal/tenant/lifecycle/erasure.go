@@ -157,7 +157,7 @@ func (m *Manager) deleteLeftovers(ctx context.Context) error {
 		keys, keysErr := m.Tokens.List(ctx, ownerOf(scope))
 		files, filesErr := m.Features.Memory.MemoryFiles(ctx, journal.MemoryQuery{Scope: scope, WholeTenant: true, Limit: 1})
 		schedules, schedulesErr := m.Features.Schedules.Schedules(ctx, scope, "", 1)
-		failed = cmp.Or(failed, runsErr, keysErr, filesErr, schedulesErr, m.removeDirectories(scope))
+		failed = cmp.Or(failed, runsErr, keysErr, filesErr, schedulesErr, m.removeDirectories(scope), m.deleteTotalsBefore(ctx, scope, time.Time{}))
 		if len(runs)+len(keys)+len(files)+len(schedules) > 0 {
 			failed = cmp.Or(failed, m.Registry.StartErasure(ctx, registry.Process, scope, func() error { return nil }))
 		}

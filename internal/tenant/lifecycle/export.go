@@ -98,6 +98,8 @@ func (m *Manager) Export(ctx context.Context, scope messages.Scope, w *Writer, a
 	sections := Sections{
 		inventory.ExportGrants:     m.exportGrants,
 		inventory.ExportUsage:      m.exportUsage,
+		inventory.ExportUserUsage:  m.exportUserUsage,
+		inventory.ExportTotals:     m.exportTotals,
 		inventory.ExportDeliveries: m.exportDeliveries,
 		inventory.ExportNotes:      m.exportNotes,
 		inventory.ExportRuns:       m.exportRuns,

@@ -57,6 +57,7 @@ var erasers = map[inventory.EraseStep]func(pass, context.Context) error{
 	inventory.EraseDirectories:  func(p pass, _ context.Context) error { return p.removeDirectories(p.Scope) },
 	inventory.EraseDeliveries:   pass.deleteDeliveries,
 	inventory.EraseUsage:        pass.deleteUsage,
+	inventory.EraseTotals:       pass.deleteTotals,
 	inventory.EraseNotes:        pass.deleteNotes,
 	inventory.EraseMemory:       pass.deleteMemory,
 	inventory.EraseFeedback:     pass.deleteFeedback,

@@ -16,7 +16,7 @@ import (
 // deletes what is older than the erasure; Registry.CheckErasure makes that safe if clocks differ. A kind of data with a new
 // table needs one.
 var remains = []func(m *Manager, ctx context.Context, scope messages.Scope, erasedAt time.Time) error{
-	(*Manager).deleteSchedulesBefore, (*Manager).deleteMemoryBefore, (*Manager).deleteFeedbackBefore,
+	(*Manager).deleteSchedulesBefore, (*Manager).deleteMemoryBefore, (*Manager).deleteFeedbackBefore, (*Manager).deleteTotalsBefore,
 }
 
 // remainsLoop checks each finished erasure of a principal once. For whole tenants, see [Manager.deleteLeftovers].

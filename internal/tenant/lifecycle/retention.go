@@ -90,6 +90,7 @@ func (m *Manager) sweepLoop(ctx context.Context) {
 var expirers = map[inventory.ExpireStep]func(pass, context.Context) error{
 	inventory.ExpireNotes:        pass.deleteNotes,
 	inventory.ExpireTokenRecords: pass.deleteExpiredTokens,
+	inventory.ExpireTotals:       pass.deleteTotals,
 	inventory.ExpireSkills:       pass.deleteSkills,
 }
 

@@ -30,7 +30,7 @@ func (p *Policy) Budget(tenant string) model.Budget { return p.rulesOf(tenant).b
 // BudgetProblems returns what is invalid in a budget, by field path, such as "daily.max_cost".
 func BudgetProblems(budget model.Budget) map[string]string {
 	problems := map[string]string{}
-	for period, allowance := range map[string]model.Allowance{"daily": budget.Daily, "monthly": budget.Monthly} {
+	for period, allowance := range allowances(&budget) {
 		if tokens := allowance.MaxTokens; tokens != nil && *tokens < 0 {
 			problems[period+".max_tokens"] = "must not be negative"
 		}
@@ -41,8 +41,18 @@ func BudgetProblems(budget model.Budget) map[string]string {
 	return problems
 }
 
+// allowances returns the parts of a budget by their field paths.
+func allowances(budget *model.Budget) map[string]*model.Allowance {
+	return map[string]*model.Allowance{
+		"daily":            &budget.Daily,
+		"monthly":          &budget.Monthly,
+		"per_user.daily":   &budget.PerUser.Daily,
+		"per_user.monthly": &budget.PerUser.Monthly,
+	}
+}
+
 func cloneBudget(budget model.Budget) model.Budget {
-	for _, allowance := range []*model.Allowance{&budget.Daily, &budget.Monthly} {
+	for _, allowance := range allowances(&budget) {
 		if allowance.MaxTokens != nil {
 			allowance.MaxTokens = new(*allowance.MaxTokens)
 		}
@@ -55,10 +65,12 @@ func cloneBudget(budget model.Budget) model.Budget {
 
 // budget adds a description of each budget limit that was raised or removed.
 func (c *changes) budget(old, now model.Budget) {
-	limitRaised(c, "budget.daily.max_tokens", old.Daily.MaxTokens, now.Daily.MaxTokens)
-	limitRaised(c, "budget.daily.max_cost", old.Daily.MaxCost, now.Daily.MaxCost)
-	limitRaised(c, "budget.monthly.max_tokens", old.Monthly.MaxTokens, now.Monthly.MaxTokens)
-	limitRaised(c, "budget.monthly.max_cost", old.Monthly.MaxCost, now.Monthly.MaxCost)
+	before := allowances(&old)
+	after := allowances(&now)
+	for _, path := range keysOf(before) {
+		limitRaised(c, "budget."+path+".max_tokens", before[path].MaxTokens, after[path].MaxTokens)
+		limitRaised(c, "budget."+path+".max_cost", before[path].MaxCost, after[path].MaxCost)
+	}
 }
 
 func limitRaised[T int64 | float64](c *changes, setting string, old, now *T) {
@@ -73,5 +85,7 @@ func limitRaised[T int64 | float64](c *changes, setting string, old, now *T) {
 
 // LimitsCost reports whether a Run may use only models that have a price.
 func LimitsCost(limits spec.Limits, budget model.Budget) bool {
-	return limits.MaxCost > 0 || budget.Daily.MaxCost != nil || budget.Monthly.MaxCost != nil
+	forTenant := budget.Daily.MaxCost != nil || budget.Monthly.MaxCost != nil
+	forUsers := budget.PerUser.Daily.MaxCost != nil || budget.PerUser.Monthly.MaxCost != nil
+	return limits.MaxCost > 0 || forTenant || forUsers
 }

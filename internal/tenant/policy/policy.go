@@ -158,7 +158,7 @@ func compile(tenant Tenant) (*rules, error) {
 	if err := cmp.Or(firstProblem("budget", BudgetProblems(tenant.Budget)), firstProblem("webhooks", WebhookProblems(tenant.Webhooks))); err != nil {
 		return nil, err
 	}
-	r.custom = slices.Clone(tenant.Rules)
+	r.custom = gate.CloneRules(tenant.Rules)
 	r.reserved = sync.OnceValue(r.indexServers)
 	r.budget = cloneBudget(tenant.Budget)
 	r.webhooks = cloneWebhooks(tenant.Webhooks)

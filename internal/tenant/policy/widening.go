@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -48,13 +49,14 @@ func widenings(old, now *rules) (c changes) {
 }
 
 // RuleWidenings describes each rule that newly allows calls, and each restricting rule that was removed or
-// changed. Conditions cannot be compared, so any change to one counts.
+// changed. Conditions cannot be compared, so any change to one counts. A new total also counts, because each name starts
+// a new sum in the store.
 func RuleWidenings(old, now []approval.Rule) []string {
 	has := func(rules []approval.Rule, rule approval.Rule) bool {
 		return slices.ContainsFunc(rules, func(other approval.Rule) bool {
 			sameCalls := other.When == rule.When && slices.Equal(other.Tools, rule.Tools)
 			isStricter := other.Then == journal.VerdictDeny && rule.Then == journal.VerdictAsk
-			return other.Name == rule.Name && sameCalls && (other.Then == rule.Then || isStricter)
+			return other.Name == rule.Name && sameCalls && reflect.DeepEqual(other.Total, rule.Total) && (other.Then == rule.Then || isStricter)
 		})
 	}
 	var c changes
@@ -66,6 +68,11 @@ func RuleWidenings(old, now []approval.Rule) []string {
 	for _, rule := range now {
 		if rule.Then == journal.VerdictAllow && !has(old, rule) {
 			c.add("rules: the allow rule %s is new or changed", rule.Name)
+		}
+		// The first loop reports a change to a restricting rule that had the same name.
+		existed := slices.ContainsFunc(old, func(other approval.Rule) bool { return other.Name == rule.Name && other.Then != journal.VerdictAllow })
+		if rule.Total != nil && !existed {
+			c.add("rules: the rule %s has a new total", rule.Name)
 		}
 	}
 	return c

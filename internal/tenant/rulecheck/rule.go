@@ -70,6 +70,11 @@ func (c *checker) checkLiterals(at string, rule approval.Rule, condition gate.Co
 			c.warn("%s tests the skill %.80q, which no Spec has, so no conversation loads it", at, name)
 		}
 	}
+	for _, name := range condition.Compared("unknown") {
+		if legal := strings.TrimSuffix(narrow.Prefix(name), "__"); c.spend(len(c.tools.all)) && !c.tools.CanMatch(legal, gate.Tool.MayBe) {
+			c.warn("%s looks in unknown for %.80q, which is no tool %s", at, name, c.whose)
+		}
+	}
 	for _, class := range condition.Compared("tool.class") {
 		if !slices.Contains(allClasses, narrow.Class(class)) {
 			c.warn("%s compares tool.class with %.80q, but the classes are read-only, write and destructive", at, class)
@@ -150,7 +155,7 @@ func (c *checker) earlierCheck(rule approval.Rule, pattern string, all []approva
 	}
 	for _, other := range all {
 		isStricter := strictness[other.Then] > strictness[rule.Then]
-		coversCondition := other.When == "" || other.When == rule.When
+		coversCondition := other.Total == nil && (other.When == "" || other.When == rule.When)
 		if isStricter && coversCondition && c.spend(len(other.Tools)) && lists(other.Tools, pattern) {
 			return "the rule " + other.Name
 		}

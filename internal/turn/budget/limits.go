@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -51,16 +52,25 @@ func checkRun(limits spec.Limits, used journal.Spend) error {
 // checkTenant fails with [failure.BudgetExceeded] if the tenant's recorded usage in balance, plus extra, has reached
 // its daily or monthly budget. now determines the time of the reset, which the error states.
 func checkTenant(budget model.Budget, balance journal.Balance, extra journal.Spend, now time.Time) error {
-	year, month, day := now.UTC().Date()
-	exhausted := func(setting string, month time.Month, day int) error {
-		reset := time.Date(year, month, day, 0, 0, 0, 0, time.UTC).Format(time.RFC3339)
-		return failure.New(failure.KindBudgetExceeded, fmt.Sprintf("the tenant reached %s; raise the budget or retry after %s", setting, reset), ErrExhausted)
+	return checkPeriods("the tenant reached budget.", budget.Daily, budget.Monthly, balance.Day.Add(extra), balance.Month.Add(extra), now)
+}
+
+// checkUser is like checkTenant, for the budget of one user.
+func checkUser(budget model.UserBudget, balance journal.UserBalance, extra journal.Spend, now time.Time) error {
+	return checkPeriods("the user reached budget.per_user.", budget.Daily, budget.Monthly, balance.Day.Add(extra), balance.Month.Add(extra), now)
+}
+
+// checkPeriods fails if the usage of the day or the month has reached its allowance. The error starts with prefix.
+func checkPeriods(prefix string, daily, monthly model.Allowance, day, month journal.Spend, now time.Time) error {
+	exhausted := func(setting string, period totals.Period) error {
+		message := fmt.Sprintf("%s%s; raise the budget or retry after %s", prefix, setting, period.End.Format(time.RFC3339))
+		return failure.New(failure.KindBudgetExceeded, message, ErrExhausted)
 	}
-	if limit := reached(budget.Monthly, balance.Month.Add(extra)); limit != "" {
-		return exhausted("budget.monthly."+limit, month+1, 1)
+	if limit := reached(monthly, month); limit != "" {
+		return exhausted("monthly."+limit, totals.Month(now))
 	}
-	if limit := reached(budget.Daily, balance.Day.Add(extra)); limit != "" {
-		return exhausted("budget.daily."+limit, month, day+1)
+	if limit := reached(daily, day); limit != "" {
+		return exhausted("daily."+limit, totals.Day(now))
 	}
 	return nil
 }

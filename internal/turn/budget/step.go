@@ -25,8 +25,10 @@ type Step struct {
 	port     model.Port
 	limits   spec.Limits
 	runID    string
-	seq      int64
-	recorded journal.Spend
+	// principal is the Run's user, or "".
+	principal string
+	seq       int64
+	recorded  journal.Spend
 
 	mu      sync.Mutex
 	charges []charge
@@ -34,6 +36,8 @@ type Step struct {
 	// metered is true once a price, a limit or a budget has applied to a request. interrupted is true after Interrupt, and
 	// no later usage is collected.
 	metered, interrupted bool
+	// perUser is true once a budget per user has applied to a request. The step's usage then counts against it.
+	perUser bool
 }
 
 // charge is the usage and cost of one attempt at a model request. complete means that the whole response arrived.
@@ -53,7 +57,7 @@ type flight struct {
 
 // NewStep returns a Step for the next model step of the Run with the given state.
 func (e *Enforcer) NewStep(port model.Port, limits spec.Limits, state *journal.State) *Step {
-	return &Step{
+	step := &Step{
 		enforcer: e,
 		port:     port,
 		limits:   limits,
@@ -61,6 +65,10 @@ func (e *Enforcer) NewStep(port model.Port, limits spec.Limits, state *journal.S
 		seq:      state.Seq,
 		recorded: Spent(state),
 	}
+	if state.Started != nil {
+		step.principal = state.Started.Scope.Principal
+	}
+	return step
 }
 
 // Generate implements [model.Port]. Calls must not overlap.
@@ -81,10 +89,14 @@ func (s *Step) Generate(ctx context.Context, request model.Request, onText func(
 func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, error) {
 	endpoint := cmp.Or(request.Endpoint, policy.DefaultModel)
 	budget := s.enforcer.Budget(request.Tenant)
+	limitsCost := policy.LimitsCost(s.limits, budget)
+	if s.principal == "" { // the Run counts only for the tenant
+		budget.PerUser = model.UserBudget{}
+	}
 	price, priced := FindPrice((*s.enforcer.prices.Load())[endpoint], request.Model)
 	switch {
 	case priced:
-	case policy.LimitsCost(s.limits, budget):
+	case limitsCost:
 		return nil, failure.New(failure.KindBudgetExceeded, fmt.Sprintf(
 			"model %q has no price, so max_cost cannot be enforced; add it to the prices of model endpoint %q", request.Model, endpoint), nil)
 	case s.limits.MaxTokens == 0 && budget == model.Budget{}:
@@ -93,12 +105,17 @@ func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, erro
 	unrecorded := s.unrecorded()
 	err := checkRun(s.limits, s.recorded.Add(unrecorded))
 	if err == nil && budget != (model.Budget{}) {
-		err = s.enforcer.reserve(ctx, journal.Reservation{
+		reservation := journal.Reservation{
 			Tenant: request.Tenant,
 			RunID:  s.runID,
 			Seq:    s.seq,
 			Spend:  worstCase(*request, price),
-		}, unrecorded)
+		}
+		if budget.PerUser != (model.UserBudget{}) {
+			reservation.Principal = s.principal
+			s.update(func() { s.perUser = true })
+		}
+		err = s.enforcer.reserve(ctx, reservation, unrecorded)
 	}
 	return &flight{request: *request, price: price}, err
 }
@@ -209,7 +226,28 @@ func (s *Step) Settle(entries []journal.Entry) []journal.Entry {
 			}
 		}
 	}
-	return s.enforcer.markUnpriced(append(s.discard(), entries...))
+	return s.chargeUser(s.enforcer.markUnpriced(append(s.discard(), entries...)))
+}
+
+// chargeUser marks the entries with usage as counting against the user's budget, if that has applied to the step.
+func (s *Step) chargeUser(entries []journal.Entry) []journal.Entry {
+	if !s.perUser {
+		return entries
+	}
+	for i, entry := range entries {
+		switch e := entry.(type) {
+		case journal.ModelCallFinished:
+			e.PerUser = true
+			entries[i] = e
+		case journal.ContextCompacted:
+			e.PerUser = true
+			entries[i] = e
+		case journal.ModelCallDiscarded:
+			e.PerUser = true
+			entries[i] = e
+		}
+	}
+	return entries
 }
 
 // take removes the latest charges of the given endpoint and model from s.charges, at most limit of them, and returns
@@ -279,5 +317,5 @@ func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
 			entries = append(entries, used)
 		}
 	}
-	return s.enforcer.markUnpriced(entries)
+	return s.chargeUser(s.enforcer.markUnpriced(entries))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/quota"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/internal/turn/toolcache"
@@ -47,6 +48,10 @@ type Request struct {
 	// Approved means that a user has already approved the call, so it will be sent even if the gate's verdict is
 	// that it needs approval.
 	Approved bool
+	// Unknown holds the unknown outcomes of the Run's conversation. Shown is the one that the approver has seen, or nil.
+	Unknown  []journal.UnknownWrite
+	Shown    *journal.UnknownWrite
+	Counting Counting
 }
 
 // Result is the result of passing a call through the gate, which applies the schema, rules and policy. It is zero if
@@ -57,6 +62,8 @@ type Result struct {
 	// the call's result will add to the conversation.
 	Seen   []journal.Label
 	Brings []string
+	// Earlier is the unknown outcome of an earlier call of the same tool, or nil.
+	Earlier *journal.UnknownWrite
 	// Ungated means that the gate has no check for the tool, so there is no verdict.
 	Ungated bool
 	// Arguments is set if the gate allowed the call only after empty optional values were removed; see [withoutEmpty].
@@ -73,7 +80,9 @@ type Checker struct {
 	Rules func(*journal.RunStarted) gate.Rules
 	// Policy is the embedding program's policy, or nil.
 	Policy approval.Policy
-	// Notes stores the labels and sessions of gateway clients. It may be nil.
+	// Totals stores the totals of rules. If it is nil, a call that a total counts fails.
+	Totals totals.Counter
+	// Notes stores the labels, unknown outcomes and sessions of gateway clients. It may be nil.
 	Notes   journal.NoteStore
 	Schemas toolcache.Cache
 	Memory  *memory.Budget
@@ -81,7 +90,7 @@ type Checker struct {
 }
 
 // Decide gathers the gate's inputs and calls it. For a client's call, it also loads and stores the labels that the
-// client's calls share.
+// client's calls share. [Checker.Commit] must follow before the call is sent.
 func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 	if request.Ungated {
 		return Result{Ungated: true}, nil
@@ -95,7 +104,9 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	unknown := &unknownList{load: func() ([]gate.Unknown, error) { return c.loadUnknown(ctx, request) }}
 	call := gate.Call{
+		Unknown:   unknown.get,
 		Scope:     c.Run.Scope,
 		Metadata:  c.Run.Metadata,
 		Arguments: request.Arguments,
@@ -124,6 +135,17 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 	result := Result{Decision: decide(call), Seen: call.Labels, Brings: rules.Brings(call.Tool, request.Arguments)}
 	if request.Repairs && schema != nil && result.Rule == gate.ByArguments {
 		result.Decision, result.Arguments = withoutEmpty(call, result.Decision, decide)
+	}
+	if unknown.err != nil {
+		return Result{}, unknown.err
+	}
+	known := gate.OpenUnknown(request.Unknown)
+	if unknown.used {
+		known = unknown.entries
+		result.Decision = rules.ExplainUnknown(call, result.Decision)
+	}
+	if earlier := gate.EarlierCall(known, request.Tool.Public); earlier != nil {
+		result.Earlier = &earlier.UnknownWrite
 	}
 	permitted := result.Verdict == journal.VerdictAllow || (result.Verdict == journal.VerdictAsk && request.Approved)
 	if byClient && permitted {

@@ -39,6 +39,7 @@ func TestStores_SupportBudgetsAndWebhooks(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, opener){
 			"ScheduleKey": testScheduleKey,
 			"Totals":      testTotals, "Reservations": testReservations, "Overshoot": testOvershoot,
+			"UserBudget": testUserBudget, "CountCall": testCountCall,
 			"Outbox": testOutbox, "SharedDelivery": testSharedDelivery,
 		} {
 			t.Run(name, func(t *testing.T) {
@@ -68,6 +69,7 @@ func TestStores_SupportBudgetsAndWebhooks(t *testing.T) {
 			}
 		}
 		t.Run("Groups", func(t *testing.T) { testGroups(t, openerOf(t, server.Database())) })
+		t.Run("UserGroups", func(t *testing.T) { testUserGroups(t, openerOf(t, server.Database())) })
 		t.Run("OneRoundTrip", func(t *testing.T) { testOneRoundTrip(t, server.Database()) })
 		t.Run("PgBouncer", func(t *testing.T) {
 			pooled := server.PgBouncer()

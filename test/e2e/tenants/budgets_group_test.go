@@ -81,7 +81,8 @@ func testOneRoundTrip(t *testing.T, url string) {
 	relay, from := nettest.NewPostgresRelay(t, url), time.Now()
 	store := budgetMust(postgres.Open(t.Context(), relay.URL))
 	t.Cleanup(func() { store.Close() })
-	tenants := monthly(model.Allowance{MaxCost: new(100.0)})
+	plenty := model.Allowance{MaxCost: new(100.0)}
+	tenants := map[string]psych.Tenant{"*": {Budget: model.Budget{Monthly: plenty, PerUser: model.UserBudget{Daily: plenty}}}}
 	budgetWait(t, start(t, newRuntime(t, respond, psych.Options{Store: store, Tenants: tenants}), acme, plain), "")
 	trips := slices.DeleteFunc(relay.Trips(from, time.Now()), func(trip nettest.Trip) bool {
 		return !slices.ContainsFunc(trip.Statements, func(sql string) bool {

@@ -18,6 +18,7 @@ import (
 	members "github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
@@ -145,6 +146,13 @@ var samples = map[string]sample{
 		reservation := journal.Reservation{Tenant: scope.Tenant, RunID: "sample-reservation", At: time.Now()}
 		check(s.t, storeext.Resolve(s.journal).Ledger.ReserveUsage(s.t.Context(), reservation, func(journal.Balance) bool { return true }))
 	}, rowsOf("usage_reservations", "true"), "sample-reservation"},
+	"usage of users": {func(s *stores, scope psych.Scope) {
+		used := journal.ModelCallFinished{Turn: 1, Model: "m", PerUser: true}
+		seed(s.t, s.journal, "user-usage"+scope.Tenant+scope.Principal, time.Now(), journal.RunStarted{Scope: scope}, journal.TurnStarted{Turn: 1}, used, finished)
+		check(s.t, s.runtime.Runs().Delete(s.t.Context(), "user-usage"+scope.Tenant+scope.Principal, "test"))
+	}, rowsOf("user_usage", "true"), `"type":"user_usage"`},
+	"totals of rules": {countCall, rowsOf("rule_totals", "true"), `"rule":"sample-rule"`},
+	"counted calls":   {countCall, rowsOf("counted_calls", "true"), "sample-call"},
 	"webhook deliveries": {func(s *stores, scope psych.Scope) {
 		s.finishRun("webhook", scope, journal.RunFinished{State: journal.StateCompleted, Webhooks: "hook"})
 	}, rowsOf("webhook_outbox", "true"), `"type":"webhook_event"`},
@@ -204,6 +212,14 @@ var samples = map[string]sample{
 	}},
 	"uses of secrets": marker("secret_use"),
 	"purge markers":   marker("purge"),
+}
+
+func countCall(s *stores, scope psych.Scope) {
+	day := totals.Day(time.Now())
+	id := totals.ID{PerUser: true, Principal: scope.Principal, Rule: "sample-rule", Period: day.Name}
+	charge := totals.Charge{ID: id, Amount: 1, Max: 1, Expiry: day.Expiry()}
+	call := totals.Call{Scope: scope, Key: "sample-call", At: time.Now(), Charges: []totals.Charge{charge}}
+	s.must(storeext.Resolve(s.journal).Internal.CountCall(s.t.Context(), call))
 }
 
 func sampleOf(row inventory.Row) (sample, bool) {
@@ -299,6 +315,9 @@ func TestInventory_DescribesTheStores(t *testing.T) {
 		s.wantStored("the erasure of acme and an early sweep", other, func(inventory.Row) bool { return true })
 
 		s.must(s.db.ExecContext(ctx, `UPDATE notes SET expires_at = 1 WHERE expires_at < 9223372036854775807`)) // not the permanent ones
+		for _, table := range []string{"rule_totals", "counted_calls", "user_usage"} {
+			s.must(s.db.ExecContext(ctx, `UPDATE `+table+` SET expires_at = 1`))
+		}
 		s.must(s.db.ExecContext(ctx, `UPDATE skill_holds SET used_at = 1`))
 		s.must(s.db.ExecContext(ctx, `DELETE FROM admin_history WHERE name = 'skilled'`))
 		s.expireTokens()

@@ -1,0 +1,273 @@
+package gate
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/totals"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// A rule with a total is checked in two steps. [Rules.Decide] works out, without I/O, what the call adds to each total.
+// If no other check denies the call, [Tally.Count] then asks the store to add those amounts.
+
+// The values of [approval.Total.Per] and [approval.Total.Period].
+const (
+	perUser, perTenant     = "user", "tenant"
+	periodDay, periodMonth = "day", "month"
+)
+
+// HasTotal reports whether any of the rules has a total.
+func HasTotal(rules []approval.Rule) bool {
+	return slices.ContainsFunc(rules, func(one approval.Rule) bool { return one.Total != nil })
+}
+
+// CloneRules returns a copy of rules that shares no memory with them.
+func CloneRules(rules []approval.Rule) []approval.Rule {
+	rules = slices.Clone(rules)
+	for i := range rules {
+		rule := &rules[i]
+		rule.Tools = slices.Clone(rule.Tools)
+		if rule.Total == nil {
+			continue
+		}
+		rule.Total = new(*rule.Total)
+		if rule.Total.Max != nil {
+			rule.Total.Max = new(*rule.Total.Max)
+		}
+	}
+	return rules
+}
+
+// checkTotal validates the total of the rule at a JSON path, except for its expression. what names the rule in messages.
+func checkTotal(path, what string, source approval.Rule, found *document.Problems) {
+	total := source.Total
+	if source.Then == journal.VerdictAllow {
+		found.Add(path+".then", "%s has a total, so then must be ask or deny", what)
+	}
+	path += ".total"
+	switch {
+	case total.Max == nil:
+		found.Add(path, "%s: total needs max, the most that the calls may add up to", what)
+	case math.IsNaN(*total.Max) || *total.Max < 0 || *total.Max > totals.MaxLimit:
+		found.Add(path+".max", "%s: total.max must be from 0 to 1e12", what)
+	}
+	choose := func(field, value, first, second string) {
+		switch value {
+		case first, second:
+		case "":
+			found.Add(path, "%s: total needs %s: %s or %s", what, field, first, second)
+		default:
+			found.Add(path+"."+field, "%s: total.%s must be %s or %s, not %.80q", what, field, first, second, value)
+		}
+	}
+	choose("per", total.Per, perUser, perTenant)
+	choose("period", total.Period, periodDay, periodMonth)
+}
+
+// Charge is what a call adds to the total of one rule.
+type Charge struct {
+	rule     *rule
+	topLevel bool
+	amount   totals.Amount
+	// problem says why the rule's condition or amount could not be evaluated, if so. The rule then applies whatever its
+	// total is.
+	problem string
+}
+
+// charges returns what a call adds to the total of each rule that selects it.
+func (r Rules) charges(facts *Facts) (charges []Charge) {
+	for _, list := range [...]*List{r.Process.custom, r.Tenant} {
+		if list == nil {
+			continue
+		}
+		for i := range list.totals {
+			if charge, selected := list.totals[i].charge(facts); selected {
+				charge.topLevel = list == r.Process.custom
+				charges = append(charges, charge)
+			}
+		}
+	}
+	return charges
+}
+
+// charge returns what a call adds to the rule's total. selected is false if the rule does not count the call.
+func (r *rule) charge(facts *Facts) (charge Charge, selected bool) {
+	charge.rule = r
+	for _, view := range r.views(facts) {
+		holds := true
+		var err error
+		if r.condition != nil {
+			holds, err = r.condition.Holds(view)
+		}
+		if err != nil {
+			charge.problem = view.details(err)
+		} else if !holds {
+			continue
+		}
+		selected = true
+		amount, err := r.amountOf(view)
+		if err != nil {
+			charge.problem = cmp.Or(charge.problem, "its amount could not be evaluated: "+truncate.Bytes(err.Error(), maxErrorBytes))
+		}
+		charge.amount = min(charge.amount+amount, totals.Ceiling)
+	}
+	return charge, selected
+}
+
+// views returns the forms in which a rule sees a call. That is the call itself if the rule covers its tool. Otherwise it
+// is the call of call_tool through which it was made, or the calls that it implies, if the rule lists those tools.
+func (r *rule) views(facts *Facts) (views []*Facts) {
+	if r.covers(&facts.Tool) {
+		return []*Facts{facts}
+	}
+	if facts.Indirect && r.covers(&callTool) {
+		return []*Facts{{Call: facts.asCallTool(), Spent: facts.Spent}}
+	}
+	for _, call := range facts.implied() {
+		if slices.Contains(r.Tools, call.Tool.Public) {
+			views = append(views, &Facts{Call: call, Spent: facts.Spent})
+		}
+	}
+	return views
+}
+
+// amountOf evaluates the expression total.of. It returns 0 with any error.
+func (r *rule) amountOf(facts *Facts) (totals.Amount, error) {
+	if r.amount == nil {
+		return totals.AmountOf(1), nil
+	}
+	number, err := r.amount.Number(facts)
+	switch {
+	case err != nil:
+		return 0, err
+	case math.IsNaN(number) || math.IsInf(number, 0):
+		return 0, errors.New("the result is not finite")
+	case number < 0:
+		return 0, errors.New("the result is negative")
+	default:
+		return totals.AmountOf(number), nil
+	}
+}
+
+// withCharges adds a call's charges to the decision of the other checks, which must not be a denial. A rule whose charge
+// could not be evaluated applies now.
+func (d Decision) withCharges(tool string, charges []Charge) Decision {
+	for _, charge := range charges {
+		if charge.problem != "" {
+			d = d.applying(charge.rule, tool, charge.problem)
+		}
+	}
+	if d.Verdict != journal.VerdictDeny {
+		d.Charges = charges
+	}
+	return d
+}
+
+// applying returns the decision for a call to which a rule with a total applies, in addition to the checks that have led
+// to d. An approval covers every check that asks, so the approver is given each reason.
+func (d Decision) applying(r *rule, tool, details string) Decision {
+	because := r.describe(details)
+	switch {
+	case d.Verdict == journal.VerdictDeny:
+		return d
+	case r.Then == journal.VerdictDeny:
+		return deny(r.Name, fmt.Sprintf("%s is denied by %s", tool, because))
+	case d.Verdict == journal.VerdictAsk:
+		d.Because += ", and by " + because
+		return d
+	default:
+		return ask(r.Name, because)
+	}
+}
+
+// Tally applies the totals of rules to one call.
+type Tally struct {
+	Counter totals.Counter
+	Scope   messages.Scope
+	// Call identifies the call among all calls of the Scope, and Tool is its public name.
+	Call, Tool string
+	Now        time.Time
+	// Approved means that an approver has let the call through. It may then exceed the totals of rules that ask.
+	Approved bool
+	// CheckOnly means that the call will not be sent yet, whatever its verdict.
+	CheckOnly bool
+}
+
+// Count completes a decision of [Rules.Decide] by checking its totals. If the call may then be sent, Count has added it to
+// them. The call must not be sent if Count fails.
+func (t Tally) Count(ctx context.Context, decision Decision) (Decision, error) {
+	charges := decision.Charges
+	if len(charges) == 0 {
+		return decision, nil
+	}
+	isHeld := decision.Verdict == journal.VerdictAsk && !t.Approved
+	call := totals.Call{Scope: t.Scope, At: t.Now, CheckOnly: t.CheckOnly || isHeld}
+	// An approver may edit a call that was counted just before a crash, and its day may pass before it is sent. It must
+	// then be counted again, so the key also covers the day and the amounts.
+	key := fmt.Appendf(nil, "%q %s", t.Call, totals.Day(t.Now).Name)
+	for _, charge := range charges {
+		stored := t.stored(charge)
+		call.Charges = append(call.Charges, stored)
+		key = fmt.Appendf(key, " %s %t %t %s %d", stored.Rule, stored.TopLevel, stored.PerUser, stored.Period, stored.Amount)
+	}
+	digest := sha256.Sum256(key)
+	call.Key = hex.EncodeToString(digest[:16])
+	used, err := t.Counter.CountCall(ctx, call)
+	if err != nil {
+		return Decision{}, err
+	}
+	for i, amount := range used {
+		stored := call.Charges[i]
+		if stored.Amount+amount > stored.Max && charges[i].problem == "" {
+			decision = decision.applying(charges[i].rule, t.Tool, t.describe(charges[i], amount))
+		}
+	}
+	return decision, nil
+}
+
+func (t Tally) period(total *approval.Total) totals.Period {
+	if total.Period == periodMonth {
+		return totals.Month(t.Now)
+	}
+	return totals.Day(t.Now)
+}
+
+// stored returns a charge in the form that the store takes.
+func (t Tally) stored(charge Charge) totals.Charge {
+	total := charge.rule.Total
+	period := t.period(total)
+	id := totals.ID{PerUser: total.Per == perUser, Rule: charge.rule.Name, TopLevel: charge.topLevel, Period: period.Name}
+	if id.PerUser {
+		id.Principal = t.Scope.Principal
+	}
+	return totals.Charge{
+		ID:     id,
+		Amount: charge.amount,
+		Max:    totals.AmountOf(*total.Max),
+		Waived: t.Approved && charge.rule.Then == journal.VerdictAsk,
+		Expiry: period.Expiry(),
+	}
+}
+
+// describe explains why a charge does not fit. It omits how much of a tenant's total is used, because that would reveal
+// what other users have done.
+func (t Tally) describe(charge Charge, used totals.Amount) string {
+	total := charge.rule.Total
+	text := fmt.Sprintf("adding %s would exceed the limit of %s per %s and %s", charge.amount, totals.AmountOf(*total.Max), total.Per, total.Period)
+	if total.Per == perUser {
+		text += fmt.Sprintf(", of which %s is used", used)
+	}
+	return text + "; it resets at " + t.period(total).End.Format(time.RFC3339)
+}

@@ -1,0 +1,69 @@
+package callcheck
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/runjournal"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Counting describes a call to the totals of rules.
+type Counting struct {
+	// RunStartedAt and Turn complete the call's identity. Some models use the same call IDs in every turn, and a deleted
+	// Run's ID can be used again.
+	RunStartedAt time.Time
+	Turn         int
+	// Started means that the call's start is recorded, so it has been counted and is only being sent again.
+	Started bool
+	// Rejected means that the Run will refuse the call whatever the gate decides.
+	Rejected bool
+}
+
+// Commit is the last step before a call is sent, and follows every check that could stop it. It applies the totals of
+// rules, which may change the verdict of the result of [Checker.Decide]. If the call may still be sent, Commit has counted
+// it. The call must not be sent if Commit fails.
+func (c Checker) Commit(ctx context.Context, request Request, result Result) (Result, error) {
+	if request.Counting.Started {
+		return result, nil
+	}
+	if len(result.Charges) > 0 {
+		decision, err := c.count(ctx, request, result.Decision)
+		if err != nil {
+			return Result{}, err
+		}
+		result.Decision = decision
+	}
+	if request.Approved && result.Verdict != journal.VerdictDeny && request.Shown != nil && gate.HasClient(c.Run) {
+		// An entry that cannot be cleared only makes the next call wait for an approval too.
+		_ = c.clientUnknown().Add(ctx, request.Shown.Clear())
+	}
+	return result, nil
+}
+
+func (c Checker) count(ctx context.Context, request Request, decision gate.Decision) (gate.Decision, error) {
+	if c.Totals == nil {
+		return gate.Decision{}, storeext.Unsupported("rules with a total")
+	}
+	tally := gate.Tally{
+		Counter:   c.Totals,
+		Scope:     c.Run.Scope,
+		Call:      fmt.Sprint(c.RunID, " ", request.Counting.RunStartedAt.UnixNano(), " ", request.Counting.Turn, " ", request.CallID),
+		Tool:      request.Tool.Public,
+		Approved:  request.Approved,
+		CheckOnly: request.Counting.Rejected,
+	}
+	decision, err := runjournal.Retried(ctx, c.Journal, func(ctx context.Context) (gate.Decision, error) {
+		tally.Now = c.Clock()
+		return tally.Count(ctx, decision)
+	})
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		err = failure.New(failure.KindBusy, request.Tool.Public+" was not called, because the store of its totals is unavailable; try again", err)
+	}
+	return decision, err
+}

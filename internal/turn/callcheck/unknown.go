@@ -1,0 +1,113 @@
+package callcheck
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// unknownList supplies [gate.Call.Unknown]. A gateway client's entries are in the store, so they are read only if a rule or
+// the policy uses the list.
+type unknownList struct {
+	load func() ([]gate.Unknown, error)
+
+	once    sync.Once
+	entries []gate.Unknown
+	err     error
+	used    bool
+}
+
+func (l *unknownList) get() []gate.Unknown {
+	l.once.Do(func() {
+		l.used = true
+		l.entries, l.err = l.load()
+	})
+	return l.entries
+}
+
+func (c Checker) clientUnknown() gate.ClientUnknown {
+	notes, _ := c.Notes.(gate.ClientNotes)
+	return gate.ClientUnknown{Notes: notes, Run: c.Run, Now: c.Clock()}
+}
+
+// loadUnknown returns the unknown outcomes that apply to a call.
+func (c Checker) loadUnknown(ctx context.Context, request Request) ([]gate.Unknown, error) {
+	if !gate.HasClient(c.Run) {
+		return gate.OpenUnknown(request.Unknown), nil
+	}
+	list, err := c.clientUnknown().Join(ctx, request.Unknown)
+	earlier := gate.EarlierCall(list, request.Tool.Public)
+	if earlier == nil || earlier.Until.IsZero() {
+		return list, err
+	}
+	// A client's entry has no arguments. They only inform the approver, so it does not matter if their Run is gone.
+	if run, err := runlog.Summarize(ctx, c.Journal.Shared(), earlier.RunID); err == nil {
+		if own := gate.EarlierCall(gate.OpenUnknown(run.Unknown), earlier.Name); own != nil && own.CallID == earlier.CallID {
+			earlier.Arguments = own.Arguments
+		}
+	}
+	return list, nil
+}
+
+// ClientOutcomes passes the unknown outcomes of a Run on to the gateway client for which it works.
+type ClientOutcomes struct {
+	Store journal.Store
+	Notes gate.ClientNotes
+	// InUse reports whether any rule or a policy may read the list of unknown outcomes.
+	InUse func() bool
+}
+
+// BeforeAppend must precede each append to the store. Not only a Run's actor records unknown outcomes: so does the process
+// that ends a crashed or cancelled Run. The client's entries are stored first, so no client can learn of an outcome that
+// its next call would not find.
+func (c ClientOutcomes) BeforeAppend(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+	if !slices.ContainsFunc(records, isUnknownOutcome) || !c.InUse() {
+		return nil
+	}
+	run, err := c.after(ctx, runID, expected, records)
+	if run == nil || !gate.HasClient(run.Started) {
+		return err
+	}
+	at := records[0].At
+	client := gate.ClientUnknown{Notes: c.Notes, Run: run.Started, Now: at}
+	for _, entry := range run.Unknown {
+		if entry.Cleared || entry.RunID != runID || entry.At.Before(at) {
+			continue
+		}
+		// Without notes, each call that reads the list fails. The outcome must still be recorded.
+		if err := client.Add(ctx, entry); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			return err
+		}
+	}
+	return nil
+}
+
+// after returns the state of a Run once records are appended. It is nil if the append will fail, as after a conflict.
+func (c ClientOutcomes) after(ctx context.Context, runID string, expected int64, records []journal.Record) (*runlog.Summary, error) {
+	run := &runlog.Summary{}
+	var err error
+	if expected > 0 {
+		run, err = runlog.Summarize(ctx, c.Store, runID)
+	}
+	if errors.Is(err, runlog.ErrUnknownRun) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	rejected := slices.ContainsFunc(records, func(record journal.Record) bool { return run.Add(record) != nil })
+	if rejected {
+		return nil, nil
+	}
+	return run, nil
+}
+
+func isUnknownOutcome(record journal.Record) bool {
+	finished, ok := record.Entry.(journal.ToolCallFinished)
+	return ok && finished.Outcome == journal.OutcomeUnknown
+}

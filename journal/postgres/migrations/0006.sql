@@ -1,0 +1,1 @@
+-- The files of internal/storage/sqljournal/schema6 are appended to this migration.

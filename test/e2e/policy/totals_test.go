@@ -1,0 +1,165 @@
+package policy_test
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func dailyRefunds(limit float64, per string, then journal.Verdict) approval.Rule {
+	total := &approval.Total{Of: "args.amount", Max: &limit, Per: per, Period: "day"}
+	return approval.Rule{Name: "daily-" + per, Tools: []string{"shop__refund"}, Total: total, Then: then}
+}
+
+// runAs runs a script as one of acme's users, and returns the results of its calls.
+func (s *till) runAs(n *node, principal, input string) string {
+	s.t.Helper()
+	id := n.wait(n.runtime.Start(s.t.Context(), psych.Scope{Tenant: "acme", Principal: principal}, s.version, input))
+	return only[journal.RunFinished](n, id).Text
+}
+
+func TestTotal_CannotBeSplit(t *testing.T) {
+	t.Parallel()
+	s := newTill(t, !testing.Short())
+	options := psych.Options{Store: harness.NewStore(t)}
+	rule := dailyRefunds(250, "user", journal.VerdictDeny)
+	nodes := []*node{s.start(options, rule), s.start(options, rule)}
+	refund := refundOf(10)
+	five := slices.Repeat([]string{refund}, 5)
+	inputs := []string{harness.Script(five), inTurns(five...), harness.Script([]string{viaHelper(five...), viaHelper(five...)})}
+	if s.sandbox {
+		inputs = append(inputs, inTurns(viaProgram(five...)))
+	}
+	var working sync.WaitGroup
+	for _, n := range nodes {
+		for _, input := range inputs {
+			working.Go(func() { n.run(s.version, input) })
+		}
+		for range 3 {
+			working.Go(func() { n.call(client{token: "ann", spec: "agent"}, "shop__refund", `{"amount":10}`) })
+		}
+	}
+	working.Wait()
+	s.wantRefunds(slices.Repeat([]float64{10}, 25)...)
+}
+
+func TestTotal_CountsWhatIsSent(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		n := s.start(psych.Options{Store: harness.NewStore(t)}, dailyRefunds(250, "user", journal.VerdictAsk))
+		id := n.run(s.version, inTurns(`shop__refund {"amount":100,"lose":true}`, refundOf(200), refundOf(150), refundOf(5), refundOf(1)))
+		wantContains(t, n.held(id, "daily-user").Because, "adding 200 would exceed the limit of 250 per user and day, of which 100 is used", "resets at 2000-01-02T00:00:00Z")
+		wantContains(t, n.held(n.decideAndResume(id, false), "daily-user").Because, "adding 5 ", "250 is used")
+		n.decideAndResume(id, true, psych.WithArguments([]byte(`{"amount":7}`)))
+		wantContains(t, n.held(id, "daily-user").Because, "257 is used")
+		n.decideAndResume(id, false)
+		check(t, n.runtime.Runs().Delete(t.Context(), id, "ann"))
+		wantContains(t, n.held(n.run(s.version, inTurns(refundOf(1))), "daily-user").Because, "257 is used")
+		s.runAs(n, "bob", inTurns(refundOf(250)))
+		s.wantRefunds(100, 150, 7, 250)
+	})
+}
+
+func TestTotal_DeniesEvenAfterAnApproval(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		options := psych.Options{Store: harness.NewStore(t), Approvals: approval.Rules{Selectors: []string{"@write"}}}
+		n := s.start(options, dailyRefunds(250, "user", journal.VerdictDeny))
+		first := n.run(s.version, inTurns(refundOf(200)))
+		second := n.run(s.version, inTurns(refundOf(100)))
+		n.decideAndResume(second, true) // the first call is still held, so it does not count
+		wantContains(t, only[journal.RunFinished](n, n.decideAndResume(first, true)).Text, "denied by the rule daily-user")
+		wantContains(t, s.runAs(n, "ann", inTurns(refundOf(151))), "denied by the rule daily-user") // no approver is troubled
+		s.wantRefunds(100)
+	})
+}
+
+func TestTotal_AddsToAllTotalsOrNone(t *testing.T) {
+	for _, durable := range []bool{false, true} {
+		harness.Virtual(t, func(t testing.TB) {
+			s := newTill(t, false)
+			// The tenant's own rule has the name of a top-level one, but its own total. It counts the calls that it selects.
+			own := approval.Rule{Name: "daily-user", When: "args.amount == 0", Then: journal.VerdictDeny}
+			own.Total = &approval.Total{Max: new(1.0), Per: "user", Period: "month"}
+			options := psych.Options{Tenants: map[string]psych.Tenant{"acme": {Rules: []approval.Rule{own}}}}
+			if durable {
+				options.Store = harness.NewStore(t)
+			}
+			n := s.start(options, dailyRefunds(0.3, "user", journal.VerdictDeny), dailyRefunds(0.7, "tenant", journal.VerdictDeny))
+			s.runAs(n, "ann", inTurns(refundOf(0.1), refundOf(0.2), refundOf(0.000001), refundOf(0), refundOf(0)))
+			s.runAs(n, "", inTurns(refundOf(0.25)))
+			s.runAs(n, "", inTurns(refundOf(0.06)))
+			refused := s.runAs(n, "bob", inTurns(refundOf(0.2), refundOf(0.15)))
+			if wantContains(t, refused, "limit of 0.7 per tenant and day"); strings.Contains(refused, "is used") {
+				t.Errorf("the model learns the tenant's total: %s", refused)
+			}
+			s.wantRefunds(0.1, 0.2, 0, 0.25, 0.15)
+		})
+	}
+}
+
+func TestTotal_AppliesToAnAmountThatIsInvalid(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		rule := dailyRefunds(250, "user", journal.VerdictAsk)
+		rule.Total.Of = "has(args.divisor) ? double(args.amount) / double(args.divisor) : args.amount"
+		n := s.start(psych.Options{Store: harness.NewStore(t)}, rule)
+		for _, amount := range []string{"-500", `"5"`, "null", `1,"divisor":0`, `0,"divisor":0`} {
+			id := n.run(s.version, inTurns(refundOf(amount)))
+			wantContains(t, n.held(id, rule.Name).Because, "its amount could not be evaluated")
+			n.decideAndResume(id, true)
+		}
+		wantContains(t, n.held(n.run(s.version, inTurns(refundOf(1e300))), rule.Name).Because, "of which 0 is used")
+	})
+}
+
+func TestTotal_StartsAgainInTheNextPeriod(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		options := psych.Options{Store: harness.NewStore(t)}
+		monthly := dailyRefunds(400, "tenant", journal.VerdictDeny)
+		monthly.Total.Period = "month"
+		for _, days := range []time.Duration{1, 30, 0} {
+			n := s.start(options, dailyRefunds(250, "user", journal.VerdictDeny), monthly)
+			_, err := n.runtime.Sweep(t.Context())
+			check(t, err)
+			s.runAs(n, "ann", inTurns(refundOf(250), refundOf(150)))
+			check(t, n.runtime.Close(t.Context()))
+			time.Sleep(days * 24 * time.Hour)
+		}
+		s.wantRefunds(250, 150, 250)
+	})
+}
+
+func TestLimits_AreRejectedByACustomStore(t *testing.T) {
+	store := harness.NewStore(t)
+	custom := struct {
+		journal.Store
+		journal.UsageLedger
+	}{store, store.(journal.UsageLedger)}
+	rules := []approval.Rule{dailyRefunds(1, "user", journal.VerdictDeny)}
+	perUser := model.Budget{PerUser: model.UserBudget{Daily: model.Allowance{MaxTokens: new(int64(1))}}}
+	plain := harness.Start(t, psych.Options{Store: custom})
+	for name, options := range map[string]psych.Options{
+		"total":          {Approvals: approval.Rules{Custom: rules}},
+		"tenant's total": {Tenants: map[string]psych.Tenant{"acme": {Rules: rules}}},
+		"per_user":       {Tenants: map[string]psych.Tenant{"acme": {Budget: perUser}}},
+	} {
+		options.Store = custom
+		if _, err := psych.New(options); !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("%s: New = %v", name, err)
+		}
+		if err := plain.Reload(options.Tenants, options.Approvals, options.Egress); !errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("%s: Reload = %v", name, err)
+		}
+	}
+}
