@@ -90,7 +90,8 @@ type Secrets struct {
 	File string `yaml:"file"`
 	// Environment lets secrets be read from the environment.
 	Environment bool `yaml:"environment"`
-	// IdentityKey names the secret from which all nodes derive the same credential identities. By
+	// IdentityKey names the secret from which all nodes derive the same credential identities, and the
+	// hashes of users. By
 	// default each process uses a random key.
 	IdentityKey string `yaml:"identity_key"`
 	// TokenKey names the secret that encrypts the token store. A durable store requires it.

@@ -190,6 +190,7 @@ func (w written) validate(found *document.Problems) {
 		found.Add("$.currency", "currency must be an ISO 4217 code of three capital letters, such as USD")
 	}
 	w.Secrets.validate(found)
+	w.validateUserHashes(found)
 	if w.TokenStore.Kind != Memory && w.Secrets.TokenKey == "" {
 		found.Add("$.token_store", "stored tokens are encrypted; set secrets.token_key to the name of the key")
 	}
@@ -217,6 +218,20 @@ func (w written) validate(found *document.Problems) {
 	if w.Cluster != nil {
 		w.Cluster.validate(w, found)
 	}
+}
+
+// validateUserHashes checks that each setting that sends a hash of the user has the key from which it is derived.
+func (w written) validateUserHashes(found *document.Problems) {
+	require := func(path string, isSet bool) {
+		if isSet && w.Secrets.IdentityKey == "" {
+			found.Add(path, "%s requires secrets.identity_key, from which the hash of each user is derived", strings.TrimPrefix(path, "$."))
+		}
+	}
+	require("$.model.send_user", w.Model != nil && w.Model.SendUser)
+	for name, endpoint := range w.Models {
+		require(document.Join("$.models", name)+".send_user", endpoint.SendUser)
+	}
+	require("$.telemetry.identify", w.Telemetry.Identify)
 }
 
 func validateQuotas(quotas map[string]journal.Quotas, found *document.Problems) {

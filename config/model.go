@@ -76,6 +76,9 @@ type Model struct {
 	// InlineReasoning specifies whether reasoning in tags such as `<think>` is removed from the start of a response's text.
 	// The default is true.
 	InlineReasoning *bool `yaml:"inline_reasoning"`
+	// SendUser sends a keyed hash of each Run's Scope, so that the provider can tell users apart. It requires
+	// secrets.identity_key.
+	SendUser bool `yaml:"send_user"`
 	// Auth is the cloud identity to use instead of an API key: aws, google or azure.
 	Auth string `yaml:"auth"`
 	// AuthCredential names the process-wide secret that holds the identity as JSON. The default is the
@@ -174,6 +177,7 @@ func (m Model) validateScripted(path string, found *document.Problems) {
 		"cache_markers":      m.CacheMarkers != nil,
 		"cache_ttl":          m.CacheTTL != 0,
 		"inline_reasoning":   m.InlineReasoning != nil,
+		"send_user":          m.SendUser,
 	} {
 		if set {
 			found.Add(path+"."+field, "%s does not apply to the scripted model", field)

@@ -14,6 +14,8 @@ type Telemetry struct {
 	Sample float64 `yaml:"sample"`
 	// Content adds prompts, responses, tool arguments and results to some tenants' traces.
 	Content *TraceContent `yaml:"content"`
+	// Identify adds the tenant and a keyed hash of the Run's Scope to each span. It requires secrets.identity_key.
+	Identify bool `yaml:"identify"`
 }
 
 // TraceContent selects the tenants whose traces include their data.

@@ -11,6 +11,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/secret"
 )
 
 // Options configures a [Telemetry].
@@ -26,6 +27,9 @@ type Options struct {
 	Sample float64
 	// Provider is the gen_ai.provider.name of the default model endpoint.
 	Provider string
+	// UserKey, if not nil, adds the tenant to each span, and as user.id a hash of the Run's Scope with
+	// this key. That hash equals the one of a [psych.Endpoint] with the same key.
+	UserKey *secret.Text
 	// Logger receives export errors. Nil disables logging.
 	Logger *zap.Logger
 }
@@ -45,6 +49,9 @@ type Telemetry struct {
 func New(options Options) (*Telemetry, error) {
 	if options.OTLP != "" && options.Exporter != nil {
 		return nil, failure.New(failure.KindSpecInvalid, "telemetry has one destination for spans; set either OTLP or Exporter", nil)
+	}
+	if options.UserKey != nil && options.UserKey.IsZero() {
+		return nil, failure.New(failure.KindSpecInvalid, "telemetry's UserKey is empty; pass a random key, or nil", nil)
 	}
 	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	t := &Telemetry{metrics: newMetrics(), active: &activeRuns{}, providers: &providerNames{"": options.Provider}}

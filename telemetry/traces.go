@@ -23,7 +23,9 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
+	"github.com/psych-systems/psych-go/internal/core/userhash"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
@@ -154,6 +156,7 @@ func (t *traces) enqueue(one segment) {
 // modelCalled queues the span of a model call. The span has no content if too much is already queued.
 func (t *traces) modelCalled(run tracecontext.Run, call *modelCall) {
 	one := segment{span: call.span(run), tenant: run.Started.Scope.Tenant}
+	t.identify(run.Started.Scope, one.span)
 	if t.content.includes(one.tenant) {
 		if content := modelContent(call); t.content.reserve(one.tenant, contentSize(content)) {
 			one.content = content
@@ -291,7 +294,20 @@ func (t *traces) spans(ctx context.Context, one segment) []*trace.Span {
 			spans = append(spans, span)
 		}
 	}
+	t.identify(run.Started.Scope, spans...)
 	return spans
+}
+
+// identify adds the tenant and the user's hash to spans, if [Options.UserKey] is set. Langfuse filters each span by its own
+// attributes, and only by those of its metadata that have their own key, so every span gets them, and the tenant twice.
+func (t *traces) identify(scope messages.Scope, spans ...*trace.Span) {
+	if t.UserKey == nil {
+		return
+	}
+	user := userhash.Of(*t.UserKey, scope)
+	for _, span := range spans {
+		annotate(span, semconv.UserID(user), attribute.String("psych.tenant", scope.Tenant), attribute.String("langfuse.trace.metadata.tenant", scope.Tenant))
+	}
 }
 
 // link refers to the span of an earlier Run, if there is one and it is still stored.

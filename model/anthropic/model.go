@@ -46,6 +46,7 @@ func New(options Options) (*Model, error) {
 		Rules:       rules,
 		Guesses:     guesses,
 		Effort:      sentEffort,
+		UserField:   "metadata.user_id",
 		NativeCache: true,
 	}
 	return &Model{client.New(options, api, nil)}, nil

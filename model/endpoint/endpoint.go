@@ -49,6 +49,9 @@ type Options struct {
 	// InlineReasoning specifies whether a Run removes reasoning in tags such as <think> from the start of a response's
 	// text. If it is nil, the Run does. Set it to false if the server returns reasoning separately.
 	InlineReasoning *bool
+	// UserKey, unless it is zero, makes each request identify its Scope to the provider, by a hash with this key. Use one
+	// random key on all nodes. A value in a request's ExtraBody takes precedence.
+	UserKey secret.Text
 	// CacheMarkers specifies whether requests have cache_control markers, without which Claude does not cache a prompt.
 	// If it is nil, requests to the Messages API always have markers. Requests to other APIs then have markers only if
 	// the model ID names Claude.

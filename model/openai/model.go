@@ -62,6 +62,7 @@ func New(options Options) (*Model, error) {
 		Encode:        encode,
 		EncodeTool:    chatTool,
 		Rules:         chatRules,
+		UserField:     "user",
 		OtherFileForm: true,
 	}
 	return &Model{client.New(options, chat, responses)}, nil
@@ -97,6 +98,7 @@ func responsesAPI(options Options) (*client.API, error) {
 		Encode:     encode,
 		EncodeTool: responsesTool,
 		Rules:      responsesRules,
+		UserField:  "safety_identifier",
 	}, nil
 }
 

@@ -40,6 +40,8 @@ type Deployment struct {
 	secretsFile *secret.File
 	// identities is shared by all resolvers in secrets.
 	identities secret.Identities
+	// identityKey is the value of secrets.identity_key, or zero.
+	identityKey secret.Text
 	// roots is nil unless egress.ca_file is set.
 	roots *x509.CertPool
 	// observer is nil until [Deployment.Telemetry] has created it.

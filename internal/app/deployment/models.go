@@ -61,6 +61,9 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 		CacheTTL:         c.CacheTTL,
 		InlineReasoning:  c.InlineReasoning,
 	}
+	if c.SendUser {
+		e.UserKey = d.identityKey
+	}
 	if c.Headers != nil {
 		e.Headers = *c.Headers
 	}

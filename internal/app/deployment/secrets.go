@@ -36,6 +36,7 @@ func (d *Deployment) openSecrets() error {
 }
 
 func (d *Deployment) createResolvers(identityKey secret.Text) {
+	d.identityKey = identityKey
 	d.identities = secret.NewIdentities(identityKey)
 	var chain secret.Chain
 	if path := d.Config.Secrets.File; path != "" {

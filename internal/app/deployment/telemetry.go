@@ -17,6 +17,9 @@ func (d *Deployment) Telemetry(logger *zap.Logger) (*telemetry.Telemetry, error)
 	if d.Config.Model != nil {
 		options.Provider = providerName(*d.Config.Model)
 	}
+	if d.Config.Telemetry.Identify {
+		options.UserKey = new(d.identityKey)
+	}
 	observer, err := telemetry.New(options)
 	if err != nil {
 		return nil, err

@@ -35,6 +35,8 @@ type Provider struct {
 	// url is the endpoint, unless the environment variable urlVariable has another.
 	url, urlVariable string
 	model            string
+	// identifiesUsers is set if the provider documents a field for the end user.
+	identifiesUsers bool
 	// models matches the well-known model IDs that belong to this provider. No two providers match the same ID.
 	models *regexp.Regexp
 }
@@ -47,20 +49,22 @@ var providers = []Provider{
 		Key:   "OPENAI_API_KEY",
 		// This URL ends in /responses, which selects the Responses API. Another server may lack that API, so a URL such
 		// as http://localhost:8000/v1 gets Chat Completions.
-		url:         "https://api.openai.com/v1/responses",
-		urlVariable: "OPENAI_BASE_URL",
-		model:       DefaultModel,
-		models:      regexp.MustCompile(`^(ft:)?(gpt-\d|o\d(-|:|$))`),
+		url:             "https://api.openai.com/v1/responses",
+		urlVariable:     "OPENAI_BASE_URL",
+		model:           DefaultModel,
+		identifiesUsers: true,
+		models:          regexp.MustCompile(`^(ft:)?(gpt-\d|o\d(-|:|$))`),
 	},
 	{
-		Name:        "anthropic",
-		Title:       "Anthropic",
-		Key:         "ANTHROPIC_API_KEY",
-		api:         config.APIAnthropic,
-		url:         "https://api.anthropic.com",
-		urlVariable: "ANTHROPIC_BASE_URL",
-		model:       anthropicModel,
-		models:      regexp.MustCompile(`^claude-`),
+		Name:            "anthropic",
+		Title:           "Anthropic",
+		Key:             "ANTHROPIC_API_KEY",
+		api:             config.APIAnthropic,
+		url:             "https://api.anthropic.com",
+		urlVariable:     "ANTHROPIC_BASE_URL",
+		model:           anthropicModel,
+		identifiesUsers: true,
+		models:          regexp.MustCompile(`^claude-`),
 	},
 	{
 		Name:        "gemini",
@@ -73,12 +77,13 @@ var providers = []Provider{
 		models:      regexp.MustCompile(`^(models/)?gemini-`),
 	},
 	{
-		Name:        "openrouter",
-		Title:       "OpenRouter",
-		Key:         "OPENROUTER_API_KEY",
-		url:         "https://openrouter.ai/api/v1",
-		urlVariable: "OPENROUTER_BASE_URL",
-		model:       openRouterModel,
+		Name:            "openrouter",
+		Title:           "OpenRouter",
+		Key:             "OPENROUTER_API_KEY",
+		url:             "https://openrouter.ai/api/v1",
+		urlVariable:     "OPENROUTER_BASE_URL",
+		model:           openRouterModel,
+		identifiesUsers: true,
 		// Hugging Face's IDs, which vLLM uses, also have a slash, but they mostly have capitals.
 		models: regexp.MustCompile(`^~?(openrouter|openai|anthropic|google|meta-llama|mistralai|deepseek|qwen|x-ai|moonshotai|z-ai)/[^A-Z]+$`),
 	},
@@ -186,6 +191,9 @@ func (p Provider) endpoint() mapping {
 	endpoint.add("base_url", "${"+p.urlVariable+":-"+p.url+"}")
 	if p.Key != "" {
 		endpoint.add("credential", p.Key)
+	}
+	if p.identifiesUsers {
+		endpoint.add("send_user", true)
 	}
 	return endpoint
 }

@@ -66,15 +66,25 @@ func TestConfig_NamesInvalidFields(t *testing.T) {
 	t.Parallel()
 	tenant := func(fields string) string { return "tenants: {acme: {" + fields + "}}" }
 	const hook = "webhooks: {w: {url: 'https://example.com/', "
+	total := func(fields string) string { return "rules: [{name: r, then: ask, total: {" + fields + "}}]" }
 	for text, want := range map[string]string{
-		"model: {prices: {m: {input: 1}}}":                      "needs both input and output",
-		"model: {prices: {m: {input: 1, output: -1}}}":          "must be from 0",
-		"model: {prices: {'*m': {input: 1, output: 1}}}":        "a prefix followed by",
-		tenant("budget: {daily: {max_cost: -1}}"):               "budget.daily.max_cost",
-		tenant("budget: {monthly: {max_tokens: null}}"):         "must not be null",
-		tenant("webhooks: {w: {url: /hook, credential: c}}"):    "webhooks.w.url",
-		tenant(hook + "credential: whsec_confidential}}"):       "not its value",
-		tenant(hook + "credential: c, events: [run.started]}}"): "webhooks.w.events",
+		total("per: user, period: day"):                                            "total needs max",
+		total("max: -1, per: user, period: day"):                                   "total.max must be from 0",
+		total("max: 1, period: day"):                                               "total needs per: user or tenant",
+		total("max: 1, per: user, period: week"):                                   "total.period must be day or month",
+		total("of: tool.name, max: 1, per: user, period: day"):                     "total.of must be a number",
+		"rules: [{name: r, then: allow, total: {max: 1, per: user, period: day}}]": "then must be ask or deny",
+		tenant("budget: {per_user: {daily: {max_cost: -1}}}"):                      "per_user.daily.max_cost",
+		"models: {a: {send_user: true}}":                                           "models.a.send_user requires secrets.identity_key",
+		"telemetry: {identify: true}":                                              "telemetry.identify requires secrets.identity_key",
+		"model: {prices: {m: {input: 1}}}":                                         "needs both input and output",
+		"model: {prices: {m: {input: 1, output: -1}}}":                             "must be from 0",
+		"model: {prices: {'*m': {input: 1, output: 1}}}":                           "a prefix followed by",
+		tenant("budget: {daily: {max_cost: -1}}"):                                  "budget.daily.max_cost",
+		tenant("budget: {monthly: {max_tokens: null}}"):                            "must not be null",
+		tenant("webhooks: {w: {url: /hook, credential: c}}"):                       "webhooks.w.url",
+		tenant(hook + "credential: whsec_confidential}}"):                          "not its value",
+		tenant(hook + "credential: c, events: [run.started]}}"):                    "webhooks.w.events",
 	} {
 		_, err := config.Parse("runtime.yaml", []byte(text))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "confidential") {

@@ -74,6 +74,7 @@ func (e *encoded) encodeBody() (*body, func() Decoder, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	object = withUser(object, e.api.UserField, e.user)
 	if object, err = addExtra(object, e.request.ExtraBody); err != nil {
 		return nil, nil, err
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
+	"github.com/psych-systems/psych-go/secret"
 )
 
 // maxAdaptations limits how many times a rejected request is changed and sent again. Each tool in the request allows
@@ -47,6 +48,9 @@ type API struct {
 	Rules []Rule
 	// Effort, if not nil, returns the reasoning effort that Encode really sends, which may differ from the request's.
 	Effort func(Request) string
+	// UserField is where a request identifies its end user, such as "user", or "metadata.user_id" in an object that Encode
+	// does not add.
+	UserField string
 	// OtherFileForm is set if Encode supports the quirk [FilesAsImages], which sends a PDF in an image part.
 	OtherFileForm bool
 	// Guesses are changes to try on a rejected request when no rule has helped, whatever the error message is.
@@ -100,6 +104,7 @@ type Client struct {
 	address              string
 	images, cacheMarkers *bool
 	cacheTTL             time.Duration
+	userKey              secret.Text
 	logger               *zap.Logger
 	fixes                fixCache
 	// verbatim is set if the endpoint is configured with inline_reasoning: false. A Run then leaves tags such as
@@ -124,6 +129,7 @@ func New(options endpoint.Options, primary, alternate *API) *Client {
 		images:       options.Images,
 		cacheMarkers: options.CacheMarkers,
 		cacheTTL:     options.CacheTTL,
+		userKey:      options.UserKey,
 		logger:       cmp.Or(options.Logger, zap.NewNop()),
 		verbatim:     options.InlineReasoning != nil && !*options.InlineReasoning,
 

@@ -49,6 +49,9 @@ func (s *session) settingWarnings(quirks Quirk, sent model.Sent) (warnings []mod
 	if sent.TopP != s.request.TopP {
 		dropped("top_p", without, "top_p", s.subject())
 	}
+	if quirks.Has(noUser) {
+		dropped("send_user", without, "the user's hash", s.subject())
+	}
 	if quirks.Has(noCacheTTL) && s.cacheTTL > 0 {
 		dropped("cache_ttl", without, "cache_ttl", s.subject())
 	}

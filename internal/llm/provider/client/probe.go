@@ -41,8 +41,10 @@ func (s *session) shortSession(tools []model.Tool) *session {
 // It is called before the client guesses at a change to a rejected request, such as omitting the images. If the
 // endpoint were rejecting all requests for a moment, the guess would seem to help and would be remembered.
 func (s *session) checkEndpoint(ctx context.Context, cause error) error {
-	response, _, err := s.shortSession(nil).respond(ctx, nil)
+	short := s.shortSession(nil)
+	response, _, err := short.respond(ctx, nil)
 	if err == nil {
+		s.userRejected = short.userRejected
 		s.extra = s.extra.Add(response.Usage)
 		return nil
 	}

@@ -38,6 +38,7 @@ const (
 	noFiles
 	noCache
 	noCacheTTL
+	noUser
 	// simpleSchemas applies [provider.SimplifySchema] to every tool.
 	simpleSchemas
 	// AlternateRoles rewrites the history so that a user message comes only first or after an assistant message; see
@@ -207,7 +208,9 @@ func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (
 	if rejection.Matches(mediaWording) {
 		plans = append(append(plans, otherForm...), mediaRemedy(rejected, rejection))
 	}
-	guesses = []plan{base.apply(omitSummaries), base.apply(omitSchema), base.apply(simplifySchemas)}
+	withoutUser, guesses := s.userPlans(base, rejection)
+	plans = append(plans, withoutUser...)
+	guesses = append(guesses, base.apply(omitSummaries), base.apply(omitSchema), base.apply(simplifySchemas))
 	guesses = slices.Concat(guesses, otherForm, []plan{mediaRemedy(rejected, rejection)})
 	if !rejected.api.NativeCache {
 		guesses = append(guesses, base.apply(omitCache))

@@ -41,6 +41,8 @@ type session struct {
 	extra model.Usage
 	// reasoned is set if the current attempt has delivered reasoning; see [session.trackReasoning].
 	reasoned bool
+	// userRejected is set once the endpoint has accepted a request only without the user's hash.
+	userRejected bool
 	// probes counts the requests with which [toolBisection] has searched for tools, which maxProbes limits.
 	probes int
 	// suspects holds the tools that the search has found, until [session.omitSuspects] has tested them again.
@@ -67,9 +69,11 @@ type plan struct {
 // encoded is a request to which a plan has been applied and which is ready to send, with a record of what it includes
 // and omits.
 type encoded struct {
-	plan       plan
-	api        *API
-	request    Request
+	plan    plan
+	api     *API
+	request Request
+	// user is the hash of the user, or "".
+	user       string
 	length     int64
 	newDecoder func() Decoder
 	omitted    []model.OmittedTool
@@ -148,6 +152,7 @@ func (s *session) firstPlan() plan {
 // NoThinking, because a later request may be able to use thinking again. It stores nothing if the request was only a
 // probe.
 func (s *session) remember(p plan) {
+	s.userRejected = p.quirks.Has(noUser)
 	if p.change == "" || s.purpose == provider.Probe {
 		return
 	}
@@ -177,7 +182,7 @@ func (s *session) exclusion(p plan, k key) string {
 }
 
 func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
-	e := &encoded{plan: p, api: s.primary}
+	e := &encoded{plan: p, api: s.primary, user: s.userHash(p)}
 	if p.quirks.Has(AlternateAPI) {
 		e.api = s.alternate
 	}
