@@ -130,6 +130,9 @@ func newClusterOn(t *testing.T, binary string, switchable bool) *testCluster {
 		s.databaseURL, files["runtime.yaml"], files["tokens.yaml"] = s.endpoint.URL, apiSettings, apiTokens
 	}
 	files["runtime.yaml"] += configuration(s.servers, s.databaseURL)
+	if *form != "upgrade" { // a previous release may not know these settings
+		files["runtime.yaml"] += limitSettings
+	}
 	for number := range 3 {
 		s.nodes = append(s.nodes, newNode(t, number+1, binary, ca, files))
 		s.nodes[number].start()

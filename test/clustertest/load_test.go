@@ -31,6 +31,8 @@ type load struct {
 	// options configure the runtime that simulates a user at a terminal.
 	options    psych.Options
 	lastNumber atomic.Int64
+	// otherChildren counts the Runs of sub-agents that belong to no Run of the load.
+	otherChildren int
 
 	mu sync.Mutex
 	// admitted holds all Runs by ID.

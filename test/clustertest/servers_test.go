@@ -112,6 +112,9 @@ func (o *servers) respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if request.Model == poisonModel {
 		return o.respondPoisoned(request)
 	}
+	if request.Model == greedyModel || request.Model == tellerModel {
+		return respondGreedily(request)
+	}
 	o.gated.Add(1)
 	o.gate.RLock()
 	o.gated.Add(-1)

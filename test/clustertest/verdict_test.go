@@ -69,8 +69,9 @@ func verify(t *testing.T, o *servers, l *load, nodes []*node) *verdict {
 		v.checkRun(t, o, l, id, one)
 	}
 	stored, err := psych.NewRuns(l.store).Stats(t.Context(), journal.Filter{Kind: journal.KindChild, Since: time.Now().Add(-24 * time.Hour), Until: time.Now()}, 48*time.Hour)
-	if err != nil || len(stored) != 1 || stored[0].Runs < int64(v.children) || stored[0].Runs > int64(v.children+l.unconfirmed) {
-		v.violate("the calls name %d children, but the store has %+v (%v)", v.children, stored, err)
+	children := v.children + l.otherChildren
+	if err != nil || len(stored) != 1 || stored[0].Runs < int64(children) || stored[0].Runs > int64(children+l.unconfirmed) {
+		v.violate("the calls name %d children, but the store has %+v (%v)", children, stored, err)
 	}
 	return v
 }
