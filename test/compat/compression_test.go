@@ -46,7 +46,7 @@ func TestRollingUpgrade_CompressesOnlyAfterItIsFinished(t *testing.T) {
 // Release 0.5.0 compresses records, but cannot read compressed histories.
 func TestRollingUpgrade_CompressesHistoriesOnlyAfterItIsFinished(t *testing.T) {
 	t.Parallel()
-	released, binary := lastRelease.binary(t), testenv.RuntimeBinary(t)
+	released, binary := fifthRelease.binary(t), testenv.RuntimeBinary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
 		if db.server == nil {
 			t.Skip("SQLite does not compress")
@@ -73,7 +73,7 @@ func TestRollingUpgrade_CompressesHistoriesOnlyAfterItIsFinished(t *testing.T) {
 			t.Errorf("during the upgrade, the release failed: %v", err)
 		}
 		execute(t, old.directory, binary, "migrate", "--finish", "--force")
-		if err := converse("after "); !lastRelease.rejected(err) {
+		if err := converse("after "); !fifthRelease.rejected(err) {
 			t.Errorf("the release did not reject a compressed history: %v", err)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	version "github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -33,7 +34,7 @@ func withCopy(t *testing.T, r release, test func(*testing.T, *database)) {
 	file := filepath.Join(t.TempDir(), "psych.db")
 	source := &database{t: t, url: "sqlite:" + file, file: file}
 	source.restore(r)
-	target := &database{t: t, url: server.Database(), server: server, copied: true}
+	target := &database{t: t, url: server.Database(), server: server, copied: true, tokenKey: r.tokenKey()}
 	var err error
 	target.DB, err = sql.Open("pgx", target.url+"?search_path=psych_journal")
 	check(t, err)
@@ -94,7 +95,14 @@ func killAfterFirstRows(target *database, command *exec.Cmd) {
 
 func TestRollingUpgrade_FinishesOnlyWithoutOlderProcesses(t *testing.T) {
 	t.Parallel()
-	released, binary := lastRelease.binary(t), testenv.RuntimeBinary(t)
+	for r, name := range map[release]string{fifthRelease: "0.5.0 or earlier", sixthRelease: "0.6.0"} {
+		t.Run(r.commit, func(t *testing.T) { testFinish(t, r, name) })
+	}
+}
+
+// testFinish finishes an upgrade from a release, which the commands report under the given name.
+func testFinish(t *testing.T, r release, name string) {
+	released, binary := r.binary(t), testenv.RuntimeBinary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
 		old := serve(t, released, db, peers)
@@ -108,7 +116,7 @@ func TestRollingUpgrade_FinishesOnlyWithoutOlderProcesses(t *testing.T) {
 			output, _ := command.Output() // it fails on a machine without the sandbox
 			return string(output)
 		}
-		const older = "1 process of an older release (0.5.0 or earlier) still uses the store"
+		older := "1 process of an older release (" + name + ") still uses the store"
 		executeFailing(t, current.directory, binary, "migrate --finish", older, "--force")
 		if got := doctor(); !strings.Contains(got, older) {
 			t.Errorf("while the release runs, doctor printed: %s", got)
@@ -119,13 +127,15 @@ func TestRollingUpgrade_FinishesOnlyWithoutOlderProcesses(t *testing.T) {
 
 		old.kill()
 		// Shorten the killed process's lease, which would otherwise delay the test by ten seconds.
+		const isOlder = `owner NOT LIKE '%` + version.Tag + `%' AND owner <> 'newer-version'`
 		if db.server == nil {
 			db.SetMaxOpenConns(1)
 			db.exec(`PRAGMA busy_timeout = 60000`)
-			db.exec(`UPDATE owners SET until = CAST(unixepoch('subsec') * 1000 AS INTEGER) + 1000 WHERE owner NOT LIKE '%.%' AND owner <> 'newer-version'`)
+			db.exec(`UPDATE owners SET until = CAST(unixepoch('subsec') * 1000 AS INTEGER) + 1000 WHERE ` + isOlder)
 		} else {
-			db.exec(`DELETE FROM owners WHERE owner NOT LIKE '%.%' AND owner <> 'newer-version'`)
-			if got := doctor(); !strings.Contains(got, "no older process is running") {
+			db.exec(`DELETE FROM owners WHERE ` + isOlder)
+			// A store that 0.6.0 has created compresses everything already, so there is nothing left to finish.
+			if got := doctor(); r == fifthRelease && !strings.Contains(got, "no older process is running") {
 				t.Errorf("after the release has stopped, doctor printed: %s", got)
 			}
 		}

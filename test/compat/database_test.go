@@ -29,6 +29,8 @@ type database struct {
 	server    *postgrestest.Server
 	// copied means that the PostgreSQL database holds a copy of the SQLite fixture.
 	copied bool
+	// tokenKey encrypts the stored secrets and grants. "" selects the default one.
+	tokenKey string
 }
 
 func eachDatabase(t *testing.T, test func(*testing.T, *database)) {
@@ -103,6 +105,7 @@ func (d *database) save(r release) {
 }
 
 func (d *database) restore(r release) {
+	d.tokenKey = r.tokenKey()
 	if d.server != nil {
 		d.server.Do(path.Base(d.url), readCompressed(d.t, d.fixture(r, "sql.gz")))
 	} else {

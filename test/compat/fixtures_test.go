@@ -24,6 +24,7 @@ import (
 // generateFixture has the release write a grant and a finished, a suspended and a killed Run.
 func generateFixture(t *testing.T, db *database, r release) {
 	peers := startPeers(t, r.address, "first-token")
+	db.tokenKey = r.tokenKey()
 	old := serve(t, r.binary(t), db, peers, r.settings()...)
 	old.authorize()
 	if r.format >= 2 {
@@ -34,6 +35,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	}
 	if r.format >= 5 {
 		generateDesk(old, db, r, peers)
+	}
+	if r.format >= 6 {
+		generateCounter(old, db, r, peers)
 	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
@@ -156,6 +160,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 5 {
 			checkDesk(current, db, r, peers)
+		}
+		if r.format >= 6 {
+			checkCounter(current, db, r, peers)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

@@ -132,6 +132,7 @@ func TestRollingUpgrade_ReleaseReadsAndDecidesRunsOfItsFormat(t *testing.T) {
 		released, binary := r.binary(t), testenv.RuntimeBinary(t)
 		eachDatabase(t, func(t *testing.T, db *database) {
 			peers := startPeers(t, "127.0.0.1:0", "access-token")
+			db.tokenKey = r.tokenKey()
 			old := serve(t, released, db, peers, r.settings()...)
 			current := serve(t, binary, db, peers, r.settings()...)
 			team := storeTeam(current, binary, peers)
@@ -146,6 +147,11 @@ func TestRollingUpgrade_ReleaseReadsAndDecidesRunsOfItsFormat(t *testing.T) {
 				desk := storeDesk(current, binary, peers)
 				old.as(desk.Token).awaitAccess("specs/stored")
 				useDesk(old, db, desk, peers)
+			}
+			if r.format >= 6 {
+				counter := storeCounter(current, binary, peers)
+				old.as(counter.Token).awaitAccess("specs/notes")
+				useCounter(old, counter, peers)
 			}
 		})
 	})

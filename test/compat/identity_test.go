@@ -17,18 +17,16 @@ import (
 func TestIdentity_IsNeverOmittedByAnOlderNode(t *testing.T) {
 	t.Parallel()
 	const specs = 30
-	released := testenv.ReleasedBinary(t, "f6f57809")
+	released := fifthRelease.binary(t)
 	binary := testenv.RuntimeBinary(t)
-	db := &database{url: postgrestest.Start(t).Database()}
+	db := &database{url: postgrestest.Start(t).Database(), tokenKey: signingKey}
 	ca := linktest.NewCA(t)
 	peers := startPeers(t, "127.0.0.1:0", "access-token")
 	shop := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "lookup", Call: peers.call}))
 	configureNode := func(name, host string) string {
 		authority, certificate, key := ca.Files(t, name, host)
-		directory := configure(t, db, peers, fmt.Sprintf("cluster: {node: %s, listen: %q, lease: 1m, tls: {ca: %q, certificate: %q, key: %q}}",
+		return configure(t, db, peers, fmt.Sprintf("cluster: {node: %s, listen: %q, lease: 1m, tls: {ca: %q, certificate: %q, key: %q}}",
 			name, testenv.ReservePort(t, host), authority, certificate, key))
-		writeFile(t, filepath.Join(directory, "secrets.yaml"), `{"*": {"*": {identity: identity key of the fixtures, tokens: q3Zr8Lw0v1XkT7bN5mHc2YfJ9dGs4PaE6uRi}}}`)
-		return directory
 	}
 	old := serveIn(t, released, configureNode("old", "127.0.0.25"))
 	directory := configureNode("new", "127.0.0.26")

@@ -21,7 +21,7 @@ var unsortedTools = []mcptest.Tool{
 
 func TestRequest_ShowsToolsAsEachReleaseSentThem(t *testing.T) {
 	current := testenv.RuntimeBinary(t)
-	for _, r := range []release{thirdRelease, fourthRelease, lastRelease} {
+	for _, r := range []release{thirdRelease, fourthRelease, fifthRelease, sixthRelease} {
 		t.Run(r.commit, func(t *testing.T) {
 			released := r.binary(t)
 			eachDatabase(t, func(t *testing.T, db *database) {

@@ -36,6 +36,9 @@ var largeResult = strings.Repeat("a line of a large result\n", 12_000) + "the la
 // ticketOwner is the result of the tool "owner" of the server "tickets".
 const ticketOwner = "owner@example.com"
 
+// identified is the result of the tool "caller" if its call has a token.
+const identified = "the call has a token"
+
 // rejectedText is a text that the model does not accept.
 const rejectedText = "an unacceptable line"
 
@@ -43,7 +46,8 @@ const rejectedText = "an unacceptable line"
 const reasonedText = "<think>Let me see.</think>It is decided."
 
 // peers are a model (see respond), an A2A agent, the OAuth-protected MCP server "shop", the open MCP server "tickets",
-// and a receiver of webhooks. The authorization server is stateless, so that it accepts the refresh token in the fixtures.
+// the MCP server "notes", whose login is optional, and a receiver of webhooks.
+// The authorization server is stateless, so that it accepts the refresh token in the fixtures.
 type peers struct {
 	model  *mcptest.Model
 	origin string
@@ -74,7 +78,9 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		mcptest.Tool{Name: "owner", Call: p.call},
 		mcptest.Tool{Name: "grade", InputSchema: gradedSchema, Call: p.call},
 		mcptest.Tool{Name: "assign", Call: p.call},
+		mcptest.Tool{Name: "caller", Call: p.call},
 	)))
+	mux.Handle("/notes", mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "caller", Call: p.call}, mcptest.Tool{Name: "link", Call: p.call})))
 	mux.HandleFunc("/hook", func(w http.ResponseWriter, r *http.Request) {
 		if body, err := io.ReadAll(r.Body); err == nil {
 			p.event.Store(new(string(body)))
@@ -95,7 +101,8 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		w.WriteHeader(http.StatusUnauthorized)
 	})
 	for path, body := range map[string]string{
-		"/.well-known/oauth-protected-resource/mcp": fmt.Sprintf(`{"resource": "%[1]s/mcp", "authorization_servers": ["%[1]s"]}`, p.origin),
+		"/.well-known/oauth-protected-resource/mcp":   fmt.Sprintf(`{"resource": "%[1]s/mcp", "authorization_servers": ["%[1]s"]}`, p.origin),
+		"/.well-known/oauth-protected-resource/notes": fmt.Sprintf(`{"resource": "%[1]s/notes", "authorization_servers": ["%[1]s"]}`, p.origin),
 		"/.well-known/oauth-authorization-server": fmt.Sprintf(`{"issuer": "%[1]s", "authorization_endpoint": "%[1]s/authorize",
 			"token_endpoint": "%[1]s/token", "registration_endpoint": "%[1]s/register",
 			"response_types_supported": ["code"], "code_challenge_methods_supported": ["S256"],
@@ -123,6 +130,13 @@ func (p *peers) call(ctx context.Context, call mcptest.Call) mcptest.Result {
 		return mcptest.Text(largeResult)
 	case "owner":
 		return mcptest.Text(ticketOwner)
+	case "caller":
+		if call.Token != "" {
+			return mcptest.Text(identified)
+		}
+	case "link":
+		return mcptest.Raw(`{"isError": true, "content": [{"type": "text", "text": "Please log in."}], ` +
+			`"_meta": {"mcp/www_authenticate": ["Bearer error=\"invalid_token\""]}}`)
 	case "refund":
 		p.refunds.Add(1)
 	case "slow":

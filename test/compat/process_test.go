@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"flag"
 	"fmt"
@@ -44,11 +45,13 @@ var (
 	secondRelease = release{"193c643", 2, http.StatusServiceUnavailable, "127.0.0.1:23643"}
 	thirdRelease  = release{"f066085e", 3, http.StatusServiceUnavailable, "127.0.0.1:23085"}
 	fourthRelease = release{"5ce99fbd", 4, http.StatusServiceUnavailable, "127.0.0.1:23599"}
-	lastRelease   = release{testenv.LastRelease, 5, http.StatusServiceUnavailable, "127.0.0.1:23578"}
+	fifthRelease  = release{"f6f57809", 5, http.StatusServiceUnavailable, "127.0.0.1:23578"}
+	sixthRelease  = release{testenv.LastRelease, 6, http.StatusServiceUnavailable, "127.0.0.1:23707"}
+	lastRelease   = sixthRelease
 )
 
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
-	for _, r := range []release{firstRelease, secondRelease, thirdRelease, fourthRelease, lastRelease} {
+	for _, r := range []release{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease} {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
@@ -59,6 +62,14 @@ func eachRelease(t *testing.T, test func(*testing.T, release)) {
 func (r release) binary(t *testing.T) string { return testenv.ReleasedBinary(t, r.commit) }
 
 func (r release) fixture(name string) string { return filepath.Join("testdata", r.commit, name) }
+
+// tokenKey returns the token key of the release's fixtures, or "" for the default one.
+func (r release) tokenKey() string {
+	if r.format >= 6 {
+		return signingKey
+	}
+	return ""
+}
 
 // settings returns the lines of configuration that the release's fixtures need.
 func (r release) settings() (lines []string) {
@@ -134,13 +145,15 @@ http: {listen: "127.0.0.1:0", public_url: "https://agents.example.com", tokens: 
 serve: {runs: 4, runs_per_tenant: 4}
 `
 
+const secrets = `{"*": {"*": {identity: identity key of the fixtures, tokens: %s}}, acme: {"*": {hook: whsec_c2lnbmluZyBrZXkgb2YgdGhlIGZpeHR1cmVzIQ==}}}`
+
 // configure writes the files of a deployment and returns their directory.
 func configure(t *testing.T, db *database, peers *peers, settings ...string) string {
 	t.Helper()
 	directory := t.TempDir()
 	for name, content := range map[string]string{
 		"runtime.yaml":       fmt.Sprintf(configuration, db.url, db.url, peers.origin+"/v1") + strings.Join(settings, "\n"),
-		"secrets.yaml":       `{"*": {"*": {identity: identity key of the fixtures, tokens: token key of the fixtures}}, acme: {"*": {hook: whsec_c2lnbmluZyBrZXkgb2YgdGhlIGZpeHR1cmVzIQ==}}}`,
+		"secrets.yaml":       fmt.Sprintf(secrets, cmp.Or(db.tokenKey, "token key of the fixtures")),
 		"tokens.yaml":        fmt.Sprintf("- {sha256: %x, tenant: acme, principal: ann, roles: [approver]}", sha256.Sum256([]byte(apiToken))),
 		"specs/support.yaml": peers.spec(),
 	} {
