@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -124,12 +125,19 @@ func (n *lifecycleNode) kill() { _, _ = n.process.Process.Kill(), n.process.Wait
 
 // send sends a request and returns the status and the body. The status is 0 if the node does not respond.
 func (n *lifecycleNode) send(token, route, body string, etag ...string) (int, string) {
+	header := http.Header{}
+	if len(etag) > 0 {
+		header.Set("If-Match", etag[0])
+	}
+	return n.sendWith(token, route, body, header)
+}
+
+// sendWith is like send, with additional headers.
+func (n *lifecycleNode) sendWith(token, route, body string, header http.Header) (int, string) {
 	method, path, _ := strings.Cut(route, " ")
 	request, _ := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.host+":8080"+path, strings.NewReader(body))
 	request.Header = http.Header{"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}}
-	if len(etag) > 0 {
-		request.Header.Set("If-Match", etag[0])
-	}
+	maps.Copy(request.Header, header)
 	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return 0, err.Error()
