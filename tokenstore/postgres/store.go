@@ -115,9 +115,6 @@ func translate(err error) error {
 // lock takes transaction-scoped locks on a record and its guards. Locks are per record,
 // because a global lock would be the bottleneck at thousands of refreshes per second. They are taken in sorted
 // order to prevent deadlocks.
-//
-// An earlier release takes one exclusive lock for all changes. This function takes that lock in shared mode,
-// so that nodes of both releases exclude each other.
 func lock(ctx context.Context, tx pgx.Tx, key tokenstore.Key, guards []tokenstore.Guard) error {
 	ids := []int64{lockID(key)}
 	for _, one := range guards {
@@ -125,8 +122,7 @@ func lock(ctx context.Context, tx pgx.Tx, key tokenstore.Key, guards []tokenstor
 	}
 	slices.Sort(ids)
 	locks := &pgx.Batch{}
-	locks.Queue(`SELECT pg_advisory_xact_lock_shared(hashtextextended('psych_tokens.versions', 0)),
-		set_config('lock_timeout', '` + connshare.LockTimeout + `', true)`)
+	locks.Queue(`SELECT set_config('lock_timeout', '` + connshare.LockTimeout + `', true)`)
 	for _, one := range slices.Compact(ids) {
 		locks.Queue(`SELECT pg_advisory_xact_lock($1)`, one)
 	}

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -111,7 +110,7 @@ func TestSwap_OneWriterPerVersionAcrossRestarts(t *testing.T) {
 	}
 }
 
-// A slow change does not block other grants. A change does wait for the global lock of an earlier release.
+// A slow change does not block other grants.
 func TestSwap_LocksOnlyItsOwnRecords(t *testing.T) {
 	server := start(t)
 	url := server.Database()
@@ -141,13 +140,6 @@ func TestSwap_LocksOnlyItsOwnRecords(t *testing.T) {
 		}
 		if len(changed) > 0 {
 			t.Error("the record that is held was changed")
-		}
-	})
-	during(`SELECT pg_advisory_xact_lock(hashtextextended('psych_tokens.versions', 0))`, func(changed <-chan error) {
-		select {
-		case err := <-changed:
-			t.Errorf("a change does not wait for one of an earlier release: %v", err)
-		case <-time.After(200 * time.Millisecond):
 		}
 	})
 	if last, err := store.Load(t.Context(), grant); err != nil || last.Version != version {

@@ -1,29 +1,13 @@
-// Package peerprotocol advertises which cluster messages a node accepts.
-//
-// A node closes a peer's link when it receives an unknown message type, so a sender must
-// know the receiver's revision first. The revision is a suffix of the member ID, because
-// every membership store and every release passes that ID on unchanged.
+// Package peerprotocol builds and reads a node's member ID. Every membership store and every release passes that ID on
+// unchanged, so it can tell other nodes about the node before they send it a message.
 package peerprotocol
 
-import (
-	"strconv"
-	"strings"
-)
-
-// LiveEvents is the revision that added WatchRun and RunUpdate.
-const LiveEvents = 2
-
 const (
-	current   = LiveEvents
+	// Releases 0.2.0 to 0.6.0 send WatchRun and RunUpdate only to a node whose ID ends with revision. This release does
+	// not read it. To find out whether a node accepts a new message, use package release.
+	revision  = separator + "2"
 	separator = ".p"
 )
 
-// MemberID adds this build's revision to a unique ID.
-func MemberID(unique string) string { return unique + separator + strconv.Itoa(current) }
-
-// Supports reports whether a member accepts the messages of a revision.
-func Supports(memberID string, revision int) bool {
-	_, suffix, _ := strings.Cut(memberID, separator)
-	advertised, err := strconv.Atoi(suffix)
-	return err == nil && advertised >= revision
-}
+// MemberID adds the suffix that older releases expect to a unique ID.
+func MemberID(unique string) string { return unique + revision }

@@ -24,7 +24,7 @@ func joinWithKey(t *testing.T, leases membership.Leases, name, key string) (*rej
 	member := rejoin.New(rejoin.Options{Leases: leases, Lease: 9 * time.Second, Changed: func([]membership.Member) {}, Logger: zap.NewNop()})
 	t.Cleanup(member.Stop)
 	id := peerprotocol.MemberID(peerprotocol.WithKey(name, key))
-	if !peerprotocol.Supports(id, peerprotocol.LiveEvents) {
+	if _, revision, _ := strings.Cut(id, ".p"); revision != "2" { // as 0.6.0 reads it
 		t.Errorf("the key hides the revision of %s", id)
 	}
 	return member, member.Join(t.Context(), membership.Member{ID: id, Node: name})

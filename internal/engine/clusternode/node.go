@@ -22,7 +22,6 @@ import (
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -217,7 +216,7 @@ func (c *Node) SpawnRelay(hub *live.Hub, poll func(), observe func(supervision.E
 
 func (c *Node) relayPeers() (addresses []string) {
 	for _, member := range c.node.Members() {
-		if member.Address != c.system.Address() && peerprotocol.Supports(member.ID, peerprotocol.LiveEvents) {
+		if member.Address != c.system.Address() {
 			addresses = append(addresses, member.Address)
 		}
 	}

@@ -1,17 +1,14 @@
 // Package sessionkey stores the key that signs the gateway's session IDs.
 //
 // The key is stored as a note (a small write-once value) in the journal store. If a token encryption key is
-// configured, the note is sealed (encrypted) with it, and the note's name identifies that token key. Release
-// 0.2.0 reads only the unsealed note, so the unsealed note is kept until no process of that release holds a
-// lease.
+// configured, the note is sealed (encrypted) with it, and the note's name identifies that token key. An
+// unsealed note, which release 0.2.0 or a process without a token key has stored, is replaced by a sealed one.
 package sessionkey
 
 import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -21,8 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// OwnerSuffix is appended to the lease owner name of each process that can read the sealed key. Processes of
-// older releases lack it.
+// OwnerSuffix ends the lease owner name of each process. Releases 0.3.0 to 0.6.0 take a process without it for one of
+// 0.2.0, and then store the key unsealed. This release does not read it.
 const OwnerSuffix = "_s"
 
 const purpose = "psych-go gateway session key 1"
@@ -32,7 +29,6 @@ var unsealedNote = inventory.SessionKey.Name()
 // Key is a deployment's session key. It is safe for concurrent use.
 type Key struct {
 	notes *storeext.Notes
-	store storeext.KeyMigrator
 	// tokenKeys is empty if the session key is stored unencrypted. Otherwise the first token key encrypts it,
 	// and any of them may decrypt it.
 	tokenKeys []seal.Key
@@ -44,7 +40,7 @@ type Key struct {
 // New returns the Key that is common to all processes that share a store. It performs no I/O. If the store
 // cannot hold notes, the key is private to this process.
 func New(features storeext.Features, tokenKeys []secret.Text) (*Key, error) {
-	k := &Key{notes: features.Notes, store: features.KeyMigrator}
+	k := &Key{notes: features.Notes}
 	if !features.Has.KeyMigrator {
 		return k, nil
 	}
@@ -77,20 +73,17 @@ func (k *Key) Get(ctx context.Context) (key []byte, err error) {
 }
 
 // Seal encrypts a stored session key with the current token key, deletes the unencrypted copy, and then calls
-// scrub. It does nothing and reports false while a process of an older release still needs that copy.
-func (k *Key) Seal(ctx context.Context, scrub func(context.Context) error) (done bool, err error) {
+// scrub. It can be called again after an error.
+func (k *Key) Seal(ctx context.Context, scrub func(context.Context) error) error {
 	if len(k.tokenKeys) == 0 {
-		return true, nil
-	}
-	if older, err := k.olderProcess(ctx); older || err != nil {
-		return false, err
+		return nil
 	}
 	key, err := k.find(ctx)
 	if key == nil || err != nil {
-		return err == nil, err
+		return err
 	}
 	if _, err := k.putSealed(ctx, key); err != nil {
-		return false, err
+		return err
 	}
 	unsealed, err := k.notes.Note(ctx, messages.Scope{}, unsealedNote)
 	if unsealed != nil {
@@ -100,12 +93,7 @@ func (k *Key) Seal(ctx context.Context, scrub func(context.Context) error) (done
 	if err == nil && k.deleted.Load() {
 		err = scrub(ctx)
 	}
-	return err == nil, err
-}
-
-func (k *Key) olderProcess(ctx context.Context) (bool, error) {
-	owners, err := k.store.LiveOwners(ctx)
-	return slices.ContainsFunc(owners, func(owner string) bool { return !strings.HasSuffix(owner, OwnerSuffix) }), err
+	return err
 }
 
 // find returns the stored key, or nil.
@@ -126,14 +114,11 @@ func (k *Key) find(ctx context.Context) ([]byte, error) {
 	return unsealed, nil
 }
 
-// create returns a new key. It also stores the key unsealed if there is no token key or if a process of an
-// older release is running.
+// create returns a new key. If there is no token key, it also stores the key unsealed.
 func (k *Key) create(ctx context.Context) ([]byte, error) {
 	key := []byte(rand.Text())
 	if len(k.tokenKeys) > 0 {
-		if older, err := k.olderProcess(ctx); !older || err != nil {
-			return key, err
-		}
+		return key, nil
 	}
 	return k.put(ctx, unsealedNote, key)
 }

@@ -69,17 +69,12 @@ func (m *Manager) Run(ctx context.Context) {
 	loops.Wait()
 }
 
-// sealSessionKey encrypts the stored session key. It retries until the store has no unencrypted key and no
-// running process could create one.
+// sealSessionKey encrypts the stored session key. It retries until that succeeds or ctx ends.
 func (m *Manager) sealSessionKey(ctx context.Context) {
 	for {
-		wait := pollInterval
-		done, err := m.SessionKey.Seal(ctx, m.scrub)
-		if err != nil {
-			wait = time.Minute
-			m.warn(ctx, "cannot seal the gateway's session key; retrying in a minute", err)
-		}
-		if done || !sleep(ctx, wait) {
+		err := m.SessionKey.Seal(ctx, m.scrub)
+		m.warn(ctx, "cannot seal the gateway's session key; retrying in a minute", err)
+		if err == nil || !sleep(ctx, time.Minute) {
 			return
 		}
 	}

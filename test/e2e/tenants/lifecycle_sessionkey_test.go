@@ -3,11 +3,9 @@ package tenants_test
 import (
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
@@ -55,7 +53,7 @@ func keyedGateway(t *testing.T, store journal.Store, names ...string) string {
 	return newFrontend(t, options, access.Known{"file": {Scope: lifecycleAnn}}).url
 }
 
-func TestSessionKey_IsSealedOnceOlderProcessesHaveLeft(t *testing.T) {
+func TestSessionKey_IsSealedOnceThereIsATokenKey(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string]func(testing.TB) journal.Store{"SQLite": harness.NewStore, "PostgreSQL": func(t testing.TB) journal.Store {
 		store, err := postgres.Open(t.Context(), postgrestest.Start(t).Database())
@@ -66,13 +64,12 @@ func TestSessionKey_IsSealedOnceOlderProcessesHaveLeft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			store := open(t)
-			_, err := store.Renew(t.Context(), "owner_older", time.Hour)
-			check(t, err)
-			id := gatewaySession(t, keyedGateway(t, store, "first"), "")
-			gatewaySession(t, keyedGateway(t, store), id) // reads only the unsealed key
+			id := gatewaySession(t, keyedGateway(t, store), "")
+			if unsealedKey(t, store) == nil {
+				t.Fatal("a process without a token key stored no unsealed key")
+			}
 
-			_, err = store.Renew(t.Context(), "owner_older", time.Millisecond)
-			check(t, err)
+			gatewaySession(t, keyedGateway(t, store, "first"), id)
 			harness.Eventually(t, "the unsealed key is deleted", func() bool { return unsealedKey(t, store) == nil })
 			for _, keys := range [][]string{{"first"}, {"second", "first"}, {"second"}} {
 				gatewaySession(t, keyedGateway(t, store, keys...), id)
@@ -88,7 +85,7 @@ func TestSessionKey_IsSealedOnceOlderProcessesHaveLeft(t *testing.T) {
 	}
 }
 
-func TestSessionKey_RollingUpgradeKeepsSessions(t *testing.T) {
+func TestSessionKey_UpgradeSealsItAndKeepsSessions(t *testing.T) {
 	t.Parallel()
 	released, s := testenv.ReleasedBinary(t, "193c643"), newSite(t)
 	s.configure(journalFile, tokenFile, "")
@@ -98,15 +95,12 @@ func TestSessionKey_RollingUpgradeKeepsSessions(t *testing.T) {
 	t.Cleanup(old.kill)
 	old.ready().want(201, "root", "PUT /v1/specs/agent", `{"name":"agent","model":{"model":"m"}}`)
 	url := func(n *lifecycleNode) string { return "http://" + n.host + ":8080" }
-	current := s.serve(newHost(), "").ready()
-	ids := []string{gatewaySession(t, url(current), ""), gatewaySession(t, url(old), "")}
-	gatewaySession(t, url(old), ids[0])
+	id := gatewaySession(t, url(old), "")
 
 	key := strings.TrimSpace(s.shell(testenv.Program(t, "sqlite3") + ` psych.db "SELECT value FROM notes WHERE name = 'gateway/key'"`))
-	check(t, old.process.Process.Signal(os.Interrupt))
+	old.kill()
+	gatewaySession(t, url(s.serve(newHost(), "").ready()), id)
 	harness.Eventually(t, "the key leaves the files", func() bool { return !inFiles(t, filepath.Join(s.dir, "psych.db"), key) })
 	restarted := s.serve(newHost(), "").ready()
-	for _, id := range ids {
-		gatewaySession(t, url(restarted), id)
-	}
+	gatewaySession(t, url(restarted), id)
 }
