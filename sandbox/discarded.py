@@ -1,12 +1,24 @@
 # The part of the interpreter that finds what a program made but did not save. See program.py.
 
+import os
+import sys
+import types
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from importlib.machinery import ModuleSpec
+    from typing import Any
+
+    from program import Files
+
 MAX_DISCARDED = 20
 
 
 def first_names(names: list[str]) -> list[str]:
     if len(names) <= MAX_DISCARDED:
         return names
-    return names[:MAX_DISCARDED] + [f"and {len(names) - MAX_DISCARDED} more"]
+    return [*names[:MAX_DISCARDED], f"and {len(names) - MAX_DISCARDED} more"]
 
 
 class Workspace:
@@ -18,7 +30,7 @@ class Workspace:
         self.temporary: set[str] = set()
         sys.addaudithook(self.note_temporary)
 
-    def note_temporary(self, event: str, arguments: tuple) -> None:
+    def note_temporary(self, event: str, arguments: "tuple[Any, ...]") -> None:
         """A program or library that gets a file or directory from the module tempfile does not expect to keep it."""
         if event in ("tempfile.mkstemp", "tempfile.mkdtemp"):
             self.temporary.add(os.path.realpath(os.fsdecode(arguments[0])))
@@ -29,7 +41,7 @@ class Workspace:
 
         def has_copy(path: str) -> bool:
             try:
-                return bool(saved) and files.digest(files.read(path)) in saved
+                return files is not None and bool(saved) and files.digest(files.read(path)) in saved
             except OSError:
                 return False
 
@@ -69,7 +81,7 @@ class Pictures:
         self.watchers = {"matplotlib.backend_bases": self.watch_matplotlib, "PIL.Image": self.watch_pillow}
         sys.meta_path.insert(0, self)
 
-    def find_spec(self, name: str, path: "list[str] | None", target: object = None) -> object:
+    def find_spec(self, name: str, path: "Sequence[str] | None", target: object = None) -> "ModuleSpec | None":
         if name not in self.watchers:
             return None
         import importlib.machinery
@@ -82,7 +94,7 @@ class Pictures:
                 execute(module)
                 self.watchers[name](module)
 
-            spec.loader.exec_module = execute_and_watch
+            spec.loader.exec_module = execute_and_watch  # type: ignore[method-assign]
         return spec
 
     def watch_matplotlib(self, module: types.ModuleType) -> None:
@@ -90,7 +102,7 @@ class Pictures:
         before(module.FigureCanvasBase, "print_figure", lambda canvas: self.save_figure(canvas.figure))
 
     def watch_pillow(self, module: types.ModuleType) -> None:
-        def show(image, title: "str | None" = None) -> None:
+        def show(image: "Any", title: "str | None" = None) -> None:
             self.show(image, f"a Pillow image of {image.width}x{image.height} pixels")
 
         module.Image.show = show  # the original may save a temporary file for a viewer, which cannot start
@@ -98,12 +110,12 @@ class Pictures:
 
     # A program can clear a figure and draw another chart on it. That replaces the axes, so they identify a chart.
 
-    def show_figure(self, figure) -> None:
+    def show_figure(self, figure: "Any") -> None:
         if figure.axes:
             title = figure.axes[0].get_title()
             self.show(figure.axes[0], f"the matplotlib figure '{title}'" if title else "a matplotlib figure")
 
-    def save_figure(self, figure) -> None:
+    def save_figure(self, figure: "Any") -> None:
         for axes in figure.axes:
             self.save(axes)
 
@@ -118,7 +130,8 @@ class Pictures:
 
     def state_of(self, picture: object) -> types.SimpleNamespace:
         """The state has no reference to the picture, so closing a figure still frees its memory."""
-        return vars(picture).setdefault("_sandbox_state", types.SimpleNamespace(name="", saved=False))
+        state: types.SimpleNamespace = vars(picture).setdefault("_sandbox_state", types.SimpleNamespace(name="", saved=False))
+        return state
 
     def lost(self) -> list[str]:
         """Name the pictures that were shown but never saved. As in a notebook, a figure that is still open counts as shown."""
@@ -128,14 +141,14 @@ class Pictures:
         return [state.name for state in self.shown if not state.saved]
 
 
-def before(owner: type, method: str, notify) -> None:
+def before(owner: type, method: str, notify: "Callable[[Any], None]") -> None:
     """Make a method call notify with its object first."""
     import functools
 
     original = getattr(owner, method)
 
     @functools.wraps(original)
-    def notifying(self, *args, **named):
+    def notifying(self: object, *args: object, **named: object) -> object:
         notify(self)
         return original(self, *args, **named)
 

@@ -1,16 +1,33 @@
 # The last part of the interpreter: it runs the program and reports the result. See program.py.
 
+import contextlib
+import json
+import linecache
+import os
+import sys
+import traceback
 
-def limit_of(error):
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+    from discarded import Pictures, Workspace, first_names
+    from program import FD, FILE, FILES, Calls, Clock, Files, Loop, Returned, bind, bound, compiled, receive, seed_random, send, share
+    from values import jsonable
+
+
+def limit_of(error: BaseException) -> "str | None":
     """The limit that an exception tells of, None for any other."""
     if isinstance(error, MemoryError):
         return "memory"
     if isinstance(error, RuntimeError) and "can't start new thread" in str(error):
         return "processes"
-    return {11: "processes", 23: "files", 24: "files", 27: "disk", 28: "disk"}.get(error.errno) if isinstance(error, OSError) else None
+    if isinstance(error, OSError) and error.errno is not None:
+        return {11: "processes", 23: "files", 24: "files", 27: "disk", 28: "disk"}.get(error.errno)
+    return None
 
 
-def run(told, files):
+def run(told: "dict[str, Any]", files: "Files | None") -> dict[str, object]:
     loop = Loop()
     share(loop)
     clock = Clock(told.get("start", 0))
@@ -31,7 +48,7 @@ def run(told, files):
     return {}
 
 
-def ended(told, files):
+def ended(told: "dict[str, Any]", files: "Files | None") -> dict[str, object]:
     try:
         return run(told, files)
     except SystemExit as error:
@@ -42,16 +59,16 @@ def ended(told, files):
         where = error.__traceback__
         while where is not None and where.tb_frame.f_code.co_filename != FILE:
             where = where.tb_next
-        told = traceback.TracebackException(type(error), error, where)
-        told.stack = traceback.StackSummary.from_list(
-            frame for frame in told.stack if frame.filename != "<string>" and not frame.filename.endswith("asyncio/base_events.py"))
-        return {"traceback": "".join(told.format()), "limit": limit_of(error)}
+        report = traceback.TracebackException(type(error), error, where)
+        report.stack = traceback.StackSummary.from_list(
+            frame for frame in report.stack if frame.filename != "<string>" and not frame.filename.endswith("asyncio/base_events.py"))
+        return {"traceback": "".join(report.format()), "limit": limit_of(error)}
 
 
 os.closerange(FD + 1, 1 << 30)  # what the host itself was started with
 os.set_inheritable(FD, False)
 os.environ.pop("PYTHONHASHSEED", None)
-sys.stdout.reconfigure(line_buffering=True)
+sys.stdout.reconfigure(line_buffering=True)  # type: ignore[union-attr]
 send(b'{"ready":true}\n')
 told, files = receive()
 linecache.cache[FILE] = (len(told["code"]), None, told["code"].splitlines(True), FILE)
@@ -74,10 +91,8 @@ if not end.get("limit"):
     except BaseException as error:
         end["discarded"] = [f"unknown, because the search failed with {error!r}"]
 for stream in (sys.stdout, sys.stderr):
-    try:
+    with contextlib.suppress(Exception):
         stream.flush()
-    except Exception:
-        pass
 said = json.dumps({"end": end}, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 send(said.encode(errors="replace") + b"\n")
 os._exit(0)

@@ -1,5 +1,13 @@
 # The part of the interpreter that converts a program's values to JSON. See program.py.
 
+import json
+import sys
+import types
+
+TYPE_CHECKING = False  # as typing.TYPE_CHECKING, without the time that importing typing takes
+if TYPE_CHECKING:
+    from typing import Any
+
 # NumPy prints a larger array in abridged form. In full, it could exceed the output limit and fail the program.
 MAX_RETURNED_ITEMS = 1000
 
@@ -42,7 +50,7 @@ def plain(value: object, max_items: int) -> object:
     return value
 
 
-def plain_dict(value: dict, max_items: int) -> dict:
+def plain_dict(value: dict[object, object], max_items: int) -> dict[object, object]:
     converted = {}
     for key, item in value.items():
         name = key if isinstance(key, tuple) else plain(key, max_items)  # a list cannot be a key
@@ -52,7 +60,7 @@ def plain_dict(value: dict, max_items: int) -> dict:
     return converted
 
 
-def plain_array(numpy: types.ModuleType, array, max_items: int) -> object:
+def plain_array(numpy: types.ModuleType, array: "Any", max_items: int) -> object:
     if array.size > max_items:
         raise ValueError(f"an array has more than {max_items} items")
     if array.dtype.kind in "biuU" or array.dtype == numpy.float64:
@@ -63,7 +71,7 @@ def plain_array(numpy: types.ModuleType, array, max_items: int) -> object:
     return plain(list(array) if array.ndim else array[()], max_items)
 
 
-def plain_scalar(numpy: types.ModuleType, scalar) -> object:
+def plain_scalar(numpy: types.ModuleType, scalar: "Any") -> object:
     kind = scalar.dtype.kind  # isinstance would take a timedelta64 for an integer
     if kind in "biu":
         return scalar.item()
