@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -101,11 +102,21 @@ func (Model) WhyNot(field string) string {
 		return "the configuration must not contain secrets; refer to one by name with credential"
 	case "model", "name":
 		return "set the model ID in the Spec"
-	case "temperature", "top_p", "max_output_tokens", "reasoning_effort", "context_tokens", "extra_body", "fallback":
-		return "set it under model in the Spec, as in model: {model: MODEL_ID, " + field + ": VALUE}"
-	default:
-		return ""
 	}
+	if isModelSetting(field) {
+		return "set it under model in the Spec, as in model: {model: MODEL_ID, " + field + ": VALUE}"
+	}
+	return ""
+}
+
+// isModelSetting reports whether key is a setting of a Spec's model, such as temperature.
+func isModelSetting(key string) bool {
+	for field := range reflect.TypeFor[spec.Model]().Fields() {
+		if name, _, _ := strings.Cut(field.Tag.Get("yaml"), ","); name != "" && name == key {
+			return key != "endpoint" // in a configuration, that is more likely meant to be base_url
+		}
+	}
+	return false
 }
 
 func (m *Model) fillDefaults() {
