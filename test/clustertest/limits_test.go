@@ -25,7 +25,7 @@ const (
 	limitedTenant = "limited"
 	// Without limits, each of the four users would get 450 in three conversations of five turns.
 	limitedUsers, limitedConversations, greedyTurns = 4, 12, 5
-	userTotal, tenantTotal                          = 250, 900
+	userTotal, tenantTotal                          = 330, 1200
 	// lostTurn is the turn whose calls are in flight when a node is killed.
 	lostTurn = 2
 )
@@ -48,7 +48,10 @@ type refund struct {
 
 // respondGreedily implements both models. In each turn, whatever the results, the agent makes two refunds. In odd turns it
 // has its sub-agent make them.
-func respondGreedily(request mcptest.ModelRequest) mcptest.ModelAnswer {
+//
+// The totals have room for all refunds up to the turn after lostTurn. No conversation gets further until all have got that
+// far, so only the rule on unknown outcomes can stop those repeats.
+func (o *servers) respondGreedily(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	var args refund
 	responses := 0
 	for _, message := range request.Messages {
@@ -60,6 +63,12 @@ func respondGreedily(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		}
 	}
 	args.Turn += responses
+	if request.Model == greedyModel && args.Turn == lostTurn+2 {
+		o.repeated.Add(1)
+		for deadline := time.Now().Add(waitTimeout); o.repeated.Load() < limitedConversations && time.Now().Before(deadline); {
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
 	switch {
 	case responses == greedyTurns, request.Model == tellerModel && responses == 1:
 		return mcptest.Say("done")

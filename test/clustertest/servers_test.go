@@ -32,6 +32,8 @@ type servers struct {
 	poison atomic.Pointer[poison]
 	// gated counts the requests that wait at the gate.
 	gated atomic.Int64
+	// repeated counts the greedy conversations that have tried to repeat their lost refunds.
+	repeated atomic.Int64
 	// finished counts the model's final responses.
 	finished atomic.Int64
 	// toolsStopped is when the MCP server closed its connections.
@@ -113,7 +115,7 @@ func (o *servers) respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return o.respondPoisoned(request)
 	}
 	if request.Model == greedyModel || request.Model == tellerModel {
-		return respondGreedily(request)
+		return o.respondGreedily(request)
 	}
 	o.gated.Add(1)
 	o.gate.RLock()
