@@ -75,6 +75,8 @@ PARAMETERS: list[tuple[Any, Any]] = [
     *[(hint, NO_DEFAULT) for hint in (Address, Box, Crate, Filter, list[Address], Literal["red", 5], int | str, NewType("ID", int))],
     *[(hint, NO_DEFAULT) for hint in (HttpUrl, list[HttpUrl], pydantic.AnyUrl, pydantic.PositiveInt, pydantic.SecretStr)],
     *[(hint, NO_DEFAULT) for hint in (pydantic.StrictInt, pydantic.AwareDatetime, pydantic.UUID4, pydantic.IPvAnyAddress)],
+    (datetime.datetime | datetime.date, NO_DEFAULT),
+    (datetime.datetime, NO_DEFAULT),
     (int, 10),
     (int | None, None),
     (HttpUrl | None, None),
@@ -143,10 +145,12 @@ def theirs(peer: Any, arguments: str) -> Any:
         return REJECTED
 
 
-def drops_a_field(hint: Any, arguments: str) -> bool:
-    """Reports the one intended difference: pydantic-ai drops an unknown field of a dataclass or TypedDict, and we reject it."""
-    known = {Box: {"count", "scale"}, Filter: {"count", "floor"}}.get(hint) if isinstance(hint, type) else None
+def is_only_guessed(hint: Any, arguments: str) -> bool:
+    """Reports the calls that we reject on purpose. pydantic-ai drops an unknown field, and reads "5" as seconds since 1970."""
     value = json.loads(arguments).get("value")
+    if hint in (datetime.datetime, datetime.datetime | datetime.date):
+        return value in ("5", "19.99")
+    known = {Box: {"count", "scale"}, Filter: {"count", "floor"}}.get(hint) if isinstance(hint, type) else None
     return known is not None and isinstance(value, dict) and not value.keys() <= known
 
 
@@ -162,9 +166,9 @@ def agrees_with_pydantic_ai() -> None:
         accepted = 0
         for arguments in ARGUMENTS:
             got = ours(function, arguments)
-            want = REJECTED if drops_a_field(hint, arguments) else theirs(peer, arguments)
+            want = REJECTED if is_only_guessed(hint, arguments) else theirs(peer, arguments)
             accepted += got is not REJECTED
-            if hint is float and type(got) is int:  # Python accepts an int for a float, and we keep all of its digits
+            if type(want) is float and type(got) is int:  # Python accepts an int for a float, and we keep all of its digits
                 got = float(got)
             if got != want or type(got) is not type(want):
                 differences.append(f"{hint} = {default!r} with {arguments}: {got!r}, but pydantic-ai has {want!r}")
@@ -301,11 +305,16 @@ def hides_the_call() -> None:
         assert "value" not in descriptions(function.definition) and ours(function, "{}") is CALL, hint
 
 
+def requires_an_argument_with_an_ellipsis() -> None:
+    assert ours(Function(function_with(int, ...)), "{}") is REJECTED
+
+
 def keeps_the_digits_of_numbers() -> None:
     digits = "12345678901234567890.123456789"
     assert ours(Function(function_with(Decimal)), f'{{"value": {digits}}}') == Decimal(digits)
     assert ours(Function(function_with(int)), '{"value": 1234567890123456789.0}') == 1234567890123456789
     assert ours(Function(function_with(float)), '{"value": 1e999}') is REJECTED
+    assert type(ours(Function(function_with(Decimal | float)), '{"value": 1.5}')) is float
     assert type(ours(Function(function_with(Any)), '{"value": [1.5]}')[0]) is float
 
 
@@ -328,6 +337,10 @@ def refuses_what_it_would_ignore() -> None:
     class Holder:
         call: ToolCall
 
+    @dataclasses.dataclass
+    class Limited:
+        count: int = dataclasses.field(metadata={"le": 5})
+
     class Model(pydantic.BaseModel):
         call: ToolCall
 
@@ -337,6 +350,7 @@ def refuses_what_it_would_ignore() -> None:
         (function_with(Annotated[str, InjectedToolArg, Field(min_length=1)]), "functools.partial"),
         (function_with(list[int], dataclasses.field(default_factory=list)), "plain default"),
         (function_with(int, Field(validation_alias=pydantic.AliasChoices("a", "b"))), "use a string"),
+        (function_with(Limited), "use Field"),
         (function_with(int, Field(alias="unused")), "rename one"),
         (function_with(int, Field(default_factory=lambda data: data["unused"])), "compute it in the function"),
         (function_with(pydantic.json_schema.SkipJsonSchema[int], 1), "has no schema"),
@@ -384,6 +398,7 @@ for test in (
     hides_bound_arguments,
     keeps_the_options_of_a_wrapped_tool,
     hides_the_call,
+    requires_an_argument_with_an_ellipsis,
     keeps_the_digits_of_numbers,
     refuses_what_it_would_ignore,
     converts_results,

@@ -81,6 +81,8 @@ _DECIMAL = r"^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]{1,3})?$"
 _INJECTED = re.compile(r"Depends|_?Dependency|_Depends|Security|Provide|FromDishka|_FromComponent|Inject(ed\w*)?")
 # These have a default or constraints that only another library would apply.
 _FOREIGN = {"dataclasses.Field", "msgspec.Meta", "pydantic.v1.fields.FieldInfo", "typer.models.ParameterInfo", "attr._make._CountingAttr"}
+# Pydantic would enforce these keys in the metadata of a dataclass's field.
+_CONSTRAINTS = {"gt", "ge", "lt", "le", "multiple_of", "min_length", "max_length", "pattern"}
 
 _HIDDEN_CALL = "a ToolCall must be a parameter of its own, as in call: ToolCall, because the model would supply it anywhere else"
 
@@ -182,10 +184,14 @@ def _string(shape: Shape) -> Shape:
     return Shape({"type": "string"} | shape.schema, convert)
 
 
-def _union(options: list[Shape]) -> Shape:
+def _union(hints: tuple[Any, ...], options: list[Shape]) -> Shape:
+    """A value gets the first type that accepts it. A datetime, which also accepts a date, and a Decimal are tried last."""
+    overlaps = {datetime.datetime: datetime.date in hints, decimal.Decimal: int in hints or float in hints}
+    pairs = sorted(zip(hints, options, strict=True), key=lambda pair: isinstance(pair[0], type) and overlaps.get(pair[0], False))
+
     def convert(value: Any) -> Any:
         problems = []
-        for option in options:
+        for _, option in pairs:
             try:
                 return option.convert(value)
             except Mismatch as problem:
@@ -230,7 +236,7 @@ class Builder:
         if origin is typing.Literal:
             return _choice(arguments)
         if origin in (typing.Union, types.UnionType):
-            return _union([self.shape(one) for one in arguments])
+            return _union(arguments, [self.shape(one) for one in arguments])
         if origin in _SCALARS:
             return Shape({"type": _SCALARS[origin]}, lambda value: _expect(value, origin))
         if origin is decimal.Decimal:
@@ -270,7 +276,12 @@ class Builder:
             missing = required - value.keys()
             if unknown or missing:
                 raise Mismatch(f"unknown fields: {sorted(unknown)}; missing fields: {sorted(missing)}")
-            given = {names[key]: properties[names[key]].shape.convert(one) for key, one in value.items()}
+            given = {}
+            for key, one in value.items():
+                try:
+                    given[names[key]] = properties[names[key]].shape.convert(one)
+                except Mismatch as problem:
+                    raise Mismatch(f"{key}: {problem}") from None
             defaults = {name: one.fill() for name, one in properties.items() if one.fill and name not in given}
             return build(**given, **defaults)
 
@@ -326,7 +337,7 @@ class Builder:
             try:
                 return whole.convert({inner: value}).value
             except Mismatch as problem:
-                raise Mismatch(key + str(problem).removeprefix(inner)) from None
+                raise Mismatch(str(problem).removeprefix(inner).lstrip(".: ")) from None
 
         shape = _describe(Shape(schema, convert), *_texts_of(_notes_of(hint)))
         has_plain_default = not member.required and not _is_field(member.default)
@@ -390,7 +401,8 @@ class Builder:
             try:
                 return adapter.validate_json(json.dumps(value))
             except pydantic.ValidationError as error:
-                raise Mismatch("; ".join(f"{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors())) from None
+                problems = [f"{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors()]
+                raise Mismatch("; ".join(problem.removeprefix(": ") for problem in problems)) from None
 
         return Shape(schema, convert)
 
@@ -402,6 +414,8 @@ def _fields_of(dataclass: Any, hints: dict[str, Any]) -> dict[str, Member]:
         hint = hints[name]
         if not field.init or (typing.get_origin(hint) or hint) is typing.ClassVar:
             continue
+        if constraints := sorted(_CONSTRAINTS & field.metadata.keys()):
+            raise TypeError(f"{name}: the metadata {constraints} has no effect here; use Field of Pydantic 2")
         required = field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING
         members[name] = Member(hint.type if isinstance(hint, dataclasses.InitVar) else hint, required, field.default)
     return members
