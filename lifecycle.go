@@ -123,6 +123,7 @@ func (r *Runtime) deliverWebhooks(ctx context.Context) (stop func()) {
 		Webhooks: r.planes.Webhooks,
 		Client:   r.egress.Client,
 		Secrets:  r.admin.Secrets,
+		Warnings: r.warnings,
 		Logger:   r.options.Logger,
 	}
 	return r.background(ctx, d.Run)

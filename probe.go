@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -58,6 +59,8 @@ type ProbeReport struct {
 	Instructions    string
 	Tools           []*messages.Tool
 	FetchedAt       time.Time
+	// Warnings describes the server's invalid tools, and instructions that are too long for a model.
+	Warnings []string
 	// Grant is the OAuth grant that was used; nil without one.
 	Grant *Grant
 }
@@ -98,6 +101,7 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 		Instructions:    snapshot.GetInstructions(),
 		Tools:           snapshot.GetTools(),
 		FetchedAt:       time.UnixMilli(snapshot.GetFetchedUnixMs()),
+		Warnings:        offer.Server{Alias: server.Name, Snapshot: snapshot}.Warnings(),
 	}
 	if target.OAuth != nil && found != nil {
 		report.Grant = r.grantAt(ctx, found)

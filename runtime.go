@@ -23,6 +23,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -71,6 +72,7 @@ type Runtime struct {
 	model         model.Port
 	budgets       *budget.Enforcer
 	memory        *memory.Budget
+	warnings      *warning.Reporter
 	// reloading serializes reloads and guards egressPolicy.
 	reloading    sync.Mutex
 	egressPolicy egress.Policy
@@ -121,6 +123,8 @@ func New(options Options) (*Runtime, error) {
 	}
 	r := &Runtime{options: options, hosts: hosts, store: options.Store, owner: newOwner(), ended: make(chan struct{})}
 	r.features = storeext.Resolve(r.store)
+	r.warnings = warning.NewReporter(options.Logger)
+	r.store = &runtimestore.Reporting{Store: r.store, To: r.warnings}
 	if r.store.Durable() {
 		guarding := failover.Options{Audit: r.features.Admin, Owner: r.owner, Logger: options.Logger}
 		if r.durable, err = runtimestore.New(r.store, r.wake, r.clientOutcomes().BeforeAppend, guarding); err != nil {
@@ -215,6 +219,7 @@ func New(options Options) (*Runtime, error) {
 		Launchers:       options.Launchers,
 		HostServers:     hostServers,
 		Pins:            options.Pins.set,
+		Warnings:        r.warnings,
 		Classes:         relabel.New(r.adminFeatures(), r.keepsData, options.Logger),
 	})
 	if err != nil {
@@ -255,11 +260,12 @@ func New(options Options) (*Runtime, error) {
 	r.schedules = r.newSchedules()
 	r.conversations = &conversation.Service{Admitter: r.admitter}
 	r.engineProvider = agentrun.NewProvider(&agentrun.Engine{
-		Service: r.conversations,
-		Tokens:  r.schedules.Sources,
-		Targets: r.targets,
-		Hub:     &r.events,
-		Admin:   r.Admin(),
+		Service:  r.conversations,
+		Tokens:   r.schedules.Sources,
+		Targets:  r.targets,
+		Hub:      &r.events,
+		Admin:    r.Admin(),
+		Warnings: r.warnings,
 	})
 	r.admin.Start()
 	return r, nil
@@ -318,6 +324,7 @@ func (r *Runtime) spawn(mcp MCP) {
 	r.runs = r.system.Root.Spawn(run.SupervisorProps(run.Deps{
 		Memory:               r.memory,
 		Budgets:              r.budgets,
+		AdmitWarning:         r.warnings.Admit,
 		Webhooks:             r.planes.Webhooks,
 		Model:                r.model,
 		Store:                runtimestore.WithoutClaims(r.store),

@@ -124,6 +124,7 @@ func (r *Runtime) newSchedules() *schedules.Service {
 		ErasedAt:     r.admin.ErasedAt,
 		PollInterval: 500 * time.Millisecond,
 		Logger:       r.options.Logger,
+		Warnings:     r.warnings,
 		Sources:      r.sources,
 		CheckQuota: func(ctx context.Context, scope messages.Scope) error {
 			return cmp.Or(r.data.Quotas.CheckNow(ctx, inventory.ScheduleQuota, scope.Tenant),

@@ -3,11 +3,13 @@ package psych
 import (
 	"context"
 	"iter"
+	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Update is one step of [Runtime.Stream]. Exactly one of Text, Reasoning, Reset, Wait and Result is set.
+// Update is one step of [Runtime.Stream]. Exactly one of Text, Reasoning, Reset, Wait, Retry and Result is set.
 type Update struct {
 	// Text continues the model's response in this turn.
 	Text string
@@ -18,6 +20,9 @@ type Update struct {
 	Reset bool
 	// Wait is a request that needs a decision, such as [Runs.Approve]. Its Reason says of which kind.
 	Wait *journal.Suspended
+	// Retry says that the Run waits for an unavailable dependency, such as its model, and until when. It needs
+	// [StreamOptions.Retries].
+	Retry *journal.RetryScheduled
 	// Result is set in the last update of a Run that has finished.
 	Result *Result
 
@@ -53,6 +58,18 @@ type Update struct {
 // The last update has a Result, an error, or both if the Run finished unsuccessfully. The error is that of ctx if it is
 // done, and [failure.Cancelled] if the runtime was closed. See [Runtime.Events] for how text arrives from other processes.
 func (r *Runtime) Stream(ctx context.Context, id string) iter.Seq2[Update, error] {
+	return r.StreamWith(ctx, id, StreamOptions{})
+}
+
+// StreamOptions selects the updates that [Runtime.StreamWith] yields in addition to those of [Runtime.Stream].
+type StreamOptions struct {
+	// Retries adds an update with [Update.Retry] whenever the Run starts to wait for an unavailable dependency. Without it,
+	// a model's outage looks like a slow response. A retry whose time has already passed is left out.
+	Retries bool
+}
+
+// StreamWith is like [Runtime.Stream], with further kinds of updates.
+func (r *Runtime) StreamWith(ctx context.Context, id string, options StreamOptions) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
 		watching, stop := context.WithCancel(ctx)
 		defer stop()
@@ -63,7 +80,7 @@ func (r *Runtime) Stream(ctx context.Context, id string) iter.Seq2[Update, error
 			case <-watching.Done():
 			}
 		}()
-		s := stream{runs: r.Runs(), id: id, reported: map[waitKey]int64{}}
+		s := stream{options: options, runs: r.Runs(), id: id, reported: map[waitKey]int64{}}
 		for event, err := range r.Watch(watching, id, 0, journal.DetailAbridged) {
 			var updates []Update
 			if err == nil {
@@ -93,8 +110,9 @@ func (r *Runtime) Stream(ctx context.Context, id string) iter.Seq2[Update, error
 
 // stream converts the events of a Run to updates.
 type stream struct {
-	runs Runs
-	id   string
+	options StreamOptions
+	runs    Runs
+	id      string
 	// readUpTo is the last sequence number at which the Run's waits were read.
 	readUpTo int64
 	// reported holds the pending waits that were yielded, each with its update's Seq. A Run that continues after one
@@ -118,6 +136,11 @@ func (s *stream) updates(ctx context.Context, event Event) ([]Update, error) {
 		return []Update{{Reset: true, Turn: event.Turn}}, nil
 	case journal.TypeSuspended:
 		return s.newWaits(ctx, event)
+	case journal.TypeRetryScheduled:
+		retry, _ := event.Record.Entry.(journal.RetryScheduled)
+		if s.options.Retries && runlog.IsOutage(retry) && time.Now().Before(retry.RetryAt) {
+			return []Update{{Retry: &retry, Turn: event.Turn}}, nil
+		}
 	case journal.TypeResumed:
 		s.forgetDecided(event.Record)
 	case journal.TypeRunFinished:

@@ -27,7 +27,8 @@ type Tools struct {
 	// Tools lists all known tools, callable ones first. Each tool that is not callable names the policy layer
 	// (plane) that excludes it.
 	Tools []offer.Explained `json:"tools"`
-	// Warnings describes the restricting patterns of rules, labels and approvals that match none of their server's tools.
+	// Warnings describes the restricting patterns of rules, labels and approvals that match none of their server's tools,
+	// a server's invalid tools, and instructions that are too long for the model.
 	Warnings []string `json:"warnings,omitempty"`
 	// Definitions holds the description and input schema of each callable tool, by name.
 	Definitions map[string]model.Tool `json:"-"`
@@ -66,6 +67,9 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 		}
 		return tools
 	})
+	for _, server := range servers {
+		found.Warnings = append(found.Warnings, server.Warnings()...)
+	}
 	return found, nil
 }
 

@@ -29,11 +29,14 @@ interface RunRow extends Summary {
   outcome?: string; error_kind?: string; error_message?: string; feedback?: FeedbackCounts; draft?: boolean;
 }
 
+interface RunWarning { code: string; subject: string; text: string }
+
 interface Run extends Summary {
   seq: number; input: string; text: string; error: Failure | null; waits: Wait[];
   attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>; messages?: SteeringMessage[];
   earlier_answers?: { text: string; messages_read: number }[];
-  warnings?: string[]; files?: RunFile[]; feedback?: FeedbackCounts; draft?: boolean;
+  warning_details?: RunWarning[]; unknown_calls?: { run_id: string; call_id: string; name: string }[];
+  files?: RunFile[]; feedback?: FeedbackCounts; draft?: boolean;
 }
 
 interface Feedback { by: Scope; score: number; comment?: string; at: string }
@@ -85,7 +88,7 @@ interface Bucket { start: string; runs: number; finished: number; failed: number
 
 interface UsageRow {
   tenant?: string; spec?: string; endpoint?: string; model?: string; day?: string; requests: number; tokens: number; cost: number;
-  input_tokens: number; output_tokens: number; cache_read_tokens: number; cache_write_tokens: number;
+  input_tokens: number; output_tokens: number; cache_read_tokens: number; cache_write_tokens: number; unpriced_requests?: number;
 }
 
 interface Allowance { max_tokens?: number; max_cost?: number }
@@ -103,10 +106,10 @@ interface Entries {
   };
   message_received: { input: string; attachments?: Part[]; delegate?: string };
   history_joined: { from?: string };
-  turn_started: { turn: number; memory?: { version?: string }; tools: object[]; servers: OfferedServer[] };
+  turn_started: { turn: number; memory?: { version?: string }; tools: object[]; servers: OfferedServer[]; warning_details?: RunWarning[] };
   model_call_finished: {
     turn: number; text: string; usage: Usage; duration_ms: number; tool_calls: { call_id: string; name: string; arguments: string }[];
-    reasoning?: string; cost?: number; cut?: string; refusal?: string; empty?: boolean; warnings?: string[];
+    reasoning?: string; cost?: number; cut?: string; refusal?: string; unpriced?: boolean; warnings?: string[];
     parts?: Part[]; endpoint?: string; model?: string; omitted_tools?: { name: string; reason: string }[];
   };
   model_call_discarded: { usage: Usage; cost?: number; usage_estimated?: boolean };
@@ -134,7 +137,7 @@ type RunEvent = RunRecord | { type: "text_delta" | "reasoning_delta"; text: stri
 
 interface Server { name: string; url: string; person: boolean }
 interface OfferedServer { name: string; reachable: boolean; reason: string }
-interface Probe { tool_count: number; error: Failure | null }
+interface Probe { tool_count: number; warnings?: string[]; error: Failure | null }
 interface Grant { state: string; why: string; issuer: string; scopes: string[]; valid_until: string | null }
 
 interface Connection {

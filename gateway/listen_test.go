@@ -14,6 +14,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -211,6 +213,21 @@ func TestStream_NeedsOwnSessionAndIsLimited(t *testing.T) {
 			_, _ = io.Copy(io.Discard, response.Body)
 		}
 	})
+}
+
+func TestList_ReportsAMissingRequiredServer(t *testing.T) {
+	for want, status := range []int{0, http.StatusServiceUnavailable} {
+		s := newFixture(t, shopTools())
+		if status != 0 {
+			s.server.On("tools/list", mcptest.Status(status, "text/plain", "down for maintenance"))
+		}
+		if _, err := connect(t, s.url+"/mcp/support", "token-of-ann", "2025-11-25", nil).ListTools(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+		if got := agentrun.EngineOf(s.runtime).Warnings.Count(warning.GatewayServerMissing); got != int64(want) {
+			t.Errorf("status %d: %d missing servers were reported", status, got)
+		}
+	}
 }
 
 func TestCall_SaysWhyServerIsUnavailable(t *testing.T) {

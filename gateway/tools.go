@@ -6,12 +6,16 @@ import (
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // These limit how long a request waits for the Spec's servers. A server that is not ready by then counts as unavailable.
@@ -127,7 +131,20 @@ func (v *clientRequest) list(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.reportMissing(found)
 	result := v.newResult().Encode()
 	result = rawjson.AppendMember(result[:len(result)-1], "tools", nil)
 	return append(found.AppendDefinitions(result, !v.stateless), '}'), nil
+}
+
+// reportMissing reports each required server whose tools a list lacks. A Run would fail without it, but a client just sees
+// fewer tools.
+func (v *clientRequest) reportMissing(found *offer.Offer) {
+	for _, server := range found.Servers {
+		isRequired := func(declared spec.Server) bool { return declared.Name == server.Name && !declared.Optional }
+		if !server.Reachable && slices.ContainsFunc(v.version.Spec().MCPServers, isRequired) {
+			agentrun.EngineOf(v.Runtime).Warnings.Report(warning.GatewayServerMissing, zap.String("tenant", v.caller.Scope.Tenant),
+				zap.String("spec", v.version.Name()), zap.String("server", server.Name), zap.String("reason", server.Reason))
+		}
+	}
 }

@@ -65,6 +65,11 @@ func (f Forgotten) URL() string { return f.owner.URL }
 // Revoke revokes the grant's tokens if the authorization server supports it (RFC 7009).
 // Failures are logged.
 func (f Forgotten) Revoke(ctx context.Context, out *http.Client, secrets secret.Resolver, logger *zap.Logger) {
+	_ = f.TryRevoke(ctx, out, secrets, logger) // it has logged the error
+}
+
+// TryRevoke is like [Forgotten.Revoke], but also returns the failure.
+func (f Forgotten) TryRevoke(ctx context.Context, out *http.Client, secrets secret.Resolver, logger *zap.Logger) error {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
 	scope := messages.Scope{Tenant: f.owner.Tenant, Principal: f.owner.Principal}
@@ -75,6 +80,7 @@ func (f Forgotten) Revoke(ctx context.Context, out *http.Client, secrets secret.
 	if err != nil {
 		logger.Info("cannot revoke a grant", zap.Stringer("scope", scope), zap.Error(err))
 	}
+	return err
 }
 
 // revoke revokes both tokens, starting with the more valuable refresh token.

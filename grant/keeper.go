@@ -43,6 +43,8 @@ type Options struct {
 	// Admit is called, if set, before the Keeper adds a grant or a client registration to Store. An error prevents
 	// that, before any request for them is sent. A stored grant is refreshed regardless.
 	Admit func() error
+	// OnRevocationFailure is called, if set, when a grant that could not be stored cannot be revoked either.
+	OnRevocationFailure func(error)
 	// Node optionally names this process in ownership records.
 	Node string
 	// Timeout limits a request to the authorization server, and therefore how long other

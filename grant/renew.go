@@ -264,6 +264,9 @@ func (k *Keeper) revoke(ctx context.Context, r *record) {
 	if err != nil {
 		k.Logger.Info("cannot revoke a grant", zap.String("server", k.Server), zap.Error(err))
 	}
+	if err != nil && k.OnRevocationFailure != nil {
+		k.OnRevocationFailure(err)
+	}
 }
 
 // redeemRefreshToken sends a refresh request with the scopes of the original authorization request. RFC 6749 makes

@@ -215,6 +215,7 @@ paths:
         - {$ref: "#/components/parameters/FilterVersion"}
         - {$ref: "#/components/parameters/FilterTool"}
         - {$ref: "#/components/parameters/FilterFeedback"}
+        - {$ref: "#/components/parameters/FilterWarning"}
         - {$ref: "#/components/parameters/FilterKind"}
         - {$ref: "#/components/parameters/FilterSince"}
         - {$ref: "#/components/parameters/FilterUntil"}
@@ -627,6 +628,7 @@ paths:
         - {$ref: "#/components/parameters/FilterVersion"}
         - {$ref: "#/components/parameters/FilterTool"}
         - {$ref: "#/components/parameters/FilterFeedback"}
+        - {$ref: "#/components/parameters/FilterWarning"}
         - {$ref: "#/components/parameters/FilterKind"}
         - {$ref: "#/components/parameters/FilterSince"}
         - {$ref: "#/components/parameters/FilterUntil"}
@@ -678,6 +680,7 @@ paths:
         - {$ref: "#/components/parameters/FilterVersion"}
         - {$ref: "#/components/parameters/FilterTool"}
         - {$ref: "#/components/parameters/FilterFeedback"}
+        - {$ref: "#/components/parameters/FilterWarning"}
         - {$ref: "#/components/parameters/FilterKind"}
         - {$ref: "#/components/parameters/FilterSince"}
         - {$ref: "#/components/parameters/FilterUntil"}
@@ -1674,6 +1677,7 @@ components:
     FilterSpec: {name: spec, in: query, schema: {type: string}, description: The Spec's name}
     FilterVersion: {name: version, in: query, schema: {type: string, pattern: "^[0-9a-f]{8,64}$"}, description: The hash of a Version or its first digits}
     FilterTool: {name: tool, in: query, schema: {type: string}, description: "A tool that the Run called, by the name that the model uses, such as shop__refund"}
+    FilterWarning: {name: warning, in: query, schema: {type: string}, description: "The code of a warning of the Run or of its sub-agents, such as write_unknown"}
     FilterFeedback: {name: feedback, in: query, schema: {enum: [1, -1]}, description: A score that any user gave to the Run}
     FilterKind: {name: kind, in: query, schema: {enum: [agent, gateway, child]}, description: "Agent Runs, gateway calls or the Runs of sub-agents"}
     FilterSince: {name: since, in: query, schema: {type: string}, description: "The earliest start: an RFC 3339 time, a UTC date, or an age such as 24h or 7d"}
@@ -1964,6 +1968,7 @@ components:
             spec: {type: string}
             status: {$ref: "#/components/schemas/Status"}
             conversation: {type: string, description: Absent for a gateway call and for a Run that has been deleted}
+            warning_codes: {type: array, items: {type: string}, description: "The codes of the Run's warnings at the time of the event. Absent for a Run that has been deleted"}
             metadata: {$ref: "#/components/schemas/Metadata", description: Present if the webhook opts in}
             gateway: {type: boolean}
             error_kind: {type: string}
@@ -2075,6 +2080,7 @@ components:
         dependency: {$ref: "#/components/schemas/Dependency"}
         name: {type: string, description: The model endpoint or server alias}
         because: {type: string, description: The error of the last attempt}
+        diagnosed: {type: boolean, description: Test requests or simpler requests to the model have just been tried in vain}
         attempt: {type: integer, description: The number of waits since the Run last made progress}
         retry_at: {type: string, format: date-time}
         owner: {type: string, description: The process that keeps the Run in memory during a short wait}
@@ -2184,7 +2190,9 @@ components:
         child_usage: {$ref: "#/components/schemas/Usage", description: The total of the finished sub-agents and their descendants}
         refusal: {type: string, description: Why the model declined the request in its last response}
         empty: {type: boolean, description: "The Run completed without text, although the model was asked twice"}
-        warnings: {type: array, items: {type: string}, description: "Problems that did not prevent a response, such as a truncated prompt, or that no process executes the Run"}
+        warnings: {type: array, items: {type: string}, description: The texts of warning_details}
+        warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}, description: "What the Run and its sub-agents have lost so far, in any state"}
+        unknown_calls: {type: array, items: {$ref: "#/components/schemas/UnknownCall"}, description: "The first 100 writes whose outcome is unknown, including those of programs and sub-agents"}
         error: {$ref: "#/components/schemas/OptionalFailure"}
       unevaluatedProperties: false
     Wait:
@@ -2304,6 +2312,7 @@ components:
               status: {enum: [queued, starting, skipped, deleted, running, suspended, cancelling, completed, failed, aborted, abandoned]}
               reason: {type: string, description: "Why the time was skipped, or why its Run has not started yet"}
               manual: {type: boolean}
+              warning_codes: {type: array, items: {type: string}, description: "The codes of the Run's warnings once it has been suspended or has finished, or schedule_missed"}
     MemoryFiles:
       type: object
       required: [files]
@@ -2469,6 +2478,7 @@ components:
         open_branches: {type: array, items: {type: string}, description: The Runs on those branches that had not finished}
         traceparent: {type: string}
         tracestate: {type: string}
+        warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}}
         guard: {type: integer, description: The revision of the rules that count tool failures and list omitted writes}
         requires: {type: string, description: "What a process must support to make the Run's calls, such as rules or conditions"}
         webhooks: {$ref: "#/components/schemas/Webhooks"}
@@ -2524,6 +2534,7 @@ components:
           required: [memory, version, text]
           properties: {memory: {type: string}, version: {type: string}, text: {type: string}, labels: {type: array, items: {$ref: "#/components/schemas/Label"}}}
         notes: {type: object, additionalProperties: {type: string}, description: "The warnings that follow results of the previous turn, by call ID"}
+        warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}}
         definitions: {type: array, items: {type: string}, description: The digests of the stored tool definitions; see readTurnRequest}
         servers: {type: [array, "null"], items: {$ref: "#/components/schemas/OfferedServer"}}
     ModelCallFinished:
@@ -2547,6 +2558,28 @@ components:
         refusal: {type: string, description: Why the model declined the request}
         empty: {type: boolean, description: The response had neither text nor calls}
         warnings: {type: array, items: {type: string}}
+        failed_attempts:
+          type: array
+          description: The Spec's other models that failed in this turn
+          items:
+            type: object
+            required: [model, kind]
+            properties:
+              endpoint: {type: string}
+              model: {type: string}
+              kind: {type: string, description: The kind of the error}
+              status: {type: integer, description: The HTTP status; absent if there was no response}
+        sent:
+          type: object
+          description: The settings that the endpoint received, if they differ from the Spec's
+          properties:
+            temperature: {type: number}
+            top_p: {type: number}
+            max_output_tokens: {type: integer}
+            reasoning_effort: {type: string}
+            no_output_schema: {type: boolean, description: Only the system prompt described the output schema}
+            no_system_role: {type: boolean, description: The system prompt was sent as a user's message}
+        simplified: {type: boolean, description: The request lacked some of the history or of the earlier reasoning}
         omitted_tools: {type: array, items: {$ref: "#/components/schemas/OmittedTool"}}
         request_bytes: {type: integer}
         duration_ms: {type: integer}
@@ -2633,6 +2666,7 @@ components:
         duration_ms: {type: integer}
         session: {type: string, description: A random label of the Run's own MCP session}
         warnings: {type: array, items: {type: string}, description: Problems that did not prevent the call}
+        warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}}
         login:
           type: object
           description: The result demands a login, for which the Run waits before its next turn
@@ -2668,6 +2702,8 @@ components:
         labels: {type: array, items: {$ref: "#/components/schemas/Label"}}
         writes: {type: array, items: {type: string}, description: The calls that took effect or may have}
         calls: {type: array, items: {$ref: "#/components/schemas/Write"}, description: "The same calls, as a model gets them when its history omits the sub-agent's answer"}
+        warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}, description: The sub-agent's warnings that are new to this Run}
+        unknown_calls: {type: array, items: {$ref: "#/components/schemas/UnknownCall"}}
     Suspended:
       allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Wait"}]
       type: object
@@ -2675,6 +2711,8 @@ components:
       required: [type]
       properties:
         type: {const: suspended}
+        warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}, description: The warnings of a waiting sub-agent that are new to this Run}
+        unknown_calls: {type: array, items: {$ref: "#/components/schemas/UnknownCall"}}
     CallClaimed:
       allOf: [{$ref: "#/components/schemas/RecordHeader"}]
       type: object
@@ -2768,6 +2806,8 @@ components:
         usage: {$ref: "#/components/schemas/Usage"}
         usage_estimated: {type: boolean, description: The runtime estimated counts that the endpoint omitted}
         cost: {type: number, description: Absent if the model has no price}
+        unpriced: {type: boolean, description: "The endpoint has prices, but none for the model"}
+        warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}}
     Compaction:
       type: object
       description: How the conversation is shortened for the model
@@ -2821,6 +2861,22 @@ components:
       type: object
       required: [name, reachable, tool_count, deferred, reason]
       properties: {name: {type: string}, reachable: {type: boolean}, tool_count: {type: integer}, deferred: {type: boolean}, reason: {type: string}}
+    RunWarning:
+      type: object
+      description: A loss that did not fail the Run. Only the first record to which it applies has it
+      required: [code, subject, text]
+      properties:
+        code: {type: string, description: "Such as write_unknown or fallback_answered. docs/reference/warnings.md lists the codes, and a later release may add some"}
+        subject: {type: string, description: "What the warning is about, such as a tool or a model"}
+        text: {type: string}
+    UnknownCall:
+      type: object
+      description: A write that was sent and got no result. It may have taken effect
+      required: [run_id, call_id, name]
+      properties:
+        run_id: {type: string, description: "The Run that made the call, which may be a sub-agent's"}
+        call_id: {type: string}
+        name: {type: string}
     OmittedTool:
       type: object
       description: A tool that the endpoint could not be offered
@@ -2842,6 +2898,7 @@ components:
         model: {type: string}
         responded: {type: boolean, description: The model responded to this request}
         instructions: {type: string, description: The whole system prompt}
+        instructions_as_message: {type: boolean, description: "The model has no system role, so the first message holds the instructions"}
         withheld: {type: boolean, description: The instructions and settings are empty because the caller may not read the Spec}
         messages:
           type: array
@@ -2933,6 +2990,7 @@ components:
         tools:
           type: array
           items: {type: object, required: [name, description, class], properties: {name: {type: string}, description: {type: string}, class: {type: string}}}
+        warnings: {type: array, items: {type: string}, description: "The server's invalid tools, and instructions that are too long for a model"}
         grant: {anyOf: [{type: "null"}, {$ref: "#/components/schemas/Grant"}]}
         error: {$ref: "#/components/schemas/OptionalFailure"}
     StoredGrant:

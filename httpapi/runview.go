@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -82,6 +83,9 @@ type run struct {
 	Empty    bool                  `json:"empty,omitempty"`
 	Warnings []string              `json:"warnings,omitempty"`
 	Refused  []journal.RefusedCall `json:"refused,omitempty"`
+	// WarningDetails adds the codes and subjects of Warnings. UnknownCalls lists the first 100 writes without a result.
+	WarningDetails []model.Warning       `json:"warning_details,omitempty"`
+	UnknownCalls   []journal.UnknownCall `json:"unknown_calls,omitempty"`
 
 	// firstMessage and lastMessage are the sequence numbers of the Run's first and last steering message, or 0 if it
 	// has none. They tell [jsonStream.run] which records to read.
@@ -176,6 +180,8 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 		Delegate:       started.Delegate,
 		Parent:         started.Parent,
 		Refused:        state.Refused,
+		WarningDetails: state.WarningDetails,
+		UnknownCalls:   state.UnknownCalls,
 		EarlierAnswers: state.EarlierAnswers,
 		Files:          describeFiles(state.Produced()),
 		Children:       seen.Children,
@@ -190,11 +196,11 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 		result.Error = state.Finished.Error
 		result.Refusal = state.Refusal
 		result.Empty = state.Empty && state.Finished.State == journal.StateCompleted
-		result.Warnings = state.Warnings
 	}
 	if a.lacksWorker() && isUnclaimed(info.Summary) {
-		result.Warnings = []string{unclaimedWarning}
+		result.WarningDetails = append(result.WarningDetails, warning.RunUnclaimed.New(info.RunID, "%s", unclaimedWarning))
 	}
+	result.Warnings = warning.Texts(result.WarningDetails)
 	if result.Error != nil {
 		result.ErrorMessage = truncate.Bytes(result.Error.Message, maxErrorMessage)
 	} else if hasFailed(info) {

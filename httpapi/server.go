@@ -13,7 +13,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 )
 
 const (
@@ -52,6 +54,7 @@ func (a *API) Listen(ctx context.Context, at Listening) (*Server, error) {
 		load := func() (tls.Certificate, error) { return tls.LoadX509KeyPair(at.Certificate, at.Key) }
 		pair, err := livefile.NewLastGood(load, func(err error) {
 			a.Logger.Error("cannot reload the HTTP server's certificate; the previous one stays in use", zap.Error(err))
+			agentrun.EngineOf(a.Runtime).Warnings.Report(warning.ReloadFailed, zap.String("file", at.Certificate))
 		}, at.Certificate, at.Key)
 		if err != nil {
 			return nil, failure.New(failure.KindSpecInvalid, "cannot load the HTTP server's certificate: "+err.Error(), err)

@@ -34,6 +34,9 @@ type RetryScheduled struct {
 	Name string `json:"name,omitempty"`
 	// Because is the error of the last attempt.
 	Because string `json:"because"`
+	// Diagnosed reports whether test requests or simpler requests have just been tried in vain. It is nil unless a model
+	// request failed, and in Runs of older versions.
+	Diagnosed *bool `json:"diagnosed,omitempty"`
 	// Attempt counts the waits since the Run last made progress, from 1.
 	Attempt int `json:"attempt"`
 	// RetryAt is when the Run continues. It is never after the Run's deadline.

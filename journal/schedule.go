@@ -93,6 +93,9 @@ type ScheduledTime struct {
 	Reason string `json:"reason,omitempty"`
 	// Manual reports that the owner requested the Run.
 	Manual bool `json:"manual,omitempty"`
+	// WarningCodes holds the codes of the Run's warnings once it has been suspended or has finished. For a time that was
+	// missed, it is "schedule_missed".
+	WarningCodes WarningCodes `json:"warning_codes,omitempty"`
 }
 
 // StoredSchedule is a schedule as a [ScheduleStore] holds it.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
 )
 
 // Searcher is an optional interface of a [Store] that finds Runs and conversations.
@@ -55,6 +56,15 @@ type Filter struct {
 	Tool string
 	// Feedback, if 1 or -1, selects the Runs to which a user gave that score. It requires a [FeedbackStore].
 	Feedback int
+	// Warning selects the Runs that have recorded a warning with this code, or whose sub-agent has. It requires a
+	// [WarningSearcher].
+	Warning model.WarningCode
+}
+
+// WarningSearcher is an optional interface of a [Searcher] that applies [Filter.Warning], using [WarningsOf].
+type WarningSearcher interface {
+	// SearchesWarnings only marks the store, and is never called.
+	SearchesWarnings()
 }
 
 // RunInfo describes a Run in a search result.

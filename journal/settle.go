@@ -11,7 +11,7 @@ func Settle(state *State, end RunFinished) []Entry {
 			entries = append(entries, finalOutcome(call, end.Error))
 		}
 	}
-	state.prepareAllWarnings(entries)
+	state.PrepareWarnings(entries, nil)
 	end.Webhooks = state.webhooks
 	return append(entries, end)
 }

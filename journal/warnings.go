@@ -3,6 +3,7 @@ package journal
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/warning"
@@ -32,6 +33,21 @@ type FailedAttempt struct {
 	Kind     failure.Kind `json:"kind"`
 	// Status is the HTTP status of the error; absent if there was no response.
 	Status int `json:"status,omitempty"`
+}
+
+// WarningCodes is a list of the codes of warnings, separated by spaces, for a struct that must be comparable. Its JSON form is
+// an array.
+type WarningCodes string
+
+// MarshalJSON returns the codes as an array.
+func (c WarningCodes) MarshalJSON() ([]byte, error) { return json.Marshal(strings.Fields(string(c))) }
+
+// UnmarshalJSON decodes an array of codes.
+func (c *WarningCodes) UnmarshalJSON(data []byte) error {
+	var codes []string
+	err := json.Unmarshal(data, &codes)
+	*c = WarningCodes(strings.Join(codes, " "))
+	return err
 }
 
 // WarningsOf returns the warnings that an entry carries. Those of a [ChildFinished] or a [Suspended] entry arose in a
@@ -116,23 +132,29 @@ func decodeWarnings(encoded JSON) []model.Warning {
 	return warnings
 }
 
-// PrepareWarnings returns an entry as the Run must record it next. It adds the warnings that the entry's other fields
-// prove, such as that of an unknown write. It removes those that the Run already has, and those that keep rejects.
-// keep may be nil.
+// PrepareWarnings changes entries, which the Run is about to record, in place. It adds the warnings that their other fields
+// prove, such as that of an unknown write, and removes those that the Run or an earlier entry already has. Each recorded
+// warning is then new to its Run, so the search index and the metrics need only the record.
 //
-// Each recorded warning is then new to its Run, so the search index and the metrics need only the record.
-func (s *State) PrepareWarnings(entry Entry, keep func(model.Warning) bool) Entry {
-	all := s.warningsIn(entry)
-	if len(all) == 0 {
-		return entry
-	}
-	var kept []model.Warning
-	for _, one := range all {
-		if s.acceptsWarning(one) && !warning.Contains(kept, one) && (keep == nil || keep(one)) {
-			kept = append(kept, one)
+// If admit is not nil, it is called with each new warning that arises in this Run, and may reject it.
+func (s *State) PrepareWarnings(entries []Entry, admit func(model.Warning) bool) {
+	var earlier []model.Warning
+	for i, entry := range entries {
+		all := s.warningsIn(entry)
+		if len(all) == 0 {
+			continue
 		}
+		isInherited := entry.Type() == TypeChildFinished || entry.Type() == TypeSuspended
+		var kept []model.Warning
+		for _, one := range all {
+			isNew := s.acceptsWarning(one) && !warning.Contains(earlier, one)
+			if isNew && (admit == nil || isInherited || admit(one)) {
+				kept = append(kept, one)
+				earlier = append(earlier, one)
+			}
+		}
+		entries[i] = replaceWarnings(entry, kept)
 	}
-	return replaceWarnings(entry, kept)
 }
 
 // warningsIn returns the warnings that an entry carries, and those that its other fields prove. Earlier releases did not
@@ -140,6 +162,16 @@ func (s *State) PrepareWarnings(entry Entry, keep func(model.Warning) bool) Entr
 func (s *State) warningsIn(entry Entry) []model.Warning {
 	warnings := slices.Clip(WarningsOf(entry))
 	switch entry := entry.(type) {
+	case TurnStarted:
+		if s.Started != nil && s.Started.Client != "" {
+			break // a gateway call fails if it needs the server
+		}
+		for _, server := range entry.Servers {
+			if !server.Reachable {
+				warnings = append(warnings, warning.ServerUnavailable.New(server.Name,
+					"a turn ran without the server %s, which is unavailable: %s", server.Name, server.Reason))
+			}
+		}
 	case ModelCallFinished:
 		for _, tool := range entry.OmittedTools {
 			warnings = append(warnings, warning.ToolOmitted.New(tool.Name, "the model was not offered the tool %s: %s", tool.Name, tool.Reason))
@@ -201,14 +233,5 @@ func (s *State) addUnknownCalls(calls ...UnknownCall) {
 		if len(s.UnknownCalls) < maxUnknownCalls && !slices.Contains(s.UnknownCalls, call) {
 			s.UnknownCalls = append(s.UnknownCalls, call)
 		}
-	}
-}
-
-// prepareAllWarnings applies [State.PrepareWarnings] to entries that are appended together.
-func (s *State) prepareAllWarnings(entries []Entry) {
-	var earlier []model.Warning
-	for i, entry := range entries {
-		entries[i] = s.PrepareWarnings(entry, func(one model.Warning) bool { return !warning.Contains(earlier, one) })
-		earlier = append(earlier, WarningsOf(entries[i])...)
 	}
 }

@@ -55,6 +55,8 @@ type WebhookRun struct {
 	// if the Run has been deleted by then.
 	Conversation string            `json:"conversation,omitempty"`
 	Metadata     map[string]string `json:"metadata,omitempty"`
+	// WarningCodes holds the codes of the Run's warnings at the time of the event. It is read as Conversation is.
+	WarningCodes []string `json:"warning_codes,omitempty"`
 	// Reason explains why the schedule was paused.
 	Reason string `json:"reason,omitempty"`
 }

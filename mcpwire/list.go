@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"hash"
 	"maps"
 	"slices"
@@ -84,6 +85,7 @@ func (s *Session) list(ctx context.Context, credential, previousEtag string) (li
 	listing.Etag = read.etag
 	listing.Unchanged = false
 	listing.Tools = read.tools
+	listing.SkippedTools = read.skipped
 	return listing, read.moved, nil
 }
 
@@ -353,7 +355,9 @@ func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 				bound, err = bind(tool.GetInputSchema())
 			}
 			if err != nil {
-				list.skipped = true
+				if len(list.skipped) < maxSkipped {
+					list.skipped = append(list.skipped, fmt.Sprintf("%q: %s", excerpt(tool.GetName()), excerpt(err.Error())))
+				}
 				s.options.Logger.Warn("skipping invalid tool",
 					zap.String("server", s.options.Server), zap.String("tool", excerpt(tool.GetName())), zap.Error(err))
 				return

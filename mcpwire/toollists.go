@@ -37,11 +37,13 @@ type toolList struct {
 	// moved is true if the same tool definition appeared on two pages, which suggests that the list changed during
 	// pagination.
 	moved bool
-	// skipped means that an invalid tool was omitted.
-	skipped bool
+	// skipped describes the first maxSkipped invalid tools, which were omitted.
+	skipped []string
 }
 
-func (l *toolList) allInvalid() bool { return l.skipped && len(l.tools) == 0 }
+const maxSkipped = 20
+
+func (l *toolList) allInvalid() bool { return len(l.skipped) > 0 && len(l.tools) == 0 }
 
 // find returns the tool list that some session has stored under name, or nil if there is none or l is nil.
 func (l *ToolLists) find(name listKey) *toolList {

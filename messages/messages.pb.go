@@ -981,7 +981,11 @@ type Snapshot struct {
 	FetchedUnixMs   int64  `protobuf:"varint,6,opt,name=fetched_unix_ms,json=fetchedUnixMs,proto3" json:"fetched_unix_ms,omitempty"`
 	ProtocolVersion string `protobuf:"bytes,7,opt,name=protocol_version,json=protocolVersion,proto3" json:"protocol_version,omitempty"`
 	// The server's instructions, untruncated.
-	Instructions  string `protobuf:"bytes,8,opt,name=instructions,proto3" json:"instructions,omitempty"`
+	Instructions string `protobuf:"bytes,8,opt,name=instructions,proto3" json:"instructions,omitempty"`
+	// The server has since sent a malformed list, so these are the tools of an earlier one.
+	Stale bool `protobuf:"varint,9,opt,name=stale,proto3" json:"stale,omitempty"`
+	// As in Listing.
+	SkippedTools  []string `protobuf:"bytes,10,rep,name=skipped_tools,json=skippedTools,proto3" json:"skipped_tools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1070,6 +1074,20 @@ func (x *Snapshot) GetInstructions() string {
 		return x.Instructions
 	}
 	return ""
+}
+
+func (x *Snapshot) GetStale() bool {
+	if x != nil {
+		return x.Stale
+	}
+	return false
+}
+
+func (x *Snapshot) GetSkippedTools() []string {
+	if x != nil {
+		return x.SkippedTools
+	}
+	return nil
 }
 
 // Tool is one tool as the server lists it.
@@ -1200,7 +1218,9 @@ type Listing struct {
 	// The server's TTL in milliseconds, unclamped; absent if it sent none.
 	TtlMs *int64 `protobuf:"varint,4,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	// The etag equals the one passed to the fetch; tools is then empty.
-	Unchanged     bool `protobuf:"varint,5,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	Unchanged bool `protobuf:"varint,5,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	// The name and the mistake of each of the first invalid tools, which tools omits. Empty if unchanged is set.
+	SkippedTools  []string `protobuf:"bytes,6,rep,name=skipped_tools,json=skippedTools,proto3" json:"skipped_tools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1268,6 +1288,13 @@ func (x *Listing) GetUnchanged() bool {
 		return x.Unchanged
 	}
 	return false
+}
+
+func (x *Listing) GetSkippedTools() []string {
+	if x != nil {
+		return x.SkippedTools
+	}
+	return nil
 }
 
 // CallTool requests one tool call from a connection.
@@ -3471,7 +3498,7 @@ const file_messages_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x127\n" +
 	"\bsnapshot\x18\x02 \x01(\v2\x1b.psych.messages.v1.SnapshotR\bsnapshot\x124\n" +
-	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\x96\x02\n" +
+	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\xd1\x02\n" +
 	"\bSnapshot\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12-\n" +
@@ -3481,7 +3508,10 @@ const file_messages_proto_rawDesc = "" +
 	"\x06ttl_ms\x18\x05 \x01(\x03R\x05ttlMs\x12&\n" +
 	"\x0ffetched_unix_ms\x18\x06 \x01(\x03R\rfetchedUnixMs\x12)\n" +
 	"\x10protocol_version\x18\a \x01(\tR\x0fprotocolVersion\x12\"\n" +
-	"\finstructions\x18\b \x01(\tR\finstructions\"\x88\x02\n" +
+	"\finstructions\x18\b \x01(\tR\finstructions\x12\x14\n" +
+	"\x05stale\x18\t \x01(\bR\x05stale\x12#\n" +
+	"\rskipped_tools\x18\n" +
+	" \x03(\tR\fskippedTools\"\x88\x02\n" +
 	"\x04Tool\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12!\n" +
@@ -3493,14 +3523,15 @@ const file_messages_proto_rawDesc = "" +
 	"\x05chars\x18\x06 \x01(\x03R\x05chars\x12\x1a\n" +
 	"\bnarrowed\x18\a \x01(\bR\bnarrowed\x12#\n" +
 	"\rother_members\x18\b \x01(\fR\fotherMembers\x12\x1a\n" +
-	"\bunpinned\x18\t \x01(\tR\bunpinned\"\xb2\x01\n" +
+	"\bunpinned\x18\t \x01(\tR\bunpinned\"\xd7\x01\n" +
 	"\aListing\x12-\n" +
 	"\x05tools\x18\x01 \x03(\v2\x17.psych.messages.v1.ToolR\x05tools\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12\x1f\n" +
 	"\vcache_scope\x18\x03 \x01(\tR\n" +
 	"cacheScope\x12\x1a\n" +
 	"\x06ttl_ms\x18\x04 \x01(\x03H\x00R\x05ttlMs\x88\x01\x01\x12\x1c\n" +
-	"\tunchanged\x18\x05 \x01(\bR\tunchangedB\t\n" +
+	"\tunchanged\x18\x05 \x01(\bR\tunchanged\x12#\n" +
+	"\rskipped_tools\x18\x06 \x03(\tR\fskippedToolsB\t\n" +
 	"\a_ttl_ms\"\xa7\x05\n" +
 	"\bCallTool\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\tR\x06callId\x121\n" +

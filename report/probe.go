@@ -19,6 +19,8 @@ type Probe struct {
 	Tools           []Tool         `json:"tools"`
 	Grant           *Grant         `json:"grant"`
 	Error           *journal.Error `json:"error"`
+	// Warnings is as in [psych.ProbeReport].
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Tool is a tool that a server lists.
@@ -39,6 +41,7 @@ func ProbeOf(target psych.ProbeTarget, found psych.ProbeReport, err error) Probe
 		ToolCount:       len(found.Tools),
 		Tools:           make([]Tool, len(found.Tools)),
 		Grant:           grantOf(found.Grant),
+		Warnings:        found.Warnings,
 	}
 	for i, tool := range found.Tools {
 		probe.Tools[i] = Tool{tool.GetName(), tool.GetDescription(), tool.GetClass()}

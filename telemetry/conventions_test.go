@@ -112,7 +112,21 @@ func TestTraces_FailedModelCallAndItsFallback(t *testing.T) {
 	wantAttributes(t, spans["chat gpt-5"], "error.type=ModelError", "server.address=127.0.0.1", "!gen_ai.usage.input_tokens")
 	wantAttributes(t, spans["chat spare"], "!error.type", "gen_ai.request.temperature", "gen_ai.request.stream", "gen_ai.response.id",
 		"gen_ai.response.model", "gen_ai.response.finish_reasons", "gen_ai.response.time_to_first_chunk", "gen_ai.usage.input_tokens")
-	wantAttributes(t, spans["invoke_agent support"], "gen_ai.usage.output_tokens", "gen_ai.request.temperature", "!gen_ai.output.type")
+	wantAttributes(t, spans["invoke_agent support"], "gen_ai.usage.output_tokens", "gen_ai.request.temperature", "!gen_ai.output.type", "psych.warning_codes")
+}
+
+func TestTraces_ShowTheSettingsThatWereSent(t *testing.T) {
+	traces := newCollector(t)
+	model := mcptest.NewModel(t, mcptest.ModelFailure(400, "Unsupported parameter: temperature"), mcptest.Say(canary))
+	p := newProcess(t, database(t), telemetry.Options{OTLP: traces.URL, Sample: 1}, model, nil)
+	run, err := p.Start(t.Context(), testScope, agent(t, func(s *spec.Spec) {
+		s.Model.Temperature = new(0.5)
+		s.Model.TopP = new(0.5)
+	}), canary)
+	awaitRun(t, run, err)
+	wantMetrics(t, p, `psych_warnings_total{code="setting_dropped"} 1`, `psych_warnings_total{code="write_unknown"} 0`)
+	p.shutdown()
+	wantAttributes(t, traces.received(t)["chat gpt-5"], "!gen_ai.request.temperature", "gen_ai.request.top_p")
 }
 
 func TestTraces_FollowUpsShareAConversation(t *testing.T) {

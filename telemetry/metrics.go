@@ -12,6 +12,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -119,8 +121,26 @@ func newMetrics() *metrics {
 		func(r *psych.Runtime) int64 { return r.ToolChanges().Relabeled })
 	runtimeCounter("psych_journal_lost_records_total", "Records that the database acknowledged and then lost in a failover.", (*psych.Runtime).LostRecords)
 	runtimeCounter("psych_schedules_paused_total", "Schedules paused because of failures or lost access.", (*psych.Runtime).SchedulePauses)
+	m.registerWarnings(with)
 	m.initSeries()
 	return m
+}
+
+// registerWarnings adds a series of psych_warnings_total for each code.
+func (m *metrics) registerWarnings(with promauto.Factory) {
+	for _, row := range warning.Table {
+		options := prometheus.CounterOpts{
+			Name:        "psych_warnings_total",
+			Help:        "Losses that did not fail a Run, and losses outside Runs, by code.",
+			ConstLabels: prometheus.Labels{"code": string(row.Code)},
+		}
+		with.NewCounterFunc(options, func() float64 {
+			if runtime := m.runtime.Load(); runtime != nil {
+				return float64(agentrun.EngineOf(runtime).Warnings.Count(row.Code))
+			}
+			return 0
+		})
+	}
 }
 
 // initSeries creates every series at zero, so that its first increment shows as a change. Of the failure kinds

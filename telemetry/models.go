@@ -58,6 +58,7 @@ func (o observedModel) NextPort(string) model.Port { return o.Port }
 func (o observedModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	call := &modelCall{request: request, provider: o.telemetry.providers.of(request.Endpoint), start: time.Now()}
 	response, err := o.Port.Generate(provider.WithObserver(ctx, call), request, onText)
+	call.request = provider.AsSent(request, response.Sent)
 	call.response = response
 	call.end = time.Now()
 	if err != nil {

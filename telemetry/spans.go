@@ -12,6 +12,7 @@ import (
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -56,6 +57,8 @@ type spanBuilder struct {
 	hasContent bool
 	// callBytes is the size of the calls' content so far.
 	callBytes int
+	// warnings holds those of the Run and its sub-agents.
+	warnings []model.Warning
 }
 
 func newSpanBuilder(run tracecontext.Run, at time.Time, providers providerNames) *spanBuilder {
@@ -82,6 +85,7 @@ func newSpanBuilder(run tracecontext.Run, at time.Time, providers providerNames)
 
 // read processes the Run's next record. It returns the span that the record completes, or nil.
 func (b *spanBuilder) read(record journal.Record) *trace.Span {
+	b.warnings = append(b.warnings, journal.WarningsOf(record.Entry)...)
 	switch entry := record.Entry.(type) {
 	case journal.TurnStarted:
 		b.offered = entry.Tools
@@ -126,6 +130,7 @@ func (b *spanBuilder) event(record journal.Record, attributes ...attribute.KeyVa
 // finish completes the Run's span. A gateway Run is an MCP server span, and fails if its call does.
 func (b *spanBuilder) finish(record journal.Record, entry journal.RunFinished) *trace.Span {
 	b.root.EndTimeUnixNano = nanos(record.At)
+	annotate(b.root, warningAttributes(b.warnings)...)
 	if b.run.Started.Client == "" {
 		annotate(b.root, usageAttributes(b.usage)...)
 		if b.hasContent {
@@ -174,12 +179,21 @@ func (b *spanBuilder) toolCall(record journal.Record, entry journal.ToolCallFini
 		b.callBytes += contentSize(content)
 		annotate(span, content...)
 	}
+	annotate(span, warningAttributes(journal.WarningsOf(entry))...)
 	if entry.ParentCallID != "" {
 		parent := b.run.CallSpanID(entry.ParentCallID)
 		span.ParentSpanId = parent[:]
 	}
 	setError(span, b.lastError)
 	return span
+}
+
+// warningAttributes lists the codes of warnings. Their subjects and texts may quote a tenant's data.
+func warningAttributes(warnings []model.Warning) []attribute.KeyValue {
+	if len(warnings) == 0 {
+		return nil
+	}
+	return []attribute.KeyValue{attribute.StringSlice("psych.warning_codes", warning.Codes(warnings))}
 }
 
 func mcpRequestAttributes(request journal.MCPRequest) []attribute.KeyValue {

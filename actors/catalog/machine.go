@@ -314,6 +314,8 @@ func (m *machine) keepList(why error, now time.Time) []effect {
 		CacheScope:      m.snapshot.GetCacheScope(),
 		ProtocolVersion: m.snapshot.GetProtocolVersion(),
 		Instructions:    m.snapshot.GetInstructions(),
+		SkippedTools:    m.snapshot.GetSkippedTools(),
+		Stale:           true,
 	}
 	var effects []effect
 	for asked, wanted := range m.waiting {

@@ -241,6 +241,7 @@ func (c *callRunner) finish(call *toolCall, name string, finished journal.ToolCa
 	if !c.rules.durable {
 		finished = finished.Rendered()
 	}
+	finished = withValidationWarning(call, finished)
 	c.sessions.Annotate(&finished, c.log)
 	finished.Parts = content.WithDigests(c.log.Started.Scope.Tenant, finished.Parts)
 	c.files.saveParts(call, &finished)

@@ -98,6 +98,9 @@ type Deps struct {
 	TraceParent func(runID, callID string) string
 	Clock       func() time.Time
 	Logger      *zap.Logger
+	// AdmitWarning reports whether a tenant's Run records a warning that is new to it. It must not block. If it is nil, every
+	// such warning is recorded.
+	AdmitWarning func(tenant string, warning model.Warning) bool
 	// Middleware wraps the Receive method of each Run's actor, and SupervisorMiddleware that of their
 	// supervisor.
 	Middleware, SupervisorMiddleware []actor.ReceiverMiddleware
@@ -179,6 +182,8 @@ type rules struct {
 	// unmatched returns a warning for each tool pattern that the tenant's rules restrict but that matches no offered
 	// tool, as after a typo. It also logs new warnings.
 	unmatched func(*offer.Offer) []string
+	// admitWarning is [Deps.AdmitWarning] for the Run's tenant. It may be nil.
+	admitWarning func(model.Warning) bool
 	// hasPolicy means that [Deps.Policy] is set. The policy may read the model's response from the store when it checks
 	// a call, so the response must be stored first.
 	hasPolicy bool
@@ -216,8 +221,9 @@ func (d *Deps) rules(scope messages.Scope, definition spec.Spec, byClient bool) 
 		checks: func(tool offer.Tool) bool {
 			return toolkind.Get(tool.Kind).Gate != toolkind.ByName || d.rulesFor(&journal.RunStarted{Scope: scope}).Checks(gateTool(tool))
 		},
-		gate:      func() gate.Rules { return d.rulesFor(&journal.RunStarted{Scope: scope}) },
-		unmatched: func(offered *offer.Offer) []string { return d.unmatched(scope, offered) },
+		gate:         func() gate.Rules { return d.rulesFor(&journal.RunStarted{Scope: scope}) },
+		unmatched:    func(offered *offer.Offer) []string { return d.unmatched(scope, offered) },
+		admitWarning: func(one model.Warning) bool { return d.AdmitWarning == nil || d.AdmitWarning(scope.Tenant, one) },
 		checkFileQuota: func() error {
 			if d.CheckFileQuota == nil {
 				return nil

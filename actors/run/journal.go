@@ -160,7 +160,11 @@ func (j *journalWriter) pendingChanges() (changes []journal.File) {
 	return changes
 }
 
-func (j *journalWriter) enqueue(entries ...journal.Entry) { j.queued = append(j.queued, entries...) }
+// enqueue adds entries to the next append, without the lasting warnings that another Run has reported today.
+func (j *journalWriter) enqueue(entries ...journal.Entry) {
+	j.queued = append(j.queued, entries...)
+	j.log.PrepareWarnings(j.queued[len(j.queued)-len(entries):], j.rules.admitWarning)
+}
 
 func (j *journalWriter) write(entries ...journal.Entry) []effect {
 	j.enqueue(entries...)
@@ -174,6 +178,7 @@ func (j *journalWriter) flush() []effect {
 	if !j.loaded || len(j.writing) > 0 || j.state == Finished {
 		return nil
 	}
+	j.log.PrepareWarnings(j.queued, nil) // parallel calls may have queued the same warning
 	switch {
 	case !j.canDelay():
 	case j.canApplyEarly():
@@ -198,6 +203,7 @@ func (j *journalWriter) flush() []effect {
 			j.log.Call(call.id).Unsent = true
 		}
 		j.writing = j.children.stopped.Amend(j.withAnswers(journal.Settle(j.log, *j.ending)))
+		j.log.PrepareWarnings(j.writing, nil)
 	}
 	j.delayed = false
 	j.overdue = false

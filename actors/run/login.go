@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/mcpresult"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -25,9 +26,9 @@ const noResend = " The call was not sent again; repeat it if it had no effect."
 func (c *callRunner) settleResponse(call *toolCall, done *messages.CallDone, now time.Time, finished journal.ToolCallFinished) []effect {
 	server := call.route.Tool.Server
 	if done.GetResult().GetAnonymousWrite() {
-		finished.Warnings = []string{fmt.Sprintf(
+		finished = journal.WithWarnings(finished, warning.AnonymousWrite.New(call.route.Tool.Public,
 			"%s was called without a login to the server %q; without a persistent token store, a restart forgets that a user has logged in",
-			call.route.Tool.Public, server)}
+			call.route.Tool.Public, server))
 	}
 	login := done.GetResult().GetLogin()
 	switch err := login.GetFailure().Err(); {

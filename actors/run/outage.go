@@ -19,6 +19,8 @@ type outage struct {
 	name       string
 	err        error
 	retryAfter time.Duration
+	// diagnosed is as in [journal.RetryScheduled].
+	diagnosed *bool
 }
 
 // serverOutage classifies the error of a request that server did not execute. If the cause is temporary, such as an
@@ -29,7 +31,12 @@ func serverOutage(server *spec.Server, err error) *outage {
 		return nil
 	}
 	details := messages.FailureOf(err)
-	found := &outage{journal.DependencyMCPServer, server.Name, err, time.Duration(details.GetRetryAfterMs()) * time.Millisecond}
+	found := &outage{
+		dependency: journal.DependencyMCPServer,
+		name:       server.Name,
+		err:        err,
+		retryAfter: time.Duration(details.GetRetryAfterMs()) * time.Millisecond,
+	}
 	switch kind := failure.KindOf(err); {
 	case details.GetSecretsUnavailable():
 		found.dependency = journal.DependencySecrets
@@ -80,6 +87,7 @@ func (w *waiter) scheduleRetry(cause outage, now time.Time) {
 		Dependency: cause.dependency,
 		Name:       cause.name,
 		Because:    journalError(cause.err).Message,
+		Diagnosed:  cause.diagnosed,
 	}, delay, now)
 }
 

@@ -301,6 +301,7 @@ func (t *turnRunner) finishResolving() []effect {
 	}
 	started := resolved.TurnStarted(t.log.Started.Scope.Tenant, turn)
 	started.Notes = t.withLoginNotes(t.guards.Unrecorded)
+	started.WarningDetails = append(t.staleLists(), t.withheldTools()...)
 	return t.journal.write(started)
 }
 
@@ -353,7 +354,13 @@ func (t *turnRunner) onModelDone(done modelDone, now time.Time) []effect {
 		return nil
 	}
 	if down, ok := errors.AsType[*modelcall.Outage](done.err); ok && t.waits.survivesOutages() {
-		t.waits.scheduleRetry(outage{down.Dependency, down.Endpoint, done.err, down.RetryAfter}, now)
+		t.waits.scheduleRetry(outage{
+			dependency: down.Dependency,
+			name:       down.Endpoint,
+			err:        done.err,
+			retryAfter: down.RetryAfter,
+			diagnosed:  &down.Diagnosed,
+		}, now)
 		return append(t.journal.write(t.usage.Settle(nil)...), t.waits.suspend()...)
 	}
 	if done.err != nil {

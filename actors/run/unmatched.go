@@ -1,12 +1,11 @@
 package run
 
 import (
-	"slices"
-
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
@@ -30,10 +29,10 @@ func (d *Deps) unmatched(scope messages.Scope, offered *offer.Offer) []string {
 	})
 	logged := memory.Cache[loggedWarning, bool]{Budget: d.Memory}
 	tenant := memory.Scope{Tenant: scope.Tenant}
-	for _, warning := range warnings {
-		if _, known := logged.Get(tenant, loggedWarning(warning)); !known {
-			logged.Put(tenant, loggedWarning(warning), true, int64(len(warning)))
-			d.Logger.Warn("a rule has no effect", zap.String("tenant", scope.Tenant), zap.String("warning", warning))
+	for _, text := range warnings {
+		if _, known := logged.Get(tenant, loggedWarning(text)); !known {
+			logged.Put(tenant, loggedWarning(text), true, int64(len(text)))
+			d.Logger.Warn("a rule has no effect", zap.String("tenant", scope.Tenant), zap.String("warning", text))
 		}
 	}
 	return warnings
@@ -44,7 +43,9 @@ func (d *Deps) unmatched(scope messages.Scope, offered *offer.Offer) []string {
 func (t *turnRunner) withUnmatched(entries []journal.Entry) []journal.Entry {
 	for i, entry := range entries {
 		if response, ok := entry.(journal.ModelCallFinished); ok && response.Turn == 1 {
-			response.Warnings = slices.Concat(response.Warnings, t.rules.unmatched(t.offer))
+			for _, text := range t.rules.unmatched(t.offer) {
+				response = journal.WithWarnings(response, warning.RuleUnmatched.New(text, "%s", text))
+			}
 			entries[i] = response
 		}
 	}

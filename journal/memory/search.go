@@ -25,6 +25,9 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 	return list(ctx, s, filter, (*log).info)
 }
 
+// SearchesWarnings implements [journal.WarningSearcher].
+func (*Store) SearchesWarnings() {}
+
 func list[T any](ctx context.Context, s *Store, filter journal.Filter, describe func(*log) T) ([]T, error) {
 	if err := cmp.Or(ctx.Err(), runindex.CheckFilter(filter)); err != nil {
 		return nil, err
@@ -210,6 +213,7 @@ func (l *log) matches(f journal.Filter) bool {
 		accepts(f.Version, started.Version) &&
 		(f.Feedback == 0 || l.hasScore(f.Feedback)) &&
 		(f.Tool == "" || slices.Contains(l.index().Tools, f.Tool)) &&
+		(f.Warning == "" || slices.Contains(l.index().Warnings, string(f.Warning))) &&
 		(text == "" || l.contains(text)) &&
 		(!f.Failed || runindex.Failed(l.info()))
 }
@@ -226,7 +230,7 @@ func (l *log) contains(text string) bool {
 func (l *log) index() runindex.Details {
 	for _, record := range l.records[l.counted:] {
 		kind := record.Entry.Type()
-		if runindex.Counted(kind) || runindex.Detailed(kind) {
+		if runindex.Counted(kind) || runindex.Detailed(kind) || len(journal.WarningsOf(record.Entry)) > 0 {
 			body, _ := json.Marshal(record.Entry) // an entry that cannot be encoded adds nothing
 			l.totals.Add(journal.Stored{Type: kind, Body: body})
 			l.details.Add(journal.Stored{Type: kind, Body: body})

@@ -2291,6 +2291,8 @@ export interface components {
                 status?: components["schemas"]["Status"];
                 /** @description Absent for a gateway call and for a Run that has been deleted */
                 conversation?: string;
+                /** @description The codes of the Run's warnings at the time of the event. Absent for a Run that has been deleted */
+                warning_codes?: string[];
                 /** @description Present if the webhook opts in */
                 metadata?: components["schemas"]["Metadata"];
                 gateway?: boolean;
@@ -2405,6 +2407,8 @@ export interface components {
             name?: string;
             /** @description The error of the last attempt */
             because: string;
+            /** @description Test requests or simpler requests to the model have just been tried in vain */
+            diagnosed?: boolean;
             /** @description The number of waits since the Run last made progress */
             attempt: number;
             /** Format: date-time */
@@ -2524,8 +2528,12 @@ export interface components {
             refusal?: string;
             /** @description The Run completed without text, although the model was asked twice */
             empty?: boolean;
-            /** @description Problems that did not prevent a response, such as a truncated prompt, or that no process executes the Run */
+            /** @description The texts of warning_details */
             warnings?: string[];
+            /** @description What the Run and its sub-agents have lost so far, in any state */
+            warning_details?: components["schemas"]["RunWarning"][];
+            /** @description The first 100 writes whose outcome is unknown, including those of programs and sub-agents */
+            unknown_calls?: components["schemas"]["UnknownCall"][];
             error: components["schemas"]["OptionalFailure"];
         } & components["schemas"]["RunInfo"];
         Wait: {
@@ -2674,6 +2682,8 @@ export interface components {
                 /** @description Why the time was skipped, or why its Run has not started yet */
                 reason?: string;
                 manual?: boolean;
+                /** @description The codes of the Run's warnings once it has been suspended or has finished, or schedule_missed */
+                warning_codes?: string[];
             }[];
         };
         MemoryFiles: {
@@ -2837,6 +2847,7 @@ export interface components {
             open_branches?: string[];
             traceparent?: string;
             tracestate?: string;
+            warning_details?: components["schemas"]["RunWarning"][];
             /** @description The revision of the rules that count tool failures and list omitted writes */
             guard?: number;
             /** @description What a process must support to make the Run's calls, such as rules or conditions */
@@ -2902,6 +2913,7 @@ export interface components {
             notes?: {
                 [key: string]: string;
             };
+            warning_details?: components["schemas"]["RunWarning"][];
             /** @description The digests of the stored tool definitions; see readTurnRequest */
             definitions?: string[];
             servers: components["schemas"]["OfferedServer"][] | null;
@@ -2929,6 +2941,28 @@ export interface components {
             /** @description The response had neither text nor calls */
             empty?: boolean;
             warnings?: string[];
+            /** @description The Spec's other models that failed in this turn */
+            failed_attempts?: {
+                endpoint?: string;
+                model: string;
+                /** @description The kind of the error */
+                kind: string;
+                /** @description The HTTP status; absent if there was no response */
+                status?: number;
+            }[];
+            /** @description The settings that the endpoint received, if they differ from the Spec's */
+            sent?: {
+                temperature?: number;
+                top_p?: number;
+                max_output_tokens?: number;
+                reasoning_effort?: string;
+                /** @description Only the system prompt described the output schema */
+                no_output_schema?: boolean;
+                /** @description The system prompt was sent as a user's message */
+                no_system_role?: boolean;
+            };
+            /** @description The request lacked some of the history or of the earlier reasoning */
+            simplified?: boolean;
             omitted_tools?: components["schemas"]["OmittedTool"][];
             request_bytes: number;
             duration_ms: number;
@@ -3020,6 +3054,7 @@ export interface components {
             session?: string;
             /** @description Problems that did not prevent the call */
             warnings?: string[];
+            warning_details?: components["schemas"]["RunWarning"][];
             /** @description The result demands a login, for which the Run waits before its next turn */
             login?: {
                 challenge: string[];
@@ -3053,11 +3088,17 @@ export interface components {
             writes?: string[];
             /** @description The same calls, as a model gets them when its history omits the sub-agent's answer */
             calls?: components["schemas"]["Write"][];
+            /** @description The sub-agent's warnings that are new to this Run */
+            warning_details?: components["schemas"]["RunWarning"][];
+            unknown_calls?: components["schemas"]["UnknownCall"][];
         } & components["schemas"]["RecordHeader"];
         /** @description The Run waits for an approval, consent or input */
         Suspended: {
             /** @constant */
             type: "suspended";
+            /** @description The warnings of a waiting sub-agent that are new to this Run */
+            warning_details?: components["schemas"]["RunWarning"][];
+            unknown_calls?: components["schemas"]["UnknownCall"][];
         } & (components["schemas"]["RecordHeader"] & components["schemas"]["Wait"]);
         /** @description A process has claimed a call of a client's tool, or has renewed its claim */
         CallClaimed: {
@@ -3149,6 +3190,9 @@ export interface components {
             usage_estimated?: boolean;
             /** @description Absent if the model has no price */
             cost?: number;
+            /** @description The endpoint has prices, but none for the model */
+            unpriced?: boolean;
+            warning_details?: components["schemas"]["RunWarning"][];
         };
         /** @description How the conversation is shortened for the model */
         Compaction: {
@@ -3217,6 +3261,21 @@ export interface components {
             deferred: boolean;
             reason: string;
         };
+        /** @description A loss that did not fail the Run. Only the first record to which it applies has it */
+        RunWarning: {
+            /** @description Such as write_unknown or fallback_answered. docs/reference/warnings.md lists the codes, and a later release may add some */
+            code: string;
+            /** @description What the warning is about, such as a tool or a model */
+            subject: string;
+            text: string;
+        };
+        /** @description A write that was sent and got no result. It may have taken effect */
+        UnknownCall: {
+            /** @description The Run that made the call, which may be a sub-agent's */
+            run_id: string;
+            call_id: string;
+            name: string;
+        };
         /** @description A tool that the endpoint could not be offered */
         OmittedTool: {
             name: string;
@@ -3241,6 +3300,8 @@ export interface components {
             responded: boolean;
             /** @description The whole system prompt */
             instructions: string;
+            /** @description The model has no system role, so the first message holds the instructions */
+            instructions_as_message?: boolean;
             /** @description The instructions and settings are empty because the caller may not read the Spec */
             withheld?: boolean;
             messages: {
@@ -3335,6 +3396,8 @@ export interface components {
                 description: string;
                 class: string;
             }[];
+            /** @description The server's invalid tools, and instructions that are too long for a model */
+            warnings?: string[];
             grant: null | components["schemas"]["Grant"];
             error: components["schemas"]["OptionalFailure"];
         };
@@ -3629,6 +3692,8 @@ export interface components {
         FilterVersion: string;
         /** @description A tool that the Run called, by the name that the model uses, such as shop__refund */
         FilterTool: string;
+        /** @description The code of a warning of the Run or of its sub-agents, such as write_unknown */
+        FilterWarning: string;
         /** @description A score that any user gave to the Run */
         FilterFeedback: 1 | -1;
         /** @description Agent Runs, gateway calls or the Runs of sub-agents */
@@ -4014,6 +4079,8 @@ export interface operations {
                 tool?: components["parameters"]["FilterTool"];
                 /** @description A score that any user gave to the Run */
                 feedback?: components["parameters"]["FilterFeedback"];
+                /** @description The code of a warning of the Run or of its sub-agents, such as write_unknown */
+                warning?: components["parameters"]["FilterWarning"];
                 /** @description Agent Runs, gateway calls or the Runs of sub-agents */
                 kind?: components["parameters"]["FilterKind"];
                 /** @description The earliest start: an RFC 3339 time, a UTC date, or an age such as 24h or 7d */
@@ -4762,6 +4829,8 @@ export interface operations {
                 tool?: components["parameters"]["FilterTool"];
                 /** @description A score that any user gave to the Run */
                 feedback?: components["parameters"]["FilterFeedback"];
+                /** @description The code of a warning of the Run or of its sub-agents, such as write_unknown */
+                warning?: components["parameters"]["FilterWarning"];
                 /** @description Agent Runs, gateway calls or the Runs of sub-agents */
                 kind?: components["parameters"]["FilterKind"];
                 /** @description The earliest start: an RFC 3339 time, a UTC date, or an age such as 24h or 7d */
@@ -4835,6 +4904,8 @@ export interface operations {
                 tool?: components["parameters"]["FilterTool"];
                 /** @description A score that any user gave to the Run */
                 feedback?: components["parameters"]["FilterFeedback"];
+                /** @description The code of a warning of the Run or of its sub-agents, such as write_unknown */
+                warning?: components["parameters"]["FilterWarning"];
                 /** @description Agent Runs, gateway calls or the Runs of sub-agents */
                 kind?: components["parameters"]["FilterKind"];
                 /** @description The earliest start: an RFC 3339 time, a UTC date, or an age such as 24h or 7d */

@@ -79,7 +79,7 @@ export class Trace {
         this.started = record;
         break;
       case "turn_started":
-        if (record.servers.some((server) => !server.reachable)) this.#event("Server unavailable", record).outcome = "error";
+        if (record.warning_details) this.#event("Warning", record).outcome = "error";
         this.#startModel(record);
         break;
       case "model_call_finished":

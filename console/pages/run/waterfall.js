@@ -88,7 +88,7 @@ function note({ kind, records, children, child }) {
   const subject = first.type === "suspended" && [code(first.name ?? first.server), first.origin && [" of the sub-agent ", code(first.origin.agent)]];
   switch (last.type) {
     case "turn_started":
-      return kind === "event" && last.servers.map((server) => !server.reachable && h("p", null, text(server.reason)));
+      return kind === "event" && last.warning_details?.map((warning) => h("p", null, text(warning.text)));
     case "tool_call_started":
     case "tool_call_finished":
       return [
@@ -126,10 +126,10 @@ function details(record) {
         h("a", { href: turnLink(record.run_id, record.turn) }, "View the request"));
     case "model_call_finished":
       return [
-        facts(record.endpoint && text(`endpoint ${record.endpoint}`), ...tokenCounts(record.usage), record.cost && `cost ${cost(record.cost)}`),
+        facts(record.endpoint && text(`endpoint ${record.endpoint}`), ...tokenCounts(record.usage), record.cost && `cost ${cost(record.cost)}`,
+          record.unpriced && "no price"),
         record.cut && h("p", null, text(record.cut)),
         record.refusal && h("p", null, text(`The model refused: ${record.refusal}`)),
-        record.empty && h("p", null, "The response was empty, also when the request was repeated."),
         record.warnings?.map((warning) => h("p", null, text(warning))),
         record.omitted_tools?.map((tool) => h("p", null, text(`${tool.name} was omitted: ${tool.reason}`))),
         record.text && section("Response", `turn ${record.turn}`, record.text),

@@ -37,7 +37,7 @@ export function RunView({ id, caller }) {
   }, loaded({ data: run, error }, (shown) => [
     h(Totals, { run: shown, trace, tree: tree.data }),
     errorBox(shown.error ? `${shown.error.kind}: ${shown.error.message}` : ""),
-    shown.warnings?.map((warning) => notice(text(warning))),
+    warnings(shown),
     waits(shown, trace, caller),
     errorBox(tree.error), tree.data?.length ? treePanel(tree.data, id) : null,
     h("div", { class: client ? "" : "columns run" },
@@ -45,6 +45,14 @@ export function RunView({ id, caller }) {
       h(Panel, { title: "Timeline", aside: h("span", { role: "status" }, connection) }, h(Waterfall, { trace, progress }))),
     h(FeedbackPanel, { run: shown }), // above the conversation, it would move the thumb that the user has just pressed
   ]));
+}
+
+/** @param {Run} run */
+function warnings({ warning_details: details = [], unknown_calls: unknown = [] }) {
+  /** @param {RunWarning} warning */
+  const calls = (warning) => unknown.filter((call) => warning.code === "write_unknown" && call.name === warning.subject)
+    .map((call) => [" ", h("a", { href: runLink(call.run_id) }, code(call.call_id))]);
+  return details.map((warning) => notice(code(warning.code), " ", text(warning.text), calls(warning)));
 }
 
 /** @param {Run} run @param {Trace} trace @param {Caller} caller */

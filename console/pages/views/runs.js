@@ -58,18 +58,18 @@ function chip([name, value]) {
 function moreFilters(close) {
   return h(Form, {
     label: "Add filters",
-    async submit({ principal, tool, version, key, value, since, until }) {
+    async submit({ principal, tool, warning, version, key, value, since, until }) {
       if (!key !== !value) throw new Error("Enter both a metadata key and its value.");
       setParams({
         ...(principal && { principal }), ...(key && { ["metadata." + key]: value }),
-        ...(tool && { tool: tool.trim() }), ...(version && { version: version.trim() }),
+        ...(tool && { tool: tool.trim() }), ...(version && { version: version.trim() }), ...(warning && { warning: warning.trim() }),
         ...(since && { since: new Date(since).toISOString(), range: "" }), ...(until && { until: new Date(until).toISOString() }),
       });
       close();
     },
   },
-  field("User", h("input", { name: "principal" })),
   h("div", { class: "columns" },
+    field("User", h("input", { name: "principal" })), field("Warning code", h("input", { name: "warning", placeholder: "write_unknown" })),
     field("Called the tool", h("input", { name: "tool", placeholder: "shop__refund" })),
     field("Version", h("input", { name: "version", pattern: "\\s*[0-9a-f]{8,64}\\s*", title: "The hash, or at least its first 8 digits" })),
     field("Metadata key", h("input", { name: "key" })), field("Metadata value", h("input", { name: "value" })),

@@ -9,7 +9,7 @@ import { Page, empty, loaded, noSpecs, pager, table } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { block, code, plain, text, time, zonedTime } from "../ui/text.js";
 
-/** @typedef {{time: string, run_id?: string, status: string, reason?: string}} ScheduledTime */
+/** @typedef {{time: string, run_id?: string, status: string, reason?: string, warning_codes?: string[]}} ScheduledTime */
 /**
  * @typedef {{id: string, scope: Scope, spec: string, input: string, metadata?: object, cron?: string, at?: string, time_zone: string,
  *   overlap: string, catch_up: string, status: string, paused_reason?: string, expires_at?: string, next: string[], recent: ScheduledTime[]}} Schedule
@@ -75,6 +75,7 @@ function history({ input, recent }) {
   return [block(input, "Input"), recent.length === 0 ? empty("No time has come yet.") : table("Recent times", recent, (one) => one.time, [
     ["Time", (one) => time(one.time)],
     ["Status", outcome],
+    ["Warnings", ({ warning_codes: codes }) => codes?.map((one) => [badge(one, "warn"), " "]) ?? none],
     ["Reason", ({ reason }) => (reason ? text(reason) : none)],
   ])];
 }

@@ -65,7 +65,8 @@ function ServerRow({ spec, server, connection, failing }) {
     /** @type {Probe} */
     const probe = await post(path`/specs/${spec}/servers/${server.name}/probe`);
     if (probe.error) throw new Error(probe.error.message);
-    return `The server is reachable and has ${plural(probe.tool_count, "tool")}.`;
+    const warnings = (probe.warnings ?? []).map((warning) => ` Warning: ${warning}.`);
+    return `The server is reachable and has ${plural(probe.tool_count, "tool")}.${warnings.join("")}`;
   }
   async function refreshTools() {
     /** @type {{tools: number}} */
@@ -95,5 +96,5 @@ function ServerRow({ spec, server, connection, failing }) {
         connection?.state === "ready" && button("Refresh", refreshTools), grant && button("Disconnect", disconnect))),
     failing && failure(failing),
     problem && h("p", { class: "problem" }, text(problem)),
-    h("div", { role: "status" }, busy ? "Connecting…" : errorBox(error) ?? result));
+    h("div", { role: "status" }, busy ? "Connecting…" : errorBox(error) ?? (result && text(result))));
 }

@@ -91,7 +91,7 @@ func (t *translator) finish(run *agentrun.Snapshot) {
 		t.emitArtifact(a2a.NewTextPart(""), true, true)
 	}
 	t.emitFiles()
-	t.emitStatus(statusOf(run))
+	t.emitStatus(statusOf(run), metadataOf(run))
 }
 
 func (t *translator) emitArtifact(part *a2a.Part, appends, last bool) {
@@ -106,9 +106,9 @@ func (t *translator) emitArtifact(part *a2a.Part, appends, last bool) {
 
 func (t *translator) emitWorking(message *a2a.Message) {
 	t.working = true
-	t.emitStatus(a2a.TaskStatus{State: a2a.TaskStateWorking, Message: message, Timestamp: new(time.Now())})
+	t.emitStatus(a2a.TaskStatus{State: a2a.TaskStateWorking, Message: message, Timestamp: new(time.Now())}, nil)
 }
 
-func (t *translator) emitStatus(status a2a.TaskStatus) {
-	t.events = append(t.events, &a2a.TaskStatusUpdateEvent{TaskID: t.task.TaskID, ContextID: t.task.ContextID, Status: status})
+func (t *translator) emitStatus(status a2a.TaskStatus, metadata map[string]any) {
+	t.events = append(t.events, &a2a.TaskStatusUpdateEvent{TaskID: t.task.TaskID, ContextID: t.task.ContextID, Status: status, Metadata: metadata})
 }

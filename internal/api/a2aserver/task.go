@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -37,7 +38,7 @@ func infoOf(run *agentrun.Snapshot) a2a.TaskInfo {
 // taskOf describes a Run. If historyLength is not nil, the history has at most that many messages.
 func taskOf(run *agentrun.Snapshot, historyLength *int) *a2a.Task {
 	info := infoOf(run)
-	task := &a2a.Task{ID: info.TaskID, ContextID: info.ContextID, Status: statusOf(run)}
+	task := &a2a.Task{ID: info.TaskID, ContextID: info.ContextID, Status: statusOf(run), Metadata: metadataOf(run)}
 	history := run.Messages
 	result := resultOf(run)
 	if result != nil {
@@ -61,6 +62,14 @@ func taskOf(run *agentrun.Snapshot, historyLength *int) *a2a.Task {
 		task.History = append(task.History, message)
 	}
 	return task
+}
+
+// metadataOf returns the metadata of a Run's task, or nil if it has none.
+func metadataOf(run *agentrun.Snapshot) map[string]any {
+	if len(run.WarningDetails) == 0 {
+		return nil
+	}
+	return map[string]any{"psych/warning_codes": warning.Codes(run.WarningDetails)}
 }
 
 // lastResponse returns the index of the model's last message, or -1.

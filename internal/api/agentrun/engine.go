@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
@@ -28,6 +29,8 @@ type Engine struct {
 	Hub *live.Hub
 	// Admin is the administration API. It acts for no caller yet, so use its As method to get a client for one.
 	Admin admin.Client
+	// Warnings counts and logs the runtime's losses.
+	Warnings *warning.Reporter
 }
 
 // Events yields a Run's records after a sequence number, together with its streamed text and progress. It implements

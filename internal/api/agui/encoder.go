@@ -156,18 +156,30 @@ func (e *encoder) End(end chat.End) {
 		e.events.Add(chat.Object{"type": "CUSTOM", "name": "psych.file", "value": file})
 	}
 	if end.Error != nil && !end.Cancelled {
-		e.events.Add(chat.Object{"type": "RUN_ERROR", "message": end.Error.Message, "code": end.Error.Kind})
+		e.addLast(chat.Object{"type": "RUN_ERROR", "message": end.Error.Message, "code": end.Error.Kind}, end)
 		return
 	}
 	event := chat.Object{"type": "RUN_FINISHED", "threadId": e.thread, "runId": e.runID, "outcome": outcome(end)}
-	if len(end.Waits) > 0 {
-		event["metadata"] = chat.Object{"psych": chat.Object{"waits": chat.Details(end.Waits)}}
-	}
 	if end.Output != "" && end.Output != "null" {
 		event["result"] = json.RawMessage(end.Output)
 	}
 	if input, output := end.Tokens(); input+output > 0 {
 		event["usage"] = []chat.Object{{"inputTokens": input, "outputTokens": output, "totalTokens": input + output}}
+	}
+	e.addLast(event, end)
+}
+
+// addLast adds the event that ends a response, with the Run's waits and warnings in its metadata.
+func (e *encoder) addLast(event chat.Object, end chat.End) {
+	details := chat.Object{}
+	if len(end.Waits) > 0 {
+		details["waits"] = chat.Details(end.Waits)
+	}
+	if len(end.WarningCodes) > 0 {
+		details["warning_codes"] = end.WarningCodes
+	}
+	if len(details) > 0 {
+		event["metadata"] = chat.Object{"psych": details}
 	}
 	e.events.Add(event)
 }

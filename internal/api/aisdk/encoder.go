@@ -296,6 +296,9 @@ func (e *encoder) End(end chat.End) {
 		e.events.Add(chat.Object{"type": "data-output", "id": "output", "data": json.RawMessage(end.Output)})
 	}
 	e.finishStep()
+	if len(end.WarningCodes) > 0 {
+		e.events.Add(chat.Object{"type": "message-metadata", "messageMetadata": chat.Object{"psych": chat.Object{"warning_codes": end.WarningCodes}}})
+	}
 	switch {
 	case end.Cancelled:
 		e.events.AddText(`{"type":"abort","reason":`, end.Error.Message, "}")

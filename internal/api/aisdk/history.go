@@ -3,6 +3,7 @@ package aisdk
 import (
 	"bytes"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/api/chat"
@@ -60,6 +61,8 @@ type chunk struct {
 
 	Input, Output, Data, ProviderMetadata, ApprovalDescriptor json.RawMessage
 	Dynamic                                                   bool
+
+	MessageMetadata struct{ Psych chat.Object }
 }
 
 // assemble converts the event stream of one Run into the UIMessage that a client would build from it. A thread's
@@ -68,6 +71,7 @@ type chunk struct {
 func assemble(stream []byte) []any {
 	var parts []chat.Object
 	message := chat.Object{"role": "assistant"}
+	metadata := chat.Object{}
 	calls := map[string]chat.Object{}
 	for event := range bytes.SplitSeq(stream, []byte("\n\n")) {
 		var c chunk
@@ -78,7 +82,9 @@ func assemble(stream []byte) []any {
 		case c.Type == "start":
 			message["id"] = c.MessageID
 		case c.Type == "error":
-			message["metadata"] = chat.Object{"psych": chat.Object{"error": c.ErrorText}}
+			metadata["error"] = c.ErrorText
+		case c.Type == "message-metadata":
+			maps.Copy(metadata, c.MessageMetadata.Psych)
 		case c.Type == "text-delta", c.Type == "reasoning-delta":
 			parts[len(parts)-1]["text"] = c.Delta // a stored text is one delta
 		case call != nil:
@@ -93,7 +99,10 @@ func assemble(stream []byte) []any {
 		}
 	}
 	message["parts"] = append([]chat.Object{}, parts...)
-	if message["metadata"] == nil && !slices.ContainsFunc(parts, hasContent) {
+	if len(metadata) > 0 {
+		message["metadata"] = chat.Object{"psych": metadata}
+	}
+	if len(metadata) == 0 && !slices.ContainsFunc(parts, hasContent) {
 		return nil
 	}
 	return []any{message}

@@ -94,6 +94,8 @@ type End struct {
 	Refused, Truncated bool
 	// Usage totals the model responses that are new to the client.
 	Usage model.Usage
+	// WarningCodes holds the codes of the Run's warnings so far. A client gets no texts, which may quote a server or the Spec.
+	WarningCodes []string
 }
 
 // Tokens returns the counts of input tokens, including cached ones, and of output tokens.

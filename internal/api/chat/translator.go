@@ -2,6 +2,7 @@ package chat
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -102,6 +103,11 @@ func (t *translator) apply(event live.Event) {
 }
 
 func (t *translator) applyRecord(record journal.Record) {
+	for _, one := range journal.WarningsOf(record.Entry) {
+		if !slices.Contains(t.end.WarningCodes, string(one.Code)) {
+			t.end.WarningCodes = append(t.end.WarningCodes, string(one.Code))
+		}
+	}
 	switch entry := record.Entry.(type) {
 	case journal.RunStarted:
 		t.clientTools = entry.ClientTools

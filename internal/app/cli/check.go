@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"go.uber.org/zap/zapcore"
 
 	"github.com/psych-systems/psych-go/internal/app/preflight"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
@@ -58,7 +59,7 @@ failing the check. That includes the policies in an existing SQLite store and, w
 
 func (p *program) warn(warnings []string) {
 	for _, warning := range warnings {
-		fmt.Fprintf(p.err, "runtime: warning: %s\n", terminal.Printable(warning))
+		p.printMessage(zapcore.WarnLevel, "warning: ", warning)
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 
 type listFlags struct {
 	scope, tenant, status, spec, kind, since, until, conversation, search, before string
-	version, tool, feedback                                                       string
+	version, tool, feedback, warning                                              string
 
 	metadata []string
 	limit    int
@@ -61,6 +61,7 @@ func (p *program) listCommand() *cobra.Command {
 	flags.StringVar(&list.spec, "spec", "", "filter by the Spec's `NAME`")
 	flags.StringVar(&list.version, "version", "", "filter by a Version's `HASH`, or at least its first 8 digits")
 	flags.StringVar(&list.tool, "tool", "", "list Runs that called the tool `NAME`, such as shop__refund")
+	flags.StringVar(&list.warning, "warning", "", "list Runs that have a warning with this `CODE`, such as write_unknown")
 	flags.StringVar(&list.feedback, "feedback", "", "list Runs to which a user gave this `SCORE`: 1 or -1")
 	flags.StringVar(&list.kind, "kind", "", "filter by kind: agent, gateway or child")
 	flags.StringVar(&list.since, "since", "", "list Runs started at or after `TIME`: RFC 3339, a UTC date, or an age such as 24h or 7d")
@@ -95,6 +96,7 @@ func (l listFlags) filter() (journal.Filter, error) {
 		"version":      {l.version},
 		"tool":         {l.tool},
 		"feedback":     {l.feedback},
+		"warning":      {l.warning},
 	}
 	for _, label := range l.metadata {
 		key, value, found := strings.Cut(label, "=")

@@ -12,6 +12,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/spf13/cobra"
 
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/schemas"
 )
@@ -29,6 +30,7 @@ func TestManual_TablesAreCurrent(t *testing.T) {
 		"configuration.md": fieldTables(t, schemas.Config),
 		"command-line.md":  commandTables(),
 		"api.md":           routeTables(t),
+		"warnings.md":      warningTables(),
 	} {
 		path := testenv.Path("docs", "reference", page)
 		above, rest, _ := strings.Cut(manualSource(t, path), generatedStart)
@@ -69,6 +71,39 @@ func markdownTable(heading string, columns []string, rows [][]string) string {
 		table.WriteString("|\n")
 	}
 	return table.String()
+}
+
+// warningTables returns a table of the codes for each way in which they are reported.
+func warningTables() string {
+	var each, lasting, outside [][]string
+	for _, row := range warning.Table {
+		cells := []string{"`" + string(row.Code) + "`", row.Subject, row.Cause, row.Remedy}
+		switch {
+		case row.Outside:
+			outside = append(outside, slices.Delete(cells, 1, 2))
+		case row.Lasting:
+			lasting = append(lasting, cells)
+		default:
+			each = append(each, cells)
+		}
+	}
+	columns := []string{"Code", "Subject", "Cause", "Remedy"}
+	return markdownTable("In every Run that they affect", columns, each) +
+		markdownTable("In one Run per process, tenant and day", columns, lasting) +
+		markdownTable("Outside a Run, in the metric and the log", []string{"Code", "Cause", "Remedy"}, outside)
+}
+
+func TestManual_AlertsOnTheSeriousWarnings(t *testing.T) {
+	var serious []string
+	for _, row := range warning.Table {
+		if row.Serious {
+			serious = append(serious, string(row.Code))
+		}
+	}
+	alert := `psych_warnings_total{code=~"` + strings.Join(serious, `\|`) + `"}`
+	if !strings.Contains(manualSource(t, testenv.Path("docs", "reference", "telemetry.md")), alert) {
+		t.Errorf("telemetry.md has no alert on %s", alert)
+	}
 }
 
 const configFlag = "`--config`"

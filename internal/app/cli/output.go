@@ -6,6 +6,8 @@ import (
 	"io"
 	"strings"
 
+	"go.uber.org/zap/zapcore"
+
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/plainjson"
@@ -61,11 +63,21 @@ func (p *program) printError(err error) {
 		lines = strings.Split(err.Error(), "\n")
 	}
 	for _, line := range lines {
-		fmt.Fprintf(p.err, "runtime: %s\n", terminal.Printable(line))
+		p.printMessage(zapcore.ErrorLevel, "", line)
 	}
 }
 
 // note prints an informational message to standard error.
 func (p *program) note(format string, args ...any) {
-	fmt.Fprintf(p.err, "runtime: note: %s\n", terminal.Printable(fmt.Sprintf(format, args...)))
+	p.printMessage(zapcore.InfoLevel, "note: ", fmt.Sprintf(format, args...))
+}
+
+// printMessage prints one of the command's own messages to standard error, whatever --log-level is. With --log-json it is a
+// log entry of the given level, so that a collector can parse every line. Otherwise it is a line that starts with label.
+func (p *program) printMessage(level zapcore.Level, label, message string) {
+	if p.logJSON {
+		p.newLogger(level).Log(level, message)
+		return
+	}
+	fmt.Fprintf(p.err, "runtime: %s%s\n", label, terminal.Printable(message))
 }

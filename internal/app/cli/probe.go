@@ -156,6 +156,9 @@ func printProbed(out io.Writer, found report.Probe) {
 	if found.Grant != nil {
 		fmt.Fprintln(out, terminal.Printable(found.Grant.String()))
 	}
+	for _, warning := range found.Warnings {
+		fmt.Fprintln(out, "warning:", terminal.Printable(warning))
+	}
 	if found.ToolCount == 0 {
 		return
 	}

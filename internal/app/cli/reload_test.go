@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -52,6 +53,43 @@ func startServe(t *testing.T, dir string, flags ...string) *serveProcess {
 	_, s.address, _ = strings.Cut(s.awaitLine("the HTTP interface is at "), "the HTTP interface is at ")
 	s.awaitLine("serving")
 	return s
+}
+
+func TestServe_WritesOnlyJSONWithLogJSON(t *testing.T) {
+	dir := directoryOf(t, map[string]string{"runtime.yaml": "model: {api: scripted, script: script.yaml}", "script.yaml": "turns: [{text: done}]"})
+	serve := exec.CommandContext(t.Context(), "runtime", "serve", "--log-json")
+	serve.Dir = dir
+	stderr, err := serve.StderrPipe()
+	if err = cmp.Or(err, serve.Start()); err != nil {
+		t.Fatal(err)
+	}
+	var logged string
+	for lines := bufio.NewScanner(stderr); lines.Scan(); {
+		logged += lines.Text() + "\n"
+		switch entry := gjson.Parse(lines.Text()); {
+		case entry.Get("msg").Str == "serving":
+			err = cmp.Or(os.WriteFile(filepath.Join(dir, "runtime.yaml"), []byte("model: ["), 0o600), serve.Process.Signal(syscall.SIGHUP))
+		case entry.Get("code").Str == "reload_failed":
+			err = serve.Process.Signal(syscall.SIGTERM)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := serve.Wait(); err != nil {
+		t.Fatalf("%v: %s", err, logged)
+	}
+	restart := exec.CommandContext(t.Context(), "runtime", "serve", "--log-json")
+	restart.Dir = dir
+	fatal, err := restart.CombinedOutput()
+	if err == nil || gjson.GetBytes(fatal, "level").Str != "error" {
+		t.Errorf("an invalid configuration gave %s, %v", fatal, err)
+	}
+	for line := range strings.Lines(logged + string(fatal)) {
+		if !gjson.Valid(line) || gjson.Get(line, "msg").Str == "" {
+			t.Errorf("%q is no log entry", line)
+		}
+	}
 }
 
 func (s *serveProcess) awaitLine(what string) string {

@@ -125,7 +125,7 @@ func (p *program) serve(ctx context.Context, flags nodeFlags, watch bool) error 
 		watcher = specs.Watch(rt.Register)
 		p.note("watching the Specs, their instructions and their skills; after an edit to %s, restart or send SIGHUP", p.config)
 	}
-	go p.keepCurrent(ctx, signals, watcher, func() error { return d.Reload(ctx, rt, specs) })
+	go p.keepCurrent(ctx, rt, signals, watcher, func() error { return d.Reload(ctx, rt, specs) })
 	p.note("serving")
 	defer p.warnAboutKeys(ctx, d)()
 	if err := rt.Serve(ctx); err != nil {

@@ -103,6 +103,10 @@ func (p *program) logger() (*zap.Logger, error) {
 	if err != nil || !slices.Contains(logLevels, p.logLevel) {
 		return nil, usageError(fmt.Sprintf("invalid log level %q; use one of %s", p.logLevel, strings.Join(logLevels, ", ")), nil)
 	}
+	return p.newLogger(level), nil
+}
+
+func (p *program) newLogger(level zapcore.Level) *zap.Logger {
 	settings := zap.NewProductionEncoderConfig()
 	settings.EncodeTime = zapcore.ISO8601TimeEncoder
 	encoder := zapcore.NewConsoleEncoder(settings)
@@ -110,5 +114,5 @@ func (p *program) logger() (*zap.Logger, error) {
 		encoder = zapcore.NewJSONEncoder(settings)
 	}
 	sink := zapcore.Lock(zapcore.AddSync(visible.JSONWriter{To: p.err}))
-	return zap.New(zapcore.NewCore(encoder, sink, level)), nil
+	return zap.New(zapcore.NewCore(encoder, sink, level))
 }

@@ -9,10 +9,17 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
+
+// ReportFailedReload counts and logs a change of the configuration or of a Spec that was not applied.
+func (r *Runtime) ReportFailedReload(err error) {
+	agentrun.EngineOf(r.Runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
+}
 
 // Reload waits until the configuration, the pins and the published Specs are completely written, then
 // applies the settings that may change while the process serves: all of them, or none.

@@ -38,7 +38,7 @@ type watcher struct {
 	unanswered []time.Time
 	// subAgents maps the ID of each sub-agent's Run to the name of its Spec.
 	subAgents map[string]string
-	// notes describes how the Runs differed from real ones, such as "the fallback model responded". They change no status.
+	// notes describes how the Runs differed from real ones, which includes their warnings. They change no status.
 	notes []string
 	// inconclusive holds the reasons why the trial cannot pass, such as a sub-agent that failed for lack of a definition.
 	inconclusive []string
@@ -67,6 +67,9 @@ func (w *watcher) recordUndefined(what string) {
 func (w *watcher) observe(runID string, entry journal.Entry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	for _, one := range journal.WarningsOf(entry) {
+		addOnce(&w.notes, "warning: %s (%s)", truncate.Line(one.Text, 300), one.Code)
+	}
 	switch entry := entry.(type) {
 	case journal.RunStarted:
 		if entry.Parent != nil {
@@ -80,7 +83,6 @@ func (w *watcher) observe(runID string, entry journal.Entry) {
 	case journal.ModelCallFinished:
 		w.responded = true
 		w.spent = w.spent.Add(journal.Spend{Tokens: entry.Usage.Tokens(), Cost: entry.Cost})
-		w.checkResponse(entry)
 	case journal.RunFinished:
 		if entry.Error != nil {
 			w.checkModelTimeout(entry.Error)
@@ -98,23 +100,6 @@ func (w *watcher) checkHostTools(name string) {
 			w.incomplete = true
 			addOnce(&w.notes, "sub-agent %s: %v", name, err)
 		}
-	}
-}
-
-func (w *watcher) checkResponse(response journal.ModelCallFinished) {
-	for _, warning := range response.Warnings {
-		addOnce(&w.notes, "model warning: %s", truncate.Line(warning, 300))
-	}
-	isFallback := false
-	for _, one := range w.version.Tree() {
-		i := slices.Index(one.Spec().Model.Candidates(), spec.Fallback{Endpoint: response.Endpoint, Model: response.Model})
-		isFallback = isFallback || i > 0
-		if i == 0 {
-			return
-		}
-	}
-	if isFallback {
-		addOnce(&w.notes, "the fallback model %s responded", response.Model)
 	}
 }
 

@@ -28,6 +28,8 @@ type Schema struct {
 	simple   *simple
 	steps    int
 	strict   bool
+	// partial means that malformed keywords were removed from the schema.
+	partial bool
 	// divisors holds the values of multipleOf.
 	divisors map[float64]bool
 }
@@ -35,13 +37,39 @@ type Schema struct {
 // Compile compiles a tool's input schema. The schema ignores the keywords that it cannot evaluate, or on which
 // validators disagree for a value, and applies all others. It also rejects a name that differs from a property
 // only in case, because some decoders, such as Go's, read it as that property.
-func Compile(source []byte) (*Schema, error) { return compile(source, false) }
+// If some keywords are malformed, the result is [Schema.Partial].
+func Compile(source []byte) (*Schema, error) {
+	schema, err := compile(source, leniently)
+	if err == nil || tooLarge(source) {
+		return schema, err
+	}
+	repaired, ok := withoutMalformed(source)
+	if !ok {
+		return nil, err
+	}
+	return compile(repaired, partly)
+}
+
+// Partial reports whether the schema ignores malformed keywords, so that it may accept invalid arguments.
+func (s *Schema) Partial() bool { return s.partial }
+
+// compileMode selects what [compile] does with the keywords that the validator cannot evaluate.
+type compileMode int
+
+const (
+	// strictly fails, and leniently ignores them.
+	strictly compileMode = iota
+	leniently
+	// partly is like leniently, for a schema whose malformed keywords have been removed.
+	partly
+)
 
 func tooLarge(source []byte) bool {
 	return len(source) > maxSchemaBytes || bytes.Count(source, []byte{'{'}) > maxSubschemas
 }
 
-func compile(source []byte, strict bool) (*Schema, error) {
+func compile(source []byte, mode compileMode) (*Schema, error) {
+	strict := mode == strictly
 	if tooLarge(source) {
 		return nil, fmt.Errorf("it has more than %d bytes or %d objects", maxSchemaBytes, maxSubschemas)
 	}
@@ -51,6 +79,9 @@ func compile(source []byte, strict bool) (*Schema, error) {
 	}
 	if err := translate(&schema); err != nil {
 		return nil, err
+	}
+	if mode == partly { // under a keyword such as "not", a weaker subschema would reject more values
+		removeUnsupported(&schema)
 	}
 	if !strict && spendOnPatterns(&schema, maxPatternCost) < 0 {
 		removePatterns(&schema)
@@ -68,6 +99,7 @@ func compile(source []byte, strict bool) (*Schema, error) {
 		simple:   simplify(&schema, 0),
 		steps:    maxSteps,
 		strict:   strict,
+		partial:  mode == partly,
 		divisors: map[float64]bool{},
 	}
 	for _, sub := range subschemas(&schema) {
@@ -89,7 +121,7 @@ func CompileStrict(source []byte) (*Schema, error) {
 	if dialect := gjson.GetBytes(source, "$schema").Str; dialect != "" && !strings.Contains(dialect, "/draft-07/") && !strings.Contains(dialect, "/2020-12/") {
 		return nil, errors.New("$schema must be draft-07 or draft 2020-12, or be left out")
 	}
-	schema, err := compile(source, true)
+	schema, err := compile(source, strictly)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -59,6 +60,8 @@ func (s *State) Observe(entry *Entry, status string) {
 		RunID:  entry.RunID,
 		Manual: entry.Manual,
 		Status: status,
+
+		WarningCodes: entry.WarningCodes,
 	}}
 	switch journal.Status(status) {
 	case journal.Status(journal.StateCompleted):
@@ -79,10 +82,20 @@ func (e *Entry) skip(reason string) {
 	*e = Entry{ScheduledTime: journal.ScheduledTime{Time: e.Time, Manual: e.Manual, Status: Skipped, Reason: reason}}
 }
 
+// miss skips an entry that should have had a Run, and notes the loss in s.Missed. The caller of a manual entry gets the
+// error instead.
+func (s *State) miss(entry *Entry, reason string) {
+	entry.skip(reason)
+	if !entry.Manual {
+		entry.WarningCodes = journal.WarningCodes(warning.ScheduleMissed)
+		s.Missed = append(s.Missed, entry.ScheduledTime)
+	}
+}
+
 // Fail records that an entry's Run cannot be started. A manual entry is no failure of the schedule, because its caller
 // gets the error.
 func (s *State) Fail(entry *Entry, reason string) {
-	entry.skip("the Run could not start: " + reason)
+	s.miss(entry, "the Run could not start: "+reason)
 	if !entry.Manual {
 		s.countFailure()
 	}
@@ -91,7 +104,7 @@ func (s *State) Fail(entry *Entry, reason string) {
 // Deny records that the schedule has lost the access that an entry's Run needs. A manual entry depends only on its
 // caller's access.
 func (s *State) Deny(entry *Entry, reason string) {
-	entry.skip(reason)
+	s.miss(entry, reason)
 	if !entry.Manual {
 		s.Suspend(reason)
 	}
@@ -204,7 +217,7 @@ func (s *State) addDue(now time.Time) {
 	}
 	times := s.timing.Until(s.Next, now, recentTimes)
 	for _, at := range times[:len(times)-1] {
-		s.add(at).skip(superseded)
+		s.miss(s.add(at), superseded)
 	}
 	s.Next = s.timing.Next(now).UTC()
 	entry := s.add(times[len(times)-1])
@@ -213,7 +226,7 @@ func (s *State) addDue(now time.Time) {
 	catchUp := time.Duration(s.Settings.CatchUp)
 	switch {
 	case now.Sub(entry.Time) > catchUp:
-		entry.skip(fmt.Sprintf("it was missed by more than catch_up (%s)", catchUp))
+		s.miss(entry, fmt.Sprintf("it was missed by more than catch_up (%s)", catchUp))
 	case blocked == "":
 		if queued != nil {
 			queued.skip(superseded)

@@ -60,7 +60,9 @@ type State struct {
 
 	// Suspended reports that the schedule has paused itself since it was read.
 	Suspended bool `json:"-"`
-	timing    Timing
+	// Missed holds the times that have been lost since it was read.
+	Missed []journal.ScheduledTime `json:"-"`
+	timing Timing
 }
 
 // Authority is the access on which a schedule depends. It is zero for a schedule from Go or the command line.

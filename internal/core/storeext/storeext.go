@@ -85,7 +85,10 @@ func Resolve(store journal.Store) Features {
 // CheckFilter fails with [Unsupported] if filter has a field that the store's Searcher would ignore. For example, a
 // custom store that predates [journal.Filter.Tool] would return the Runs of all tools.
 func (f *Features) CheckFilter(filter journal.Filter) error {
+	_, searchesWarnings := f.Searcher.(journal.WarningSearcher)
 	switch {
+	case filter.Warning != "" && !searchesWarnings:
+		return Unsupported("the filter warning")
 	case filter.Feedback != 0 && !f.Has.Feedback:
 		return Unsupported("feedback")
 	case (filter.Version != "" || filter.Tool != "") && !f.Has.Grouper:

@@ -48,7 +48,7 @@ const (
 // Row describes a code. Subject, Cause and Remedy are Markdown for docs/reference/warnings.md.
 type Row struct {
 	Code Code
-	// Subject says what the subject of such a warning is.
+	// Subject says what the subject of such a warning is. A loss outside a Run has none.
 	Subject, Cause, Remedy string
 	// Serious marks the codes of the documented alert.
 	Serious bool
@@ -77,7 +77,7 @@ var Table = []Row{
 	{
 		Code:    ArgumentsUnvalidated,
 		Subject: "The tool",
-		Cause:   "A called tool's input schema is unusable, so its arguments were not validated",
+		Cause:   "A called tool's input schema is malformed or too large, so some or all of its arguments were not validated",
 		Remedy:  "Correct the schema on the server",
 		Lasting: true,
 	},
@@ -238,14 +238,12 @@ var Table = []Row{
 	},
 	{
 		Code:    ScheduleMissed,
-		Subject: "The schedule",
 		Cause:   "A scheduled time passed without a Run. A time that a pause or `overlap` skips does not count",
 		Remedy:  "Read the schedule's `recent`, and keep a process running",
 		Outside: true,
 	},
 	{
 		Code:    WebhookDropped,
-		Subject: "The webhook",
 		Cause:   "An event was dropped without being delivered",
 		Remedy:  "Repair the receiver, and list the Runs that it missed",
 		Serious: true,
@@ -253,7 +251,6 @@ var Table = []Row{
 	},
 	{
 		Code:    RevocationFailed,
-		Subject: "The server",
 		Cause:   "An OAuth grant was deleted, but its authorization server did not confirm the revocation",
 		Remedy:  "Revoke the grant at the provider",
 		Serious: true,
@@ -261,7 +258,6 @@ var Table = []Row{
 	},
 	{
 		Code:    ReloadFailed,
-		Subject: "What was reloaded",
 		Cause:   "A changed file could not be applied, so the process keeps its earlier content",
 		Remedy:  "Correct the file, and verify it with `runtime check`",
 		Serious: true,
@@ -269,7 +265,6 @@ var Table = []Row{
 	},
 	{
 		Code:    GatewayServerMissing,
-		Subject: "The server",
 		Cause:   "The gateway listed a Spec's tools without those of a server that is not optional",
 		Remedy:  "Check the server with `runtime probe`",
 		Outside: true,

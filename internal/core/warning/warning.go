@@ -37,6 +37,16 @@ func Find(code model.WarningCode) (row Row, ok bool) {
 	return Table[i], true
 }
 
+// RecordedCodes returns the codes that a Run's records can have.
+func RecordedCodes() (codes []string) {
+	for _, row := range Table {
+		if !row.Outside && row.Code != RunUnclaimed {
+			codes = append(codes, string(row.Code))
+		}
+	}
+	return codes
+}
+
 // Model returns the subject that stands for a model at an endpoint, such as "default/gpt-5".
 func Model(endpoint, name string) string { return cmp.Or(endpoint, "default") + "/" + name }
 

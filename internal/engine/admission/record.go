@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
@@ -72,6 +73,10 @@ func (a *Admitter) newFirstRecord(ctx context.Context, c *Checked) *firstRecord 
 		Draft:           c.Draft != nil,
 		Relayed:         c.AgentSession != "",
 		TypedFrom:       c.TypedFrom,
+	}
+	if c.UnimportedFiles > 0 {
+		started = journal.WithWarnings(started, warning.ImportIncomplete.New("history",
+			"the chat's earlier messages were imported without their images and files (%d), so the model does not see those", c.UnimportedFiles))
 	}
 	now := time.Now().UTC()
 	if !c.usesModel() {

@@ -400,6 +400,7 @@ func (d *delivery) create(ctx context.Context, at admission.Position, follows st
 	request.Follows = follows
 	if follows != "" {
 		request.Imported = nil // only a conversation's first Run imports messages; this one inherits them
+		request.UnimportedFiles = 0
 	}
 	admitted, err := d.Queue(ctx, request)
 	if err != nil {

@@ -15,6 +15,7 @@ package schedules
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +23,9 @@ import (
 
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
@@ -55,6 +58,7 @@ type Service struct {
 	// PollInterval is the time between two queries for due schedules.
 	PollInterval time.Duration
 	Logger       *zap.Logger
+	Warnings     *warning.Reporter
 
 	pauses atomic.Int64
 }
@@ -90,6 +94,9 @@ func (s *Service) observe(ctx context.Context, state *schedule.State) error {
 		if err == nil && len(found) == 0 && !deleted {
 			deleted, err = runstore.WasDeleted(ctx, s.Store, state.Scope.Tenant, entry.RunID)
 		}
+		if err == nil && len(found) > 0 && found[0].Status.Rests() {
+			err = s.readWarnings(ctx, entry)
+		}
 		switch {
 		case err != nil:
 			return runstore.Failure(err)
@@ -100,6 +107,13 @@ func (s *Service) observe(ctx context.Context, state *schedule.State) error {
 		}
 	}
 	return nil
+}
+
+// readWarnings copies the codes of a Run's warnings to its entry.
+func (s *Service) readWarnings(ctx context.Context, entry *schedule.Entry) error {
+	codes, err := runlog.WarningCodes(ctx, s.Store, entry.RunID, 0)
+	entry.WarningCodes = journal.WarningCodes(strings.Join(codes, " "))
+	return err
 }
 
 // errUnchanged is returned by the function of an update that has nothing to write.
@@ -127,7 +141,7 @@ func (s *Service) update(ctx context.Context, id string, change func(*schedule.S
 	}
 }
 
-// save writes a state, and reports a pause that no caller has requested.
+// save writes a state, and reports its missed times, and a pause that no caller has requested.
 func (s *Service) save(ctx context.Context, state *schedule.State) error {
 	now := time.Now()
 	stored, err := state.Encode(now)
@@ -141,6 +155,10 @@ func (s *Service) save(ctx context.Context, state *schedule.State) error {
 	}
 	if err := s.Schedules.PutSchedule(ctx, stored, events...); err != nil {
 		return err
+	}
+	for _, missed := range state.Missed {
+		s.Warnings.Report(warning.ScheduleMissed, zap.String("tenant", state.Scope.Tenant), zap.String("schedule", state.ID),
+			zap.Time("time", missed.Time), zap.String("reason", missed.Reason))
 	}
 	if suspended {
 		s.pauses.Add(1)

@@ -148,6 +148,8 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 			Timeout:       k.ExchangeTimeout,
 			Enter:         k.sessions.enter,
 			Logger:        k.Logger,
+
+			OnRevocationFailure: func(err error) { k.reportRevocation(k.key.Scope().Tenant, err) },
 		})
 	})
 	return k.keeper

@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -58,9 +59,16 @@ func (t *Targets) Revoke(ctx context.Context, request *messages.Disconnect, exac
 	after, err := t.forget(ctx, store, request)
 	for _, forgotten := range append(before, after...) {
 		access := serverAccess{t, policy.Use{Tenant: forgotten.Tenant(), URL: forgotten.URL()}}
-		forgotten.Revoke(ctx, access.oauthClient(), access, t.Logger)
+		if err := forgotten.TryRevoke(ctx, access.oauthClient(), access, t.Logger); err != nil {
+			t.reportRevocation(forgotten.Tenant(), err)
+		}
 	}
 	return closed, errors.Join(err, failed)
+}
+
+// reportRevocation reports that a tenant's grant may still be valid at its authorization server. err names that server.
+func (t *Targets) reportRevocation(tenant string, err error) {
+	t.Warnings.Report(warning.RevocationFailed, zap.String("tenant", tenant), zap.Error(err))
 }
 
 // forget deletes from the token store the OAuth grants that match the request's tenant, principal and URL. It returns

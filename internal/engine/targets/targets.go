@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/quota"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/mcp/identitytoken"
 	"github.com/psych-systems/psych-go/internal/mcp/inprocess"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
@@ -74,7 +75,9 @@ type Secrets interface {
 
 // Options configures [New]. Elicitation, Redirect and Overrides are optional.
 type Options struct {
-	Secrets Secrets
+	// Warnings receives the failed revocations.
+	Warnings *warning.Reporter
+	Secrets  Secrets
 	// Registry is the replica of the stored policies, which may lag behind other processes.
 	Registry *registry.Registry
 	// Authors finds the Specs to which a tenant's identity_urls applies.

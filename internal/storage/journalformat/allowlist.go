@@ -92,6 +92,7 @@ func (a allowlist) format(value []byte) int {
 // A process that ignores "calls", or the "writes" of a message, starts follow-ups with an older "guard". The next Run of
 // a newer process then reads the writes from the conversation's Runs again.
 // "warning_details", "unknown_calls", "failed_attempts", "sent", "simplified" and "unpriced" only report what a Run has lost.
+// A process that ignores "diagnosed" finds the same fact in "because".
 var (
 	records = map[journal.Type]field{
 		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard request client_session agent_client relayed").
@@ -126,7 +127,7 @@ var (
 		journal.TypeContextCompacted: {2, since(2, "turn summarized summary old recent usage endpoint model cost usage_estimated unpriced warning_details").
 			since(4, "kept_from").since(5, "shortened").since(6, "write_bytes counted_writes")},
 		journal.TypeOutputRejected:     {2, since(2, "turn feedback")},
-		journal.TypeRetryScheduled:     {2, since(2, "dependency name because attempt retry_at owner unsent")},
+		journal.TypeRetryScheduled:     {2, since(2, "dependency name because attempt retry_at owner unsent diagnosed")},
 		journal.TypeTaskStarted:        {2, since(2, "call_id task_id request")},
 		journal.TypeModelCallDiscarded: {2, since(2, "endpoint model usage cost usage_estimated unpriced warning_details")},
 		journal.TypeTakeoverStarted:    {3, since(3, "owner attempt")},

@@ -11,8 +11,10 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
 )
 
 // Statuses lists the values that [ParseFilter] accepts for the parameter "status".
@@ -21,7 +23,7 @@ var Statuses = []string{
 	string(journal.StateCompleted), string(journal.StateFailed), string(journal.StateAborted), string(journal.StateAbandoned),
 }
 
-var errUnknown = errors.New("is unknown; use spec, version, tool, feedback, tenant, principal, status, failed, kind, since, until, metadata.KEY, conversation, q, before or limit")
+var errUnknown = errors.New("is unknown; use spec, version, tool, feedback, warning, tenant, principal, status, failed, kind, since, until, metadata.KEY, conversation, q, before or limit")
 
 // IsFilter reports whether name is a query parameter that [ParseFilter] accepts, such as "status" or "metadata.KEY".
 func IsFilter(name string) bool {
@@ -78,6 +80,9 @@ func set(filter *journal.Filter, name string, values []string, now time.Time) (e
 	case "feedback":
 		filter.Feedback = map[string]int{"1": 1, "-1": -1}[value]
 		err = checkChoice(value, "1", "-1")
+	case "warning":
+		filter.Warning = model.WarningCode(value)
+		err = checkChoice(value, warning.RecordedCodes()...)
 	case "status":
 		filter.Status = journal.Status(value)
 		err = checkChoice(value, Statuses...)

@@ -1,5 +1,6 @@
-// Package runtimestore is the one wrapper that a runtime puts around a durable journal. It detects stalled appends,
-// passes appends through the failover guard, and routes hints to the process's scheduler.
+// Package runtimestore holds the wrappers that a runtime puts around its journal. [Reporting] counts and logs warnings.
+// [Store], for a durable journal, detects stalled appends, passes appends through the failover guard, and routes hints to
+// the process's scheduler.
 package runtimestore
 
 import (

@@ -52,6 +52,9 @@ func (r *detailRows) add(runID string, details runindex.Details) {
 	for _, tool := range details.Tools {
 		r.labels = append(r.labels, [2]string{runID, toolLabel(tool)})
 	}
+	for _, code := range details.Warnings {
+		r.labels = append(r.labels, [2]string{runID, warningLabel(code)})
+	}
 	if details.Finished {
 		r.endings = append(r.endings, [2]string{runID, details.Answer})
 	}

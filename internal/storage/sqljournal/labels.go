@@ -13,7 +13,7 @@ import (
 
 // The table run_labels is an index for searches. It has nothing to do with a conversation's labels, such as
 // "untrusted". Each row states one fact about a Run: a metadata entry, a tool that it called, a score that it received,
-// or that it is a draft. Most labels are hashes. The hashed text of a metadata label starts with a digit and the others
+// the code of a warning, or that it is a draft. Most labels are hashes. The hashed text of a metadata label starts with a digit and the others
 // do not, so a caller cannot forge a tool or score label through metadata.
 
 // draftLabel marks a Run that tries out a draft of a Spec. Unlike the other labels it is not hashed, so that it can be
@@ -33,6 +33,11 @@ func toolLabel(name string) string {
 }
 
 func scoreLabel(score int) string { return labelDigest("score:" + strconv.Itoa(score)) }
+
+func warningLabel(code string) string { return labelDigest("warning:" + code) }
+
+// SearchesWarnings implements [journal.WarningSearcher].
+func (*Store) SearchesWarnings() {}
 
 // labelDigest hashes a label, so that one of any length and content fits in an index.
 func labelDigest(text string) string {
@@ -69,6 +74,9 @@ func requiredLabels(f journal.Filter) (labels []label) {
 	}
 	if f.Tool != "" {
 		labels = append(labels, label{digest: toolLabel(f.Tool), literal: true})
+	}
+	if f.Warning != "" {
+		labels = append(labels, label{digest: warningLabel(string(f.Warning)), literal: true})
 	}
 	return labels
 }

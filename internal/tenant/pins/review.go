@@ -99,6 +99,8 @@ func (r *Reviewer) Review(target *messages.Target, snapshot *messages.Snapshot) 
 		TtlMs:           snapshot.GetTtlMs(),
 		FetchedUnixMs:   snapshot.GetFetchedUnixMs(),
 		ProtocolVersion: snapshot.GetProtocolVersion(),
+		Stale:           snapshot.GetStale(),
+		SkippedTools:    snapshot.GetSkippedTools(),
 	}
 	r.withheld.Add(int64(len(found.withheld)))
 	if key.instructionsDiffer {

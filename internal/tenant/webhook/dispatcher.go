@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/poll"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
@@ -48,13 +49,14 @@ var schedule = []time.Duration{
 // own workers, which hold no shared resource during a request.
 type Dispatcher struct {
 	Outbox journal.Outbox
-	// Runs, if not nil, supplies each event's conversation and metadata.
+	// Runs, if not nil, supplies each event's conversation, metadata and warnings.
 	Runs journal.Store
 	// Webhooks and Client return a tenant's current webhooks and its egress client.
 	Webhooks func(tenant string) map[string]journal.Webhook
 	Client   func(tenant string) *http.Client
 	Secrets  secret.Resolver
 	Logger   *zap.Logger
+	Warnings *warning.Reporter
 
 	slots   *fair.Semaphore
 	running sync.WaitGroup
@@ -165,6 +167,7 @@ func (d *Dispatcher) attempt(ctx context.Context, delivery *journal.Delivery) (d
 		zap.String("id", delivery.ID), zap.String("run", run.RunID))
 	drop := func(err error) (time.Duration, bool) {
 		logger.Error("webhook event dropped", zap.Int("failures", delivery.Failures), zap.Error(err))
+		d.Warnings.Report(warning.WebhookDropped, zap.String("tenant", delivery.Tenant), zap.String("webhook", delivery.Webhook))
 		return 0, false
 	}
 	webhook, known := d.Webhooks(delivery.Tenant)[delivery.Webhook]

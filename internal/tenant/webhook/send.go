@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	scheduling "github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
@@ -83,10 +84,18 @@ func encode(event journal.WebhookEvent) ([]byte, error) {
 
 // describeRun adds what the outbox does not store, so that a deleted Run leaves no metadata there.
 func (d *Dispatcher) describeRun(ctx context.Context, webhook journal.Webhook, run *journal.WebhookRun) error {
-	if d.Runs == nil || run.RunID == "" || run.Gateway {
+	if d.Runs == nil || run.RunID == "" {
 		return nil
 	}
 	ctx = fair.WithTenant(ctx, run.Scope.Tenant)
+	codes, err := runlog.WarningCodes(ctx, d.Runs, run.RunID, run.Seq)
+	if err != nil {
+		return err
+	}
+	run.WarningCodes = codes
+	if run.Gateway {
+		return nil
+	}
 	started, err := runstore.Start(ctx, d.Runs, run.RunID)
 	if started == nil {
 		return err

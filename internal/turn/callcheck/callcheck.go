@@ -66,6 +66,8 @@ type Result struct {
 	Earlier *journal.UnknownWrite
 	// Ungated means that the gate has no check for the tool, so there is no verdict.
 	Ungated bool
+	// Unvalidated means that the tool has a schema which could not be applied, or only in part.
+	Unvalidated bool
 	// Arguments is set if the gate allowed the call only after empty optional values were removed; see [withoutEmpty].
 	// The call is then made with these arguments.
 	Arguments []byte
@@ -133,6 +135,8 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 		}
 	}
 	result := Result{Decision: decide(call), Seen: call.Labels, Brings: rules.Brings(call.Tool, request.Arguments)}
+	hasSchema := !request.Described && len(request.InputSchema) > 0
+	result.Unvalidated = hasSchema && (schema == nil || schema.Partial())
 	if request.Repairs && schema != nil && result.Rule == gate.ByArguments {
 		result.Decision, result.Arguments = withoutEmpty(call, result.Decision, decide)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -53,9 +54,13 @@ func (s *Sessions) Observe(entry journal.Entry, log *journal.State) {
 	}
 }
 
-// Annotate prepends a notice to a call's result for each server whose session was lost and replaced. It leaves the
-// result of a program's call unchanged, because the program's own result gets the notice.
+// Annotate prepends a notice to a call's result for each server whose session was lost and replaced, and adds a
+// warning. It leaves the result of a program's call unchanged, because the program's own result gets the notice.
 func (s *Sessions) Annotate(finished *journal.ToolCallFinished, log *journal.State) {
+	for _, server := range s.replaced(*finished, log) {
+		*finished = journal.WithWarnings(*finished, warning.SessionLost.New(server,
+			"the Run's session with the server %s was lost and replaced, so the state of its earlier calls is gone", server))
+	}
 	if finished.ParentCallID != "" {
 		return
 	}

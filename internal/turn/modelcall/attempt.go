@@ -38,6 +38,8 @@ type attempt struct {
 	unshown bool
 	// diagnosed reports that a [diagnosis] has already run in this step. A step has at most one.
 	diagnosed bool
+	// diagnosisFailed reports that its probe or its simpler requests failed too.
+	diagnosisFailed bool
 	// responded reports that a model has responded in this step, so no content filter has blocked the messages as such.
 	responded bool
 	// replaced holds the settings of the current model's requests that replace the Spec's; see rejectedsettings.go.

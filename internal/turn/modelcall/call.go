@@ -146,6 +146,7 @@ func (a *attempt) recover(ctx context.Context, candidates []spec.Fallback, errs 
 	switch {
 	case outage != nil:
 		outage.error = failed
+		outage.Diagnosed = a.diagnosisFailed
 		return nil, outage
 	case len(a.refusals) > 0:
 		return a.lastRefusal(), nil
@@ -308,6 +309,8 @@ type Outage struct {
 	Dependency journal.Dependency
 	Endpoint   string
 	RetryAfter time.Duration
+	// Diagnosed is as in [journal.RetryScheduled].
+	Diagnosed bool
 }
 
 // Unwrap returns the underlying error. A Run that cannot wait for the outage to end fails with it.
@@ -317,10 +320,10 @@ func (o *Outage) Unwrap() error { return o.error }
 func outageOf(err error, endpoint string) *Outage {
 	endpoint = cmp.Or(endpoint, "default")
 	if errors.Is(err, secret.ErrUnavailable) {
-		return &Outage{err, journal.DependencySecrets, endpoint, 0}
+		return &Outage{error: err, Dependency: journal.DependencySecrets, Endpoint: endpoint}
 	}
 	if unavailable, ok := errors.AsType[*model.Unavailable](err); ok {
-		return &Outage{err, journal.DependencyModel, endpoint, unavailable.RetryAfter}
+		return &Outage{error: err, Dependency: journal.DependencyModel, Endpoint: endpoint, RetryAfter: unavailable.RetryAfter}
 	}
 	return nil
 }

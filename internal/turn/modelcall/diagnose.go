@@ -31,8 +31,8 @@ const (
 	// the outage may have ended, and the request itself may now be causing the status.
 	retriesBetweenDiagnoses = 3
 
-	// The error message of a diagnosis that did not help contains one of these two phrases. [Meter.Observe] looks for
-	// them in the RetryScheduled record that follows, to learn that a diagnosis has just run.
+	// The error message of a diagnosis that did not help contains one of these two phrases. They must not
+	// change, because the records of earlier releases have no other sign of a diagnosis; see [followsDiagnosis].
 	probeFailed   = "a short test request failed too"
 	simplerFailed = "simpler requests did not help"
 )
@@ -133,6 +133,7 @@ func (d *diagnosis) afterFailedProbe(err error) error {
 	case isOverflow(err) && symptomOf(d.cause) != tooLong: // the instructions and tools alone fill the window
 		return tooLarge(err)
 	case symptomOf(err) == serverError && symptomOf(d.cause) == rejected: // the endpoint is down, so a retry may succeed
+		d.diagnosisFailed = true
 		return withEarlier(err, d.cause, probeFailed)
 	}
 	return d.giveUp(probeFailed)
@@ -142,6 +143,7 @@ func (d *diagnosis) afterFailedProbe(err error) error {
 // wraps the original error, so the Run reacts as it would to that error: it fails after a rejection, retries later
 // after status 500, and records an empty response as it is.
 func (d *diagnosis) giveUp(tried string) error {
+	d.diagnosisFailed = true
 	message := fmt.Sprintf("%v; %s", d.cause, tried)
 	var members []string
 	for name := range gjson.ParseBytes(d.full.ExtraBody).ForEach {

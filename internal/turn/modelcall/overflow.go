@@ -36,13 +36,23 @@ func (m *Meter) Observe(entry journal.Entry, state *journal.State) {
 		m.compacted = true
 	case journal.RetryScheduled:
 		m.plainRetries = max(m.plainRetries-1, 0)
-		if strings.Contains(entry.Because, probeFailed) || strings.Contains(entry.Because, simplerFailed) {
+		if followsDiagnosis(entry) {
 			m.plainRetries = retriesBetweenDiagnoses
 		}
 	case journal.ModelCallFinished:
 		entry.Usage.Output = nil
 		*m = Meter{tokens: entry.Usage.Tokens(), messages: len(state.Conversation) - 1, rejected: m.rejected.after(entry)}
 	}
+}
+
+// followsDiagnosis reports whether a [diagnosis] that did not help preceded a retry. Earlier releases recorded that only in
+// the text of the error.
+func followsDiagnosis(retry journal.RetryScheduled) bool {
+	if retry.Diagnosed != nil {
+		return *retry.Diagnosed
+	}
+	return retry.Dependency == journal.DependencyModel &&
+		(strings.Contains(retry.Because, probeFailed) || strings.Contains(retry.Because, simplerFailed))
 }
 
 // bytesPerToken is used to estimate the tokens in text that the provider has not counted yet. If the estimate

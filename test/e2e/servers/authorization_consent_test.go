@@ -10,6 +10,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -335,6 +337,9 @@ func TestDisconnect_DeletesGrantIfRevocationFails(t *testing.T) {
 		}
 		if closed, err := runtime.Disconnect(t.Context(), harness.Acme, server.URL()); err != nil || closed == 0 {
 			t.Errorf("%s: disconnecting closed %d (%v)", name, closed, err)
+		}
+		if failures := agentrun.EngineOf(runtime).Warnings.Count(warning.RevocationFailed); (failures == 1) != (test.before != nil) {
+			t.Errorf("%s: %d failed revocations were reported", name, failures)
 		}
 		as.Start()
 		if _, err := harness.Probe(t, runtime, server, harness.UserGrant); err != nil {

@@ -248,6 +248,7 @@ class WebhookEventData(TypedDict):
     spec: str
     status: NotRequired[Status]
     conversation: NotRequired[str]
+    warning_codes: NotRequired[list[str]]
     metadata: NotRequired[Metadata]
     gateway: NotRequired[bool]
     error_kind: NotRequired[str]
@@ -337,6 +338,7 @@ class Retry(TypedDict):
     dependency: Dependency
     name: NotRequired[str]
     because: str
+    diagnosed: NotRequired[bool]
     attempt: int
     retry_at: str
     owner: NotRequired[str]
@@ -476,6 +478,18 @@ Wait = TypedDict("Wait", {
 })
 
 
+class RunWarning(TypedDict):
+    code: str
+    subject: str
+    text: str
+
+
+class UnknownCall(TypedDict):
+    run_id: str
+    call_id: str
+    name: str
+
+
 class Run(TypedDict):
     run_id: str
     scope: Scope
@@ -524,6 +538,8 @@ class Run(TypedDict):
     refusal: NotRequired[str]
     empty: NotRequired[bool]
     warnings: NotRequired[list[str]]
+    warning_details: NotRequired[list[RunWarning]]
+    unknown_calls: NotRequired[list[UnknownCall]]
     error: OptionalFailure
 
 
@@ -555,6 +571,7 @@ class ScheduleRecentItem(TypedDict):
     status: Literal["queued", "starting", "skipped", "deleted", "running", "suspended", "cancelling", "completed", "failed", "aborted", "abandoned"]
     reason: NotRequired[str]
     manual: NotRequired[bool]
+    warning_codes: NotRequired[list[str]]
 
 
 class Schedule(TypedDict):
@@ -697,6 +714,7 @@ class RunStarted(TypedDict):
     open_branches: NotRequired[list[str]]
     traceparent: NotRequired[str]
     tracestate: NotRequired[str]
+    warning_details: NotRequired[list[RunWarning]]
     guard: NotRequired[int]
     requires: NotRequired[str]
     webhooks: NotRequired[Webhooks]
@@ -763,6 +781,7 @@ class TurnStarted(TypedDict):
     tools: list[TurnStartedToolsItem] | None
     memory: NotRequired[TurnStartedMemory]
     notes: NotRequired[dict[str, str]]
+    warning_details: NotRequired[list[RunWarning]]
     definitions: NotRequired[list[str]]
     servers: list[OfferedServer] | None
 
@@ -771,6 +790,22 @@ class ModelCallFinishedToolCallsItem(TypedDict):
     call_id: str
     name: str
     arguments: Any
+
+
+class ModelCallFinishedFailedAttemptsItem(TypedDict):
+    endpoint: NotRequired[str]
+    model: str
+    kind: str
+    status: NotRequired[int]
+
+
+class ModelCallFinishedSent(TypedDict):
+    temperature: NotRequired[float]
+    top_p: NotRequired[float]
+    max_output_tokens: NotRequired[int]
+    reasoning_effort: NotRequired[str]
+    no_output_schema: NotRequired[bool]
+    no_system_role: NotRequired[bool]
 
 
 class OmittedTool(TypedDict):
@@ -787,6 +822,8 @@ class ModelCallFinished(TypedDict):
     usage: Usage
     usage_estimated: NotRequired[bool]
     cost: NotRequired[float]
+    unpriced: NotRequired[bool]
+    warning_details: NotRequired[list[RunWarning]]
     type: Literal["model_call_finished"]
     turn: int
     text: str
@@ -797,6 +834,9 @@ class ModelCallFinished(TypedDict):
     refusal: NotRequired[str]
     empty: NotRequired[bool]
     warnings: NotRequired[list[str]]
+    failed_attempts: NotRequired[list[ModelCallFinishedFailedAttemptsItem]]
+    sent: NotRequired[ModelCallFinishedSent]
+    simplified: NotRequired[bool]
     omitted_tools: NotRequired[list[OmittedTool]]
     request_bytes: int
     duration_ms: int
@@ -811,6 +851,8 @@ class ModelCallDiscarded(TypedDict):
     usage: Usage
     usage_estimated: NotRequired[bool]
     cost: NotRequired[float]
+    unpriced: NotRequired[bool]
+    warning_details: NotRequired[list[RunWarning]]
     type: Literal["model_call_discarded"]
 
 
@@ -831,6 +873,8 @@ class ContextCompacted(TypedDict):
     usage: NotRequired[Usage]
     usage_estimated: NotRequired[bool]
     cost: NotRequired[float]
+    unpriced: NotRequired[bool]
+    warning_details: NotRequired[list[RunWarning]]
     type: Literal["context_compacted"]
     turn: int
 
@@ -921,6 +965,7 @@ ToolCallFinished = TypedDict("ToolCallFinished", {
     "duration_ms": int,
     "session": NotRequired[str],
     "warnings": NotRequired[list[str]],
+    "warning_details": NotRequired[list[RunWarning]],
     "login": NotRequired[ToolCallFinishedLogin],
     "request": NotRequired[MCPRequest],
     "abridged": NotRequired[bool],
@@ -950,6 +995,8 @@ class ChildFinished(TypedDict):
     labels: NotRequired[list[Label]]
     writes: NotRequired[list[str]]
     calls: NotRequired[list[Write]]
+    warning_details: NotRequired[list[RunWarning]]
+    unknown_calls: NotRequired[list[UnknownCall]]
 
 
 class SuspendedInput(TypedDict):
@@ -993,6 +1040,8 @@ Suspended = TypedDict("Suspended", {
     "reported": NotRequired[int],
     "origin": NotRequired[SuspendedOrigin],
     "type": Literal["suspended"],
+    "warning_details": NotRequired[list[RunWarning]],
+    "unknown_calls": NotRequired[list[UnknownCall]],
 })
 
 
@@ -1045,6 +1094,7 @@ class RetryScheduled(TypedDict):
     dependency: Dependency
     name: NotRequired[str]
     because: str
+    diagnosed: NotRequired[bool]
     attempt: int
     retry_at: str
     owner: NotRequired[str]
@@ -1143,6 +1193,8 @@ class Spending(TypedDict):
     usage: NotRequired[Usage]
     usage_estimated: NotRequired[bool]
     cost: NotRequired[float]
+    unpriced: NotRequired[bool]
+    warning_details: NotRequired[list[RunWarning]]
 
 
 class TurnRequestMessagesItemToolCallsItem(TypedDict):
@@ -1195,6 +1247,7 @@ class TurnRequest(TypedDict):
     model: str
     responded: bool
     instructions: str
+    instructions_as_message: NotRequired[bool]
     withheld: NotRequired[bool]
     messages: list[TurnRequestMessagesItem]
     tools: list[TurnRequestToolsItem]
@@ -1254,6 +1307,7 @@ class Probe(TypedDict):
     protocol_version: str
     tool_count: int
     tools: list[ProbeToolsItem]
+    warnings: NotRequired[list[str]]
     grant: Grant | None
     error: OptionalFailure
 
@@ -1297,6 +1351,7 @@ class ListRunsFilters(TypedDict):
     version: NotRequired[str | None]
     tool: NotRequired[str | None]
     feedback: NotRequired[Literal[1, -1] | None]
+    warning: NotRequired[str | None]
     kind: NotRequired[Literal["agent", "gateway", "child"] | None]
     since: NotRequired[str | datetime | None]
     until: NotRequired[str | datetime | None]
@@ -1317,6 +1372,7 @@ class ListConversationsFilters(TypedDict):
     version: NotRequired[str | None]
     tool: NotRequired[str | None]
     feedback: NotRequired[Literal[1, -1] | None]
+    warning: NotRequired[str | None]
     kind: NotRequired[Literal["agent", "gateway", "child"] | None]
     since: NotRequired[str | datetime | None]
     until: NotRequired[str | datetime | None]

@@ -1,0 +1,40 @@
+package run
+
+import (
+	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// staleLists returns a warning for each server whose tools in this turn are those of an earlier list.
+func (t *turnRunner) staleLists() (warnings []model.Warning) {
+	for i, found := range t.listings {
+		if server := t.spec.MCPServers[i].Name; found.snapshot.GetStale() {
+			warnings = append(warnings, warning.ToolListStale.New(server,
+				"the server %s sent a malformed tool list, so the model was offered the tools of its previous list", server))
+		}
+	}
+	return warnings
+}
+
+// withheldTools returns a warning for each call of the previous turn that the model may not make again, because it has
+// failed too often.
+func (t *turnRunner) withheldTools() (warnings []model.Warning) {
+	for _, call := range t.log.Calls {
+		name := call.Finished.Name
+		if why, withheld := t.guards.Ledger.WithheldCall(name, call.Arguments); withheld {
+			warnings = append(warnings, warning.ToolWithheld.New(name, "a tool was withheld, and the model was told: %s", why))
+		}
+	}
+	return warnings
+}
+
+// withValidationWarning adds a warning to the outcome of a call that was sent although its schema could not check all of its
+// arguments.
+func withValidationWarning(call *toolCall, finished journal.ToolCallFinished) journal.ToolCallFinished {
+	if !call.checked.Unvalidated || finished.Outcome == journal.OutcomeRefused {
+		return finished
+	}
+	return journal.WithWarnings(finished, warning.ArgumentsUnvalidated.New(finished.Name,
+		"the input schema of %s is malformed or too large, so some or all of its arguments were not validated", finished.Name))
+}

@@ -1,0 +1,118 @@
+package warning
+
+import (
+	"crypto/sha256"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// logInterval is the least time between two log lines of one kind.
+	logInterval = time.Minute
+	// lastingInterval is the least time between two warnings about one lasting property.
+	lastingInterval = 24 * time.Hour
+	// maxLasting limits the lasting properties that a Reporter remembers. One that it forgets warns again.
+	maxLasting = 1 << 15
+)
+
+// Reporter counts and logs the warnings of one runtime. It is safe for concurrent use, and none of its methods blocks. A nil
+// Reporter does nothing.
+type Reporter struct {
+	logger *zap.Logger
+
+	mu     sync.Mutex
+	counts map[Code]int64
+	lines  map[string]line
+	// lasting holds when each lasting property last warned. Its keys are digests, so an erasure need not clear it.
+	lasting map[[sha256.Size]byte]time.Time
+}
+
+// line is the state of one kind of log line.
+type line struct {
+	written time.Time
+	// suppressed counts the lines that were left out since.
+	suppressed int
+}
+
+// NewReporter returns a Reporter that writes to logger.
+func NewReporter(logger *zap.Logger) *Reporter {
+	return &Reporter{
+		logger:  logger,
+		counts:  map[Code]int64{},
+		lines:   map[string]line{},
+		lasting: map[[sha256.Size]byte]time.Time{},
+	}
+}
+
+// Report counts a loss, and logs it with the given fields unless its code was logged within the last minute. The fields must
+// not quote a conversation.
+func (r *Reporter) Report(code Code, fields ...zap.Field) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	r.counts[code]++
+	r.mu.Unlock()
+	row, _ := Find(model.WarningCode(code))
+	r.Log(string(code), "something was lost", append([]zap.Field{zap.String("code", string(code)), zap.String("cause", row.Cause)}, fields...)...)
+}
+
+// Log writes a warning to the log, unless one of the same kind was written within the last minute. The next line of that
+// kind says how many were left out. The kinds must be few, because they are never forgotten.
+func (r *Reporter) Log(kind, message string, fields ...zap.Field) {
+	if r == nil {
+		return
+	}
+	if suppressed, due := r.takeLine(kind); due {
+		r.logger.Warn(message, append(fields, zap.Int("suppressed", suppressed))...)
+	}
+}
+
+func (r *Reporter) takeLine(kind string) (suppressed int, due bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last := r.lines[kind]
+	if time.Since(last.written) < logInterval {
+		last.suppressed++
+		r.lines[kind] = last
+		return 0, false
+	}
+	r.lines[kind] = line{written: time.Now()}
+	return last.suppressed, true
+}
+
+// Count returns how many losses with a code have been reported.
+func (r *Reporter) Count(code Code) int64 {
+	if r == nil {
+		return 0
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.counts[code]
+}
+
+// Admit reports whether a Run of a tenant should record a warning. That is always so, unless the code is [Row.Lasting] and
+// Admit has accepted the same warning for that tenant within the last day.
+func (r *Reporter) Admit(tenant string, one model.Warning) bool {
+	if row, _ := Find(one.Code); r == nil || !row.Lasting {
+		return true
+	}
+	key := sha256.Sum256([]byte(tenant + "\x00" + string(one.Code) + "\x00" + one.Subject))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.lasting[key]) < lastingInterval {
+		return false
+	}
+	for victim := range r.lasting {
+		if len(r.lasting) < maxLasting {
+			break
+		}
+		delete(r.lasting, victim)
+	}
+	r.lasting[key] = time.Now()
+	return true
+}

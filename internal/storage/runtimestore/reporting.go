@@ -1,0 +1,58 @@
+package runtimestore
+
+import (
+	"context"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// Reporting is a journal that reports the warnings and the outages in the records that it has appended. Every writer of a
+// runtime uses it, so a warning is counted even if no actor records it, as when an orphaned Run is cancelled.
+type Reporting struct {
+	journal.Store
+	To *warning.Reporter
+}
+
+// Unwrap returns the wrapped store, which may implement optional interfaces.
+func (r *Reporting) Unwrap() journal.Store { return r.Store }
+
+// ReadPage forwards to the wrapped store.
+func (r *Reporting) ReadPage(ctx context.Context, runID string, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
+	return runlog.Page(ctx, r.Store, runID, after, detail)
+}
+
+// Append implements [journal.Store].
+func (r *Reporting) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+	if err := r.Store.Append(ctx, runID, expected, records); err != nil {
+		return err
+	}
+	for _, record := range records {
+		switch entry := record.Entry.(type) {
+		case journal.ChildFinished, journal.Suspended: // the sub-agent's own Run has reported their warnings
+		case journal.RetryScheduled:
+			r.logOutage(runID, entry)
+		default:
+			for _, one := range journal.WarningsOf(entry) {
+				r.To.Report(warning.Code(one.Code), zap.String("run", runID))
+			}
+		}
+	}
+	return nil
+}
+
+func (r *Reporting) logOutage(runID string, retry journal.RetryScheduled) {
+	if !runlog.IsOutage(retry) {
+		return
+	}
+	r.To.Log("outage of "+string(retry.Dependency), "a Run waits for an unavailable dependency",
+		zap.String("run", runID),
+		zap.String("dependency", string(retry.Dependency)),
+		zap.String("name", retry.Name),
+		zap.String("because", retry.Because),
+		zap.Int("attempt", retry.Attempt),
+		zap.Time("retry_at", retry.RetryAt))
+}
