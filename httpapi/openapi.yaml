@@ -2924,7 +2924,7 @@ components:
         omitted_tools: {type: array, items: {$ref: "#/components/schemas/OmittedTool"}}
         settings:
           type: object
-          properties: {temperature: {type: number}, top_p: {type: number}, max_output_tokens: {type: integer}, reasoning_effort: {type: string}, output_schema: {}}
+          properties: {temperature: {type: number}, top_p: {type: number}, max_output_tokens: {type: integer}, reasoning_effort: {type: string}, output_schema: {}, tool_choice: {type: string}}
         missing: {type: array, items: {type: string}, description: What is not known about the request}
         change:
           type: object

@@ -123,8 +123,9 @@ const (
 // RunFinished is the last entry of every Run.
 type RunFinished struct {
 	State RunState `json:"state"`
-	Text  string   `json:"text"`
-	Error *Error   `json:"error"`
+	// Text is the final response of a completed Run, or the report of one that has wrapped up at its turn limit.
+	Text  string `json:"text"`
+	Error *Error `json:"error"`
 	// Output is the validated result of a completed Run whose Spec has an output_schema.
 	Output JSON `json:"output,omitempty"`
 	// Webhooks is as in [RunStarted].

@@ -34,6 +34,9 @@ type Request struct {
 	Messages []Message
 	// Tools lists the tools that the model may call, in a stable order.
 	Tools []Tool
+	// NoToolCalls tells the model to respond without calling one of Tools, as "tool_choice": "none" does. The runtime
+	// discards any call in the response, so a port may ignore it.
+	NoToolCalls bool `json:",omitempty"`
 
 	// Endpoint is the name of the endpoint that the Spec selects; "" is the default one.
 	Endpoint string

@@ -63,6 +63,7 @@ func (s Spec) canonical() object {
 	put(limits, "deadline", s.Limits.Deadline.String(), defaultDeadline.String())
 	put(limits, "max_tokens", s.Limits.MaxTokens, 0)
 	put(limits, "max_cost", s.Limits.MaxCost, 0)
+	put(limits, "wrap_up", s.Limits.WrapUp, false)
 
 	o := object{"name": s.Name, "model": s.Model.canonical()}
 	put(o, "output_schema", s.OutputSchema, "")

@@ -137,6 +137,7 @@ var changes = map[string]func(*spec.Spec){
 	"tools, other order":             func(s *spec.Spec) { slices.Reverse(s.Tools) },
 	"limits.max_turns":               func(s *spec.Spec) { s.Limits.MaxTurns = 32 },
 	"limits.max_tokens":              func(s *spec.Spec) { s.Limits.MaxTokens = 32 },
+	"limits.wrap_up":                 func(s *spec.Spec) { s.Limits.WrapUp = true },
 	"limits.max_cost":                func(s *spec.Spec) { s.Limits.MaxCost = 32 },
 	"limits.deadline":                func(s *spec.Spec) { s.Limits.Deadline++ },
 

@@ -98,6 +98,9 @@ func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 	}
 	body := settings(r).Optional("tools", tools.list(system == nil, r.CacheControl)).Optional("system", system.list(true, r.CacheControl)).
 		With("messages", messages).With("stream", true)
+	if r.NoToolCalls && body.Has("tools") {
+		body = body.With("tool_choice", client.Typed("none"))
+	}
 	ending := client.Ending{Resettable: r.OnReset != nil}
 	hidesCalls := len(r.Tools) > 0 && !client.IsClaude(r.Model)
 	onReasoning := r.OnReasoning

@@ -48,6 +48,9 @@ func encodeChat(r client.Request) (client.Object, func() client.Decoder, error) 
 	body := client.NewObject("model", r.Model).With("messages", messages).Optional("tools", r.EncodedTools).
 		Optional("temperature", r.Temperature).Optional("top_p", r.TopP).
 		Optional(limitField, r.MaxOutputTokens).Optional("reasoning_effort", r.ReasoningEffort).With("stream", true)
+	if r.NoToolCalls && body.Has("tools") {
+		body = body.With("tool_choice", "none")
+	}
 	if r.OutputSchema != nil {
 		schema := client.NewObject("name", "output").With("schema", r.OutputSchema)
 		body = body.With("response_format", client.Typed("json_schema").With("json_schema", schema))

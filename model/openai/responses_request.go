@@ -32,6 +32,9 @@ func encodeResponses(r client.Request) (client.Object, func() client.Decoder, er
 	if len(settings) > 0 {
 		body = body.With("reasoning", settings)
 	}
+	if r.NoToolCalls && body.Has("tools") {
+		body = body.With("tool_choice", "none")
+	}
 	if r.OutputSchema != nil {
 		format := client.Typed("json_schema").With("name", "output").With("schema", r.OutputSchema).With("strict", false)
 		body = body.With("text", client.NewObject("format", format))

@@ -3335,6 +3335,7 @@ export interface components {
                 max_output_tokens?: number;
                 reasoning_effort?: string;
                 output_schema?: unknown;
+                tool_choice?: string;
             };
             /** @description What is not known about the request */
             missing?: string[];

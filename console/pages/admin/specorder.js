@@ -13,7 +13,7 @@ const fields = {
     "allow_dynamic_registration application_type client_name redirect_uris assertion_credential identity_provider dpop",
   identity_provider: "issuer client_id client_secret_credential id_token_credential",
   agents: "name description allow spec",
-  limits: "max_turns deadline max_tokens max_cost",
+  limits: "max_turns deadline max_tokens max_cost wrap_up",
 };
 
 /**

@@ -4,7 +4,10 @@
 // to the user. It needs to know only what happened, and what it can do next.
 package modeltext
 
-import "errors"
+import (
+	"errors"
+	"regexp"
+)
 
 type worded struct {
 	error
@@ -20,4 +23,23 @@ func With(err error, text string) error { return worded{err, text} }
 func Of(err error) (string, bool) {
 	found, ok := errors.AsType[worded](err)
 	return found.text, ok
+}
+
+// Errors that cross the pool keep only their message, so [With] cannot help there. These match how such messages name a
+// setting: in a clause of advice for the operator, in parentheses, or as a noun.
+const setting = `\b(egress\.(allow_cidrs|allow_http|allow_hosts|deny_hosts)|timeouts\.(call|connect|idle)|catalogue\.max_response_bytes|` +
+	`serve\.(processes|memory_bytes)|limits\.(deadline|max_tokens|max_cost))\b`
+
+var (
+	advice = regexp.MustCompile(`(; |\. The limit )([^;.]|\.\S)*(` + setting + `|egress: \{|in the Spec)[^;]*| \(` + setting + `\)| \(process or tenant\)`)
+	limit  = regexp.MustCompile(`reached ` + setting)
+	noun   = regexp.MustCompile(setting)
+)
+
+// WithoutSettings returns one of the runtime's own error messages without the names of settings and the advice on them. For
+// example, "the connection timed out; the limit is timeouts.connect" becomes "the connection timed out".
+func WithoutSettings(message string) string {
+	message = advice.ReplaceAllString(message, "")
+	message = limit.ReplaceAllString(message, "reached its limit")
+	return noun.ReplaceAllString(message, "the configuration")
 }

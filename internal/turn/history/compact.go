@@ -1,10 +1,8 @@
 package history
 
 import (
-	"fmt"
 	"slices"
 	"sort"
-	"strings"
 
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -13,7 +11,7 @@ import (
 
 // Summarizer condenses a previous summary and the transcript that follows it into at most
 // limit bytes.
-type Summarizer func(previous, transcript string, limit int) (string, error)
+type Summarizer func(previous string, transcript Transcript, limit int) (string, error)
 
 // Compact plans how to shorten a history that must fit in room bytes. It aims at about two thirds of room, so that
 // several turns pass before the next compaction. It first truncates old tool results. If that is not enough, it also
@@ -119,21 +117,4 @@ func (h History) summaryBoundary(keep int, mustShrink bool) int {
 	default:
 		return from
 	}
-}
-
-// transcript returns the messages before index upTo that no summary has replaced yet, as plain text for a [Summarizer].
-// Earlier compactions may have reduced tool results to a mere truncation notice. The summary needs their content, so
-// the limit for each result is raised to at least 2*room/n bytes, where n is the number of messages in the transcript.
-// room is the bytes available for the history.
-func (h History) transcript(upTo, room int) string {
-	h.Compaction.Old.Bytes = max(h.Compaction.Old.Bytes, 2*room/(upTo-h.Compaction.Summarized))
-	var text strings.Builder
-	for i := h.Compaction.Summarized; i < upTo; i++ {
-		message := h.forSummary(i)
-		fmt.Fprintf(&text, "[%s]\n%s\n", strings.TrimSpace(string(message.Role)+" "+message.CallID), message.Text)
-		for _, call := range message.ToolCalls {
-			fmt.Fprintf(&text, "[call %s] %s %s\n", call.ID, call.Name, call.Arguments)
-		}
-	}
-	return text.String()
 }

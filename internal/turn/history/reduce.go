@@ -227,9 +227,10 @@ func (h History) Least() journal.Compaction {
 
 // Excerpts is a [Summarizer] that needs no model. It joins previous and transcript, and keeps about limit bytes, at
 // most half of [LeastBytes], from their start and their end. It never fails.
-func Excerpts(previous, transcript string, limit int) (string, error) {
+func Excerpts(previous string, transcript Transcript, limit int) (string, error) {
+	text := transcript.String()
 	if previous != "" {
-		transcript = previous + "\n" + transcript
+		text = previous + "\n" + text
 	}
-	return cutText(transcript, min(limit, LeastBytes/2)), nil
+	return cutText(text, min(limit, LeastBytes/2)), nil
 }

@@ -72,6 +72,9 @@ var errEmpty = errors.New("the model's response was empty")
 // server reports a problem with the request, so it starts a [diagnosis], unless the model chose to say nothing.
 func (a *attempt) tryModel(ctx context.Context) (journal.Entry, error) {
 	entry, err := a.try(ctx)
+	if a.step.wrapsUp() { // the Run fails in any case, so a report is worth only one request
+		return a.acceptEmpty(entry, err)
+	}
 	if errors.Is(err, errEmpty) && !a.diagnosed {
 		entry, err = a.try(ctx)
 	}
@@ -131,6 +134,10 @@ func (a *attempt) try(ctx context.Context) (journal.Entry, error) {
 // requests another response once; see [attempt.requestRealCall].
 func (a *attempt) respond(ctx context.Context) error {
 	err := a.stream(ctx)
+	if err == nil && a.step.wrapsUp() {
+		a.keepOnlyReport()
+		return nil
+	}
 	if err == nil && a.wroteCallAsText() {
 		return a.requestRealCall(ctx)
 	}

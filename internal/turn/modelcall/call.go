@@ -198,7 +198,7 @@ func (s Step) request(candidate spec.Fallback) model.Request {
 	settings := s.Spec.Model
 	system := slices.DeleteFunc([]string{s.Spec.Instructions, s.Instructions, s.Servers, outputInstructions(s.Spec.OutputSchema)},
 		func(section string) bool { return section == "" })
-	return model.Request{
+	request := model.Request{
 		Model:           candidate.Model,
 		Endpoint:        candidate.Endpoint,
 		Tenant:          s.Scope.Tenant,
@@ -215,6 +215,10 @@ func (s Step) request(candidate spec.Fallback) model.Request {
 		OutputSchema:    raw(s.Spec.OutputSchema),
 		Attempts:        s.Attempts,
 	}
+	if s.wrapsUp() {
+		return asWrapUp(request)
+	}
+	return request
 }
 
 func raw(value spec.JSON) json.RawMessage {

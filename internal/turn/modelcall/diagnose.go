@@ -58,7 +58,7 @@ type diagnosis struct {
 // unrelated to the request, if the step has already had a diagnosis, or if s is status 500 and a recent diagnosis did
 // not help.
 func (a *attempt) mayDiagnose(s symptom) bool {
-	if s == noSymptom || a.diagnosed {
+	if s == noSymptom || a.diagnosed || a.step.wrapsUp() {
 		return false
 	}
 	return s != serverError || a.step.Meter.plainRetries == 0

@@ -209,7 +209,7 @@ func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow, 
 		}
 	}
 	writer := summarizer{port: a.Port, base: request, chunk: window / 2}
-	next, err := step.History.Compact(room, func(previous, transcript string, limit int) (string, error) {
+	next, err := step.History.Compact(room, func(previous string, transcript history.Transcript, limit int) (string, error) {
 		return writer.summarize(ctx, previous, transcript, limit)
 	})
 	if err == nil && cause != nil && next == step.History.Compaction {

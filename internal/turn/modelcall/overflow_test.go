@@ -199,8 +199,8 @@ func TestOverflow_SummarizerSeesResultsThatWereTruncatedEarlier(t *testing.T) {
 	}
 	c.step.History.Compaction.Old.Messages = len(c.step.History.Messages)
 	var read string
-	_, err := c.step.History.Compact(20_000, func(_, transcript string, _ int) (string, error) {
-		read = transcript
+	_, err := c.step.History.Compact(20_000, func(_ string, transcript history.Transcript, _ int) (string, error) {
+		read = transcript.String()
 		return "summary", nil
 	})
 	if err != nil || !strings.Contains(read, strings.Repeat("r", 1000)) {

@@ -173,7 +173,7 @@ func (s *simplification) shorterHistory(ctx context.Context) (journal.Compaction
 		return h.Reduce(min(half, max(answered*3/4, smallWindowBytes)), history.Excerpts)
 	}
 	writer := summarizer{port: s.Port, base: s.requestWith(s.settings), chunk: half}
-	shorter, err := h.Reduce(half, func(previous, transcript string, limit int) (string, error) {
+	shorter, err := h.Reduce(half, func(previous string, transcript history.Transcript, limit int) (string, error) {
 		summary, err := writer.summarize(ctx, previous, transcript, limit)
 		if symptomOf(err) != noSymptom { // the transcript may contain what the model does not accept
 			writer.loss = "could not be written, and was replaced by excerpts"

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -67,16 +69,16 @@ func wholeWords(text string, limit int) string {
 // summarize returns a summary of at most limit bytes that covers an earlier summary and the transcript after it. The
 // transcript may not fit one request, so each request has one chunk of it and the summary so far. If a request overflows,
 // the chunks are halved. An incomplete summary ends with [gapMark].
-func (s *summarizer) summarize(ctx context.Context, summary, transcript string, limit int) (string, error) {
+func (s *summarizer) summarize(ctx context.Context, summary string, transcript history.Transcript, limit int) (string, error) {
 	s.chunk = max(s.chunk, len(summaryInstructions))
 	if summary != "" {
-		transcript = "[summary of earlier turns]\n" + summary + "\n" + transcript
+		transcript = slices.Concat(history.Transcript{summaryLabel + summary + "\n"}, transcript)
 		summary = ""
 	}
-	for transcript != "" {
+	for number := 1; len(transcript) > 0; {
 		limit = min(limit, s.chunk)
-		chunk := truncate.Bytes(transcript, s.chunk)
-		request := s.request(s.fit(summary, limit), chunk, limit)
+		chunk, rest := transcript.Split(s.chunk)
+		request := s.request(s.fit(summary, limit), partLabel(number, len(rest) == 0)+chunk, limit)
 		var rules reasoningRules
 		response, err := s.port.Generate(provider.WithReport(ctx, &rules.client), request, func(string) {})
 		if _, overflow := errors.AsType[*model.ContextOverflow](err); overflow {
@@ -94,7 +96,8 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 		// the model client retry the remaining chunks.
 		s.base.Attempts = 0
 		s.usage = s.usage.Add(response.Usage).Add(response.ExtraUsage)
-		transcript = transcript[len(chunk):]
+		transcript = rest
+		number++
 		switch text := strings.TrimSpace(rules.answer(&response)); {
 		case text == "" || response.Refusal != "": // excerpts are better than forgetting what was done
 			s.loss = cmp.Or(s.loss, "was empty or refused, and was replaced by excerpts")
@@ -113,15 +116,33 @@ func (s *summarizer) summarize(ctx context.Context, summary, transcript string, 
 	return summary, nil
 }
 
+const summaryLabel = "[summary of earlier turns]\n"
+
+// partLabel returns the line that starts a chunk of a transcript, or "" if the chunk is the whole transcript. A model that
+// takes a part for the whole reports the task as abandoned, or leaves out what the earlier parts said.
+func partLabel(number int, isLast bool) string {
+	switch {
+	case number == 1 && isLast:
+		return ""
+	case number == 1:
+		return "[part 1 of the transcript; more follows]\n"
+	case isLast:
+		return fmt.Sprintf("[part %d of the transcript, the last one; add it to the summary above]\n", number)
+	default:
+		return fmt.Sprintf("[part %d of the transcript; add it to the summary above; more follows]\n", number)
+	}
+}
+
 func (s *summarizer) request(summary, chunk string, limit int) model.Request {
 	if summary != "" {
-		chunk = "[summary of earlier turns]\n" + summary + "\n" + chunk
+		chunk = summaryLabel + summary + "\n" + chunk
 	}
 	request := s.base
 	// Models overrun a length limit, so the prompt gives a lower one.
 	request.System = fmt.Sprintf(summaryInstructions, limit*2/3)
 	request.Messages = []model.Message{{Role: model.RoleUser, Text: chunk}}
 	request.Tools = nil
+	request.NoToolCalls = false
 	request.OutputSchema = nil
 	request.OnReset = func() {}
 	// extra_body may hold routing and privacy settings, which must also apply to a summary. Only the members about the

@@ -2,10 +2,12 @@ package modelcall
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -32,7 +34,7 @@ func TestSummarize_MarksAndReportsEachLoss(t *testing.T) {
 		"longer than its budget": {summarizing{Text: transcript}, "too long"},
 	} {
 		writer := summarizer{port: test.response, base: model.Request{Model: "m"}, chunk: 1500}
-		summary, err := writer.summarize(t.Context(), "", transcript, limit)
+		summary, err := writer.summarize(t.Context(), "", slices.Collect(strings.SplitAfterSeq(transcript, "12345 ")), limit)
 		if err != nil || len(summary) > limit {
 			t.Fatalf("%s: got %d bytes, %v", name, len(summary), err)
 		}
@@ -45,6 +47,32 @@ func TestSummarize_MarksAndReportsEachLoss(t *testing.T) {
 		warnings := writer.warnings()
 		if isLoss := test.loss != ""; marked != isLoss || (len(warnings) == 1) != isLoss || (isLoss && !strings.Contains(warnings[0].Text, test.loss)) {
 			t.Errorf("%s: got %q with the warnings %v", name, summary, warnings)
+		}
+	}
+}
+
+// summaryRecorder is a model that keeps the text of each request for a summary.
+type summaryRecorder struct{ inputs []string }
+
+func (r *summaryRecorder) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {
+	r.inputs = append(r.inputs, request.Messages[0].Text)
+	return model.Response{Text: "so far"}, nil
+}
+
+func TestSummarize_LabelsParts(t *testing.T) {
+	message := "[user]\n" + strings.Repeat("word ", 120) + "\n"
+	for count, want := range map[int][]string{
+		1: {message},
+		3: {
+			"[part 1 of the transcript; more follows]\n" + message,
+			summaryLabel + "so far\n[part 2 of the transcript; add it to the summary above; more follows]\n" + message,
+			summaryLabel + "so far\n[part 3 of the transcript, the last one; add it to the summary above]\n" + message,
+		},
+	} {
+		var port summaryRecorder
+		writer := summarizer{port: &port, chunk: 1000}
+		if _, err := writer.summarize(t.Context(), "", slices.Repeat(history.Transcript{message}, count), 500); err != nil || !slices.Equal(port.inputs, want) {
+			t.Errorf("%d messages were sent as %q (%v)", count, port.inputs, err)
 		}
 	}
 }

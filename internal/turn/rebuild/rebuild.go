@@ -94,6 +94,8 @@ type Settings struct {
 	MaxOutputTokens int             `json:"max_output_tokens,omitempty"`
 	ReasoningEffort string          `json:"reasoning_effort,omitempty"`
 	OutputSchema    json.RawMessage `json:"output_schema,omitempty"`
+	// ToolChoice is "none" if the request has [model.Request.NoToolCalls].
+	ToolChoice string `json:"tool_choice,omitempty"`
 }
 
 // Request returns the request of a Run's turn, counted from 1, or of the [Last] one. What it reads stays charged to
@@ -244,7 +246,16 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 	out.Endpoint = cmp.Or(request.Endpoint, "default")
 	out.Model = request.Model
 	out.Instructions = request.System
-	out.Settings = Settings{request.Temperature, request.TopP, request.MaxOutputTokens, request.ReasoningEffort, request.OutputSchema}
+	out.Settings = Settings{
+		Temperature:     request.Temperature,
+		TopP:            request.TopP,
+		MaxOutputTokens: request.MaxOutputTokens,
+		ReasoningEffort: request.ReasoningEffort,
+		OutputSchema:    request.OutputSchema,
+	}
+	if request.NoToolCalls && len(request.Tools) > 0 {
+		out.Settings.ToolChoice = "none"
+	}
 	out.Messages = withoutPayloads(request.Messages)
 	for _, tool := range request.Tools {
 		if !slices.ContainsFunc(out.OmittedTools, func(omitted model.OmittedTool) bool { return omitted.Name == tool.Name }) {

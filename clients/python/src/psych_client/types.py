@@ -1227,6 +1227,7 @@ class TurnRequestSettings(TypedDict):
     max_output_tokens: NotRequired[int]
     reasoning_effort: NotRequired[str]
     output_schema: NotRequired[Any]
+    tool_choice: NotRequired[str]
 
 
 class TurnRequestChange(TypedDict):

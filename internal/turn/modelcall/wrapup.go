@@ -1,0 +1,46 @@
+package modelcall
+
+import (
+	"slices"
+
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// At its turn limit, a Run with limits.wrap_up takes one more turn, in which the model only reports on its work. The
+// records of that turn are those of any other, so its number alone identifies it.
+
+// wrapUpRequest ends the request of that turn. It does not become part of the conversation, because a retry or a follow-up
+// may call tools again. Past requests are rebuilt with it, so a change needs a new tooldefs.Wording.
+const wrapUpRequest = "[Message from the runtime: the limit of steps for this task is reached, and no more tools can be called. " +
+	"Tell the user what was done and found, and what is still missing. Do not claim that the task is complete unless it is.]"
+
+// WrapsUp reports whether the turn with the given number is the one after the limit, in which the model reports on its work.
+func WrapsUp(definition *spec.Spec, turn int) bool {
+	return definition.Limits.WrapUp && definition.OutputSchema == "" && turn == definition.Limits.MaxTurns+1
+}
+
+func (s Step) wrapsUp() bool { return WrapsUp(s.Spec, s.Turn) }
+
+// asWrapUp changes a request into that for the report. It keeps the tools, so that the provider's prompt cache stays valid.
+func asWrapUp(request model.Request) model.Request {
+	request.Messages = append(slices.Clip(request.Messages), model.Message{Role: model.RoleUser, Text: wrapUpRequest})
+	request.NoToolCalls = true
+	request.ExtraBody = withoutMembers(request.ExtraBody, "tool_choice")
+	return request
+}
+
+// keepOnlyReport removes the calls from a.response, because not every server obeys tool_choice. The parts go with them,
+// because providers reject reasoning whose call is missing.
+func (a *attempt) keepOnlyReport() {
+	response := &a.response
+	if a.wroteCallAsText() {
+		a.resetText()
+		response.Text = ""
+		response.Parts = nil
+	}
+	if len(response.ToolCalls) > 0 {
+		response.ToolCalls = nil
+		response.Parts = nil
+	}
+}
