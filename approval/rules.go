@@ -125,7 +125,7 @@ type Rule struct {
 // Total limits the sum of a [Rule]'s calls across all Runs and processes. It requires a built-in store.
 type Total struct {
 	// Of is a CEL number with the variables of a condition, such as args.amount. The default is 1, which counts calls.
-	Of string `json:"of,omitempty" yaml:"of,nonnull"`
+	Of string `json:"of,omitempty" yaml:"of,nonnull" number:"ok"`
 	// Max is the most that the calls may add up to, from 0 to 1e12. Amounts are rounded to millionths.
 	Max *float64 `json:"max" yaml:"max"`
 	// Per is user or tenant. Runs without a principal share one user's total.

@@ -88,6 +88,9 @@ func (s *Source) fillStruct(node ast.Node, into reflect.Value, path string) erro
 			return nil
 		case field.isSwitch && kindOf(entry.Value) != null && kindOf(entry.Value) != mapping:
 			return s.fillSwitch(entry.Value, into.Field(field.index), Join(path, key))
+		case field.takesNumber && (kindOf(entry.Value) == integer || kindOf(entry.Value) == number):
+			into.Field(field.index).SetString(entry.Value.GetToken().Value)
+			return nil
 		case kindOf(entry.Value) != null:
 			return s.fill(entry.Value, into.Field(field.index), Join(path, key))
 		case yamlinput.IsEmpty(entry.Value.GetToken()) && !field.mayBeBlank:
@@ -238,6 +241,8 @@ type field struct {
 	index      int
 	nonnull    bool
 	mayBeBlank bool
+	// takesNumber means that a string field also accepts a number, as an expression does.
+	takesNumber bool
 	// isSwitch means that the field has the tag short:"true", so a boolean may replace its mapping.
 	isSwitch bool
 }
@@ -256,10 +261,11 @@ func fieldsOf(structure reflect.Type) map[string]field {
 		name, option, _ := strings.Cut(structure.Field(i).Tag.Get("yaml"), ",")
 		if name != "" {
 			fields[name] = field{
-				index:      i,
-				nonnull:    option == "nonnull",
-				mayBeBlank: mayBeBlank(structure.Field(i), option),
-				isSwitch:   structure.Field(i).Tag.Get("short") == "true",
+				index:       i,
+				nonnull:     option == "nonnull",
+				mayBeBlank:  mayBeBlank(structure.Field(i), option),
+				takesNumber: structure.Field(i).Tag.Get("number") == "ok",
+				isSwitch:    structure.Field(i).Tag.Get("short") == "true",
 			}
 		}
 	}

@@ -1,7 +1,9 @@
 package policy_test
 
 import (
+	"database/sql"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +13,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/sqlite"
+	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
@@ -162,4 +166,35 @@ func TestLimits_AreRejectedByACustomStore(t *testing.T) {
 			t.Errorf("%s: Reload = %v", name, err)
 		}
 	}
+}
+
+func TestTotal_HoldsTheCallWhileItsStoreIsUnavailable(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		path := filepath.Join(t.TempDir(), "psych.db")
+		store := must(sqlite.Open(t.Context(), path))(t)
+		t.Cleanup(func() { _ = store.Close() })
+		db := must(sql.Open("sqlite", path))(t)
+		defer db.Close()
+		s := newTill(t, false)
+		n := s.start(psych.Options{Store: store})
+		must(n.runtime.Admin().PutTenant(t.Context(), "acme", []byte("rules: [{name: one, total: {of: 2, max: 2, per: user, period: day}, then: deny}]"), ""))(t)
+
+		must(db.ExecContext(t.Context(), "ALTER TABLE rule_totals RENAME TO unavailable"))(t)
+		run := must(n.runtime.Start(t.Context(), harness.Acme, s.version, inTurns(refundOf(1), refundOf(2))))(t)
+		time.Sleep(time.Minute)
+		s.wantRefunds()
+		must(db.ExecContext(t.Context(), "ALTER TABLE unavailable RENAME TO rule_totals"))(t)
+		n.wait(run, nil)
+		s.wantRefunds(1)
+	})
+}
+
+func TestTotal_DoesNotCheckAResentCallAgain(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		s.server.On(mcptest.CallOf("refund"), mcptest.TooMany("1").Times(2))
+		n := s.start(psych.Options{Store: harness.NewStore(t)}, dailyRefunds(250, "user", journal.VerdictDeny))
+		wantContains(t, s.runAs(n, "ann", inTurns(refundOf(200), refundOf(50), refundOf(1))), "of which 250 is used")
+		s.wantRefunds(200, 50)
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -187,6 +188,32 @@ func TestUnknown_LastsAnHourForAGatewayClient(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The call's own process has crashed, so another one records the outcome without executing the Run.
+func TestUnknown_ReachesAGatewayClientAfterACrash(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		store := harness.NewStore(t)
+		var records []journal.Record
+		for i, entry := range []journal.Entry{
+			journal.RunStarted{Spec: "agent", Version: s.version.Hash(), Definition: s.version.Canonical(), Scope: harness.Acme, Client: "test", Owner: "crashed"},
+			journal.TurnStarted{Turn: 1},
+			journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "call", Name: "shop__refund", Arguments: "{}"}}},
+			journal.ToolCallStarted{CallID: "call", Name: "shop__refund", Server: "shop", Tool: "refund", Class: "write", Arguments: []byte(`{"amount":9}`)},
+		} {
+			records = append(records, journal.Record{RunID: "run_crashed", Seq: int64(i + 1), At: time.Now(), Entry: entry})
+		}
+		check(t, store.Append(t.Context(), "run_crashed", 0, records))
+		n := s.start(psych.Options{Store: store}, afterUnknown)
+		var serving sync.WaitGroup
+		serving.Go(func() { _ = n.runtime.Serve(t.Context()) })
+		t.Cleanup(serving.Wait)
+		harness.Eventually(t, "the Run has finished", func() bool { return len(entries[journal.RunFinished](n, "run_crashed")) > 0 })
+
+		wantContains(t, n.call(client{token: "ann", spec: "agent"}, "shop__refund", `{"amount":2}`).Raw, "after-unknown", `amount\":9`)
+		s.wantRefunds()
+	})
 }
 
 func TestPolicyTest_AppliesUnknownAndTotals(t *testing.T) {
