@@ -49,8 +49,9 @@ func TestSendUser_UsesTheFieldOfEachAPI(t *testing.T) {
 		sent := func() string { return gjson.GetBytes(last(accepted(mock)).Body, field).Str }
 		check(t, runFor(t, runtime, harness.Acme, "m"))
 		if d.name == "mistral" { // it rejects the field, which is remembered
+			before := len(mock.Requests())
 			check(t, runFor(t, runtime, harness.Acme, "m"))
-			if sent() != "" || len(mock.Requests()) != 3 {
+			if sent() != "" || len(mock.Requests()) != before+1 {
 				t.Errorf("sent %q, and %d requests", sent(), len(mock.Requests()))
 			}
 			return
