@@ -104,7 +104,7 @@ func (r Runs) ReadFile(ctx context.Context, id, path string) (journal.File, erro
 }
 
 // Wait is like [Run.Wait], for any Run in the store. It does not execute the Run; see [Runtime.Serve] and
-// [Runtime.Resume].
+// [Runtime.Resume]. Prefer it to [Runtime.Stream] if you need only the result.
 func (r *Runtime) Wait(ctx context.Context, id string) (Result, error) {
 	r.scheduler.Await(id)
 	for {

@@ -87,7 +87,7 @@ func (o *Offer) route(name, arguments string, by caller) (Route, error) {
 	if !known {
 		return Route{}, o.unknownTool(name, by)
 	}
-	parsed, err := parseArguments(tool.Public, arguments)
+	parsed, err := tool.parseArguments(arguments)
 	if err != nil {
 		return Route{}, err
 	}
@@ -134,7 +134,7 @@ func (o *Offer) routeCallTool(arguments json.RawMessage, by caller) (Route, erro
 		}
 		return Route{Tool: named}, err
 	}
-	parsed, err := parseArguments(tool.Public, string(call.Arguments))
+	parsed, err := tool.parseArguments(string(call.Arguments))
 	return Route{Tool: tool, Arguments: parsed, Indirect: true}, err
 }
 
@@ -248,6 +248,31 @@ func denied(public string, plane narrow.Plane) error {
 		return err
 	}
 	return modeltext.With(err, public+" may not be called: you are not permitted to use it")
+}
+
+// parseArguments is like the function [parseArguments]. Some models send null to a tool without input, so for such a
+// tool null counts as an empty object.
+func (t Tool) parseArguments(arguments string) (json.RawMessage, error) {
+	if strings.TrimSpace(arguments) == "null" && !t.hasInput() {
+		arguments = ""
+	}
+	return parseArguments(t.Public, arguments)
+}
+
+// hasInput reports whether the tool's schema describes any argument.
+func (t Tool) hasInput() bool {
+	found := false
+	err := rawjson.EachMember(t.InputSchema, func(keyword, value []byte) {
+		switch string(keyword) {
+		case "properties", "patternProperties":
+			_ = rawjson.EachMember(value, func(_, _ []byte) { found = true }) // any other value names no property
+		case "additionalProperties":
+			found = found || rawjson.IsSet(value)
+		case "$ref", "allOf", "anyOf", "oneOf":
+			found = true
+		}
+	})
+	return found || err != nil
 }
 
 // parseArguments returns the arguments of a call as a JSON object, and fails if they are not one or exceed
