@@ -58,8 +58,8 @@ type run struct {
 	// are called when the machine emits stopWork.
 	cancels  []func()
 	deadline time.Time
-	// timeouts maps each scheduled catalogueOverdue, callOverdue and flushDue message to the function that stops its
-	// timer.
+	// timeouts maps each scheduled catalogueOverdue, callOverdue, flushDue and resultPollDue message to the function
+	// that stops its timer.
 	timeouts map[any]func()
 	optional slowServers
 	// cancelling counts the requests to cancel an MCP task that are still in flight.
@@ -144,6 +144,8 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 		r.do(ctx, r.machine.turn.onModelDone(message, r.deps.Clock()))
 	case retryDue:
 		r.do(ctx, r.machine.waits.onRetryDue(r.deps.Clock()))
+	case resultPollDue:
+		r.do(ctx, r.machine.journal.onResultPollDue())
 	case flushDue:
 		r.do(ctx, r.machine.journal.onFlushDue())
 	case hostToolDone:
@@ -327,6 +329,8 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 			}
 		case armRetry:
 			r.work.After(e.at.Sub(r.deps.Clock()), retryDue{})
+		case armResultPoll:
+			r.setTimer(resultPollInterval, resultPollDue{})
 		case armFlush:
 			r.setTimer(maxFlushDelay, flushDue{})
 		case findTarget:

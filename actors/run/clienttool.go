@@ -3,6 +3,7 @@ package run
 import (
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -45,6 +46,31 @@ func (m *machine) awaitsClaimableWrite(entries []journal.Entry) bool {
 		wait, ok := entry.(journal.Suspended)
 		return ok && runlog.IsWrite(wait) && runlog.IsClaimable(m.log, wait)
 	})
+}
+
+// resultPollInterval is how often a cancelled Run reads its journal while it waits for the result of a claimed write.
+const resultPollInterval = 250 * time.Millisecond
+
+// awaitsClaimedWrite reports whether a cancelled Run must not finish yet, because a client is executing one of its writes
+// and can still return the result. Usually such a Run has no actor, and the scheduler waits. It has one if another
+// call was in flight. A process that is shutting down does not wait, and the write's outcome is then unknown.
+func (j *journalWriter) awaitsClaimedWrite() bool {
+	if j.log.Cancelled == nil || j.waits.handingOver {
+		return false
+	}
+	now := j.recordedAt
+	if j.readAt.After(now) {
+		now = j.readAt
+	}
+	return !runlog.WritesClaimedUntil(j.log, now).IsZero()
+}
+
+// onResultPollDue handles the timer of [armResultPoll].
+func (j *journalWriter) onResultPollDue() []effect {
+	if j.state != Finishing || len(j.writing) > 0 {
+		return nil
+	}
+	return []effect{readRecords{after: j.log.Seq}}
 }
 
 // unknownClientOutcome returns the outcome "unknown" for a call that a client process has claimed, and that may or may

@@ -35,6 +35,8 @@ type (
 	armDeadline struct{ at time.Time }
 	// armRetry sets the retry timer for a short wait, during which the actor keeps running.
 	armRetry struct{ at time.Time }
+	// armResultPoll sets the timer after which a cancelled Run looks for the result of a claimed write.
+	armResultPoll struct{}
 	// armFlush sets the timer that ends the delay of an append.
 	armFlush struct{}
 	// findTarget resolves a server's credential and pool key.
@@ -178,6 +180,7 @@ func (readRecords) isEffect()     {}
 func (published) isEffect()       {}
 func (armDeadline) isEffect()     {}
 func (armRetry) isEffect()        {}
+func (armResultPoll) isEffect()   {}
 func (armFlush) isEffect()        {}
 func (findTarget) isEffect()      {}
 func (findTargetLater) isEffect() {}

@@ -104,6 +104,7 @@ type (
 	deadlinePassed struct{}
 	retryDue       struct{}
 	flushDue       struct{}
+	resultPollDue  struct{}
 	// findAgain triggers the retry of a failed tool listing.
 	findAgain struct{ turn, index int }
 	// catalogueOverdue reports that the pool did not respond to a listing in time.

@@ -33,6 +33,8 @@ type journalWriter struct {
 	// the Run has loaded or written.
 	bytes      int64
 	recordedAt time.Time
+	// readAt is when the Run last read the records of other writers.
+	readAt time.Time
 }
 
 // onLoaded rebuilds the Run's state from its records, and passes them to the follower. It then claims the Run, unless
@@ -199,6 +201,9 @@ func (j *journalWriter) flush() []effect {
 		if j.log.HasChildren() && j.children.cleanup != cleanupDone {
 			return j.children.stop()
 		}
+		if j.awaitsClaimedWrite() {
+			return []effect{armResultPoll{}}
+		}
 		for _, call := range j.table.list(phasesUnsent | phasesResumable) {
 			j.log.Call(call.id).Unsent = true
 		}
@@ -292,6 +297,7 @@ func (j *journalWriter) onAppendFailed(err error, now time.Time) []effect {
 // applies those, and retries its own append if the append had failed on a conflict. Any other type means that another
 // process has claimed the Run, so the actor stops.
 func (j *journalWriter) onExternalRecords(records []journal.Record, now time.Time) []effect {
+	j.readAt = now
 	var effects []effect
 	for i, record := range records {
 		if record.Seq <= j.log.Seq {
