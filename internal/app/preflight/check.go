@@ -233,6 +233,9 @@ func (c *checker) parseSpec(in input, d *deployment.Deployment, result *Result) 
 	}
 	for _, one := range members("", version, 0) {
 		c.warnAboutSpec(strings.TrimSuffix(in.path+": "+one.prefix, ": "), one.Spec)
+		if one.prefix != "" && one.ClientTools {
+			c.warn("%s: %sclient_tools has no effect in a sub-agent, which never gets the caller's tools; offer them on an MCP server", in.path, one.prefix)
+		}
 	}
 	result.Conflicts = missingHostTools(version, c.options.Host.ToolNames())
 	if d == nil {
