@@ -30,6 +30,15 @@ func blameContext(ctx context.Context, err error) error {
 	}
 }
 
+// checkContext returns an error if ctx is already done. A store may complete a write without looking at its context, so
+// a method that queues a Run checks first.
+func checkContext(ctx context.Context) error {
+	if ctx.Err() == nil {
+		return nil
+	}
+	return storeError(ctx, ctx.Err())
+}
+
 // storeError converts an error of the store, which may be nil, for the caller whose context is ctx.
 func storeError(ctx context.Context, err error) error {
 	return blameContext(ctx, runstore.Failure(err))

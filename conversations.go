@@ -14,11 +14,14 @@ import (
 // conversation's ID is that of any of its Runs; an empty ID starts a conversation. By default the message starts a Run
 // of version after the conversation's earlier Runs have finished; see [Steer] and [Interrupt] for the alternatives.
 //
-// The Run executes in this process, or in any that calls [Runtime.Serve]. Cancelling ctx does not cancel it. Use
-// [Runtime.Wait] for its result and [Runtime.Events] for its text. With [Key], a call that is repeated within seven
+// The Run executes in this process, or in any that calls [Runtime.Serve]. Cancelling ctx does not cancel it. Follow
+// it with [Runtime.Stream]. With [Key], a call that is repeated within seven
 // days delivers nothing and returns the same ID. Send fails with [failure.Busy] if 32 messages are queued, and
 // otherwise as [Runtime.Admit] does.
 func (r *Runtime) Send(ctx context.Context, scope messages.Scope, conversationID string, version spec.Version, input string, options ...StartOption) (string, error) {
+	if err := checkContext(ctx); err != nil {
+		return "", err
+	}
 	o := newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
 	hasCallbacks := o.callbacks.OnText != nil || o.callbacks.OnReasoning != nil || o.callbacks.OnReset != nil || o.callbacks.OnProgress != nil
 	if o.Follows != "" || o.Call != nil || hasCallbacks {

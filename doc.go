@@ -12,20 +12,39 @@
 //
 // # Usage
 //
-// Create one [Runtime] per process with [New], call [Runtime.Start], and get the result from
-// [Run.Wait]. The runtime pools one connection for each combination of tenant, principal,
-// server URL, transport and resolved credential.
+// Create one [Runtime] per process with [New], and give it a durable [Options.Store]. Call [Runtime.Serve] once, queue
+// each Run with [Runtime.Admit], and range over [Runtime.Stream]:
 //
-// With a durable [Options.Store], Runs survive restarts and can wait for approvals: call
-// [Runtime.Serve], queue each Run with [Runtime.Admit], and range over [Runtime.Stream]. With
-// [Options.Cluster], several processes share the Runs and the connections.
+//	go runtime.Serve(ctx)
+//	id, err := runtime.Admit(ctx, scope, agent, "Refund order 7.")
+//	// ...
+//	for update, err := range runtime.Stream(ctx, id) {
+//		// Show update.Text, decide update.Wait, and save update.Result.
+//	}
+//
+// Such a Run survives a restart, and can wait for an approval. With [Options.Cluster], several processes share the Runs
+// and the connections. The runtime pools one connection for each combination of tenant, principal, server URL,
+// transport and resolved credential.
+//
+// Without a store, call [Runtime.Start] instead, and get the result from [Run.Wait]. That Run exists only in this
+// process, and a call that needs approval is refused.
+//
+// # Other ways to follow a Run
+//
+// Use [Runtime.Stream] unless one of these applies:
+//
+//   - You need only the result: [Runtime.Wait].
+//   - You show tool calls and their progress, or continue from a position: [Runtime.Events], or [Runtime.Watch] to
+//     leave out large results.
+//   - You need the records and no live text: [Runtime.Follow], or [Runs.Follow] in a process without a runtime.
+//   - You have called [Runtime.Start]: [Run.Wait] for the result, [OnText] for the text and [Run.Records] for the records.
 //
 // # The methods of Runtime, by task
 //
 // Most programs need only the first three groups.
 //
-//   - Start Runs: [Runtime.Start], [Runtime.Send] for a conversation, [Runtime.Retry] and [Runtime.Resume].
-//     [Runtime.Admit] and [Runtime.AdmitRetry] only queue a Run, for any process to execute.
+//   - Start Runs: [Runtime.Admit], [Runtime.Send] for a conversation, and [Runtime.AdmitRetry]. [Runtime.Start],
+//     [Runtime.Retry] and [Runtime.Resume] execute a Run in this process and return its handle.
 //   - Follow and decide Runs: [Runtime.Stream], [Runtime.Wait], [Runtime.Events], [Runtime.Watch], [Runtime.Follow], and
 //     [Runtime.Runs] to list, approve, cancel and delete them.
 //   - Run the process: [Runtime.Register], [Runtime.Serve], [Runtime.Serving], [Runtime.Drain] and [Runtime.Close].

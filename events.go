@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Follow is like [Runs.Follow], but does not poll the store while the Run executes in this
-// process.
+// Follow is like [Runs.Follow], but does not poll the store while the Run executes in this process. Prefer it to
+// [Runtime.Events] if you need the records and no live text, as for copying a Run to an audit log.
 func (r *Runtime) Follow(ctx context.Context, id string, after int64) iter.Seq2[journal.Record, error] {
 	return func(yield func(journal.Record, error) bool) {
 		if here, ok := r.scheduler.Lookup(ctx, id, false).(*follower); ok {
@@ -65,6 +65,8 @@ type Event struct {
 // when the Run finishes, when ctx is done, or after yielding an error. To continue later, pass
 // the sequence number of the last record received.
 //
+// Prefer it to [Runtime.Stream] if you show tool calls and their progress, or must continue from a position.
+//
 // At each [journal.ModelCallFinished] record, the deltas since the previous response or reset add up to
 // exactly that record's Text and Reasoning. A slow caller receives larger deltas and may miss progress reports;
 // it never delays the Run. If the Run executes neither in this process nor in its cluster, each response arrives as one
@@ -73,8 +75,8 @@ func (r *Runtime) Events(ctx context.Context, id string, after int64) iter.Seq2[
 	return r.Watch(ctx, id, after, journal.DetailWhole)
 }
 
-// Watch is like [Runtime.Events], but reads no more of each record than detail requires. A caller that
-// only waits for the Run should pass [journal.DetailOutline].
+// Watch is like [Runtime.Events], but reads no more of each record than detail requires. Prefer it if you do not need
+// the tools' results, which can be large: [journal.DetailOutline] omits them.
 func (r *Runtime) Watch(ctx context.Context, id string, after int64, detail journal.Detail) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for event, err := range agentrun.EngineOf(r).Events(ctx, id, after, detail) {

@@ -10,12 +10,15 @@ import (
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/base/typeschema"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/hostcall"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -31,6 +34,8 @@ type HostTool struct {
 	uninterruptible   bool
 	timeout           time.Duration
 	call              func(ctx context.Context, scope messages.Scope, arguments json.RawMessage) (run.HostResult, error)
+	// unenforced lists the fields of the input whose enum the schema does not enforce; [New] logs them.
+	unenforced []string
 	// err is why the tool cannot be used; [New] reports it.
 	err error
 }
@@ -61,6 +66,7 @@ func (t HostTool) WithTimeout(timeout time.Duration) HostTool {
 func (t HostTool) WithSchema(schema any) HostTool {
 	encoded, err := encodeInputSchema(schema)
 	t.schema = encoded
+	t.unenforced = nil
 	t.err = nil
 	if err != nil {
 		t.err = failure.New(failure.KindSpecInvalid, fmt.Sprintf("host tool %q has an invalid schema: %v", t.name, err), err)
@@ -112,11 +118,16 @@ func (t HostTool) Definition() offer.HostTool {
 //
 // An error tells the model that the call failed, so the model may repeat it. If fn cannot tell whether it took effect,
 // it should return a failure of the kind [failure.KindOutcomeUnknown]; the model is then told to verify first. Unless
-// the tool is read-only, a panic, a timeout and a cancellation have that outcome too. A panic is logged.
+// the tool is read-only, a panic, a timeout, a cancellation and a broken connection have that outcome too. A panic is
+// logged.
+//
+// If the result cannot be encoded, for example because it holds NaN, the reason is logged and the model reads it in
+// place of the result. The outcome is then "error" for a read-only tool, and otherwise "ok", because fn has done its work.
 func NewTool[In, Out any](name, description string, fn func(ctx context.Context, scope messages.Scope, in In) (Out, error)) HostTool {
 	tool := HostTool{name: name, description: description, class: narrow.Write}
 	schema, err := typeschema.Input(reflect.TypeFor[In]())
 	tool.schema = schema
+	tool.unenforced = typeschema.UnenforcedEnums(reflect.TypeFor[In]())
 	if err != nil {
 		tool.err = failure.New(failure.KindSpecInvalid,
 			fmt.Sprintf("host tool %q has an unsupported input type: %v", name, err), err)
@@ -131,9 +142,9 @@ func NewTool[In, Out any](name, description string, fn func(ctx context.Context,
 		if err != nil {
 			return run.HostResult{}, toolError(name, err)
 		}
-		result, err := hostResult(name, out)
+		result, err := hostResult(out)
 		if err != nil {
-			return run.HostResult{}, failure.New(failure.KindOf(err), err.Error(), errors.Join(err, toolcall.ErrInvalidResult))
+			return run.HostResult{}, &resultError{err}
 		}
 		return result, nil
 	}
@@ -167,27 +178,36 @@ func toolError(name string, err error) error {
 	return failure.New(failure.KindMcpToolError, message, err)
 }
 
-func hostResult(name string, out any) (run.HostResult, error) {
+// resultError reports that a tool's function has succeeded, but its result cannot be given to a model.
+type resultError struct{ error }
+
+func hostResult(out any) (run.HostResult, error) {
 	if text, ok := out.(string); ok {
 		return run.HostResult{Text: text}, nil
 	}
 	if parts, ok := out.([]model.Part); ok {
 		parts, err := content.Normalize(parts)
-		return run.HostResult{Text: content.Text(parts), Parts: parts}, err
+		if err != nil {
+			return run.HostResult{}, fmt.Errorf("it has an invalid part: %w", err)
+		}
+		return run.HostResult{Text: content.Text(parts), Parts: parts}, nil
 	}
 	encoded, err := json.Marshal(out)
 	if err != nil {
-		return run.HostResult{}, failure.New(failure.KindInternal,
-			fmt.Sprintf("cannot encode the result of %s as JSON", name), err)
+		return run.HostResult{}, fmt.Errorf("it cannot be converted to JSON: %w", err)
 	}
 	return run.HostResult{Text: string(encoded), Structured: encoded}, nil
 }
 
-// hosts holds the registered host tools by name.
-type hosts map[string]HostTool
+// hosts holds the registered host tools, and calls them.
+type hosts struct {
+	byName  map[string]HostTool
+	logger  *zap.Logger
+	running hostcall.Running
+}
 
-func newHosts(tools []HostTool) (hosts, error) {
-	registered := make(hosts, len(tools))
+func newHosts(tools []HostTool, logger *zap.Logger) (*hosts, error) {
+	registered := make(map[string]HostTool, len(tools))
 	for _, tool := range tools {
 		if tool.err != nil {
 			return nil, tool.err
@@ -201,15 +221,21 @@ func newHosts(tools []HostTool) (hosts, error) {
 				fmt.Sprintf("the host tool %q is registered twice", tool.name), nil)
 		}
 		registered[tool.name] = tool
+		if len(tool.unenforced) > 0 {
+			logger.Warn("an enum is not enforced, because it is inside a type with its own UnmarshalJSON; check the value in that method, or use WithSchema",
+				zap.String("tool", tool.name), zap.Strings("fields", tool.unenforced))
+		}
 	}
-	return registered, nil
+	return &hosts{byName: registered, logger: logger}, nil
 }
 
+func (h *hosts) names() []string { return slices.Sorted(maps.Keys(h.byName)) }
+
 // Offered implements [run.Hosts].
-func (h hosts) Offered(names []string) []offer.HostTool {
+func (h *hosts) Offered(names []string) []offer.HostTool {
 	offered := make([]offer.HostTool, 0, len(names))
 	for _, name := range names {
-		if tool, ok := h[name]; ok {
+		if tool, ok := h.byName[name]; ok {
 			offered = append(offered, tool.Definition())
 		}
 	}
@@ -217,6 +243,20 @@ func (h hosts) Offered(names []string) []offer.HostTool {
 }
 
 // Call implements [run.Hosts].
-func (h hosts) Call(ctx context.Context, scope messages.Scope, name string, arguments json.RawMessage) (run.HostResult, error) {
-	return h[name].call(ctx, scope, slices.Clone(arguments))
+func (h *hosts) Call(ctx context.Context, scope messages.Scope, name string, arguments json.RawMessage) (run.HostResult, error) {
+	tool := h.byName[name]
+	info, _ := toolcall.InfoFrom(ctx)
+	defer h.running.Add(name, info)()
+	result, err := tool.call(ctx, scope, slices.Clone(arguments))
+	invalid, isInvalid := errors.AsType[*resultError](err)
+	if !isInvalid {
+		return result, err
+	}
+	h.logger.Error("the result of a host tool is omitted",
+		zap.String("tool", name), zap.String("run", info.RunID), zap.String("call", info.CallID), zap.Error(invalid))
+	text := fmt.Sprintf("The function has completed, but its result is omitted because %v.", invalid)
+	if tool.class == narrow.ReadOnly {
+		return run.HostResult{}, failure.New(failure.KindMcpToolError, text, nil)
+	}
+	return run.HostResult{Text: text}, nil
 }

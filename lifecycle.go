@@ -16,7 +16,8 @@ import (
 
 // Close drains the runtime (see [Runtime.Drain]), closes all connections and waits until
 // their servers have been notified. If ctx is done first, it stops waiting and returns the
-// context's error. Later calls wait for the first one and do not repeat its error.
+// context's error, and logs each host tool that is still running. Later calls wait for the first one and do not
+// repeat its error.
 func (r *Runtime) Close(ctx context.Context) error {
 	r.admitter.Close()
 	if r.closed.Swap(true) {
@@ -32,6 +33,8 @@ func (r *Runtime) Close(ctx context.Context) error {
 	err := r.Drain(ctx)
 	if err == nil {
 		r.awaitWatchers(ctx, start)
+	} else {
+		r.hosts.running.Log(r.options.Logger, "the runtime is closing although a host tool is still running")
 	}
 	r.admin.Close()
 	r.data.Quotas.Close()
@@ -77,11 +80,10 @@ func (r *Runtime) Drain(ctx context.Context) error {
 	return errors.Join(err, r.cluster.WaitIdle(ctx))
 }
 
-// Serve claims and executes the store's unowned Runs until ctx is done. These are Runs that were queued by
-// [Runtime.Admit], have received a decision, have finished waiting, or belonged to a process that died. Serve
-// requires a model and a durable store. Runs that are executing when ctx is done continue until
-// [Runtime.Close] releases them to other processes. Tenants take turns, each with at most MaxRunsPerTenant
-// slots.
+// Serve claims and executes the store's unowned Runs until ctx is done or the runtime is closed, and then returns
+// nil. These are Runs that were queued by [Runtime.Admit], have received a decision, have finished waiting, or belonged
+// to a process that died. Serve requires a model and a durable store. Runs that are executing when ctx is done continue
+// until [Runtime.Close] releases them to other processes. Tenants take turns, each with at most MaxRunsPerTenant slots.
 //
 // Serve also starts the Runs of [Schedules], delivers [Tenant.Webhooks], applies [Options.Retention] and completes
 // pending data erasures. On a cluster node, it returns an error when [Runtime.Lost] is closed.
@@ -101,6 +103,8 @@ func (r *Runtime) Serve(ctx context.Context) error {
 	defer stop()
 	select {
 	case <-ctx.Done():
+		return nil
+	case <-r.ended:
 		return nil
 	case <-r.Lost():
 		return r.cluster.Err()

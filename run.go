@@ -60,7 +60,8 @@ func (r *Run) ID() string { return r.id }
 func (r *Run) Cancel() { r.cancel() }
 
 // Records yields the Run's records from the first, each as soon as it is in the
-// journal, and ends after the last. It may be called any number of times.
+// journal, and ends after the last. It may be called any number of times. Use it for a Run from [Runtime.Start]; with
+// only a Run's ID, use [Runtime.Follow].
 //
 // Large results and binary data are read back from the store. If that fails, for example because the
 // store is closed, the record is yielded abridged; see [journal.Record.Abridge].
@@ -127,9 +128,9 @@ func (r *Run) await(ctx context.Context, index int) (journal.Record, bool) {
 // the error; use [errors.As] to find the error's type. If the context of [Runtime.Start] or [Runtime.Resume]
 // cancelled the Run, the error is a [failure.Cancelled] that wraps that context's error and cause.
 //
-// Call Wait again after a decision, such as [Runs.Approve], to wait for what follows. The Run then continues in this
-// process unless another has claimed it, but without this handle's callbacks and records. To follow a Run across
-// its decisions, use [Runtime.Stream].
+// Use it for the result of [Runtime.Start]. Call it again after a decision, such as [Runs.Approve], to wait for what
+// follows. The Run then continues in this process unless another has claimed it, but without this handle's callbacks
+// and records. To follow a Run across its decisions, prefer [Runtime.Stream].
 func (r *Run) Wait(ctx context.Context) (Result, error) {
 	select {
 	case <-r.done:

@@ -88,7 +88,8 @@ func (r Runs) Records(ctx context.Context, id string, after int64) ([]journal.Re
 }
 
 // Follow yields a Run's records after a sequence number as they are written. It stops when
-// the Run finishes, when ctx is done, or after yielding an error.
+// the Run finishes, when ctx is done, or after yielding an error. It polls the store, so prefer it to
+// [Runtime.Follow] only in a process that has no runtime; see [NewRuns].
 func (r Runs) Follow(ctx context.Context, id string, after int64) iter.Seq2[journal.Record, error] {
 	return runstore.Follow(ctx, r.store, id, after, journal.DetailWhole)
 }

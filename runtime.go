@@ -63,7 +63,7 @@ type Runtime struct {
 	admin         registry.Host
 	sources       *schedules.Sources
 	data          *lifecycle.Manager
-	hosts         hosts
+	hosts         *hosts
 	store         journal.Store
 	features      storeext.Features
 	admitter      *admission.Admitter
@@ -113,7 +113,7 @@ func New(options Options) (*Runtime, error) {
 	}
 	givenMCP := options.MCP
 	options = options.withDefaults()
-	hosts, err := newHosts(options.Tools)
+	hosts, err := newHosts(options.Tools, options.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -276,7 +276,7 @@ func (r *Runtime) spawn(mcp MCP) {
 	var servers run.Targets = r.targets
 	var hostTools run.Hosts = r.hosts
 	if r.hooks.Simulate != nil {
-		simulated := r.hooks.Simulate(r.hosts, slices.Sorted(maps.Keys(r.hosts)))
+		simulated := r.hooks.Simulate(r.hosts, r.hosts.names())
 		r.pool = r.system.Root.Spawn(actor.PropsFromFunc(simulated.Receive))
 		servers = simulated
 		hostTools = simulated
@@ -379,7 +379,7 @@ func (r *Runtime) capabilities() *scheduler.Capabilities {
 	simulated := r.hooks.Simulate != nil
 	provided := scheduler.Provided{
 		MCP:         r.options.MCP != nil || simulated,
-		HostTools:   slices.Collect(maps.Keys(r.hosts)),
+		HostTools:   r.hosts.names(),
 		AnyHostTool: simulated,
 		MemoryStore: r.features.Has.Memory,
 		Searcher:    r.features.Has.Searcher,

@@ -13,11 +13,10 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Start starts a Run of a Version for a scope, and returns once the Run is in the journal.
+// Start starts a Run of a Version for a scope in this process, and returns once the Run is in the journal. It is the
+// way to run an agent without a store; with one, prefer [Runtime.Admit] and [Runtime.Stream].
 // Cancelling ctx cancels the Run; otherwise it finishes by the Spec's deadline. Start
 // fails as [Runtime.Register] does, or if the journal cannot be written.
-//
-// For a durable Run that waits for decisions and survives a shutdown, see [Runtime.Stream].
 func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (*Run, error) {
 	return r.start(ctx, newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options))
 }
@@ -40,8 +39,11 @@ func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
 
 // Admit queues a Run and returns its ID. A process that calls [Runtime.Serve] claims the Run, and the Run's
 // deadline is measured from that time. With [Key], a repeated call returns the same ID. Admit fails as
-// [Runtime.Start] does, but needs no model.
+// [Runtime.Start] does, but needs no model. It queues nothing if ctx is already done.
 func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (string, error) {
+	if err := checkContext(ctx); err != nil {
+		return "", err
+	}
 	o := newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
 	admitted, err := r.admitter.Queue(ctx, o.Request)
 	return admitted.ID, blameContext(ctx, err)
@@ -123,6 +125,9 @@ func (r *Runtime) Retry(ctx context.Context, id string, version spec.Version, op
 // AdmitRetry is like [Runtime.Retry], but only records the new Run, as [Runtime.Admit]
 // does, and returns its ID.
 func (r *Runtime) AdmitRetry(ctx context.Context, id string, version spec.Version) (string, error) {
+	if err := checkContext(ctx); err != nil {
+		return "", err
+	}
 	request, err := r.admitter.PlanRetry(ctx, admission.Request{Version: version}, id)
 	if err != nil {
 		return "", blameContext(ctx, err)

@@ -26,7 +26,7 @@ func newStartOptions(request admission.Request, options []StartOption) *startOpt
 }
 
 // OnText registers a function that receives the model's text as it streams. The function
-// must not block.
+// must not block. Use it with [Runtime.Start]; for a Run that can wait for a decision, prefer [Runtime.Stream].
 func OnText(receive func(delta string)) StartOption {
 	return func(o *startOptions) { o.callbacks.OnText = receive }
 }

@@ -20,7 +20,8 @@ type Options struct {
 	// disabled unless OTLP or Exporter is set.
 	OTLP string
 	// Exporter receives the spans instead of a collector. It is called from one goroutine, and the program shuts it
-	// down after closing the Store of [Telemetry.Around]. Set Sample too, because its default is to trace no Run.
+	// down after closing the Store of [Telemetry.Around]. Set Sample too, because its default is to trace no Run
+	// and log a warning.
 	Exporter sdktrace.SpanExporter
 	// Sample is the fraction of Runs to trace, from 0 to 1. Every process selects the same
 	// Runs. A Run that joins a caller's trace follows the caller's decision instead.
@@ -42,7 +43,12 @@ type Telemetry struct {
 	providers *providerNames // a pointer keeps Telemetry comparable
 	// traces is nil if tracing is disabled.
 	traces *traces
+	// warnInAround means that [noSample] must go to the runtime's logger, because [Options.Logger] is nil.
+	warnInAround bool
 }
+
+// noSample is the warning for an Exporter without a Sample.
+const noSample = "the span exporter will receive no Run that starts its own trace, because telemetry.Options.Sample is 0; set it to 1 to trace all"
 
 // New returns a Telemetry; attach it to a runtime with [Telemetry.Around]. New fails with
 // [failure.SpecInvalid] if the OTLP environment variables are invalid, or if both OTLP and Exporter are set.
@@ -53,12 +59,17 @@ func New(options Options) (*Telemetry, error) {
 	if options.UserKey != nil && options.UserKey.IsZero() {
 		return nil, failure.New(failure.KindSpecInvalid, "telemetry's UserKey is empty; pass a random key, or nil", nil)
 	}
+	hasLogger := options.Logger != nil
 	options.Logger = cmp.Or(options.Logger, zap.NewNop())
 	t := &Telemetry{metrics: newMetrics(), active: &activeRuns{}, providers: &providerNames{"": options.Provider}}
 	t.standard = newStandardMetrics(t.metrics.registry)
 	hasDestination := options.OTLP != "" || options.Exporter != nil
 	if !hasDestination || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") {
 		return t, nil
+	}
+	if options.Exporter != nil && options.Sample == 0 {
+		options.Logger.Warn(noSample)
+		t.warnInAround = !hasLogger
 	}
 	var err error
 	t.traces, err = newTraces(options, *t.providers, t.metrics.untraced)
@@ -74,6 +85,9 @@ func (t *Telemetry) SetProvider(endpoint, provider string) {
 // Around returns options with instrumented stores and models. The options must have a Store. Close the
 // returned Store instead of the original one, so that pending spans are flushed. Call Around once.
 func (t *Telemetry) Around(options psych.Options) psych.Options {
+	if t.warnInAround && options.Logger != nil {
+		options.Logger.Warn(noSample)
+	}
 	if t.traces != nil {
 		t.traces.start(options.Store)
 		options.TraceParent = t.traces.parent

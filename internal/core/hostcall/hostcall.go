@@ -14,7 +14,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/panics"
-	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -152,12 +151,12 @@ func (c Call[R]) classify(err error) error {
 }
 
 // wasInterrupted reports whether err leaves open whether a host tool did its work. That is true of a timeout, a
-// cancellation, a panic and an invalid result.
+// cancellation, a panic and a broken connection.
 func wasInterrupted(err error) bool {
 	if network, ok := errors.AsType[net.Error](err); ok && network.Timeout() {
 		return true
 	}
 	timedOut := failure.KindOf(err) == failure.KindDeadlineExceeded || errors.Is(err, context.DeadlineExceeded)
-	resultLost := errors.Is(err, panics.ErrDidNotReturn) || errors.Is(err, toolcall.ErrInvalidResult)
+	resultLost := errors.Is(err, panics.ErrDidNotReturn) || hasBrokenConnection(err, false)
 	return timedOut || resultLost || errors.Is(err, context.Canceled)
 }

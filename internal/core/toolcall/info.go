@@ -1,12 +1,6 @@
 package toolcall
 
-import (
-	"context"
-	"errors"
-)
-
-// ErrInvalidResult is in the chain of an error if a host tool succeeded, but its result cannot be given to a model.
-var ErrInvalidResult = errors.New("the tool returned an invalid result")
+import "context"
 
 // Info identifies a tool call.
 type Info struct {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/url"
 	"os"
 	"runtime"
@@ -11,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -72,7 +75,11 @@ func TestHostTool_FailureHasTheOutcomeOfAServers(t *testing.T) {
 		"own timeout":     {returning(fmt.Errorf("bank: %w", context.DeadlineExceeded)), unknown, failed, 0},
 		"socket timeout":  {returning(&url.Error{Op: "Post", Err: os.ErrDeadlineExceeded}), unknown, failed, 0},
 		"panic":           {func(context.Context) (any, error) { panic("planted") }, unknown, failed, 0},
-		"invalid result":  {func(context.Context) (any, error) { return make(chan int), nil }, unknown, failed, 0},
+		"invalid result":  {func(context.Context) (any, error) { return make(chan int), nil }, journal.OutcomeOK, failed, 0},
+		"plain EOF":       {returning(fmt.Errorf("read the list: %w", io.EOF)), failed, failed, 0},
+		"failed lookup":   {returning(&url.Error{Op: "Post", Err: &net.OpError{Op: "dial", Err: &net.DNSError{UnwrapErr: io.EOF}}}), failed, failed, 0},
+		"reset in a dial": {returning(&net.OpError{Op: "dial", Err: syscall.ECONNRESET}), failed, failed, 0},
+		"reset":           {returning(errors.Join(io.EOF, fmt.Errorf("commit: %w", syscall.ECONNRESET))), unknown, failed, 0},
 		"Goexit": {func(context.Context) (any, error) {
 			runtime.Goexit()
 			return "unreachable", nil
