@@ -99,6 +99,7 @@ func sumUsage(rows []journal.UsageTotal) (sum journal.UsageTotal) {
 	for _, row := range rows {
 		sum.Requests += row.Requests
 		sum.EstimatedRequests += row.EstimatedRequests
+		sum.UnpricedRequests += row.UnpricedRequests
 		sum.InputTokens += row.InputTokens
 		sum.OutputTokens += row.OutputTokens
 		sum.CacheReadTokens += row.CacheReadTokens

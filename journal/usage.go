@@ -69,6 +69,8 @@ type UsageTotal struct {
 	// usage was estimated.
 	Requests          int64 `json:"requests"`
 	EstimatedRequests int64 `json:"estimated_requests"`
+	// UnpricedRequests counts the requests that Cost omits, because their endpoint has prices, but none for their model.
+	UnpricedRequests int64 `json:"unpriced_requests"`
 	// The token counts are as in [model.Usage].
 	InputTokens      int64 `json:"input_tokens"`
 	OutputTokens     int64 `json:"output_tokens"`

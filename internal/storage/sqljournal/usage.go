@@ -26,19 +26,20 @@ const maxTokenCount = 1 << 31
 // rows, so that all processes lock the totals in the same order and cannot deadlock.
 const (
 	addUsageFrom = `INSERT INTO psych_journal.usage_totals
-		(tenant, day, spec, endpoint, model, requests, estimated, input, output, cache_read, cache_write, reasoning, cost)
+		(tenant, day, spec, endpoint, model, requests, estimated, input, output, cache_read, cache_write, reasoning, cost, unpriced)
 		SELECT (SELECT tenant FROM psych_journal.runs WHERE run_id = used.value->>0), used.value->>1,
 			(SELECT spec FROM psych_journal.runs WHERE run_id = used.value->>0), used.value->>2, used.value->>3, count(*),
 			sum(CAST(used.value->>4 AS BIGINT)), sum(CAST(used.value->>5 AS BIGINT)), sum(CAST(used.value->>6 AS BIGINT)),
 			sum(CAST(used.value->>7 AS BIGINT)), sum(CAST(used.value->>8 AS BIGINT)), sum(CAST(used.value->>9 AS BIGINT)),
-			sum(CAST(used.value->>10 AS DOUBLE PRECISION))
+			sum(CAST(used.value->>10 AS DOUBLE PRECISION)), sum(CAST(used.value->>11 AS BIGINT))
 		FROM `
 	addUsageEnd = ` AS used GROUP BY 1, 2, 3, 4, 5 ORDER BY 1, 2, 3, 4, 5
 		ON CONFLICT (tenant, day, spec, endpoint, model) DO UPDATE SET
 			requests = usage_totals.requests + excluded.requests, estimated = usage_totals.estimated + excluded.estimated,
 			input = usage_totals.input + excluded.input, output = usage_totals.output + excluded.output,
 			cache_read = usage_totals.cache_read + excluded.cache_read, cache_write = usage_totals.cache_write + excluded.cache_write,
-			reasoning = usage_totals.reasoning + excluded.reasoning, cost = usage_totals.cost + excluded.cost`
+			reasoning = usage_totals.reasoning + excluded.reasoning, cost = usage_totals.cost + excluded.cost,
+			unpriced = usage_totals.unpriced + excluded.unpriced`
 )
 
 // addUsage returns the statements that add the tokens and cost of the appends' model requests to the tables
@@ -72,8 +73,8 @@ func addUsage(s *Store, appends []*group.Append) []Statement {
 }
 
 // usageRow returns the usage of a record's model request as an array for addUsageFrom: the Run's ID, the day, the
-// endpoint, the model, whether the usage is estimated, five token counts and the cost. It returns nil for a record
-// without a model request.
+// endpoint, the model, whether the usage is estimated, five token counts, the cost, and whether a price is missing. It
+// returns nil for a record without a model request.
 func usageRow(runID string, record journal.Stored) []any {
 	if record.Type != journal.TypeModelCallFinished && record.Type != journal.TypeContextCompacted && record.Type != journal.TypeModelCallDiscarded {
 		return nil
@@ -88,7 +89,7 @@ func usageRow(runID string, record journal.Stored) []any {
 	for _, key := range []string{"input", "output", "cache_read", "cache_write", "reasoning"} {
 		row = append(row, tokenCount(usage, key))
 	}
-	return append(row, get("cost").Float())
+	return append(row, get("cost").Float(), get("unpriced").Int())
 }
 
 func tokenCount(usage gjson.Result, key string) int64 {
@@ -120,7 +121,11 @@ func (s *Store) Usage(ctx context.Context, query journal.UsageQuery) ([]journal.
 			columns[i] = "''"
 		}
 	}
-	for _, column := range []string{"requests", "estimated", "input", "output", "cache_read", "cache_write", "reasoning"} {
+	unpriced := "unpriced"
+	if s.schema < 6 {
+		unpriced = "0"
+	}
+	for _, column := range []string{"requests", "estimated", unpriced, "input", "output", "cache_read", "cache_write", "reasoning"} {
 		columns = append(columns, "CAST(coalesce(sum("+column+"), 0) AS BIGINT)")
 	}
 	q := s.usageFilter(query)
@@ -150,7 +155,7 @@ func (s *Store) usageFilter(query journal.UsageQuery) *runQuery {
 }
 
 func scanUsage(row Row) (t journal.UsageTotal, err error) {
-	err = row.Scan(&t.Tenant, &t.Spec, &t.Endpoint, &t.Model, &t.Day, &t.Requests, &t.EstimatedRequests,
+	err = row.Scan(&t.Tenant, &t.Spec, &t.Endpoint, &t.Model, &t.Day, &t.Requests, &t.EstimatedRequests, &t.UnpricedRequests,
 		&t.InputTokens, &t.OutputTokens, &t.CacheReadTokens, &t.CacheWriteTokens, &t.ReasoningTokens, &t.Cost)
 	t.Spend = t.Add(journal.Spend{Tokens: t.InputTokens + t.OutputTokens + t.CacheReadTokens + t.CacheWriteTokens})
 	return t, err

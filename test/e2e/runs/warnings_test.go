@@ -205,6 +205,9 @@ func TestWarnings_OfACustomModelAndOfAMissingPrice(t *testing.T) {
 	wantWarnings(t, result, "other second", "other first", "cost_incomplete default/m")
 	_, result = runScript(t, runtime, harness.Agent(t, func(s *spec.Spec) { s.Model.Model = "priced" }))
 	wantWarnings(t, result, "other second", "other first")
+	if totals, err := runtime.Runs().Usage(t.Context(), journal.UsageQuery{}); err != nil || totals[0].Requests != 2 || totals[0].UnpricedRequests != 1 {
+		t.Errorf("the usage is %+v, %v", totals, err)
+	}
 }
 
 func TestWarnings_ReachSchedulesAndWebhooks(t *testing.T) {
@@ -234,10 +237,10 @@ func TestWarnings_ReachSchedulesAndWebhooks(t *testing.T) {
 		agent := harness.Agent(t, nil, losingLedger(t))
 		runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
 		schedules := runtime.Schedules(psych.Scope{Tenant: "acme", Principal: "ann"})
-		created, err := schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: harness.Script([]string{"crm__write {}"}), Cron: "*/10 * * * *"})
+		created, err := schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: harness.Script([]string{"crm__write {}"}), Cron: "* * * * *"})
 		check(t, err)
 
-		time.Sleep(21 * time.Minute) // no process serves, so the first time is missed
+		time.Sleep(121 * time.Second) // no process serves, so the first time is missed
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go runtime.Serve(ctx)
