@@ -185,6 +185,7 @@ func (r *Runtime) manageData(mcp MCP) error {
 		Features:   r.features,
 		Tokens:     mcp.TokenStore,
 		Registry:   r.admin.Registry,
+		Authors:    r.admin.Authors,
 		Planes:     r.planes,
 		SessionKey: sessionKey,
 		Launchers:  stdio.Normalize(r.options.Launchers, "."),

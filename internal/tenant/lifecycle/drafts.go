@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -38,24 +39,19 @@ func (p pass) eraseForeignDrafts(ctx context.Context) (empty bool, failed error)
 		return true, nil
 	}
 	filter := journal.Filter{Kind: journal.KindAgent, Metadata: map[string]string{runstore.DraftOwnerLabel: p.Scope.Tenant}}
-	var drafts, unfinished []journal.Summary
-	for {
-		page, err := p.Features.Searcher.Search(ctx, filter)
-		if err != nil {
-			return false, err
-		}
-		if len(page) == 0 {
-			break
-		}
-		for _, run := range page {
-			filter.Before = run.RunID
-			if !run.Draft { // any caller can put the label on another Run
-				continue
-			}
-			drafts = append(drafts, run.Summary)
-			if !run.Status.Ended() {
-				unfinished = append(unfinished, run.Summary)
-			}
+	labelled, err := p.searchDrafts(ctx, filter, func(journal.RunInfo) bool { return true })
+	if err != nil {
+		return false, err
+	}
+	old, err := p.findOldDrafts(ctx)
+	if err != nil {
+		return false, err
+	}
+	drafts := slices.Concat(labelled, old)
+	var unfinished []journal.Summary
+	for _, run := range drafts {
+		if !run.Status.Ended() {
+			unfinished = append(unfinished, run.Summary)
 		}
 	}
 	failed = p.cancel(ctx, unfinished)
@@ -69,4 +65,21 @@ func (p pass) eraseForeignDrafts(ctx context.Context) (empty bool, failed error)
 		}
 	}
 	return len(drafts) == 0, failed
+}
+
+// searchDrafts returns the Runs of drafts that match both filter and keep. Any caller can put a draft's label on another
+// Run, so the filter alone is not enough.
+func (p pass) searchDrafts(ctx context.Context, filter journal.Filter, keep func(journal.RunInfo) bool) (drafts []journal.RunInfo, _ error) {
+	for {
+		page, err := p.Features.Searcher.Search(ctx, filter)
+		if err != nil || len(page) == 0 {
+			return drafts, err
+		}
+		for _, run := range page {
+			filter.Before = run.RunID
+			if run.Draft && keep(run) {
+				drafts = append(drafts, run)
+			}
+		}
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
@@ -144,9 +145,9 @@ func (m *Manager) scrub(ctx context.Context) error {
 
 // deleteLeftovers deletes data that has a fixed lifetime, and data of erased tenants that the erasure missed because a process
 // was stopped or paused at the time. It also deletes the documents of deleted Runs and empties SQLite's write-ahead log,
-// in case an earlier deletion could not.
+// in case an earlier deletion could not, and removes the sandbox's copies of skills that crashed processes have left.
 func (m *Manager) deleteLeftovers(ctx context.Context) error {
-	failed := m.expireByAge(ctx)
+	failed := cmp.Or(m.expireByAge(ctx), skillcopy.RemoveAbandoned())
 	for _, tenant := range m.Planes.Policy().ErasedNames() {
 		scope := messages.Scope{Tenant: tenant}
 		start := time.Now()

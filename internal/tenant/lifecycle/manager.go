@@ -32,6 +32,7 @@ type Manager struct {
 	Features storeext.Features
 	Tokens   tokenstore.Store
 	Registry *registry.Registry
+	Authors  registry.Authors
 	Planes   *policy.Planes
 	Quotas   *quota.Meter
 	// SessionKey, if not nil, is the gateway's session key. [Manager.Run] encrypts its stored copy in the

@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -54,7 +55,7 @@ var erasers = map[inventory.EraseStep]func(pass, context.Context) error{
 	inventory.EraseSchedules:    pass.deleteSchedules,
 	inventory.EraseRuns:         pass.eraseRuns,
 	inventory.EraseTokenRecords: pass.eraseTokenRecords,
-	inventory.EraseDirectories:  func(p pass, _ context.Context) error { return p.removeDirectories(p.Scope) },
+	inventory.EraseDirectories:  pass.eraseDirectories,
 	inventory.EraseDeliveries:   pass.deleteDeliveries,
 	inventory.EraseUsage:        pass.deleteUsage,
 	inventory.EraseTotals:       pass.deleteTotals,
@@ -75,6 +76,7 @@ func purge(step inventory.EraseStep) func(pass, context.Context) error {
 // no Runs were left before the steps that delete their related data, so that no Run can have recreated that
 // data.
 func (p pass) run(ctx context.Context) (empty bool, failed error) {
+	noDrafts := false
 	for _, step := range inventory.Erasure(p.Scope) {
 		if err := p.check(ctx); err != nil {
 			return false, err
@@ -82,15 +84,25 @@ func (p pass) run(ctx context.Context) (empty bool, failed error) {
 		if step == inventory.EraseNotes && !empty {
 			continue // the notes list the drafts, whose skills are held as long as a Run is left
 		}
+		if !noDrafts && (step == inventory.EraseRevoked || step == inventory.EraseAudit) {
+			continue // the next pass needs the Specs and the audit log to recognize the remaining drafts of 0.4.0
+		}
 		failed = cmp.Or(failed, erasers[step](p, ctx))
 		if step == inventory.EraseRuns {
 			left, err := p.Store.Runs(ctx, journal.Query{Tenant: p.Scope.Tenant, Principal: p.Scope.Principal, Limit: 1})
-			noDrafts, draftsErr := p.eraseForeignDrafts(ctx)
+			var draftsErr error
+			noDrafts, draftsErr = p.eraseForeignDrafts(ctx)
 			empty = len(left) == 0 && noDrafts
 			failed = cmp.Or(failed, err, draftsErr)
 		}
 	}
 	return empty, failed
+}
+
+// eraseDirectories also removes the sandbox's copies of skills that crashed processes have left on this machine. Nothing
+// shows whose those are, so it removes them all.
+func (p pass) eraseDirectories(context.Context) error {
+	return errors.Join(p.removeDirectories(p.Scope), skillcopy.RemoveAbandoned())
 }
 
 func (p pass) eraseRuns(ctx context.Context) error {
