@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	_ "github.com/psych-systems/psych-go/approval/cel" // the configuration has a rule with a condition
 	"github.com/psych-systems/psych-go/config"
 )
 

@@ -16,7 +16,7 @@ import (
 
 func wrap(t *testing.T, store journal.Store, wake func(wakeup.Hint)) *Store {
 	t.Helper()
-	wrapped, err := New(store, wake, failover.Options{})
+	wrapped, err := New(store, wake, nil, failover.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

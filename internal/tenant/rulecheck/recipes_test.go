@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -105,6 +107,16 @@ var recipes = map[string][]attempt{
 		attempts("web__web_search_exa", "deny", `{"query":"who is ann@acme.example?"}`, `{"query":"+49 (30) 555-0100"}`,
 			`{"query":"DE89 3704 0044 0532"}`, `{"query":["ann@acme.example"]}`, `{}`),
 	),
+	"after-unknown": {
+		{"shop__refund", `{}`, "allow", []string{"lost shop__note"}},
+		{"shop__refund", `{"reworded":true}`, "ask", []string{"lost shop__refund"}},
+		{"shop__refund.all", `{}`, "ask", []string{"lost shop__refund.all"}},
+	},
+	"daily-refunds": slices.Concat( // these add up
+		attempts("shop__refund", "allow", `{"amount":100}`, `{"amount":100.5}`),
+		attempts("shop__refund", "ask", `{"amount":50}`, `{"amount":-500}`, `{"amount":"5"}`, `{"Amount":5}`, `{}`),
+		attempts("shop__refund", "allow", `{"amount":49.5}`),
+	),
 	"review-programs": slices.Concat(attempts("run_code", "ask", `{"code":"1"}`), attempts("list_tools", "allow", `{}`)),
 }
 
@@ -169,19 +181,27 @@ func TestManual_RecipesHold(t *testing.T) {
 }
 
 func tryRecipe(t *testing.T, rules gate.Rules, name string) {
+	counter := &totals.Memory{}
 	for _, one := range recipes[name] {
+		var unknown []journal.UnknownWrite
 		call := gate.Call{Tool: toolNamed(one.tool), Arguments: []byte(one.arguments), Sources: knownValues}
 		for _, earlier := range one.after {
 			if skill, loads := strings.CutPrefix(earlier, "load_skill "); loads {
 				call.Skills = append(call.Skills, skill)
 				continue
 			}
+			if tool, lost := strings.CutPrefix(earlier, "lost "); lost {
+				unknown = append(unknown, journal.UnknownWrite{Name: toolNamed(tool).Public})
+				continue
+			}
 			for _, label := range rules.LabelsOf(toolNamed(earlier)) {
 				call.Labels = append(call.Labels, journal.Label{Name: label})
 			}
 		}
-		if got := rules.Decide(call); got.Verdict != one.want {
-			t.Errorf("%s: %+v: got %+v", name, one, got)
+		call.Unknown = func() []gate.Unknown { return gate.OpenUnknown(unknown) }
+		tally := gate.Tally{Counter: counter, Call: one.arguments, Now: time.Unix(0, 0)}
+		if got, err := tally.Count(t.Context(), rules.Decide(call)); err != nil || got.Verdict != one.want {
+			t.Errorf("%s: %+v: got %+v, %v", name, one, got, err)
 		}
 	}
 }
