@@ -8,7 +8,7 @@ import (
 )
 
 func TestSchema_IsCurrent(t *testing.T) {
-	fileschema.File{Title: "Psych Spec", Root: reflect.TypeFor[Spec](), Extra: map[string]fileschema.Keywords{
+	format := fileschema.File{Title: "Psych Spec", Root: reflect.TypeFor[Spec](), Extra: map[string]fileschema.Keywords{
 		"Spec":                    {"required": []string{"name", "model"}},
 		"Spec.Name":               {"type": "string", "pattern": namePattern.String()},
 		"Model":                   {"required": []string{"model"}},
@@ -22,5 +22,7 @@ func TestSchema_IsCurrent(t *testing.T) {
 		"CodeExecution.Approvals": {"enum": []any{ApprovalsRefuse, ApprovalsSuspend, nil}},
 		"OAuth.Grant":             {"examples": []string{GrantClientCredentials, GrantAuthorizationCode}},
 		"Limits.MaxTurns":         {"minimum": 1, "maximum": maxTurns, "default": defaultMaxTurns},
-	}}.Verify(t, "../schemas/spec.schema.json")
+	}}
+	format.Verify(t, "../schemas/spec.schema.json")
+	format.VerifyOrder(t, "../console/pages/admin/specfields.js")
 }

@@ -157,7 +157,11 @@ func (f File) Verify(tb testing.TB, path string) {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	want = append(want, '\n')
+	verifyFile(tb, path, append(want, '\n'))
+}
+
+func verifyFile(tb testing.TB, path string, want []byte) {
+	tb.Helper()
 	if os.Getenv("UPDATE_SCHEMAS") != "" {
 		if err := os.WriteFile(path, want, 0o600); err != nil {
 			tb.Fatal(err)
