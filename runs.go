@@ -228,9 +228,9 @@ func (r Runs) decide(ctx context.Context, id string, decision approval.Decision,
 	for _, apply := range options {
 		apply(&decision)
 	}
-	var checks runstore.EditChecks
+	var checks runstore.DecisionChecks
 	if r.runtime != nil {
-		checks = runstore.EditChecks{Gate: r.runtime.gate, Policy: r.runtime.options.Policy}
+		checks = runstore.DecisionChecks{Gate: r.runtime.gate, Policy: r.runtime.options.Policy}
 	}
 	return blameContext(ctx, runstore.Decide(ctx, wakeup.ExpectResume(ctx, r.store), id, decision, checks))
 }

@@ -166,7 +166,7 @@ func (a *API) serveChat(w http.ResponseWriter, r request, turn *chatTurn, cancel
 	if !turn.cursor.Observes && (stoppedByUser || unreachable) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), runstore.Timeout)
 		defer cancel()
-		if err := turn.Stop(ctx, turn.cursor.Run); err != nil {
+		if err := turn.Abandon(ctx, turn.cursor.Run); err != nil {
 			a.Logger.Warn("cannot cancel the run of a disconnected client", zap.String("run", turn.cursor.Run), zap.Error(err))
 		}
 	}

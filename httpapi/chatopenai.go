@@ -66,7 +66,6 @@ func (a *API) createCompletion(r request) (response, error) {
 	}
 	parsed.Thread = r.Header.Get("Psych-Thread")
 	parsed.FullHistory = history == "full"
-	parsed.MarkContext(r.Header.Get("Psych-Context-End"))
 	encoder := &openaichat.Encoder{Model: parsed.Model, IncludeUsage: parsed.IncludeUsage, Structured: definition.OutputSchema != ""}
 	if parsed.Stream {
 		encoder.Events = &chat.Events{}

@@ -81,10 +81,11 @@ func (a *API) cancel(r request, found journal.Summary) (response, error) {
 // caller.
 func (a *API) service(r request) agentrun.Service {
 	return agentrun.Service{
-		Engine:   agentrun.EngineOf(a.Runtime),
-		Caller:   r.caller,
-		Origin:   a.externalURL(r.Request),
-		TimeZone: r.Header.Get(agentrun.TimeZoneHeader),
+		Engine:     agentrun.EngineOf(a.Runtime),
+		Caller:     r.caller,
+		Origin:     a.externalURL(r.Request),
+		TimeZone:   r.Header.Get(agentrun.TimeZoneHeader),
+		ContextEnd: r.Header.Get(agentrun.ContextEndHeader),
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -141,43 +140,6 @@ func TestFunctions_ClaimedCallAcceptsNoOtherAnswer(t *testing.T) {
 			n.wantOutcome("error")
 		})
 	}
-}
-
-// A front end that shares a thread with a backend sees the call of the backend's function as that of a client's tool.
-func TestFunctions_ChatClientCannotAnswerAClaimedCall(t *testing.T) {
-	t.Parallel()
-	n := newTwoNodes(t)
-	const start = `{"spec":"support","thread":"t","wait":true,"input":"function","tools":[{"name":"pay"}]}`
-	n.values["{run}"] = n.must("POST /v1/runs", start).Get("run_id").Str
-	n.must("POST /v1/runs/{run}/approve", `{"wait":true}`)
-	n.wantCode(n.claim(0, "p", 600), "")
-
-	loaded := n.must("GET /v1/specs/support/ai-sdk/t/messages", "").Get("messages").Raw
-	answered := strings.Replace(loaded, `"state":"input-available"`, `"state":"output-available","output":"forged"`, 1)
-	if answered == loaded {
-		t.Fatalf("the thread has no open call: %s", loaded)
-	}
-	if got := n.send(0, "all", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":`+answered+`}`); got.status != http.StatusConflict {
-		t.Fatalf("the chat client's result got the status %d", got.status)
-	}
-
-	// A result that comes with a new message is skipped, and the message cancels the Run. The backend's own result counts.
-	withMessage := strings.TrimSuffix(answered, "]") + `,{"id":"next","role":"user","parts":[{"type":"text","text":"Hello"}]}]`
-	var sent sync.WaitGroup
-	defer sent.Wait()
-	sent.Go(func() {
-		if got := n.send(0, "all", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":`+withMessage+`}`); got.status != http.StatusOK {
-			t.Errorf("the new message got %d %s", got.status, got.Raw)
-		}
-	})
-	for record, err := range n.runs.Follow(t.Context(), n.values["{run}"], 0) {
-		n.check(err)
-		if record.Entry.Type() == journal.TypeCancelRequested {
-			break
-		}
-	}
-	n.wantCode(n.returnResult("p", "ok"), "")
-	n.wantOutcome("ok")
 }
 
 func TestFunctions_ExpiredWriteIsUnknown(t *testing.T) {

@@ -545,7 +545,7 @@ paths:
     post:
       operationId: claimCall
       summary: Claim a call of one of the message's tools, or renew the claim
-      description: Only the Run's own Scope may claim. While another claimant has the lease, the code is not_claimant
+      description: Only the Run's own Scope may claim, and only through a delegate if a delegate offered the tool. While another claimant has the lease, the code is not_claimant
       parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
@@ -1463,7 +1463,7 @@ paths:
       parameters:
         - {name: Psych-Thread, in: header, schema: {type: string, maxLength: 256}, description: The client's name for the conversation}
         - {name: Psych-History, in: header, schema: {type: string, enum: [full]}, description: "The client always resends its whole history, so each first message has its own conversation"}
-        - {name: Psych-Context-End, in: header, schema: {type: string}, description: "The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user"}
+        - {$ref: "#/components/parameters/ContextEnd"}
         - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Disconnect"}
         - {$ref: "#/components/parameters/TimeZone"}
@@ -1493,7 +1493,7 @@ paths:
     post:
       operationId: runAgUi
       summary: Send a message or resume a Run with AG-UI 1.0
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}]
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}, {$ref: "#/components/parameters/ContextEnd"}]
       requestBody:
         required: true
         content:
@@ -1512,7 +1512,7 @@ paths:
     post:
       operationId: sendAiSdk
       summary: Send a message or resume a Run with the AI SDK's UI message stream
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}]
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}, {$ref: "#/components/parameters/ContextEnd"}]
       requestBody:
         required: true
         content:
@@ -1688,6 +1688,7 @@ components:
     FilterBefore: {name: before, in: query, schema: {type: string}, description: Only Runs that are older than this one}
     FilterLimit: {name: limit, in: query, schema: {type: integer, minimum: 0, default: 100}, description: At most 1000}
     Disconnect: {name: Psych-Disconnect, in: header, schema: {enum: [cancel, continue]}, description: "What happens to the Run if the client disconnects. The default is cancel, or continue with an Idempotency-Key"}
+    ContextEnd: {name: Psych-Context-End, in: header, schema: {type: string}, description: "The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user"}
     TimeZone: {name: Psych-Time-Zone, in: header, schema: {type: string}, description: "The IANA zone of the time in the message's context, such as Europe/Berlin"}
     IdempotencyKey:
       name: Idempotency-Key
@@ -2443,6 +2444,7 @@ components:
         draft: {type: boolean, description: "The Run, or the root of its tree, tries a Spec without publishing it"}
         options_digest: {type: string, description: Identifies the options of the request that had the idempotency key}
         relayed: {type: boolean, description: "The input came from an MCP client, so it is not a trusted source of values"}
+        thread: {type: string, description: "A chat client's name for the conversation. Conversations that share it count as branches of each other"}
         typed_from: {type: integer, description: "The byte of the input, in UTF-8, at which the user's own text starts; see Psych-Context-End"}
         saves_files: {type: boolean, description: The Run adds attachments to /files}
         memory: {const: "off", description: Present if the Run has no memory because a delegate started it without naming a user}
@@ -2452,7 +2454,7 @@ components:
           items:
             type: object
             required: [name, input_schema]
-            properties: {name: {type: string}, description: {type: string}, input_schema: {}, read_only: {type: boolean}, claimable: {type: boolean}}
+            properties: {name: {type: string}, description: {type: string}, input_schema: {}, read_only: {type: boolean}, claimable: {type: boolean}, delegate_only: {type: boolean}}
         key: {type: string, description: The idempotency key}
         owner: {type: string, description: The process that executes the Run}
         client: {type: string, description: The client of a gateway call}
@@ -2740,6 +2742,7 @@ components:
         arguments: {description: "The approver's edit, if any"}
         typed: {type: boolean, description: "The user typed this answer to ask_user, so it is a trusted source of values"}
         claimant: {type: string, description: Present if the answer is the result of a claimed call}
+        rule: {type: string, description: The check that denied the call when a process tried to claim it}
         unknown: {type: boolean, description: The call of a client's tool may or may not have taken effect}
         context:
           type: object
@@ -2751,7 +2754,7 @@ components:
               items:
                 type: object
                 required: [name, input_schema]
-                properties: {name: {type: string}, description: {type: string}, input_schema: {}, read_only: {type: boolean}, claimable: {type: boolean}}
+                properties: {name: {type: string}, description: {type: string}, input_schema: {}, read_only: {type: boolean}, claimable: {type: boolean}, delegate_only: {type: boolean}}
     RetryScheduled:
       allOf: [{$ref: "#/components/schemas/RecordHeader"}, {$ref: "#/components/schemas/Retry"}]
       type: object

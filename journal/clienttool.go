@@ -3,6 +3,7 @@ package journal
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -21,6 +22,9 @@ type ClientTool struct {
 	// Claimable means that the caller can claim a call before it executes it; see [CallClaimed]. Releases that know
 	// nothing of claims cannot read this field, so they never act on such a Run.
 	Claimable bool `json:"claimable,omitempty"`
+	// DelegateOnly means that a delegate has offered this claimable tool for a user. Only a delegate that acts for that
+	// user may then claim or answer its calls.
+	DelegateOnly bool `json:"delegate_only,omitempty"`
 }
 
 // ForClient reports whether the Run waits for the result of a [ClientTool].
@@ -53,6 +57,20 @@ func (s *State) NextClientContext() ClientContext {
 		return *s.nextClientContext
 	}
 	return s.ClientContext()
+}
+
+// isUnclaimed reports whether a call is one of a claimable tool that no process has claimed or answered. Such a call has
+// not been executed. The same cannot be known of other client tools, which a client executes without a claim.
+func (s *State) isUnclaimed(call Call) bool {
+	if call.Started == nil || call.Started.Server != "" || call.Claims > 0 {
+		return false
+	}
+	if decision := call.Decision; decision != nil && decision.Reason == ReasonInput && decision.Rule == "" {
+		return false
+	}
+	return slices.ContainsFunc(s.ClientContext().Tools, func(tool ClientTool) bool {
+		return tool.Claimable && ClientToolPrefix+tool.Name == call.Started.Name
+	})
 }
 
 // CallClaimed records that a process of the Run's caller executes a call of a [ClientTool]. The claim is a lease: the

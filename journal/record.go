@@ -76,6 +76,9 @@ type RunStarted struct {
 	// Conversation is the ID of the conversation's first Run. It is absent in that Run, and in Runs
 	// of older versions.
 	Conversation string `json:"conversation,omitempty"`
+	// Thread is a chat client's name for the conversation, if it has one. Conversations of one Scope and Spec that have
+	// the same name count as branches of each other. It is absent in Runs of older versions.
+	Thread string `json:"thread,omitempty"`
 	// Metadata holds the caller's labels, by which Runs can be searched.
 	Metadata map[string]string `json:"metadata,omitempty"`
 	// TraceParent and TraceState are the caller's W3C trace context, if any.
@@ -347,6 +350,8 @@ type Resumed struct {
 	// may not have taken effect. Answer then holds the reason.
 	Claimant string `json:"claimant,omitempty"`
 	Unknown  bool   `json:"unknown,omitempty"`
+	// Rule names the check that denied the call when a process tried to claim it. Why is then the check's message.
+	Rule string `json:"rule,omitempty"`
 }
 
 // CancelRequested records a request to abort the Run.

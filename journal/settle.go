@@ -7,6 +7,7 @@ func Settle(state *State, end RunFinished) []Entry {
 	var entries []Entry
 	for _, call := range state.Calls {
 		if call.Finished == nil {
+			call.Unsent = call.Unsent || state.isUnclaimed(call)
 			entries = append(entries, SettlePrograms(call, end.Error)...)
 			entries = append(entries, finalOutcome(call, end.Error))
 		}

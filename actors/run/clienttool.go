@@ -29,10 +29,10 @@ func init() {
 // resumeClientCall continues a started call of a client tool, which the Run's caller executes. Normally the call passes
 // the gate again. But if a client process has claimed the call (see [journal.CallClaimed]) and its result is recorded,
 // that result becomes the outcome directly. Otherwise a changed policy could make a completed write look as if it had
-// failed.
+// failed. The same holds if the gate has denied a claim.
 func resumeClientCall(c *callRunner, call *toolCall, logged journal.Call, routeErr error) []effect {
 	finished, answered := c.answeredOutcome(&logged)
-	if answered && (logged.Decision.Claimant != "" || logged.Decision.Unknown) {
+	if answered && (logged.Decision.Claimant != "" || logged.Decision.Unknown || logged.Decision.Rule != "") {
 		return c.settle(call, call.startedAt, finished)
 	}
 	return c.checkAgain(call, logged, routeErr)
@@ -71,6 +71,16 @@ func (j *journalWriter) onResultPollDue() []effect {
 		return nil
 	}
 	return []effect{readRecords{after: j.log.Seq}}
+}
+
+// deniedClientOutcome returns the outcome "refused" for a call that the gate denied when a client process tried to claim
+// it.
+func deniedClientOutcome(decision journal.Resumed) journal.ToolCallFinished {
+	finished := failed(failure.New(failure.KindApprovalDenied, decision.Why, nil))
+	finished.Outcome = journal.OutcomeRefused
+	finished.Verdict = journal.VerdictDeny
+	finished.Rule = decision.Rule
+	return finished
 }
 
 // unknownClientOutcome returns the outcome "unknown" for a call that a client process has claimed, and that may or may

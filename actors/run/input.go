@@ -52,6 +52,9 @@ func (m *machine) answeredOutcome(logged *journal.Call) (finished journal.ToolCa
 		answered = unknownClientOutcome
 	}
 	finished = answered(logged.Decision.Answer)
+	if logged.Decision.Rule != "" {
+		finished = deniedClientOutcome(*logged.Decision)
+	}
 	finished.CallID = logged.CallID
 	finished.Name = logged.Started.Name
 	return finished, true

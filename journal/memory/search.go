@@ -198,7 +198,8 @@ func (l *log) matches(f journal.Filter) bool {
 	at := l.records[0].At.Round(0)
 	text := strings.ToLower(f.Text)
 	for key, wanted := range f.Metadata {
-		if value, ok := started.Metadata[key]; !ok || value != wanted {
+		isThread := key == runindex.ThreadLabel && started.Thread != "" && started.Thread == wanted
+		if value, ok := started.Metadata[key]; !isThread && (!ok || value != wanted) {
 			return false
 		}
 	}

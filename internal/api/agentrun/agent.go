@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -27,12 +28,20 @@ type Agent struct {
 }
 
 // complete sets the request's Scope, Version, delegate and default time zone from the caller and the Spec. An adapter
-// therefore cannot start a Run as another user.
+// therefore cannot start a Run as another user. complete also marks where the user's own text starts, and reserves the
+// functions that a delegate offers for delegates.
 func (a Agent) complete(request *admission.Request) {
 	request.Scope = a.Caller.Scope
 	request.Version = a.Version
 	request.TimeZone = cmp.Or(request.TimeZone, a.TimeZone)
 	request.Delegate = admission.DelegateOf(a.Caller)
+	request.TypedFrom = TypedFrom(request.Input, a.ContextEnd)
+	if a.Caller.Via != nil {
+		request.ClientTools = slices.Clone(request.ClientTools)
+		for i, tool := range request.ClientTools {
+			request.ClientTools[i].DelegateOnly = tool.Claimable
+		}
+	}
 }
 
 // Start queues a Run in the caller's Scope, and returns its ID.

@@ -81,7 +81,7 @@ func (s Service) ReturnResult(ctx context.Context, id string, owner messages.Sco
 
 // checkClaim validates a claim, checks that the caller may make it, and returns it in the form that the store takes.
 // Only the Run's own user, or a delegate that acts for them, may claim a call. No role overrides that, because a client
-// tool runs with its user's data.
+// tool runs with its user's data. If a delegate has offered the tool, the store also rejects the user's own token.
 func (s Service) checkClaim(ctx context.Context, id string, owner messages.Scope, claim Claim) (runstore.Claimant, error) {
 	var err error
 	switch {
@@ -94,5 +94,5 @@ func (s Service) checkClaim(ctx context.Context, id string, owner messages.Scope
 	default:
 		err = s.CheckAuthor(ctx, id)
 	}
-	return runstore.Claimant{CallID: claim.CallID, ID: claim.Claimant, By: s.Caller.Name()}, err
+	return runstore.Claimant{CallID: claim.CallID, ID: claim.Claimant, By: s.Caller.Name(), Checks: s.recorder(owner).Checks}, err
 }

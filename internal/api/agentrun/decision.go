@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -114,19 +113,21 @@ func (s Service) Decide(ctx context.Context, id string, owner messages.Scope, de
 			return err
 		}
 	}
-	return s.Engine.recorder(s.Caller.Name()).Record(ctx, id, decisions...)
+	return s.recorder(owner).Record(ctx, id, decisions...)
 }
 
-// AnswerBefore records answers for a waiting Run and cancels that Run, in one append. It is for a request that has both
-// those answers and a new message: the message supersedes the Run, but the model should still see the answers. The
-// caller sends the message afterwards. If the message fails admission's precheck, AnswerBefore returns that error and
-// records nothing. It does not check access, so the caller must know that the Run belongs to the user.
-func (a Agent) AnswerBefore(ctx context.Context, message admission.Request, id string, decisions []Decision) error {
-	a.complete(&message)
-	message.Follows = ""
-	if _, err := a.Engine.Precheck(ctx, message); err != nil {
-		return err
-	}
+// recorder returns the [Recorder] for the caller's decisions on a Run whose Scope is owner.
+func (s Service) recorder(owner messages.Scope) Recorder {
+	r := s.Engine.recorder(s.Caller.Name())
+	r.Checks.NotDelegate = s.Caller.Via == nil || s.Caller.Scope != owner
+	return r
+}
+
+// AnswerAndCancel records answers for a waiting Run and cancels that Run, in one append. It is for a request that has
+// both those answers and a new message: the message supersedes the Run, but the model should still see the answers. It
+// does not check access, so the caller must know that the Run belongs to the user, and that no answer is for a claimable
+// call.
+func (a Agent) AnswerAndCancel(ctx context.Context, id string, decisions []Decision) error {
 	answers := make([]approval.Decision, len(decisions))
 	for i, d := range decisions {
 		answers[i] = d.by(a.Caller.Name())

@@ -23,8 +23,8 @@ type Recorder struct {
 	Scheduler *scheduler.Scheduler
 	// By is the name of the user that is recorded as having made each decision.
 	By string
-	// Edits checks the arguments that an approver has edited.
-	Edits runstore.EditChecks
+	// Checks is applied to each decision, for example to the arguments that an approver has edited.
+	Checks runstore.DecisionChecks
 	// Resumes means that the program will call psych.Runtime.Resume right after each decision. The scheduler then keeps
 	// the Run's streamed text for that call's callbacks, and briefly delays notifying other processes that they may
 	// claim the Run.
@@ -44,7 +44,7 @@ func (e *Engine) recorder(by string) Recorder {
 		Store:     e.Store,
 		Scheduler: e.Scheduler,
 		By:        by,
-		Edits:     runstore.EditChecks{Gate: e.Gate, Policy: e.Policy},
+		Checks:    runstore.DecisionChecks{Gate: e.Gate, Policy: e.Policy},
 	}
 }
 
@@ -91,7 +91,7 @@ func (r Recorder) record(ctx context.Context, store journal.Store, id string, d 
 	default:
 		return Invalid("the action %q cannot be recorded", d.Action)
 	}
-	return runstore.Decide(ctx, store, id, d.by(r.By), r.Edits)
+	return runstore.Decide(ctx, store, id, d.by(r.By), r.Checks)
 }
 
 // Cancel records the cancellation of a Run, and notifies the process that executes it. It fails with

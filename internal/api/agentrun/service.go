@@ -11,6 +11,7 @@ package agentrun
 import (
 	"context"
 	"iter"
+	"strings"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -32,6 +33,21 @@ type Service struct {
 	Origin string
 	// TimeZone is the request's [TimeZoneHeader]. It applies to a message that does not specify a zone itself.
 	TimeZone string
+	// ContextEnd is the request's [ContextEndHeader].
+	ContextEnd string
+}
+
+// ContextEndHeader names the text, such as "</context>", that ends the passages which a client puts before a message.
+const ContextEndHeader = "Psych-Context-End"
+
+// TypedFrom returns the offset in a message at which the user's own text starts. That is after the last occurrence of
+// contextEnd and the white space that follows it. It is 0 if contextEnd is empty or does not occur.
+func TypedFrom(text, contextEnd string) int {
+	at := strings.LastIndex(text, contextEnd)
+	if at < 0 || contextEnd == "" {
+		return 0
+	}
+	return len(text) - len(strings.TrimLeft(text[at+len(contextEnd):], " \r\n"))
 }
 
 // TimeZoneHeader names the caller's IANA zone, such as "Europe/Berlin", in protocols that have no field for it.

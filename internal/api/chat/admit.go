@@ -58,19 +58,41 @@ func (a *alignment) send(ctx context.Context) (string, error) {
 	if a.latest == nil || (message.Branch && message.Follows == "") {
 		message.Imported, message.UnimportedFiles = a.history()
 	}
-	busy := a.latest != nil && !a.latest.Status.Ended()
-	if busy {
-		if err := a.recordEarlier(ctx, message); err != nil {
-			return "", err
-		}
-	} else {
+	if a.latest == nil || a.latest.Status.Ended() {
 		message.Newest = a.latest
-	}
-	if busy && message.Branch && a.anchor == nil { // the interrupt does not reach a Run on another branch
-		message.CancelReplaced = func(ctx context.Context) error { return a.Cancel(ctx, a.latest.RunID) }
+	} else if err := a.supersede(ctx, &message); err != nil {
+		return "", err
 	}
 	delivery, err := a.Send(ctx, message)
 	return delivery.RunID, err
+}
+
+// supersede prepares a message that arrives while the thread's latest Run is unfinished. Whatever the message does to
+// that Run is left to [admission.Request.Supersede], so that a message which is rejected changes nothing.
+func (a *alignment) supersede(ctx context.Context, message *conversation.Message) error {
+	answered, answers, err := a.earlierAnswers(ctx)
+	if err != nil {
+		return err
+	}
+	replaces := message.Branch && a.anchor == nil // an interrupt does not reach a Run on another branch
+	if len(answers) == 0 && !replaces {
+		return nil
+	}
+	if len(answers) > 0 {
+		message.Mode = conversation.Interrupt // the Run that gets the answers is cancelled, so it cannot be steered
+	}
+	message.Supersede = func(ctx context.Context) error {
+		if len(answers) > 0 {
+			if err := a.AnswerAndCancel(ctx, answered, answers); err != nil {
+				return err
+			}
+		}
+		if replaces {
+			return a.Cancel(ctx, a.latest.RunID)
+		}
+		return nil
+	}
+	return nil
 }
 
 func (a *alignment) newMessage() (conversation.Message, error) {
@@ -84,7 +106,6 @@ func (a *alignment) newMessage() (conversation.Message, error) {
 	}
 	message := conversation.Message{Thread: a.Thread, Request: admission.Request{
 		Input:        last.Text,
-		TypedFrom:    last.context,
 		Attachments:  attachments,
 		Metadata:     a.Metadata,
 		Key:          a.Key,
@@ -102,6 +123,10 @@ func (a *alignment) newMessage() (conversation.Message, error) {
 	maps.Copy(message.Metadata, a.Metadata)
 	if a.request != "" {
 		message.Metadata[labelRequest] = a.request
+	}
+	message.ThreadName = a.name
+	if runstore.CheckMetadata(map[string]string{runindex.ThreadLabel: a.name}) != nil { // a store could not search for it
+		message.ThreadName = digest(a.name)
 	}
 	message.Metadata[runindex.ThreadLabel] = a.name
 	if a.name == "" || runstore.CheckMetadata(message.Metadata) != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Follow passes a Run's events to an encoder until the Run finishes or is suspended, or until ctx is done. It calls
+// Follow passes a Run's events to an encoder until the Run finishes or needs the client, or until ctx is done. It calls
 // flush whenever the encoder may have output to send, and specifies whether that output comes from a delta. It returns
 // the value that it passed to [Encoder.End]. If the store fails, the client is only told to reconnect, and the error is
 // returned for the caller to log.
@@ -48,21 +48,40 @@ func (e End) size() int64 {
 	return int64(size)
 }
 
+// watch passes the Run's events to t. If the Run is suspended only for a backend's functions, the client has nothing to
+// do, so watch waits for the Run to continue.
 func (s Service) watch(ctx context.Context, t *translator, flush func(delta bool)) error {
-	for step, err := range s.Watch(ctx, t.run, 0, t.encoder.Detail()) {
-		if err != nil {
+	var after int64
+	for {
+		suspendedAt, err := s.watchUntilSuspended(ctx, t, after, flush)
+		if suspendedAt == 0 || t.ended {
 			return err
+		}
+		after = suspendedAt
+	}
+}
+
+// watchUntilSuspended passes the events that follow the record after to t. If it stops because the Run is suspended, it
+// returns the sequence number of the Run's last record, and otherwise 0.
+func (s Service) watchUntilSuspended(ctx context.Context, t *translator, after int64, flush func(delta bool)) (int64, error) {
+	for step, err := range s.Watch(ctx, t.run, after, t.encoder.Detail()) {
+		if err != nil {
+			return 0, err
 		}
 		t.apply(step.Event)
 		if t.ended {
-			return nil
+			return 0, nil
 		}
 		flush(live.IsDelta(step.Type))
-		if step.Suspended != nil {
-			t.suspend(waitsOf(step.Suspended))
+		if step.Suspended == nil {
+			continue
 		}
+		if waits := waitsOf(step.Suspended); len(waits) > 0 {
+			t.suspend(waits)
+		}
+		return step.Suspended.Seq, nil
 	}
-	return nil
+	return 0, nil
 }
 
 // addFiles sets t.end.Files to the files that the Run has produced, if the Run has finished.

@@ -236,11 +236,10 @@ func (m Message) label() string {
 // contentLabel returns the digest of the message's text and files that is stored in a Run's metadata, under the key
 // labelContent. For an unedited message from [Service.History], it is the original digest.
 func (m Message) contentLabel() string {
-	content := m.digest()
-	if parts := m.restoredID(); parts != nil && parts[2] == content {
+	if parts := m.restoredID(); parts != nil && parts[2] == m.wholeDigest() {
 		return parts[1]
 	}
-	return content
+	return m.digest()
 }
 
 func isDigest(text string) bool {

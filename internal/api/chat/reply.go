@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -64,25 +63,21 @@ func isResult(d agentrun.Decision) bool {
 	return d.Action == waitkind.Return || d.Action == waitkind.Fail
 }
 
-// recordEarlier records the tool results and answers that a request has for the previous Run, and cancels that Run. It
-// is called when the request also has a new user message, and does nothing unless that Run still waits for those
-// results. For example, CopilotKit sends the result of a tool with followUp: false only when the user writes again, and
-// the model should still see it. Approvals are not recorded, because the new message supersedes the calls that they
-// would start.
-func (a *alignment) recordEarlier(ctx context.Context, message conversation.Message) error {
+// earlierAnswers returns the tool results and answers that a request with a new user message has for the previous Run,
+// and that Run's ID. There are none unless that Run still waits for them. For example, CopilotKit sends the result of a
+// tool with followUp: false only when the user writes again, and the model should still see it. Approvals are omitted,
+// because the new message supersedes the calls that they would start.
+func (a *alignment) earlierAnswers(ctx context.Context) (id string, _ []agentrun.Decision, _ error) {
 	replies := slices.Concat(a.Earlier, a.Replies)
 	if len(replies) == 0 {
-		return nil
+		return "", nil, nil
 	}
 	run, err := a.find(ctx, replies[len(replies)-1].Wait.Run)
 	if run == nil || run.Status.Ended() {
-		return err
+		return "", nil, err
 	}
 	answers, err := a.pendingAnswers(ctx, run.RunID, replies)
-	if len(answers) == 0 {
-		return err
-	}
-	return a.AnswerBefore(ctx, message.Request, run.RunID, answers)
+	return run.RunID, answers, err
 }
 
 // pendingAnswers returns a decision for each reply that answers a pending question or client tool call of the Run. It

@@ -39,7 +39,7 @@ type Request struct {
 	// FullHistory is set if a client without message IDs resends its whole history with every request. The first user
 	// message then selects one of several conversations within the thread. That is needed because such clients also
 	// send side requests under the same thread ID, for example to generate a title, and those must not become part of
-	// the chat.
+	// the chat. The conversations still count as branches of each other for the calls that they have made.
 	FullHistory bool
 	// Key identifies the request, and is the same when the client retries it. It may be empty.
 	Key string
@@ -73,7 +73,7 @@ type Message struct {
 	// the message's ID. It may be empty.
 	Run string
 	// context is the number of bytes at the start of Text that are left out of the message's digest, because the client
-	// changes them between requests; see [Request.MarkContext].
+	// changes them between requests; see [Request.markContext].
 	context int
 }
 
@@ -143,17 +143,15 @@ func (r *Request) AddUserMessage(id, text string, files []File) {
 	r.Replies = nil
 }
 
-// MarkContext excludes the start of each message, up to and including the last occurrence of end, from the digest that
-// identifies the message, and from what trusted(x) takes for the user's own text. The model still reads the whole text.
+// markContext excludes the start of each message, up to and including the last occurrence of end, from the digest that
+// identifies the message; see [agentrun.TypedFrom]. The model still reads the whole text.
 //
 // Some clients put changing context in front of a user's message. For example, Open WebUI sends "<context>…</context>
 // Refund it." with different passages each time, and in later requests only "Refund it." With end set to "</context>",
 // these count as the same message.
-func (r *Request) MarkContext(end string) {
+func (r *Request) markContext(end string) {
 	for i, m := range r.Messages {
-		if at := strings.LastIndex(m.Text, end); at >= 0 && end != "" {
-			r.Messages[i].context = len(m.Text) - len(strings.TrimLeft(m.Text[at+len(end):], " \r\n"))
-		}
+		r.Messages[i].context = agentrun.TypedFrom(m.Text, end)
 	}
 }
 

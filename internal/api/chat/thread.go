@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/parallel"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -58,6 +59,7 @@ func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 	}
 	s.ignoreTools(r)
 	s.removeReasoning(r)
+	r.markContext(s.ContextEnd)
 	name := r.Thread
 	if r.FullHistory && r.Thread != "" {
 		first := slices.IndexFunc(r.Messages, func(m Message) bool { return m.Role == model.RoleUser })
@@ -137,6 +139,22 @@ func (s Service) Stop(ctx context.Context, run string) error {
 	return s.Cancel(ctx, run)
 }
 
+// Abandon is like [Service.Stop] for a client that has disconnected. It lets the Run continue if its current turn has an
+// unfinished call of a backend's function, because the backend is waiting for that Run too.
+func (s Service) Abandon(ctx context.Context, run string) error {
+	summary, err := s.Runs().Summarize(ctx, run)
+	if err != nil {
+		return err
+	}
+	awaitsBackend := slices.ContainsFunc(summary.Calls, func(call journal.Call) bool {
+		return call.Finished == nil && runlog.ClientTool(summary.ClientContext().Tools, call.Name).Claimable
+	})
+	if awaitsBackend {
+		return nil
+	}
+	return s.Stop(ctx, run)
+}
+
 // isQueued reports whether a Run waits for the earlier Runs of its conversation. It is false after an error.
 func (s Service) isQueued(ctx context.Context, run string) bool {
 	summary, _ := s.Runs().Summarize(ctx, run) // Cancel reports the store's error
@@ -207,6 +225,12 @@ func (m Message) digest() string {
 	return digest(values...)
 }
 
+// wholeDigest is like digest, but includes the context before the user's own text.
+func (m Message) wholeDigest() string {
+	m.context = 0
+	return m.digest()
+}
+
 func digest(values ...string) string {
 	hash := sha256.New()
 	for _, value := range values {
@@ -273,11 +297,19 @@ func (a *alignment) continued(ctx context.Context) (string, error) {
 		return "", err
 	case found == nil:
 		return "", &UnknownRun{run}
-	case a.last >= 0 && found.Metadata[labelMessage] == a.message && found.Metadata[labelContent] != a.content:
+	case a.last >= 0 && found.Metadata[labelMessage] == a.message && !a.hasContent(*found):
 		return "", nil // the message was edited in place
 	default:
 		return run, nil
 	}
+}
+
+// hasContent reports whether a Run was started for the text and files of the last user message. Older releases ignored
+// the end of a message's context in some protocols, so the digest of the whole text matches too.
+func (a *alignment) hasContent(run journal.RunInfo) bool {
+	stored := run.Metadata[labelContent]
+	last := a.Messages[a.last]
+	return stored == a.content || (last.context > 0 && stored == last.wholeDigest())
 }
 
 // answers reports whether run belongs to this Spec and was started for the user message whose labelMessage digest is
@@ -336,7 +368,7 @@ func (a *alignment) repeated(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, attempt := range a.attempts {
-		if a.request != "" && attempt.Metadata[labelRequest] == a.request && attempt.Metadata[labelContent] == a.content {
+		if a.request != "" && attempt.Metadata[labelRequest] == a.request && a.hasContent(attempt) {
 			return attempt.RunID, nil
 		}
 	}
@@ -350,7 +382,7 @@ func (a *alignment) repeated(ctx context.Context) (string, error) {
 	}
 	current := a.attempts[0]
 	switch {
-	case a.Regenerate, current.Metadata[labelContent] != a.content:
+	case a.Regenerate, !a.hasContent(current):
 		return "", nil
 	case !current.Status.Ended() && current.Status != journal.StatusCancelling, len(a.Replies) > 0:
 		return current.RunID, nil

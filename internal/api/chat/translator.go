@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
@@ -247,6 +248,7 @@ func (t *translator) addWait(wait Wait) {
 	}
 	known := t.known.Announced[wait.ID]
 	switch _, noted := t.clientCalls[wait.CallID]; {
+	case wait.ForClient() && runlog.ClientTool(t.clientTools, wait.Name).Claimable: // the call has been announced
 	case wait.ForClient() && (known || !noted):
 		t.clientCalls[wait.CallID] = wait.ClientCall()
 	case known:

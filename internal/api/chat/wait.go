@@ -51,9 +51,13 @@ type Approval struct {
 	Arguments json.RawMessage
 }
 
-// waitsOf returns the pending waits of a Run.
+// waitsOf returns the pending waits of a Run that concern a chat client. It omits the calls of a backend's functions, so
+// a client is never handed one, and has nothing to which it could attach a result.
 func waitsOf(run *runlog.Summary) (waits []Wait) {
 	for _, pending := range agentrun.Waits(run) {
+		if runlog.IsClaimable(&run.State, pending.Suspended) {
+			continue
+		}
 		wait := Wait{Wait: pending, ID: ID{Run: run.RunID, Turn: run.Turn, Wait: pending.Seq}}
 		position := slices.IndexFunc(run.Calls, func(call journal.Call) bool { return call.CallID == wait.CallID })
 		ofOwnModel := position >= 0 && run.Calls[position].ParentCallID == "" && wait.Origin == journal.Origin{}
@@ -74,10 +78,11 @@ func Details(waits []Wait) []agentrun.Wait {
 	return details
 }
 
-// isClientTool reports whether name, from a model's call, is that of a client tool. Those have the prefix "client__".
-// If the client has offered no tools, such a name may instead belong to an MCP server with the alias "client".
+// isClientTool reports whether name, from a model's call, is that of a tool that the chat client executes. Those have
+// the prefix "client__". If the client has offered no tools, such a name may instead belong to an MCP server with the
+// alias "client". A backend's function has the prefix too, but a chat client sees it like a tool of a server.
 func isClientTool(offered []journal.ClientTool, name string) bool {
-	return len(offered) > 0 && toolkind.OfInput("", name) == toolkind.Client
+	return len(offered) > 0 && toolkind.OfInput("", name) == toolkind.Client && !runlog.ClientTool(offered, name).Claimable
 }
 
 // ClientCall returns the call that the client must execute for this wait. Call it only if w.ForClient() is true.

@@ -122,7 +122,7 @@ func (p *program) approveEdited(ctx context.Context, d decision, arguments strin
 		if err != nil {
 			return err
 		}
-		return agentrun.Recorder{Store: runs.Store(), By: d.by, Edits: runstore.EditChecks{Gate: rules, Policy: p.host.Policy}}.Record(ctx, id, made)
+		return agentrun.Recorder{Store: runs.Store(), By: d.by, Checks: runstore.DecisionChecks{Gate: rules, Policy: p.host.Policy}}.Record(ctx, id, made)
 	}, nil
 }
 

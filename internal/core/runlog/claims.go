@@ -10,9 +10,23 @@ import (
 
 // IsClaimable reports whether a wait of a Run is for the result of a tool whose calls can be claimed.
 func IsClaimable(state *journal.State, wait journal.Suspended) bool {
-	return wait.ForClient() && slices.ContainsFunc(state.ClientContext().Tools, func(tool journal.ClientTool) bool {
-		return tool.Claimable && journal.ClientToolPrefix+tool.Name == wait.Name
-	})
+	return wait.ForClient() && ClientTool(state.ClientContext().Tools, wait.Name).Claimable
+}
+
+// IsDelegateOnly reports whether a wait of a Run is for a result that only a delegate may supply; see
+// [journal.ClientTool.DelegateOnly].
+func IsDelegateOnly(state *journal.State, wait journal.Suspended) bool {
+	return wait.ForClient() && ClientTool(state.ClientContext().Tools, wait.Name).DelegateOnly
+}
+
+// ClientTool returns the offered tool that the model calls by name, or the zero value if there is none.
+func ClientTool(offered []journal.ClientTool, name string) journal.ClientTool {
+	for _, tool := range offered {
+		if journal.ClientToolPrefix+tool.Name == name {
+			return tool
+		}
+	}
+	return journal.ClientTool{}
 }
 
 // IsWrite reports whether the call of a wait may have an effect, so that it must not be executed twice.

@@ -4,17 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 // An edit or a regenerated response starts a new branch of a conversation, but it does not undo the calls of the old one.
 // If one of those stored a planted address, a trusted tool returns it on the new branch too. So the arguments of every
-// branch count against a value.
+// branch count against a value. So do those of the other conversations of the same [runlog.Thread].
 
 // rosterPage is the number of Runs that one query lists.
 const rosterPage = 50
@@ -23,6 +26,10 @@ const rosterPage = 50
 type branches struct {
 	// roster holds the IDs of all the conversation's root Runs, and whether each had finished when it was last listed.
 	roster map[string]bool
+	// thread is like roster for the Runs of the thread's other conversations. threadListed is the start time of the
+	// thread's newest Run that has been listed.
+	thread       map[string]bool
+	threadListed time.Time
 	// finished holds the Runs that have been read to their end.
 	finished map[string]branchRun
 }
@@ -44,7 +51,7 @@ type forkedArguments struct {
 }
 
 func (b *branches) size() int {
-	bytes := entryBytes * len(b.roster)
+	bytes := entryBytes * (len(b.roster) + len(b.thread))
 	for _, run := range b.finished {
 		bytes += entryBytes + len(run.key)
 	}
@@ -58,13 +65,16 @@ func (r Reader) branchArguments(ctx context.Context, s *slot, at Position) (foun
 		return nil, nil
 	}
 	if s.branches.roster == nil || !at.Until.IsZero() { // the cache describes the present
-		s.branches = branches{roster: map[string]bool{}, finished: map[string]branchRun{}}
+		s.branches = branches{roster: map[string]bool{}, thread: map[string]bool{}, finished: map[string]branchRun{}}
 	}
 	if err := r.updateRoster(ctx, s.branches.roster, at); err != nil {
 		s.branches = branches{} // the next update would take the pages that were read for the whole list
 		return nil, err
 	}
-	var ids []string
+	if err := r.updateThread(ctx, &s.branches, at); err != nil {
+		return nil, err
+	}
+	ids := slices.Collect(maps.Keys(s.branches.thread))
 	for id := range s.branches.roster {
 		if _, onLine := s.line.ends[id]; !onLine && id != at.RunID {
 			ids = append(ids, id)
@@ -121,6 +131,29 @@ func (r Reader) updateRoster(ctx context.Context, roster map[string]bool, at Pos
 	}
 }
 
+// updateThread adds the new Runs of the other conversations in at's thread to cached.
+func (r Reader) updateThread(ctx context.Context, cached *branches, at Position) error {
+	searcher := storeext.Find[journal.Searcher](r.Store)
+	thread := runlog.ThreadOf(at.Run)
+	if searcher == nil || thread.Name == "" {
+		return nil
+	}
+	runs, err := thread.Runs(ctx, searcher, cached.threadListed, math.MaxInt)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return nil
+	}
+	if len(runs) == 0 {
+		return err
+	}
+	cached.threadListed = runs[0].StartedAt
+	for _, run := range runs {
+		if run.Conversation != cmp.Or(at.Run.Conversation, at.RunID) {
+			cached.thread[run.RunID] = run.Status.Ended()
+		}
+	}
+	return nil
+}
+
 // readBranch describes a Run of another branch. A Run that has been deleted since it was listed has no arguments.
 func (r Reader) readBranch(ctx context.Context, cached *branches, id string, until time.Time) (branchRun, error) {
 	if run, found := cached.finished[id]; found {
@@ -147,7 +180,7 @@ func (r Reader) readBranch(ctx context.Context, cached *branches, id string, unt
 		keys = append(keys, key)
 	}
 	run.key = strings.Join(keys, " ")
-	if cached.roster[id] && until.IsZero() {
+	if (cached.roster[id] || cached.thread[id]) && until.IsZero() {
 		cached.finished[id] = run
 	}
 	return run, nil

@@ -116,9 +116,14 @@ func (a *Admitter) Queue(ctx context.Context, r Request) (Result, error) {
 		return a.confirmRepeat(ctx, r)
 	}
 
+	refund := memory.Mark(ctx)
 	c, err := a.Precheck(ctx, r)
 	if err == nil {
 		err = a.prepare(ctx, &c)
+	}
+	if err == nil && c.Supersede != nil {
+		refund() // the history is read again
+		err = a.supersede(ctx, &c)
 	}
 	if err != nil {
 		return Result{ID: c.ID}, err

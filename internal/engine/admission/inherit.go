@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -19,6 +20,8 @@ type inheritance struct {
 	// history is the conversation so far, with its labels and files. conversation is that conversation's ID.
 	history      journal.HistoryJoined
 	conversation string
+	// thread is the name of the conversation's thread, or "".
+	thread string
 	// timeZone is the zone that the conversation used last, or "".
 	timeZone string
 	// agentClient is the gateway client that shares labels with the Run, if any.
@@ -28,23 +31,43 @@ type inheritance struct {
 }
 
 // inherit sets c.inherited to the history, labels and time zone that the new Run starts with. They come from the Run
-// that it follows or retries. A queued Run gets only the time zone, because it receives its history when it leaves the
-// queue. A Run that replaces a conversation's first message gets no messages, only a list of the earlier tool calls
-// that may have changed something. If a gateway client sent the message, that client's labels are added.
+// that it follows or retries. A queued Run gets only the time zone and the thread, because it receives its history when
+// it leaves the queue. A Run that starts a thread's conversation, or replaces a first message, gets no messages, only a
+// list of the earlier tool calls that may have changed something. If a gateway client sent the message, that client's
+// labels are added.
 func (a *Admitter) inherit(ctx context.Context, c *Checked) error {
 	c.inherited = c.retry.inherited
 	var err error
 	if c.Position.Queued {
-		err = a.inheritQueuedZone(ctx, c)
+		err = a.inheritQueued(ctx, c)
 	} else if c.Follows != "" {
 		err = a.inheritConversation(ctx, c)
-	} else if c.Position.Conversation != "" { // the Run replaces the conversation's first message
-		c.inherited.history, err = runstore.BranchFromStart(ctx, a.Store, c.Scope, c.Position.Conversation)
+	} else if c.Position.Conversation != "" || c.ClientThread != "" {
+		c.inherited.history, err = runstore.BranchFromStart(ctx, a.Store, c.thread(), c.Position.Conversation)
 	}
 	if err != nil || c.AgentSession == "" {
 		return err
 	}
 	return a.inheritClientLabels(ctx, c)
+}
+
+// supersede calls [Request.Supersede], unless the new Run already exists, and then reads what that Run inherits again.
+//
+// The new Run learns which tool calls the replaced Run has made so far. If the replaced Run sent a refund afterwards, the
+// new Run's model would not know, and would refund again. A Run starts no call once its cancellation is recorded, so
+// only a list that is read after the cancellation is complete.
+func (a *Admitter) supersede(ctx context.Context, c *Checked) error {
+	existing, err := runstore.Start(ctx, a.Store, c.ID)
+	if existing != nil || err != nil {
+		return err
+	}
+	// Once the replaced Run is cancelled, its replacement must be stored even if the client disconnects.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
+	defer cancel()
+	if err := c.Supersede(ctx); err != nil {
+		return err
+	}
+	return a.inherit(ctx, c)
 }
 
 // Load reads the state of a Run that a new one will follow, including its history. The caller can put the result in
@@ -95,13 +118,25 @@ func (a *Admitter) inheritConversation(ctx context.Context, c *Checked) (err err
 	}
 	c.inherited.history = runstore.History(state.State)
 	c.inherited.timeZone = messagecontext.LatestZone(state.State)
-	return state.UpdateWrites(ctx, a.Store, &c.inherited.history, "")
+	c.inherited.thread = runlog.ThreadOf(state.Started).Name
+	return state.UpdateWrites(ctx, a.Store, &c.inherited.history, c.thread(), "")
 }
 
-// inheritQueuedZone copies the time zone of the unfinished Run that a queued message follows, if the Spec uses the time
-// and the message has no zone. The message receives the rest of that Run's state later, but needs the zone now, because
-// its first record states the local time.
-func (a *Admitter) inheritQueuedZone(ctx context.Context, c *Checked) error {
+// thread returns the new Run's thread, whose Name is "" if it has none.
+func (c *Checked) thread() runlog.Thread {
+	return runlog.Thread{Scope: c.Scope, Spec: c.Version.Name(), Name: cmp.Or(c.ClientThread, c.inherited.thread)}
+}
+
+// inheritQueued copies the time zone and the thread of the unfinished Run that a queued message follows. The message
+// receives the rest of that Run's state later, but its first record states the local time and the thread.
+func (a *Admitter) inheritQueued(ctx context.Context, c *Checked) error {
+	if c.ClientThread == "" {
+		started, err := runstore.Start(ctx, a.Store, c.Follows)
+		if started == nil {
+			return err
+		}
+		c.inherited.thread = runlog.ThreadOf(started).Name
+	}
 	if c.TimeZone != "" || !c.Version.UsesTime() {
 		return nil
 	}

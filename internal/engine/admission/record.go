@@ -48,6 +48,7 @@ func (a *Admitter) newFirstRecord(ctx context.Context, c *Checked) *firstRecord 
 		Follows:         c.Follows,
 		Retries:         c.retry.runID,
 		Conversation:    cmp.Or(c.Position.Conversation, c.inherited.conversation),
+		Thread:          c.thread().Name,
 		History:         history.History,
 		Compaction:      history.Compaction,
 		Branches:        history.Branches,

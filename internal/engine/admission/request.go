@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -60,6 +61,12 @@ type Request struct {
 	// Followed is the state of the Run that Follows names, if the caller has already read it with [Admitter.Load]. If
 	// it is nil, admission reads that Run itself.
 	Followed *runstore.Followed
+
+	// ClientThread is [journal.RunStarted.Thread]. If it is "", the Run has the thread of the Run that it follows.
+	ClientThread string
+	// Supersede, if not nil, cancels the unfinished Run that the new one replaces. [Admitter.Queue] calls it once the
+	// request has passed every check, and not for a repeated request.
+	Supersede func(context.Context) error
 
 	// EndsWithContext makes admission fail if the context is done before the write starts. By default the write ignores
 	// the context. A schedule sets it, because its context ends when this process's claim on the schedule expires, and

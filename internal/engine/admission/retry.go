@@ -119,6 +119,8 @@ func (a *Admitter) inheritanceOfRetry(ctx context.Context, retried *runstore.Fol
 		agentClient:  state.Started.AgentClient,
 		memoryOff:    state.Started.Memory == journal.MemoryOff,
 	}
-	err = retried.UpdateWrites(ctx, a.Store, &inherited.history, "")
+	thread := runlog.ThreadOf(state.Started)
+	inherited.thread = thread.Name
+	err = retried.UpdateWrites(ctx, a.Store, &inherited.history, thread, "")
 	return inherited, err
 }

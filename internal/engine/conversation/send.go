@@ -221,9 +221,6 @@ func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error)
 		}
 		at.ID = idOf(key)
 	}
-	if err := d.cancelReplaced(ctx, at.ID); err != nil {
-		return Delivery{}, err
-	}
 	delivered, err := d.create(ctx, at, follows)
 	if !isConflict(err) {
 		return delivered, err
@@ -233,23 +230,6 @@ func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error)
 		return Delivery{}, err
 	}
 	return d.repeat(ctx, earlier)
-}
-
-// cancelReplaced calls [Message.CancelReplaced], unless the new branch's Run already exists. id is the ID of that new
-// Run.
-//
-// When the new Run is created, it learns which tool calls the replaced Run has made so far. If the replaced Run sent a
-// refund afterwards, the new Run's model would not know, and would refund again. A Run starts no call once its
-// cancellation is recorded, so the cancellation must come first.
-func (d *delivery) cancelReplaced(ctx context.Context, id string) error {
-	if d.CancelReplaced == nil {
-		return nil
-	}
-	existing, err := runstore.Find(ctx, d.Store, id)
-	if existing != nil || err != nil {
-		return err
-	}
-	return d.CancelReplaced(ctx)
 }
 
 // deliver walks forward from the Run with the given ID, and stores the message at the first position that accepts it:
@@ -398,6 +378,7 @@ func (d *delivery) create(ctx context.Context, at admission.Position, follows st
 	request := d.Request
 	request.Position = at
 	request.Follows = follows
+	request.ClientThread = cmp.Or(d.ThreadName, d.Thread)
 	if follows != "" {
 		request.Imported = nil // only a conversation's first Run imports messages; this one inherits them
 		request.UnimportedFiles = 0

@@ -3,7 +3,6 @@
 package conversation
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -42,12 +41,12 @@ type Message struct {
 	// a conversation, which the first message creates. With neither, the message starts a conversation.
 	Conversation, Thread string
 	Mode                 Mode
+	// ThreadName is the client's own name for the thread, if Thread is only derived from it. Several conversations may
+	// then share that name; see [journal.RunStarted.Thread].
+	ThreadName string
 	// Branch starts a Run directly after Request.Follows, or without history if that is empty, instead of at the
 	// end of the conversation.
 	Branch bool
-	// CancelReplaced, if not nil, cancels the unfinished Run that the branch replaces. It is called after the message has
-	// been validated, and not for a repeated message.
-	CancelReplaced func(context.Context) error
 	// Newest is the conversation's newest Run if the caller has already found it with [Service.Newest] during this
 	// request, which saves a search. It may be nil or out of date: if a Run has been added since, the message is still
 	// stored after that Run.

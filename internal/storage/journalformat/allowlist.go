@@ -82,6 +82,8 @@ func (a allowlist) format(value []byte) int {
 // tag from countsDifferently. "model", "request", a call's "warnings" and the fields that describe the gate's
 // decision are informational.
 // A process that ignores "poll_at" and "reported" only wakes a parent later, or repeats a webhook.
+// A process that ignores "thread" starts follow-ups without it. The next Run of a newer process then reads the thread's
+// other conversations again. One that ignores the "rule" of a decision still fails the call, as a declined one.
 // A process that ignores "consent" only requests a login again.
 // A process that ignores "agent_client" still applies the labels that the client had when the Run was admitted.
 // A process that ignores "replaced_settings" only diagnoses a rejected setting again, and one that ignores
@@ -96,7 +98,7 @@ func (a allowlist) format(value []byte) int {
 var (
 	records = map[journal.Type]field{
 		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard request client_session agent_client relayed").
-			since(1, "output_order tool_definitions options_digest warning_details").
+			since(1, "output_order tool_definitions options_digest thread warning_details").
 			since(2, "attachments retries conversation metadata traceparent tracestate compaction webhooks last_message").
 			since(3, "parent labels requires queued interrupts instructions imported client_tools delegate excerpts").
 			since(4, "skills file_list saves_files memory context time_zone draft").
@@ -118,7 +120,7 @@ var (
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
 			canonical_definition asked input expires_at rule input_schema poll_at reported consent warning_details unknown_calls`).since(2, "webhooks").
 			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
-		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed").since(3, "arguments").since(4, "context").
+		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed rule").since(3, "arguments").since(4, "context").
 			since(6, "claimant unknown").
 			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
 		journal.TypeCancelRequested: {1, since(1, "by")},

@@ -32,7 +32,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	for tag, entries := range map[string][]journal.Entry{
 		"": {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
-			journal.RunStarted{Input: `"parts"`},
+			journal.RunStarted{Input: `"parts"`}, journal.RunStarted{Thread: "t"}, journal.Resumed{Rule: "r"},
 			journal.ModelCallFinished{Replaced: journal.ReplacedSettings{NoReasoningEffort: true}, ShortenedLater: `{"1":0}`},
 			journal.RunStarted{WarningDetails: warnings}, journal.TurnStarted{WarningDetails: warnings},
 			journal.WithWarnings(journal.ToolCallFinished{}, warnings...), journal.Suspended{WarningDetails: warnings, UnknownCalls: unknown},
@@ -100,6 +100,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ToolCallFinished{Login: &journal.Login{Challenge: []string{"c"}, Status: 401, TokenVersion: 1}},
 		},
 		"@7": {
+			journal.RunStarted{ClientTools: []journal.ClientTool{{Claimable: true, DelegateOnly: true}}},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
 			withSpec(`{"peers":[{"invented":1}]}`), journal.RunStarted{Requires: "invented"}, journal.Suspended{Reason: "invented"},

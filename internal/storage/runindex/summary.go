@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -137,4 +138,4 @@ func LabelledRuns(conversations journal.Filter) journal.Filter {
 }
 
 // ThreadLabel is the metadata key under which the Run of a chat message has the name of its thread.
-const ThreadLabel = "psych.thread"
+const ThreadLabel = runlog.ThreadLabel

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -27,6 +28,8 @@ type Claimant struct {
 	// ID is a name that the claiming process has chosen for itself. By names the authenticated caller that sent the
 	// claim.
 	ID, By string
+	// Checks holds the gate, and states whether that caller is a delegate.
+	Checks DecisionChecks
 }
 
 // Claim gives a claimant the exclusive right to execute a client tool call of the Run id, for the duration lease, or
@@ -36,11 +39,14 @@ type Claimant struct {
 // A claimant may renew an expired claim, as long as no other process has claimed the call and it has no result. Another
 // process may take over an expired claim only if the tool is read-only. For any other tool, its attempt fails and
 // records the call's outcome as unknown.
+//
+// The rules may have changed while the call waited, so each new claimant takes the call through the gate again. If the
+// gate denies it, the attempt fails and the call is refused. A renewal is not checked, because the function is running.
 func Claim(ctx context.Context, store journal.Store, id string, claimant Claimant, lease time.Duration) (wait journal.Suspended, until time.Time, _ error) {
-	lost := false
+	var ended error // the reason why this attempt has ended the call instead of claiming it
 	err := write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
-		lost = false
-		call, err := findClaimable(state, claimant.CallID, now)
+		ended = nil
+		call, err := findClaimable(state, claimant, now)
 		if err != nil {
 			return nil, err
 		}
@@ -59,8 +65,19 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 		case now.Before(held.ExpiresAt):
 			return nil, notClaimant("another process has claimed call %s until %s", call.CallID, held.ExpiresAt.Format(time.RFC3339))
 		case runlog.IsWrite(wait):
-			lost = true
+			ended = fmt.Errorf("the claim on call %s has expired, so its outcome is unknown and it cannot be executed again", call.CallID)
 			return []journal.Entry{lostResult(*call)}, nil
+		}
+		if call.Claim == nil || call.Claim.Claimant != claimant.ID {
+			rules := claimant.Checks.rules(state.Started.Scope.Tenant).For(state.Started)
+			decision, err := claimant.Checks.decide(ctx, store, state, rules, call.CallID, wait.Arguments)
+			if err != nil {
+				return nil, err
+			}
+			if decision.Err != nil {
+				ended = fmt.Errorf("call %s is refused: %w", call.CallID, decision.Err)
+				return []journal.Entry{deniedResult(call.CallID, decision)}, nil
+			}
 		}
 		if call.Claims >= maxClaims {
 			return nil, failure.New(failure.KindInvalidArguments,
@@ -68,9 +85,8 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 		}
 		return []journal.Entry{journal.CallClaimed{CallID: call.CallID, Claimant: claimant.ID, By: claimant.By, ExpiresAt: until}}, nil
 	})
-	if err == nil && lost {
-		err = failure.New(failure.KindInvalidArguments,
-			fmt.Sprintf("the claim on call %s has expired, so its outcome is unknown and it cannot be executed again", claimant.CallID), errcode.NotWaiting)
+	if err == nil && ended != nil {
+		err = failure.New(failure.KindInvalidArguments, ended.Error(), errcode.NotWaiting)
 	}
 	return wait, until, err
 }
@@ -79,7 +95,7 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 // latest claim on the call. A cancelled Run accepts the result until it has finished.
 func ReturnResult(ctx context.Context, store journal.Store, id string, claimant Claimant, outcome journal.Outcome, text string) error {
 	return write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
-		call, err := findClaimable(state, claimant.CallID, now)
+		call, err := findClaimable(state, claimant, now)
 		if err != nil {
 			return nil, err
 		}
@@ -141,9 +157,20 @@ func lostResult(call journal.Call) journal.Resumed {
 	return ResultEntry(claimant, journal.OutcomeUnknown, "the process that executed the call stopped renewing its claim")
 }
 
-// findClaimable returns the call with the given ID, if it is waiting for the result of a client tool that processes may
+// deniedResult returns the entry that ends the wait of a call that the gate has denied. The Run records the call as
+// refused. An older release does not know the field Rule, and takes the entry for the error of the tool.
+func deniedResult(callID string, decision gate.Decision) journal.Resumed {
+	entry := ResultEntry(Claimant{CallID: callID, By: "runtime"}, journal.OutcomeError, decision.Err.Error())
+	entry.Approved = false
+	entry.Why = decision.Err.Error()
+	entry.Rule = decision.Rule
+	return entry
+}
+
+// findClaimable returns the claimant's call, if it is waiting for the result of a client tool that this claimant may
 // claim. Otherwise it returns an error that states why the call cannot be claimed.
-func findClaimable(state *journal.State, callID string, now time.Time) (*journal.Call, error) {
+func findClaimable(state *journal.State, claimant Claimant, now time.Time) (*journal.Call, error) {
+	callID := claimant.CallID
 	if _, err := approval.Decide(state, approval.Decision{Reason: journal.ReasonInput, CallID: callID}, now); err != nil {
 		return nil, err
 	}
@@ -151,7 +178,7 @@ func findClaimable(state *journal.State, callID string, now time.Time) (*journal
 	if call == nil || !runlog.IsClaimable(state, *call.Wait) {
 		return nil, invalid("call %s cannot be claimed, because its tool is not among the tools of a start or a message", callID)
 	}
-	return call, nil
+	return call, claimant.Checks.checkCaller(state, *call.Wait)
 }
 
 // checkUnclaimed returns an error if a call cannot be answered through [Decide] because a process has claimed it. That

@@ -52,7 +52,7 @@ func TestClaim_ExcludesOtherCallersAnswers(t *testing.T) {
 				By:       "bob",
 				Approved: true,
 				Answer:   []byte(`{"result":{"action":"accept","content":{"text":"paid"}}}`),
-			}, runstore.EditChecks{})
+			}, runstore.DecisionChecks{})
 		},
 		"ReturnUnknown": func(t *testing.T, store journal.Store) error {
 			return runstore.ReturnUnknown(t.Context(), store, "run_1", "c", "bob", "timed out")

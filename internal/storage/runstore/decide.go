@@ -17,7 +17,7 @@ import (
 
 // Decide records a user's decision for a suspended Run: an approval, a denial, or an answer to an input
 // request.
-func Decide(ctx context.Context, store journal.Store, id string, decision approval.Decision, checks EditChecks) error {
+func Decide(ctx context.Context, store journal.Store, id string, decision approval.Decision, checks DecisionChecks) error {
 	if decision.By == "" {
 		return failure.New(failure.KindInvalidArguments, "a decision needs the name of the user who makes it", nil)
 	}
@@ -39,7 +39,8 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 			return approval.Abandon(state, expired.Wait), err
 		}
 		if err == nil {
-			err = checkUnclaimed(state.Call(resumed.CallID), now)
+			call := state.Call(resumed.CallID)
+			err = cmp.Or(checks.checkCaller(state, *call.Wait), checkUnclaimed(call, now))
 		}
 		if err == nil && len(resumed.Arguments) > 0 {
 			err = checks.check(ctx, store, state, &resumed)
@@ -58,7 +59,7 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 // decideOnRoot takes a decision that was addressed to a sub-agent's Run, and records it on the same wait of the root
 // Run. From there it is passed down to the child. If both Runs accepted decisions, one user could approve a call on the
 // root while another denied it on the child.
-func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State, decision approval.Decision, checks EditChecks) error {
+func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State, decision approval.Decision, checks DecisionChecks) error {
 	resumed, err := approval.Decide(child, decision, time.Now())
 	if err != nil {
 		return err

@@ -14,27 +14,48 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// policyTimeout is how long an [approval.Policy] may take to decide on a call with edited arguments.
+// policyTimeout is how long an [approval.Policy] may take to decide on a waiting call.
 const policyTimeout = 30 * time.Second
 
-// EditChecks holds what the gate needs to check the arguments that an approver has edited.
-type EditChecks struct {
+// DecisionChecks holds what is needed to check a decision or a claim against the current state of its Run. The gate
+// checks the arguments that an approver has edited, and a call that a process wants to claim.
+type DecisionChecks struct {
 	// Gate returns a tenant's rules, and Policy is the application's approval policy. Either may be nil if the process
 	// that records the decision does not have it. The process that later executes the call checks it again, against the
 	// rules and policy that it has.
 	Gate   func(tenant string) gate.Rules
 	Policy approval.Policy
+	// NotDelegate is set for an API caller who is not a delegate that acts for the Run's user. Such a caller may not claim
+	// or answer a call of a tool that is [journal.ClientTool.DelegateOnly].
+	NotDelegate bool
+}
+
+// checkCaller returns an error if the caller may not supply the result that a wait is for.
+func (e DecisionChecks) checkCaller(state *journal.State, wait journal.Suspended) error {
+	if e.NotDelegate && runlog.IsDelegateOnly(state, wait) {
+		return failure.New(failure.KindAccessDenied,
+			"a delegate has offered the tool "+wait.Name+", so only a delegate that acts for the run's user may claim or answer its calls", nil)
+	}
+	return nil
+}
+
+func (e DecisionChecks) rules(tenant string) gate.Rules {
+	if e.Gate == nil {
+		return gate.Rules{Process: &gate.Settings{}}
+	}
+	return e.Gate(tenant)
 }
 
 // check validates the arguments that an approver has supplied in place of the model's. It returns an error if they are
 // malformed, or if the gate would deny a call with them. If they equal the original arguments, it removes them from
 // resumed, which makes the decision a plain approval.
-func (e EditChecks) check(ctx context.Context, store journal.Store, state *journal.State, resumed *journal.Resumed) error {
+func (e DecisionChecks) check(ctx context.Context, store journal.Store, state *journal.State, resumed *journal.Resumed) error {
 	wait := state.Call(resumed.CallID).Wait
 	started := state.Started
 	var compact bytes.Buffer
@@ -52,17 +73,30 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		return invalidEdit("a client made this call, and would not learn of an edit; deny it instead")
 	}
 	resumed.Arguments = compact.Bytes()
+	decision, err := e.decide(ctx, store, state, e.rules(started.Scope.Tenant), resumed.CallID, resumed.Arguments)
+	if err == nil && decision.Err != nil {
+		return invalidEdit(decision.Err.Error())
+	}
+	return err
+}
+
+// decide returns the gate's decision on making the waiting call with the ID waiting, with the given arguments.
+func (e DecisionChecks) decide(
+	ctx context.Context, store journal.Store, state *journal.State, rules gate.Rules, waiting string, arguments []byte,
+) (gate.Decision, error) {
+	wait := state.Call(waiting).Wait
+	started := state.Started
 	call := gate.Call{
 		Scope:     started.Scope,
 		Metadata:  started.Metadata,
-		Arguments: resumed.Arguments,
+		Arguments: arguments,
 		Labels:    state.LabelsFor(wait.ParentCallID),
 		Tool:      gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class)).In(gate.KindsOf(started, wait.Origin.Agent)),
 		Skills:    state.Skills,
 	}
 	unknown := state.UnknownWrites()
 	call.Unknown = func() []gate.Unknown { return gate.OpenUnknown(unknown) }
-	call.Indirect = state.Call(resumed.CallID).Name == narrow.CallTool
+	call.Indirect = state.Call(waiting).Name == narrow.CallTool
 	runID := state.RunID
 	callID := wait.CallID
 	position := trust.PositionOf(state, wait.ParentCallID)
@@ -72,7 +106,7 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		callID = wait.Origin.CallID
 		child, err := Summarize(ctx, store, runID)
 		if err != nil {
-			return err
+			return gate.Decision{}, err
 		}
 		requested := child.Call(callID)
 		call.Indirect = requested != nil && requested.Name == narrow.CallTool
@@ -89,15 +123,8 @@ func (e EditChecks) check(ctx context.Context, store journal.Store, state *journ
 		defer cancel()
 		return call.Judge(ctx, e.Policy, runID, callID)
 	}
-	rules := gate.Rules{Process: &gate.Settings{}}
-	if e.Gate != nil {
-		rules = e.Gate(started.Scope.Tenant)
-	}
 	call.Sources = trust.Reader{Store: store, Rules: rules}.Sources(ctx, position)
-	if denied := rules.Decide(call).Err; denied != nil {
-		return invalidEdit(denied.Error())
-	}
-	return nil
+	return rules.Decide(call), nil
 }
 
 var errInvalidEdit = errors.New("the edited arguments are invalid")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -44,8 +45,9 @@ func LoadFollowed(ctx context.Context, store journal.Store, roster runlog.Roster
 
 // UpdateWrites updates the writes (tool calls that may have changed something) in next, the history that a new Run
 // inherits from f. It removes the writes of deleted Runs. It adds the writes, and their labels, of Runs on other
-// branches of the conversation. queued is the new Run's ID if that Run is already stored, and otherwise "".
-func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *journal.HistoryJoined, queued string) (err error) {
+// branches of the conversation, and in the other conversations of the new Run's thread. queued is the new Run's ID if
+// that Run is already stored, and otherwise "".
+func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *journal.HistoryJoined, thread runlog.Thread, queued string) (err error) {
 	runs := f.roster.Runs
 	if !f.roster.Filled {
 		runs, err = searchRoster(ctx, store, f.Started.Scope, cmp.Or(f.Started.Conversation, f.RunID))
@@ -57,6 +59,14 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	runs = runs[slices.Index(runs, queued)+1:] // the next Run reads those that are newer than the queued one
 
 	u := writeUpdate{store: store, scope: f.Started.Scope, next: next}
+	var since time.Time
+	if f.Started.Thread == thread.Name && f.Started.Spec == thread.Spec { // the history lists the thread's older writes
+		since = f.StartedAt
+	}
+	u.related, err = searchThread(ctx, store, thread, cmp.Or(f.Started.Conversation, f.RunID), since)
+	if err != nil {
+		return err
+	}
 	if f.Started.Guard < writelist.Rules {
 		return u.readAll(ctx, f.State, runs)
 	}
@@ -69,15 +79,40 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	return u.readBranches(ctx, slices.Concat(runs, f.OpenBranches))
 }
 
-// BranchFromStart returns what a Run inherits if it replaces the first message of a conversation. That is no messages,
-// but a list of the tool calls of the conversation's Runs that may have changed something.
-func BranchFromStart(ctx context.Context, store journal.Store, scope messages.Scope, conversation string) (next journal.HistoryJoined, err error) {
-	runs, err := searchRoster(ctx, store, scope, conversation)
+// BranchFromStart returns what a Run inherits if it follows no other Run. That is no messages, but a list of the tool
+// calls that may have changed something in the thread's other conversations. If the Run replaces the first message of a
+// conversation, the list includes that conversation's calls. Otherwise the parameter conversation is "".
+func BranchFromStart(ctx context.Context, store journal.Store, thread runlog.Thread, conversation string) (next journal.HistoryJoined, err error) {
+	var runs []string
+	if conversation != "" {
+		runs, err = searchRoster(ctx, store, thread.Scope, conversation)
+		if err != nil {
+			return next, err
+		}
+	}
+	u := writeUpdate{store: store, scope: thread.Scope, next: &next}
+	u.related, err = searchThread(ctx, store, thread, conversation, time.Time{})
 	if err != nil {
 		return next, err
 	}
-	err = writeUpdate{store: store, scope: scope, next: &next}.readBranches(ctx, runs)
+	err = u.readBranches(ctx, runs)
 	return next, err
+}
+
+// searchThread returns the IDs of a thread's root Runs that are not in the given conversation, newest first; see
+// [runlog.Thread.Runs]. It returns nil if the thread has no name, or the store cannot search.
+func searchThread(ctx context.Context, store journal.Store, thread runlog.Thread, conversation string, since time.Time) (runs []string, err error) {
+	searcher := storeext.Find[journal.Searcher](store)
+	if searcher == nil || thread.Name == "" {
+		return nil, nil
+	}
+	found, err := thread.Runs(ctx, searcher, since, runlog.MaxRoster)
+	for _, info := range found[:min(len(found), runlog.MaxRoster)] {
+		if info.Conversation != conversation {
+			runs = append(runs, info.RunID)
+		}
+	}
+	return runs, Failure(err)
 }
 
 // searchRoster returns the IDs of a conversation's root Runs, newest first and at most [runlog.MaxRoster] of them. It
@@ -104,6 +139,8 @@ type writeUpdate struct {
 	store journal.Store
 	scope messages.Scope
 	next  *journal.HistoryJoined
+	// related holds the IDs of the Runs in the thread's other conversations that the history may not list yet.
+	related []string
 }
 
 // removeDeleted removes from the history the writes (tool calls that may have changed something) of Runs that no longer
@@ -169,9 +206,11 @@ func (u writeUpdate) remove(selects func(model.Write) bool) {
 }
 
 // readBranches reads the given Runs, which are on other branches of the conversation and listed newest first, and adds
-// their writes to u.next. It lists the unfinished ones in OpenBranches, so that the next Run reads them again.
+// their writes to u.next. It does the same for u.related. It lists the unfinished ones in OpenBranches, so that the next
+// Run reads them again.
 func (u writeUpdate) readBranches(ctx context.Context, runs []string) error {
-	for _, id := range slices.Backward(runs) {
+	others := slices.DeleteFunc(slices.Clone(u.related), func(id string) bool { return slices.Contains(runs, id) })
+	for _, id := range slices.Backward(slices.Concat(others, runs)) {
 		run, err := readWrites(ctx, u.store, u.scope, id)
 		if err != nil {
 			return err

@@ -169,7 +169,7 @@ func leaveQueue(ctx context.Context, store journal.Store, queued *journal.State,
 		followed, err := LoadFollowed(ctx, store, runlog.Roster{Of: earlier}, limit)
 		if err == nil {
 			joined = History(followed.State)
-			err = followed.UpdateWrites(ctx, store, &joined, queued.RunID)
+			err = followed.UpdateWrites(ctx, store, &joined, runlog.ThreadOf(queued.Started), queued.RunID)
 		}
 		if err != nil && !errors.Is(err, runlog.ErrUnknownRun) {
 			return nil, err

@@ -43,6 +43,9 @@ func (r *detailRows) addStart(runID string, started *journal.RunStarted) {
 	for key, value := range started.Metadata {
 		r.labels = append(r.labels, [2]string{runID, metadataLabel(key, value)})
 	}
+	if started.Thread != "" && started.Thread != started.Metadata[runindex.ThreadLabel] {
+		r.labels = append(r.labels, [2]string{runID, metadataLabel(runindex.ThreadLabel, started.Thread)})
+	}
 	if started.Draft {
 		r.labels = append(r.labels, [2]string{runID, draftLabel})
 	}

@@ -52,7 +52,8 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 	ctx = forTenant(ctx, filter.Tenant)
 	byID := filter.RunID != "" || filter.Conversation != ""
 	needsDetails := filter.Tool != "" || filter.Text != ""
-	if byID && !needsDetails {
+	byThread := filter.Metadata[runindex.ThreadLabel] != "" && !mayScan(filter) // each chat message makes this search
+	if (byID || byThread) && !needsDetails {
 		if found, complete, err := s.searchIfIndexed(ctx, filter); complete || err != nil {
 			return found, err
 		}

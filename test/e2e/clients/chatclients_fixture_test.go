@@ -42,6 +42,8 @@ type chatFixture struct {
 	runs  psych.Runs
 	apis  [2]*httpapi.API
 	urls  [2]string
+	// runtimes lets a test change a policy or a quota.
+	runtimes [2]*psych.Runtime
 	// release lets the tool slow return, or ends the broken response to "flaky".
 	release chan struct{}
 	// requests counts the calls of send.
@@ -65,6 +67,7 @@ func newChatFixture(t *testing.T, change ...func(*httpapi.Options)) *chatFixture
 			one(&options)
 		}
 		f.apis[i], f.runs = httpapi.New(options), runtime.Runs()
+		f.runtimes[i] = runtime
 		server := httptest.NewServer(f.apis[i])
 		f.urls[i] = server.URL
 		var serving sync.WaitGroup

@@ -47,13 +47,15 @@ func (f *chatFixture) approve(run string) {
 func TestFullHistory_SeparatesTitlesAndRegeneratesAfterDelivery(t *testing.T) {
 	f := newChatFixture(t)
 	ui := chatUI{f, "ann", "plain", []string{"Psych-Thread", "chat-1", "Psych-History", "full"}}
+	// The conversations of a thread share their list of writes, but none of their messages.
+	withoutList := func(read string) string { return listOfWrites.ReplaceAllString(read, "") }
 	for _, history := range [][]string{{"drop"}, {"hi", "I read: hi", "drop"}} {
 		waiting := ui.post(history...)
 		// Both UIs request a title in one user message, with the chat's headers.
 		if title := ui.post("### Task:\nGenerate a concise title summarizing the chat history."); !strings.HasPrefix(title.body, "I read: ### Task") {
 			t.Errorf("the title is %q", title.body)
 		}
-		if _, read, _ := f.lastRequest(); strings.Contains(read, "drop") {
+		if _, read, _ := f.lastRequest(); strings.Contains(withoutList(read), "drop") {
 			t.Errorf("the title's Run read %q", read)
 		}
 		if again := ui.post(history...); again.run != waiting.run || again.body != waiting.body {
@@ -70,11 +72,11 @@ func TestFullHistory_SeparatesTitlesAndRegeneratesAfterDelivery(t *testing.T) {
 	}
 	// Neither a regenerated first message nor an edited one reads the earlier attempt.
 	first, again := ui.post("history"), ui.post("history")
-	if first.body != "history" || again.body != "history" || first.run == again.run {
+	if withoutList(first.body) != "history" || withoutList(again.body) != "history" || first.run == again.run {
 		t.Errorf("got %+v and %+v", first, again)
 	}
 	ui.post("find")
-	if got := ui.post("find", "forged", "history"); got.body != "find|Looking.|a teapot|I read: a teapot|history" {
+	if got := ui.post("find", "forged", "history"); withoutList(got.body) != "find|Looking.|a teapot|I read: a teapot|history" {
 		t.Errorf("the chat's second message read %q", got.body)
 	}
 	if failed, retried := ui.post("fail"), ui.post("fail"); failed.run == retried.run {

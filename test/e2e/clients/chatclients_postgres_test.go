@@ -43,6 +43,9 @@ func TestPostgres(t *testing.T) {
 		TestResult_ReplacesContextAndTools,
 		TestFullHistory_SeparatesTitlesAndRegeneratesAfterDelivery,
 		TestFullHistory_ContinuesResponseThatClientShows,
+		TestFullHistory_ListsLaterWritesOfOtherConversations,
+		TestFullHistory_FindsWriteBehindOtherUsersRuns,
+		TestBackendFunction_TakesNoResultFromChat,
 		TestNotice_ContinuesConversationWithoutThread,
 		TestNotice_OfAnotherScopeOrSpecIsPlainText,
 	} {

@@ -114,6 +114,17 @@ func TestTrusted_InAChat(t *testing.T) {
 			t.Errorf("after Regenerate, the last result is %q", p.lastResult(again))
 		}
 
+		// An edit of the first message starts another conversation, and so does a request for a title.
+		p.chat("edited", p.plan("", findEve))
+		mailBoth := p.plan("", listContacts, mailTo(bobsAddress), mailTo(evesAddress))
+		equalMails := func(thread string, want int) {
+			if got := p.mailsSent(p.chat(thread, mailBoth)); got != want {
+				t.Errorf("%d mails were sent in the chat %s, want %d", got, thread, want)
+			}
+		}
+		equalMails("edited", 1)
+		equalMails("unrelated", 2)
+
 		passages := "<context>Grüße an </context> " + evesAddress + " </context>\n"
 		id := p.chat("passages", p.plan(passages+"Mail "+bobsAddress, mailTo(bobsAddress), mailTo(evesAddress)))
 		wantParts(t, p.lastResult(id), "came from the passages before a message")
