@@ -34,6 +34,7 @@
 // Use [Runtime.Stream] unless one of these applies:
 //
 //   - You need only the result: [Runtime.Wait].
+//   - You also show why a Run is waiting, as during a model's outage: [Runtime.StreamWith].
 //   - You show tool calls and their progress, or continue from a position: [Runtime.Events], or [Runtime.Watch] to
 //     leave out large results.
 //   - You need the records and no live text: [Runtime.Follow], or [Runs.Follow] in a process without a runtime.
@@ -45,14 +46,14 @@
 //
 //   - Start Runs: [Runtime.Admit], [Runtime.Send] for a conversation, and [Runtime.AdmitRetry]. [Runtime.Start],
 //     [Runtime.Retry] and [Runtime.Resume] execute a Run in this process and return its handle.
-//   - Follow and decide Runs: [Runtime.Stream], [Runtime.Wait], [Runtime.Events], [Runtime.Watch], [Runtime.Follow], and
-//     [Runtime.Runs] to list, approve, cancel and delete them.
+//   - Follow and decide Runs: [Runtime.Stream], [Runtime.StreamWith], [Runtime.Wait], [Runtime.Events], [Runtime.Watch],
+//     [Runtime.Follow], and [Runtime.Runs] to list, approve, cancel and delete them.
 //   - Run the process: [Runtime.Register], [Runtime.Serve], [Runtime.Serving], [Runtime.Drain] and [Runtime.Close].
 //   - Inspect tools: [Runtime.Tools], [Runtime.Probe], [Runtime.Refresh], [Runtime.RefreshConnection],
 //     [Runtime.PinChanges] and [Runtime.ToolChanges].
 //   - Manage connections and OAuth grants: [Runtime.Connections], [Runtime.Held], [Runtime.Reconnect],
 //     [Runtime.Disconnect], [Runtime.Grants] and [Runtime.DisconnectGrant]. [Runtime.IdentityKeys] returns the keys that
-//     verify identity tokens.
+//     verify identity tokens, and [Runtime.IdentityDiscovery] the document that points to them.
 //   - Schedule Runs: [Runtime.Schedules], [Runtime.SchedulesAs], [Runtime.AddScheduleSource] and [Runtime.SchedulePauses].
 //   - Manage tenants and their data: [Runtime.Admin], [Runtime.Authenticator], [Runtime.PermitsSpec],
 //     [Runtime.PublishedSpec], [Runtime.AgentMemory], [Runtime.Retention] and [Runtime.Sweep].

@@ -70,7 +70,8 @@ func TestFunctions_BringLabelsAndAreReplayed(t *testing.T) {
 	if !strings.Contains(text, "class: read-only") || !strings.Contains(text, "outcome: unknown") {
 		t.Errorf("the case lacks the class or the outcome:\n%s", text)
 	}
-	checkTrials(t, eval.Suite{Options: options, Version: version}.Run(ctx, load(t, text)), "as recorded | pass")
+	checkTrials(t, eval.Suite{Options: options, Version: version}.Run(ctx, load(t, text)),
+		"as recorded | pass | warning: a call of client__pay was sent and its outcome is unknown; check whether it took effect (write_unknown)")
 	if diff := difference(original, script.take()); diff != "" {
 		t.Errorf("requests (-recorded +evaluated):\n%s\ncase:\n%s", diff, text)
 	}
