@@ -79,8 +79,8 @@ func storeCounter(p *process, binary string, peers *peers) (kept counter) {
 	kept.Token = operator.post("tenants/wayne/tokens", `{"principal": "walt", "roles": ["admin"]}`).Get("token").Str
 	user := p.as(kept.Token)
 	put(user, "specs/stored", counterSpec("stored", peers))
-	put(operator, "specs/exempt", counterSpec("exempt", peers))
-	put(operator, "specs/notes", fmt.Sprintf(`{"name": "notes", "model": "m", "mcp_servers": [{"name": "shop", "url": "%[1]s/notes",
+	put(operator, "specs/exempt?tenant=wayne", counterSpec("exempt", peers))
+	put(operator, "specs/notes?tenant=wayne", fmt.Sprintf(`{"name": "notes", "model": "m", "mcp_servers": [{"name": "shop", "url": "%[1]s/notes",
 		"oauth": {"grant": "authorization_code", "preregistered_client_id": "psych", "issuer": "%[1]s"}}]}`, peers.origin))
 
 	kept.Claimed = user.startStored("client__refund {}", function)

@@ -1,4 +1,4 @@
-# Recorded from run_ofrdky6maiklvoqcsh45z3m3bk of the Spec stored. Test it with: runtime eval SPEC FILE
+# Recorded from run_li332d2ynffhcdzlvkhvln3dll of the Spec stored. Test it with: runtime eval SPEC FILE
 tenant: initech
 principal: eve
 input: 'helper {"task": "refund"}'

@@ -1,4 +1,4 @@
-# Recorded from run_ocopqgzi5yfe6ydh7ka47qferf of the Spec stored. Test it with: runtime eval SPEC FILE
+# Recorded from run_ldevro4dvotwihkysmeqcjkdo7 of the Spec stored. Test it with: runtime eval SPEC FILE
 tenant: umbrella
 principal: ida
 input: 'write_file {"path": "/files/a.txt", "content": "A."}'

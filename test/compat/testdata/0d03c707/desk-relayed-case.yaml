@@ -1,4 +1,4 @@
-# Recorded from run_ocfd3wo4akd6c5kfcor4owazci of the Spec stored. Test it with: runtime eval SPEC FILE
+# Recorded from run_lcy6agh3ltxhsyqgpjfqk3lzbh of the Spec stored. Test it with: runtime eval SPEC FILE
 tenant: umbrella
 principal: ida
 input: 'ask_user {"question": "Who?"}'

@@ -1,7 +1,7 @@
-# Recorded from run_o6rebv7colf4c6ik53wmywkbth of the Spec stored. Test it with: runtime eval SPEC FILE
+# Recorded from run_l57apgazzimxvqk5a34j52ougs of the Spec stored. Test it with: runtime eval SPEC FILE
 tenant: hooli
 principal: gus
-time: '2026-12-29T15:27:41Z'
+time: '2026-12-29T15:43:29Z'
 time_zone: Asia/Tokyo
 input: 'write_file {"path": "/files/report.csv", "content": "total,200"}'
 attachments:
