@@ -2583,6 +2583,11 @@ components:
             no_system_role: {type: boolean, description: The system prompt was sent as a user's message}
         simplified: {type: boolean, description: The request lacked some of the history or of the earlier reasoning}
         omitted_tools: {type: array, items: {$ref: "#/components/schemas/OmittedTool"}}
+        replaced_settings:
+          type: object
+          description: The settings that the request had instead of the Spec's, because the endpoint rejects those
+          properties: {max_output_tokens: {type: integer}, no_reasoning_effort: {type: boolean}}
+        shortened_later: {type: object, additionalProperties: {type: integer}, description: "Set if a content filter rejected the Run's first request. Later Runs use it as the compaction's shortened, which leaves out this Run's message"}
         request_bytes: {type: integer}
         duration_ms: {type: integer}
     ModelCallDiscarded:

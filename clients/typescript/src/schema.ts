@@ -2964,6 +2964,15 @@ export interface components {
             /** @description The request lacked some of the history or of the earlier reasoning */
             simplified?: boolean;
             omitted_tools?: components["schemas"]["OmittedTool"][];
+            /** @description The settings that the request had instead of the Spec's, because the endpoint rejects those */
+            replaced_settings?: {
+                max_output_tokens?: number;
+                no_reasoning_effort?: boolean;
+            };
+            /** @description Set if a content filter rejected the Run's first request. Later Runs use it as the compaction's shortened, which leaves out this Run's message */
+            shortened_later?: {
+                [key: string]: number;
+            };
             request_bytes: number;
             duration_ms: number;
         } & (components["schemas"]["RecordHeader"] & WithRequired<components["schemas"]["Spending"], "usage">);

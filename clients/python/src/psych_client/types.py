@@ -813,6 +813,11 @@ class OmittedTool(TypedDict):
     reason: str
 
 
+class ModelCallFinishedReplacedSettings(TypedDict):
+    max_output_tokens: NotRequired[int]
+    no_reasoning_effort: NotRequired[bool]
+
+
 class ModelCallFinished(TypedDict):
     run_id: str
     seq: int
@@ -838,6 +843,8 @@ class ModelCallFinished(TypedDict):
     sent: NotRequired[ModelCallFinishedSent]
     simplified: NotRequired[bool]
     omitted_tools: NotRequired[list[OmittedTool]]
+    replaced_settings: NotRequired[ModelCallFinishedReplacedSettings]
+    shortened_later: NotRequired[dict[str, int]]
     request_bytes: int
     duration_ms: int
 
