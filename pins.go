@@ -2,6 +2,7 @@ package psych
 
 import (
 	"context"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -65,7 +66,8 @@ func (r *Runtime) PinChanges(ctx context.Context, scope messages.Scope, version 
 		if server.Snapshot.GetEtag() == "" { // the server is unreachable, or closed for the tenant
 			continue
 		}
-		listed := pins.Listed(addresses[i], server.Snapshot.GetInstructions(), server.Snapshot.GetTools())
+		tools := slices.Concat(server.Snapshot.GetTools(), server.Snapshot.GetAppTools())
+		listed := pins.Listed(addresses[i], server.Snapshot.GetInstructions(), tools)
 		for _, change := range set.For(addresses[i]).Changes(listed) {
 			changes = append(changes, PinChange{
 				Server: server.Alias,

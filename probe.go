@@ -3,6 +3,8 @@ package psych
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"time"
@@ -61,6 +63,8 @@ type ProbeReport struct {
 	FetchedAt       time.Time
 	// Warnings describes the server's invalid tools, and instructions that are too long for a model.
 	Warnings []string
+	// AppTools holds the tools that only the server's pages may call, if the target declares MCP Apps.
+	AppTools []*messages.Tool
 	// Grant is the OAuth grant that was used; nil without one.
 	Grant *Grant
 }
@@ -70,6 +74,7 @@ type ProbeReport struct {
 //
 // Some servers require a token only for calls, so Probe also obtains a missing OAuth grant
 // after a successful listing. If that fails, it reports why in the Grant and returns no error.
+// If a user's grant cannot be refreshed, Probe asks for a new consent.
 func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeTarget) (ProbeReport, error) {
 	if r.isClosed() {
 		return ProbeReport{}, errClosed
@@ -84,13 +89,23 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 		found, err = r.targets.Target(ctx, scope, server, "")
 		return found, err
 	}
+	list := func(how listOptions) (*messages.Snapshot, error) {
+		snapshot, err := r.catalogueAt(ctx, scope, server, how, find)
+		if err == nil || found.GetGrant() == nil {
+			return snapshot, err
+		}
+		if err := r.logInAfter(ctx, found, err); err != nil {
+			return nil, err
+		}
+		return r.catalogueAt(ctx, scope, server, how, find)
+	}
 	how := listOptions{fresh: true, unreviewed: true}
-	snapshot, err := r.catalogueAt(ctx, scope, server, how, find)
+	snapshot, err := list(how)
 	if err == nil && target.OAuth != nil && !target.ListOnly {
 		// The tools were first listed without requesting a token, so that the server's authentication
 		// challenge, if any, selects the OAuth metadata and scopes.
 		how.authorize = true
-		if authorized, err := r.catalogueAt(ctx, scope, server, how, find); err == nil {
+		if authorized, err := list(how); err == nil {
 			snapshot = authorized
 		} else if ctx.Err() != nil {
 			return ProbeReport{}, err
@@ -100,6 +115,7 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 		ProtocolVersion: snapshot.GetProtocolVersion(),
 		Instructions:    snapshot.GetInstructions(),
 		Tools:           snapshot.GetTools(),
+		AppTools:        snapshot.GetAppTools(),
 		FetchedAt:       time.UnixMilli(snapshot.GetFetchedUnixMs()),
 		Warnings:        offer.Server{Alias: server.Name, Snapshot: snapshot}.Warnings(),
 	}
@@ -110,6 +126,34 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 		report.Grant = r.settled(ctx, found, report.Grant)
 	}
 	return report, err
+}
+
+// logInAfter is called when a probe has failed with cause. If that is because the target's OAuth grant cannot be refreshed,
+// it asks the user for a new consent, and returns nil once they have given it. Otherwise it returns cause.
+func (r *Runtime) logInAfter(ctx context.Context, target *messages.Target, cause error) error {
+	if ctx.Err() != nil || failure.KindOf(cause) == failure.KindAuthorizationRequired {
+		return cause
+	}
+	request := &messages.GetCatalogue{
+		RequestId: newRequestID(),
+		Target:    target,
+		Authorize: true,
+		Login:     &messages.NeedToken{AfterFailure: true},
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		request.DeadlineUnixMs = deadline.UnixMilli()
+	}
+	response, err := ask[*messages.Catalogue](ctx, r, request)
+	if err == nil {
+		err = response.GetFailure().Err()
+	}
+	switch {
+	case errors.Is(err, messages.ErrStaleKey): // a consent changes the pool key
+		return nil
+	case failure.KindOf(err) == failure.KindAuthorizationRequired:
+		return failure.New(failure.KindOf(cause), fmt.Sprintf("%v; a new login may help, but %v", cause, err), cause)
+	}
+	return cause
 }
 
 const (

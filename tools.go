@@ -247,6 +247,7 @@ func (r *Runtime) serversFor(ctx context.Context, scope messages.Scope, version 
 				defer cancel()
 			}
 			servers[i] = r.server(ctx, scope, version, server, session, listOptions{})
+			servers[i].Apps = call.Apps && server.Apps
 		})
 	}
 	listing.Wait()

@@ -47,9 +47,7 @@ func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte,
 	}
 	m.Name = v.publicName(ctx, m.Name, m.Arguments)
 	c := &toolCall{clientRequest: v, message: m, client: v.session.Client}
-	if v.stateless {
-		c.client = mcpserver.ParseClient(m.ClientInfo, m.Capabilities)
-	} else {
+	if !v.stateless {
 		ctx = accesswatch.Detach(ctx) // before 2026-07-28, a disconnection is not a cancellation
 	}
 	if v.session.Nonce != "" {
@@ -134,6 +132,7 @@ func (c *toolCall) byClient() psych.StartOption {
 		Session:   c.upstreamSession(),
 		Approves:  c.client.Forms && c.service().May(waitkind.Approve, c.caller.Scope),
 		Elicits:   c.client.Forms || c.client.URLs,
+		Apps:      c.client.Apps,
 	}
 	if c.stateless {
 		call.Check = paramHeadersOf(c.request)

@@ -78,6 +78,9 @@ func (v *clientRequest) serveHTTP(ctx context.Context) error {
 			return err
 		}
 	}
+	if v.stateless { // the request, which is never a batch, describes its client
+		v.session.Client = mcpserver.ParseClient(received[0].ClientInfo, received[0].Capabilities)
+	}
 	v.paced = &memory.Response{ResponseWriter: v.writer}
 	v.response = mcpserver.NewResponse(v.paced, v.request, batch)
 	if batch {

@@ -38,11 +38,11 @@ const (
 func (v *clientRequest) offered(ctx context.Context, wait time.Duration, previous *offer.Offer) (*offer.Offer, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return v.Runtime.Offer(ctx, v.caller.Scope, v.version, psych.Client{Session: v.upstreamSession()}, previous)
+	return v.Runtime.Offer(ctx, v.caller.Scope, v.version, psych.Client{Session: v.upstreamSession(), Apps: v.session.Apps}, previous)
 }
 
 func (v *clientRequest) serverInfo() mcpserver.Object {
-	return mcpserver.Object{"name": "psych", "version": v.version.Hash()[:12]}
+	return mcpserver.Object{"name": "psych", "title": v.version.Name(), "version": v.version.Hash()[:12]}
 }
 
 // newResult returns a result object with the caching members that the client's revision requires. They forbid

@@ -71,3 +71,12 @@ func TestCall_IsRecordedAsRun(t *testing.T) {
 		t.Errorf("run_finished = %+v", end)
 	}
 }
+
+func TestHandshake_HasTheSpecsNameAsTitle(t *testing.T) {
+	s := newFixture(t, shopTools())
+	for _, revision := range []string{"2025-11-25", "2026-07-28"} {
+		if got := connect(t, s.url+"/mcp/support", "token-of-ann", revision, nil).InitializeResult().ServerInfo; got.Name != "psych" || got.Title != "support" {
+			t.Errorf("%s: %+v", revision, got)
+		}
+	}
+}

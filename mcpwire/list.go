@@ -85,6 +85,9 @@ func (s *Session) list(ctx context.Context, credential, previousEtag string) (li
 	listing.Etag = read.etag
 	listing.Unchanged = false
 	listing.Tools = read.tools
+	if s.options.Apps {
+		listing.AppTools = read.appTools
+	}
 	listing.SkippedTools = read.skipped
 	return listing, read.moved, nil
 }
@@ -347,7 +350,8 @@ func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 			list.moved = list.moved || (twice && before != number)
 			listed[digest] = number
 			tool, err := readTool(raw)
-			if twice || errors.Is(err, errAppOnly) {
+			forModel, forApp := audienceOf(tool)
+			if twice || (!forModel && !forApp) {
 				return
 			}
 			var bound []paramBinding
@@ -370,13 +374,18 @@ func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 					list.taskSupport[tool.GetName()] = support
 				}
 			}
-			list.tools = append(list.tools, tool)
+			if forModel {
+				list.tools = append(list.tools, tool)
+			} else {
+				list.appTools = append(list.appTools, tool)
+			}
 		})
 		if err != nil {
 			return nil, s.options.malformed("returned a tool list that is not valid JSON", err)
 		}
 	}
 	compact(list.tools)
+	compact(list.appTools)
 	list.etag = etagOf(listed)
 	return list, nil
 }

@@ -14,12 +14,12 @@ import (
 )
 
 // readTool parses one tool definition from a tool list, which must be valid JSON. It fails if the tool has no name, a
-// description that is not a string or an input schema that is not an object, and with errAppOnly if the tool is hidden
-// from models. The returned tool's schema is a slice of raw, not a copy.
+// description that is not a string or an input schema that is not an object. The returned tool's schema is a slice of
+// raw, not a copy.
 func readTool(raw []byte) (*messages.Tool, error) {
 	tool := &messages.Tool{}
 	others := []byte{'{'}
-	var name, description, schema, annotations, meta []byte
+	var name, description, schema, annotations []byte
 	err := rawjson.EachMember(raw, func(member, value []byte) {
 		switch string(member) {
 		case "name":
@@ -35,16 +35,11 @@ func readTool(raw []byte) (*messages.Tool, error) {
 			return
 		case "annotations":
 			annotations = value
-		case "_meta":
-			meta = value
 		}
 		others = rawjson.AppendMember(others, string(member), value)
 	})
 	if err != nil {
 		return nil, errors.New("it is not a JSON object")
-	}
-	if !visibleToModel(meta) {
-		return nil, errAppOnly
 	}
 	var ok bool
 	if tool.Name, ok = rawjson.String(name); !ok {
@@ -98,11 +93,12 @@ func hint(raw []byte) *bool {
 	return nil
 }
 
-var errAppOnly = errors.New("the tool is not visible to models")
-
-// visibleToModel reports whether a tool with the given _meta object may be offered to a model. That is so unless
-// _meta.ui.visibility (MCP Apps) is present and does not include "model".
-func visibleToModel(meta []byte) bool {
-	visibility := gjson.GetBytes(meta, "ui.visibility")
-	return visibility.Type == gjson.Null || slices.ContainsFunc(visibility.Array(), func(audience gjson.Result) bool { return audience.Str == "model" })
+// audienceOf reports who may call a tool, which may be nil: a model, and the server's pages (MCP Apps). Both
+// may, unless _meta.ui.visibility is present. It then lists "model", "app", both or neither.
+func audienceOf(tool *messages.Tool) (model, app bool) {
+	visibility := gjson.GetBytes(rawjson.Member(tool.GetOtherMembers(), "_meta"), "ui.visibility")
+	includes := func(name string) bool {
+		return visibility.Type == gjson.Null || slices.ContainsFunc(visibility.Array(), func(one gjson.Result) bool { return one.Str == name })
+	}
+	return includes("model"), includes("app")
 }

@@ -31,6 +31,8 @@ type toolList struct {
 	etag     string
 	tools    []*messages.Tool
 	bindings map[string][]paramBinding
+	// appTools holds the tools that only the server's pages may call.
+	appTools []*messages.Tool
 	// taskSupport maps the name of each tool that can run as a task to its execution.taskSupport, such as "optional" or
 	// "required". It is empty since revision 2026-07-28.
 	taskSupport map[string]string

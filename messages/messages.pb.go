@@ -985,7 +985,10 @@ type Snapshot struct {
 	// The server has since sent a malformed list, so these are the tools of an earlier one.
 	Stale bool `protobuf:"varint,9,opt,name=stale,proto3" json:"stale,omitempty"`
 	// As in Listing.
-	SkippedTools  []string `protobuf:"bytes,10,rep,name=skipped_tools,json=skippedTools,proto3" json:"skipped_tools,omitempty"`
+	SkippedTools []string `protobuf:"bytes,10,rep,name=skipped_tools,json=skippedTools,proto3" json:"skipped_tools,omitempty"`
+	// The tools that only the server's pages may call (MCP Apps), if the connection declares that extension. They are not
+	// in tools, so that code which does not know them cannot offer them to a model.
+	AppTools      []*Tool `protobuf:"bytes,11,rep,name=app_tools,json=appTools,proto3" json:"app_tools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1086,6 +1089,13 @@ func (x *Snapshot) GetStale() bool {
 func (x *Snapshot) GetSkippedTools() []string {
 	if x != nil {
 		return x.SkippedTools
+	}
+	return nil
+}
+
+func (x *Snapshot) GetAppTools() []*Tool {
+	if x != nil {
+		return x.AppTools
 	}
 	return nil
 }
@@ -1220,7 +1230,9 @@ type Listing struct {
 	// The etag equals the one passed to the fetch; tools is then empty.
 	Unchanged bool `protobuf:"varint,5,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// The name and the mistake of each of the first invalid tools, which tools omits. Empty if unchanged is set.
-	SkippedTools  []string `protobuf:"bytes,6,rep,name=skipped_tools,json=skippedTools,proto3" json:"skipped_tools,omitempty"`
+	SkippedTools []string `protobuf:"bytes,6,rep,name=skipped_tools,json=skippedTools,proto3" json:"skipped_tools,omitempty"`
+	// As in Snapshot.
+	AppTools      []*Tool `protobuf:"bytes,7,rep,name=app_tools,json=appTools,proto3" json:"app_tools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1293,6 +1305,13 @@ func (x *Listing) GetUnchanged() bool {
 func (x *Listing) GetSkippedTools() []string {
 	if x != nil {
 		return x.SkippedTools
+	}
+	return nil
+}
+
+func (x *Listing) GetAppTools() []*Tool {
+	if x != nil {
+		return x.AppTools
 	}
 	return nil
 }
@@ -2260,7 +2279,10 @@ type NeedToken struct {
 	// The caller's deadline, Unix milliseconds; 0 = the grant's own limit.
 	DeadlineUnixMs int64 `protobuf:"varint,7,opt,name=deadline_unix_ms,json=deadlineUnixMs,proto3" json:"deadline_unix_ms,omitempty"`
 	// An earlier request for the same rejection has shown that only the user's consent helps.
-	NeedsConsent  bool `protobuf:"varint,8,opt,name=needs_consent,json=needsConsent,proto3" json:"needs_consent,omitempty"`
+	NeedsConsent bool `protobuf:"varint,8,opt,name=needs_consent,json=needsConsent,proto3" json:"needs_consent,omitempty"`
+	// The user wants to log in, and a request has just failed. If the cause was a failed refresh, they are asked for
+	// consent. Otherwise this request fails.
+	AfterFailure  bool `protobuf:"varint,9,opt,name=after_failure,json=afterFailure,proto3" json:"after_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2347,6 +2369,13 @@ func (x *NeedToken) GetDeadlineUnixMs() int64 {
 func (x *NeedToken) GetNeedsConsent() bool {
 	if x != nil {
 		return x.NeedsConsent
+	}
+	return false
+}
+
+func (x *NeedToken) GetAfterFailure() bool {
+	if x != nil {
+		return x.AfterFailure
 	}
 	return false
 }
@@ -3498,7 +3527,7 @@ const file_messages_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x127\n" +
 	"\bsnapshot\x18\x02 \x01(\v2\x1b.psych.messages.v1.SnapshotR\bsnapshot\x124\n" +
-	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\xd1\x02\n" +
+	"\afailure\x18\x03 \x01(\v2\x1a.psych.messages.v1.FailureR\afailure\"\x87\x03\n" +
 	"\bSnapshot\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12-\n" +
@@ -3511,7 +3540,8 @@ const file_messages_proto_rawDesc = "" +
 	"\finstructions\x18\b \x01(\tR\finstructions\x12\x14\n" +
 	"\x05stale\x18\t \x01(\bR\x05stale\x12#\n" +
 	"\rskipped_tools\x18\n" +
-	" \x03(\tR\fskippedTools\"\x88\x02\n" +
+	" \x03(\tR\fskippedTools\x124\n" +
+	"\tapp_tools\x18\v \x03(\v2\x17.psych.messages.v1.ToolR\bappTools\"\x88\x02\n" +
 	"\x04Tool\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12!\n" +
@@ -3523,7 +3553,7 @@ const file_messages_proto_rawDesc = "" +
 	"\x05chars\x18\x06 \x01(\x03R\x05chars\x12\x1a\n" +
 	"\bnarrowed\x18\a \x01(\bR\bnarrowed\x12#\n" +
 	"\rother_members\x18\b \x01(\fR\fotherMembers\x12\x1a\n" +
-	"\bunpinned\x18\t \x01(\tR\bunpinned\"\xd7\x01\n" +
+	"\bunpinned\x18\t \x01(\tR\bunpinned\"\x8d\x02\n" +
 	"\aListing\x12-\n" +
 	"\x05tools\x18\x01 \x03(\v2\x17.psych.messages.v1.ToolR\x05tools\x12\x12\n" +
 	"\x04etag\x18\x02 \x01(\tR\x04etag\x12\x1f\n" +
@@ -3531,7 +3561,8 @@ const file_messages_proto_rawDesc = "" +
 	"cacheScope\x12\x1a\n" +
 	"\x06ttl_ms\x18\x04 \x01(\x03H\x00R\x05ttlMs\x88\x01\x01\x12\x1c\n" +
 	"\tunchanged\x18\x05 \x01(\bR\tunchanged\x12#\n" +
-	"\rskipped_tools\x18\x06 \x03(\tR\fskippedToolsB\t\n" +
+	"\rskipped_tools\x18\x06 \x03(\tR\fskippedTools\x124\n" +
+	"\tapp_tools\x18\a \x03(\v2\x17.psych.messages.v1.ToolR\bappToolsB\t\n" +
 	"\a_ttl_ms\"\xa7\x05\n" +
 	"\bCallTool\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\tR\x06callId\x121\n" +
@@ -3620,7 +3651,7 @@ const file_messages_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1d\n" +
 	"\n" +
 	"media_type\x18\x03 \x01(\tR\tmediaType\x12\x12\n" +
-	"\x04name\x18\x04 \x01(\tR\x04name\"\x81\x02\n" +
+	"\x04name\x18\x04 \x01(\tR\x04name\"\xa6\x02\n" +
 	"\tNeedToken\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x12\n" +
@@ -3632,7 +3663,8 @@ const file_messages_proto_rawDesc = "" +
 	"background\x18\x06 \x01(\bR\n" +
 	"background\x12(\n" +
 	"\x10deadline_unix_ms\x18\a \x01(\x03R\x0edeadlineUnixMs\x12#\n" +
-	"\rneeds_consent\x18\b \x01(\bR\fneedsConsent\"{\n" +
+	"\rneeds_consent\x18\b \x01(\bR\fneedsConsent\x12#\n" +
+	"\rafter_failure\x18\t \x01(\bR\fafterFailure\"{\n" +
 	"\n" +
 	"TokenReady\x12\x1d\n" +
 	"\n" +
@@ -3786,37 +3818,39 @@ var file_messages_proto_depIdxs = []int32{
 	10, // 10: psych.messages.v1.Catalogue.snapshot:type_name -> psych.messages.v1.Snapshot
 	5,  // 11: psych.messages.v1.Catalogue.failure:type_name -> psych.messages.v1.Failure
 	11, // 12: psych.messages.v1.Snapshot.tools:type_name -> psych.messages.v1.Tool
-	11, // 13: psych.messages.v1.Listing.tools:type_name -> psych.messages.v1.Tool
-	1,  // 14: psych.messages.v1.CallTool.target:type_name -> psych.messages.v1.Target
-	19, // 15: psych.messages.v1.CallTool.input_response:type_name -> psych.messages.v1.InputResponse
-	14, // 16: psych.messages.v1.CallTool.task:type_name -> psych.messages.v1.Task
-	20, // 17: psych.messages.v1.CallDone.result:type_name -> psych.messages.v1.ToolResult
-	5,  // 18: psych.messages.v1.CallDone.failure:type_name -> psych.messages.v1.Failure
-	18, // 19: psych.messages.v1.CallDone.input_required:type_name -> psych.messages.v1.InputRequired
-	17, // 20: psych.messages.v1.CallDone.failed_request:type_name -> psych.messages.v1.McpRequest
-	22, // 21: psych.messages.v1.ToolResult.parts:type_name -> psych.messages.v1.ContentPart
-	14, // 22: psych.messages.v1.ToolResult.task:type_name -> psych.messages.v1.Task
-	17, // 23: psych.messages.v1.ToolResult.request:type_name -> psych.messages.v1.McpRequest
-	21, // 24: psych.messages.v1.ToolResult.login:type_name -> psych.messages.v1.Login
-	23, // 25: psych.messages.v1.Login.request:type_name -> psych.messages.v1.NeedToken
-	5,  // 26: psych.messages.v1.Login.failure:type_name -> psych.messages.v1.Failure
-	5,  // 27: psych.messages.v1.TokenReady.failure:type_name -> psych.messages.v1.Failure
-	1,  // 28: psych.messages.v1.CancelCall.target:type_name -> psych.messages.v1.Target
-	1,  // 29: psych.messages.v1.ReleaseSession.target:type_name -> psych.messages.v1.Target
-	30, // 30: psych.messages.v1.Connections.connections:type_name -> psych.messages.v1.ConnectionStatus
-	5,  // 31: psych.messages.v1.Connections.failure:type_name -> psych.messages.v1.Failure
-	0,  // 32: psych.messages.v1.ConnectionStatus.key:type_name -> psych.messages.v1.Key
-	25, // 33: psych.messages.v1.ConnectionStatus.grant:type_name -> psych.messages.v1.GrantStatus
-	1,  // 34: psych.messages.v1.ConnectionStatus.target:type_name -> psych.messages.v1.Target
-	5,  // 35: psych.messages.v1.Disconnected.failure:type_name -> psych.messages.v1.Failure
-	5,  // 36: psych.messages.v1.SessionClosed.failure:type_name -> psych.messages.v1.Failure
-	10, // 37: psych.messages.v1.CataloguePublished.snapshot:type_name -> psych.messages.v1.Snapshot
-	5,  // 38: psych.messages.v1.CatalogueFailed.failure:type_name -> psych.messages.v1.Failure
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	11, // 13: psych.messages.v1.Snapshot.app_tools:type_name -> psych.messages.v1.Tool
+	11, // 14: psych.messages.v1.Listing.tools:type_name -> psych.messages.v1.Tool
+	11, // 15: psych.messages.v1.Listing.app_tools:type_name -> psych.messages.v1.Tool
+	1,  // 16: psych.messages.v1.CallTool.target:type_name -> psych.messages.v1.Target
+	19, // 17: psych.messages.v1.CallTool.input_response:type_name -> psych.messages.v1.InputResponse
+	14, // 18: psych.messages.v1.CallTool.task:type_name -> psych.messages.v1.Task
+	20, // 19: psych.messages.v1.CallDone.result:type_name -> psych.messages.v1.ToolResult
+	5,  // 20: psych.messages.v1.CallDone.failure:type_name -> psych.messages.v1.Failure
+	18, // 21: psych.messages.v1.CallDone.input_required:type_name -> psych.messages.v1.InputRequired
+	17, // 22: psych.messages.v1.CallDone.failed_request:type_name -> psych.messages.v1.McpRequest
+	22, // 23: psych.messages.v1.ToolResult.parts:type_name -> psych.messages.v1.ContentPart
+	14, // 24: psych.messages.v1.ToolResult.task:type_name -> psych.messages.v1.Task
+	17, // 25: psych.messages.v1.ToolResult.request:type_name -> psych.messages.v1.McpRequest
+	21, // 26: psych.messages.v1.ToolResult.login:type_name -> psych.messages.v1.Login
+	23, // 27: psych.messages.v1.Login.request:type_name -> psych.messages.v1.NeedToken
+	5,  // 28: psych.messages.v1.Login.failure:type_name -> psych.messages.v1.Failure
+	5,  // 29: psych.messages.v1.TokenReady.failure:type_name -> psych.messages.v1.Failure
+	1,  // 30: psych.messages.v1.CancelCall.target:type_name -> psych.messages.v1.Target
+	1,  // 31: psych.messages.v1.ReleaseSession.target:type_name -> psych.messages.v1.Target
+	30, // 32: psych.messages.v1.Connections.connections:type_name -> psych.messages.v1.ConnectionStatus
+	5,  // 33: psych.messages.v1.Connections.failure:type_name -> psych.messages.v1.Failure
+	0,  // 34: psych.messages.v1.ConnectionStatus.key:type_name -> psych.messages.v1.Key
+	25, // 35: psych.messages.v1.ConnectionStatus.grant:type_name -> psych.messages.v1.GrantStatus
+	1,  // 36: psych.messages.v1.ConnectionStatus.target:type_name -> psych.messages.v1.Target
+	5,  // 37: psych.messages.v1.Disconnected.failure:type_name -> psych.messages.v1.Failure
+	5,  // 38: psych.messages.v1.SessionClosed.failure:type_name -> psych.messages.v1.Failure
+	10, // 39: psych.messages.v1.CataloguePublished.snapshot:type_name -> psych.messages.v1.Snapshot
+	5,  // 40: psych.messages.v1.CatalogueFailed.failure:type_name -> psych.messages.v1.Failure
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_messages_proto_init() }

@@ -20,7 +20,7 @@ func (o *Offer) Definitions() map[string]model.Tool {
 	add := func(tool Tool) {
 		definitions[tool.Public] = model.Tool{Name: tool.Public, Description: tool.Description, InputSchema: tool.InputSchema}
 	}
-	for _, tool := range o.table.All() {
+	for _, tool := range o.callable() {
 		add(tool)
 	}
 	if o.code != nil {
@@ -129,7 +129,7 @@ func (o *Offer) serverDocuments(tenant string) []journal.Document {
 		shown[tool.Name] = tool.InputSchema
 	}
 	tools := map[string][]tooldefs.Tool{}
-	for _, tool := range o.table.All() {
+	for _, tool := range o.callable() {
 		if schema, found := shown[tool.Public]; found { // it may have an earlier turn's spelling
 			tool.InputSchema = schema
 		}

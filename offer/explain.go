@@ -26,7 +26,7 @@ type Explained struct {
 // without a wildcard.
 func (o *Offer) Explain() []Explained {
 	var callable, excluded []Explained
-	for _, tool := range o.table.All() {
+	for _, tool := range o.callable() {
 		row := Explained{
 			Name:     tool.Public,
 			Server:   tool.Server,
@@ -65,7 +65,7 @@ func explainExcluded(server Server) []Explained {
 			rows = append(rows, row)
 		}
 	}
-	for _, tool := range server.Snapshot.GetTools() {
+	for _, tool := range server.allTools() {
 		add(tool.GetName(), tool.GetClass())
 	}
 	if server.Snapshot == nil {

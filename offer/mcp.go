@@ -3,6 +3,7 @@ package offer
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -18,7 +19,7 @@ import (
 func (o *Offer) AppendDefinitions(out []byte, objectsOnly bool) []byte {
 	others := map[[2]string][]byte{}
 	for _, server := range o.servers {
-		for _, tool := range server.Snapshot.GetTools() {
+		for _, tool := range slices.Concat(server.appTools(), server.Snapshot.GetTools()) {
 			others[[2]string{server.Alias, tool.GetName()}] = tool.GetOtherMembers()
 		}
 	}

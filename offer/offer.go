@@ -34,6 +34,8 @@ type Server struct {
 	Preload *bool
 	// Resources adds list_resources and read_resource to the server's tools; see [spec.Server.Resources].
 	Resources bool
+	// Apps adds the tools that only the server's pages may call. It must not be set for a model.
+	Apps bool
 	// Description is the configured description for this scope and server. If it is empty, the server's own
 	// instructions are used.
 	Description string
@@ -60,7 +62,7 @@ func (s Server) offers(tool *messages.Tool) bool {
 // unpinnedIn returns the tools in snapshot that are new or have changed since the server was pinned, and so are not
 // callable. The result maps each tool's name to a description of the difference, and is nil if there are none.
 func unpinnedIn(snapshot *messages.Snapshot) (unpinned map[string]string) {
-	for _, tool := range snapshot.GetTools() {
+	for _, tool := range append(slices.Clip(snapshot.GetTools()), snapshot.GetAppTools()...) {
 		if why := tool.GetUnpinned(); why != "" {
 			if unpinned == nil {
 				unpinned = map[string]string{}
@@ -159,6 +161,8 @@ type Offer struct {
 	// table holds every callable tool, the deferred ones too; public names are
 	// unique in it.
 	table *narrow.Table[Tool]
+	// appTools holds the callable tools of pages, which are not in table; see apps.go.
+	appTools []Tool
 	// documents caches the encoded tool definitions. The offers that [Offer.WithPrograms] and [Offer.WithOutputs]
 	// derive from this one share it.
 	documents *documentCache
@@ -229,6 +233,7 @@ func Resolve(previous *Offer, servers []Server, hosts []HostTool, budget int) (*
 	}
 	o.table = table
 	o.show(tools)
+	o.addAppTools()
 	o.Lines = lines(o.servers, o.Servers)
 	return o, nil
 }
@@ -242,7 +247,7 @@ func (o *Offer) same(servers []Server, budget int) bool {
 	for i, now := range servers {
 		before := o.servers[i]
 		sameServer := before.Alias == now.Alias && before.Kind == now.Kind && before.Description == now.Description
-		sameSettings := before.Resources == now.Resources && samePreload(before.Preload, now.Preload)
+		sameSettings := before.Resources == now.Resources && before.Apps == now.Apps && samePreload(before.Preload, now.Preload)
 		sameStatus := (before.Snapshot == nil) == (now.Snapshot == nil) && reason(before) == reason(now)
 		sameList := before.Snapshot.GetEtag() == now.Snapshot.GetEtag() && before.Snapshot.GetInstructions() == now.Snapshot.GetInstructions()
 		sameAccess := before.Tenant.Equal(now.Tenant) && before.Spec.Equal(now.Spec)

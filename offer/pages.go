@@ -29,7 +29,7 @@ func (o *Offer) Pages() (pages []Page) {
 	seen := map[Page]bool{}
 	users := map[string]int{}
 	for _, server := range o.servers {
-		for _, tool := range server.Snapshot.GetTools() {
+		for _, tool := range server.allTools() {
 			if !bytes.Contains(tool.GetOtherMembers(), []byte("resourceUri")) || !server.offers(tool) {
 				continue
 			}

@@ -43,7 +43,12 @@ func withResourceTools(alias string, listed *messages.Snapshot) *messages.Snapsh
 	if listed.GetEtag() == "" { // the server is unreachable, or closed for the tenant
 		return listed
 	}
-	extended := &messages.Snapshot{Etag: listed.GetEtag(), Instructions: listed.GetInstructions(), Tools: slices.Clip(listed.GetTools())}
+	extended := &messages.Snapshot{
+		Etag:         listed.GetEtag(),
+		Instructions: listed.GetInstructions(),
+		Tools:        slices.Clip(listed.GetTools()),
+		AppTools:     listed.GetAppTools(),
+	}
 	for _, added := range resourceTools {
 		public := narrow.PublicName(alias, added.GetName())
 		if !slices.ContainsFunc(listed.GetTools(), func(own *messages.Tool) bool { return narrow.PublicName(alias, own.GetName()) == public }) {

@@ -83,7 +83,7 @@ func (o *Offer) route(name, arguments string, by caller) (Route, error) {
 	case o.code != nil && name == narrow.RunCode:
 		return o.routeRunCode(arguments)
 	}
-	tool, known := o.table.Lookup(name)
+	tool, known := o.lookup(name)
 	if !known {
 		return Route{}, o.unknownTool(name, by)
 	}

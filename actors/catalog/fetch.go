@@ -30,6 +30,7 @@ func (c *catalog) fetch(wanted fetch) {
 			result := fetched{snapshot: snapshotOf(listing, source), ttl: ttlOf(listing)}
 			if listing.GetUnchanged() {
 				result.snapshot.Tools = cached.GetTools()
+				result.snapshot.AppTools = cached.GetAppTools()
 				result.snapshot.SkippedTools = cached.GetSkippedTools()
 			}
 			result.inspected = inspect != nil && listing.GetEtag() != inspected && inspect(ctx, result.snapshot)
@@ -46,6 +47,7 @@ func snapshotOf(listing *messages.Listing, source Source) *messages.Snapshot {
 	return &messages.Snapshot{
 		Etag:            listing.GetEtag(),
 		Tools:           listing.GetTools(),
+		AppTools:        listing.GetAppTools(),
 		SkippedTools:    listing.GetSkippedTools(),
 		CacheScope:      listing.GetCacheScope(),
 		ProtocolVersion: source.ProtocolVersion(),

@@ -282,6 +282,7 @@ func (m *machine) store(snapshot *messages.Snapshot, ttl *time.Duration, now tim
 	}
 	if m.snapshot != nil && m.snapshot.GetEtag() == snapshot.GetEtag() {
 		snapshot.Tools = m.snapshot.GetTools()
+		snapshot.AppTools = m.snapshot.GetAppTools()
 	}
 	if m.versions.version == 0 || m.versions.etag != snapshot.GetEtag() {
 		m.versions.version++

@@ -25,6 +25,9 @@ type Client struct {
 	// Elicits means that the client answers a server's requests for input. The Run is then
 	// suspended for them; otherwise the call fails.
 	Elicits bool
+	// Apps means that the client shows the pages of MCP Apps. It may then also call the tools that are only for those
+	// pages, on the servers that have [spec.Server.Apps].
+	Apps bool
 	// Verbatim means that the server's response is recorded unchanged, so that it can be relayed to the client. A
 	// result goes into [journal.ToolCallFinished.Raw], and an error into RawError.
 	Verbatim bool

@@ -256,6 +256,7 @@ func (t *turnRunner) finishResolving() []effect {
 			Spec:        definition.Grant(),
 			Preload:     definition.Preload,
 			Resources:   definition.Resources,
+			Apps:        definition.Apps && t.client != nil && t.client.Apps,
 			Description: t.rules.describe(definition.Name),
 		}
 	}

@@ -115,6 +115,7 @@ func (t *tokenrefresh) needToken(ctx actor.Context, request *messages.NeedToken)
 		operation:    request.GetOperation(),
 		background:   request.GetBackground(),
 		needsConsent: request.GetNeedsConsent(),
+		afterFailure: request.GetAfterFailure(),
 	}, time.Now()))
 }
 

@@ -219,6 +219,8 @@ func (m *machine) becomeFailed(finished flight, err error, now time.Time) []effe
 	switch usable := m.token.Version != 0 && !m.expired(now); {
 	case finished.kind == requestConsent && usable:
 		// The request for more scopes failed, but the current token stays valid.
+	case finished.kind == requestConsent && m.cannotRenew():
+		// The user did not log in again, but a later refresh may still succeed.
 	case finished.kind == requestConsent:
 		m.state = NeedsAuthorization
 		m.why = err
@@ -238,6 +240,9 @@ func (m *machine) becomeFailed(finished flight, err error, now time.Time) []effe
 		m.failures++
 		effects = append(effects, backOff{m.flights, m.failures})
 	default:
+		if finished.kind == renew {
+			m.unrenewable = finished.have
+		}
 		effects = m.becomeBackingOff(err)
 	}
 	for _, one := range m.takeWaiters(finished.number) {

@@ -53,6 +53,9 @@ type machine struct {
 	// that token came from reloading the store, which is tried only once.
 	renewed  uint64
 	reloaded bool
+	// unrenewable is the version of a token that has expired or was rejected, and whose last refresh failed without
+	// ending the grant, or 0.
+	unrenewable uint64
 	// flight is the running token operation that needs no user interaction, and consent is the one that waits for the
 	// user. Either may be nil. They are separate fields because a user may take minutes to consent to more scopes, and
 	// the current token must still be refreshed in the meantime.
@@ -90,6 +93,8 @@ type tokenRequest struct {
 	background bool
 	// needsConsent means that a refresh has already failed to help, perhaps in another actor.
 	needsConsent bool
+	// afterFailure marks a user's explicit login that follows a failed request; see [machine.logInAgain].
+	afterFailure bool
 }
 
 // waiter is a request and the number of the flight that it waits for.
@@ -110,11 +115,13 @@ func (m *machine) onNeed(asked supervision.Asked, wanted tokenRequest, now time.
 	switch {
 	case m.moved:
 		return []effect{respondFailure{asked, messages.ErrStaleKey}}
-	case m.hasOtherToken(wanted, now):
+	case !wanted.afterFailure && m.hasOtherToken(wanted, now):
 		return []effect{respondReady{asked, m.token.Version}}
 	case len(m.waiting) >= maxWaiting:
 		return []effect{respondFailure{asked, failure.New(failure.KindBusy,
 			fmt.Sprintf("%d requests are already waiting for a token for server %q", len(m.waiting), m.rules.server), nil)}}
+	case wanted.afterFailure:
+		return m.logInAgain(one)
 	case m.flight != nil:
 		m.join(one, m.flight)
 		return nil
@@ -188,6 +195,29 @@ func (m *machine) needConsent(one waiter, wanted flight, why error) []effect {
 		return m.beginFlight(&one, wanted)
 	}
 }
+
+// logInAgain handles a user who wants to log in although their grant has not ended, because it cannot be refreshed. For
+// example, the token endpoint may respond to its refresh token with an HTML error page. That may be an outage, so no call
+// prompts the user. But it may also be permanent, and then only a new consent helps.
+//
+// The grant and the state stay as they are until the user has consented, so refreshes continue if the user does not.
+func (m *machine) logInAgain(one waiter) []effect {
+	if !m.cannotRenew() || !m.rules.interactive || !m.rules.reachable {
+		return []effect{respondFailure{one.asked, failure.New(failure.KindMcpServerUnreachable,
+			fmt.Sprintf("a new login at server %q would not help", m.rules.server), nil)}}
+	}
+	if m.consent != nil {
+		m.join(one, m.consent)
+		return nil
+	}
+	effects := m.beginFlight(&one, flight{kind: requestConsent, scopes: m.token.Scopes})
+	if m.state == BackingOff { // the new flight has invalidated the timer of the backoff
+		effects = append(effects, backOff{m.flights, m.failures})
+	}
+	return effects
+}
+
+func (m *machine) cannotRenew() bool { return m.token.Version != 0 && m.token.Version == m.unrenewable }
 
 // authorizationRequired returns the error that tells a caller that the user must authorize. If m.why already holds such
 // an error, which may give a more specific reason, it returns that one. Otherwise it creates a general one and stores

@@ -110,7 +110,7 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 		if err != nil {
 			return nil, fmt.Errorf("cannot list the tools of server %q: %w", server.Name, err)
 		}
-		listed[i] = pins.Listed(address, found.Instructions, found.Tools)
+		listed[i] = pins.Listed(address, found.Instructions, slices.Concat(found.Tools, found.AppTools))
 	}
 	return pins.NewSet(listed...), nil
 }

@@ -193,6 +193,8 @@ type Client struct {
 	// Forms and URLs are the elicitation modes that it supports.
 	Forms bool `json:"f,omitempty"`
 	URLs  bool `json:"u,omitempty"`
+	// Apps means that it declares the extension for MCP Apps.
+	Apps bool `json:"a,omitempty"`
 }
 
 // ParseClient reads the clientInfo and capabilities objects, which may be nil.
@@ -209,5 +211,6 @@ func ParseClient(info, capabilities []byte) Client {
 		client.URLs = rawjson.IsSet(rawjson.Member(modes, "url"))
 		client.Forms = rawjson.IsSet(rawjson.Member(modes, "form")) || !client.URLs
 	}
+	client.Apps = rawjson.IsObject(rawjson.Member(rawjson.Member(capabilities, "extensions"), "io.modelcontextprotocol/ui"))
 	return client
 }

@@ -95,6 +95,7 @@ func (r *Reviewer) Review(target *messages.Target, snapshot *messages.Snapshot) 
 		Version:         snapshot.GetVersion(),
 		Etag:            found.etag,
 		Tools:           found.apply(snapshot.GetTools()),
+		AppTools:        found.apply(snapshot.GetAppTools()),
 		CacheScope:      snapshot.GetCacheScope(),
 		TtlMs:           snapshot.GetTtlMs(),
 		FetchedUnixMs:   snapshot.GetFetchedUnixMs(),
@@ -115,7 +116,7 @@ func (r *Reviewer) Review(target *messages.Target, snapshot *messages.Snapshot) 
 func (s *Server) judge(snapshot *messages.Snapshot) (_ verdict, size int) {
 	withheld := map[string]*messages.Tool{}
 	digest := sha256.New()
-	for _, listed := range snapshot.GetTools() {
+	for _, listed := range slices.Concat(snapshot.GetTools(), snapshot.GetAppTools()) {
 		if listed.GetNarrowed() {
 			continue
 		}

@@ -3,7 +3,9 @@ package servers_test
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/tidwall/gjson"
@@ -11,6 +13,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore"
 	"github.com/psych-systems/psych-go/tokenstore/sqlite"
 )
@@ -117,5 +120,55 @@ func TestGrants_ListAndDisconnectAfterRestart(t *testing.T) {
 		if revoked := len(issuer.Requests(mcptest.RevokeEndpoint)) > 0; revoked == unreadable {
 			t.Errorf("revoked = %v with the %s key", revoked, key)
 		}
+	}
+}
+
+func TestAuthorize_ProceedsIfGrantCannotBeRefreshed(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{http.StatusBadRequest, http.StatusBadGateway} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			t.Parallel()
+			as, server := protectedServer(t)
+			f := newSecurityFixture(t, server, userGrant, nil)
+			f.authorize()
+			must(t, f.run())
+			as.On("refresh_token", mcptest.Status(status, "text/html", "<html>Error"))
+			as.RevokeTokens()
+			if _, body := f.request("acme/ann", "POST /v1/specs/agent/servers/x/probe", "{}"); body.Get("error.kind").Str != "McpServerUnreachable" {
+				t.Errorf("probe = %s", body)
+			}
+			f.authorize()
+			must(t, f.run())
+		})
+	}
+}
+
+func TestAuthorize_KeepsGrantIfUserDeclinesNewLogin(t *testing.T) {
+	t.Parallel()
+	as, server := protectedServer(t)
+	f := newSecurityFixture(t, server, userGrant, nil)
+	f.authorize()
+	as.On("refresh_token", mcptest.Status(http.StatusBadGateway, "text/html", "<html>Error"))
+	as.RevokeTokens()
+	_, consent := f.request("acme/ann", "POST /v1/specs/agent/servers/x/authorize", "{}")
+	page, err := url.Parse(consent.Get("page").Str)
+	if err != nil || page.Host == "" {
+		t.Fatalf("authorize = %s", consent)
+	}
+	denial := url.Values{"error": {"access_denied"}, "state": {page.Query().Get("state")}}
+	f.request("acme/ann", "POST /v1/specs/agent/servers/x/authorized", fmt.Sprintf(`{"proof":%q,"query":%q}`, consent.Get("proof").Str, denial.Encode()))
+	as.On("refresh_token")
+	harness.WaitFor(t, func() bool { return f.run() == nil })
+}
+
+func TestAuthorize_StartsNoLoginIfOnlyTheServerFails(t *testing.T) {
+	t.Parallel()
+	_, server := protectedServer(t)
+	f := newSecurityFixture(t, server, userGrant, nil)
+	f.authorize()
+	server.On("tools/list", mcptest.Status(http.StatusInternalServerError, "text/html", "<html>Error"))
+	status, body := f.request("acme/ann", "POST /v1/specs/agent/servers/x/authorize", "{}")
+	if status != http.StatusBadGateway || strings.Contains(body.Raw, "login") {
+		t.Errorf("authorize = %d %s", status, body)
 	}
 }
