@@ -2342,6 +2342,7 @@ components:
         day: {type: string, format: date}
         requests: {type: integer}
         estimated_requests: {type: integer, description: Requests whose token counts were estimated}
+        unpriced_requests: {type: integer, description: "Requests that cost omits, because their endpoint has prices, but none for their model"}
         input_tokens: {type: integer, description: Uncached input}
         output_tokens: {type: integer, description: Includes reasoning_tokens}
         cache_read_tokens: {type: integer}

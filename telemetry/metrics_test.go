@@ -11,6 +11,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -90,6 +91,9 @@ func TestMetrics_LabelsHoldNoTenantContent(t *testing.T) {
 	text := p.metrics()
 	if strings.Contains(text, canary) || strings.Contains(text, "127.0.0.1") {
 		t.Errorf("the metrics leak content:\n%s", text)
+	}
+	for _, row := range warning.Table {
+		labels["code"] = append(labels["code"], string(row.Code))
 	}
 	for _, pair := range regexp.MustCompile(`(\w+)="((?:[^"\\]|\\.)*)"`).FindAllStringSubmatch(text, -1) {
 		_, err := strconv.ParseFloat(pair[2], 64)

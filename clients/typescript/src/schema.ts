@@ -631,7 +631,7 @@ export interface paths {
         put?: never;
         /**
          * Claim a call of one of the message's tools, or renew the claim
-         * @description Only the Run's own Scope may claim. While another claimant has the lease, the code is not_claimant
+         * @description Only the Run's own Scope may claim, and only through a delegate if a delegate offered the tool. While another claimant has the lease, the code is not_claimant
          */
         post: operations["claimCall"];
         delete?: never;
@@ -2715,6 +2715,8 @@ export interface components {
             requests: number;
             /** @description Requests whose token counts were estimated */
             estimated_requests: number;
+            /** @description Requests that cost omits, because their endpoint has prices, but none for their model */
+            unpriced_requests?: number;
             /** @description Uncached input */
             input_tokens: number;
             /** @description Includes reasoning_tokens */
@@ -2793,6 +2795,8 @@ export interface components {
             options_digest?: string;
             /** @description The input came from an MCP client, so it is not a trusted source of values */
             relayed?: boolean;
+            /** @description A chat client's name for the conversation. Conversations that share it count as branches of each other */
+            thread?: string;
             /** @description The byte of the input, in UTF-8, at which the user's own text starts; see Psych-Context-End */
             typed_from?: number;
             /** @description The Run adds attachments to /files */
@@ -2810,6 +2814,7 @@ export interface components {
                 input_schema: unknown;
                 read_only?: boolean;
                 claimable?: boolean;
+                delegate_only?: boolean;
             }[];
             /** @description The idempotency key */
             key?: string;
@@ -3137,6 +3142,8 @@ export interface components {
             typed?: boolean;
             /** @description Present if the answer is the result of a claimed call */
             claimant?: string;
+            /** @description The check that denied the call when a process tried to claim it */
+            rule?: string;
             /** @description The call of a client's tool may or may not have taken effect */
             unknown?: boolean;
             /** @description The instructions and tools that a chat client sent with a result. They apply from the next turn. */
@@ -3148,6 +3155,7 @@ export interface components {
                     input_schema: unknown;
                     read_only?: boolean;
                     claimable?: boolean;
+                    delegate_only?: boolean;
                 }[];
             };
         } & components["schemas"]["RecordHeader"];
@@ -3726,6 +3734,8 @@ export interface components {
         FilterLimit: number;
         /** @description What happens to the Run if the client disconnects. The default is cancel, or continue with an Idempotency-Key */
         Disconnect: "cancel" | "continue";
+        /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
+        ContextEnd: string;
         /** @description The IANA zone of the time in the message's context, such as Europe/Berlin */
         TimeZone: string;
         /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
@@ -6696,7 +6706,7 @@ export interface operations {
                 /** @description The client always resends its whole history, so each first message has its own conversation */
                 "Psych-History"?: "full";
                 /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
-                "Psych-Context-End"?: string;
+                "Psych-Context-End"?: components["parameters"]["ContextEnd"];
                 /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
                 "Idempotency-Key"?: components["parameters"]["IdempotencyKey"];
                 /** @description What happens to the Run if the client disconnects. The default is cancel, or continue with an Idempotency-Key */
@@ -6756,6 +6766,8 @@ export interface operations {
                 "Psych-Disconnect"?: components["parameters"]["Disconnect"];
                 /** @description The IANA zone of the time in the message's context, such as Europe/Berlin */
                 "Psych-Time-Zone"?: components["parameters"]["TimeZone"];
+                /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
+                "Psych-Context-End"?: components["parameters"]["ContextEnd"];
             };
             path: {
                 /** @description A published Spec's name */
@@ -6794,6 +6806,8 @@ export interface operations {
                 "Psych-Disconnect"?: components["parameters"]["Disconnect"];
                 /** @description The IANA zone of the time in the message's context, such as Europe/Berlin */
                 "Psych-Time-Zone"?: components["parameters"]["TimeZone"];
+                /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
+                "Psych-Context-End"?: components["parameters"]["ContextEnd"];
             };
             path: {
                 /** @description A published Spec's name */

@@ -23,7 +23,11 @@ func (silentPort) Generate(ctx context.Context, _ model.Request, _ func(string))
 
 func TestStep_ChargesRequestInterruptedBeforeText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		step, request := &Step{port: silentPort{}}, model.Request{Model: "m", System: "some instructions", OnReset: func() {}}
+		enforcer := &Enforcer{}
+		if err := enforcer.SetPrices(nil); err != nil {
+			t.Fatal(err)
+		}
+		step, request := &Step{enforcer: enforcer, port: silentPort{}}, model.Request{Model: "m", System: "some instructions", OnReset: func() {}}
 		go func() { _, _ = step.send(t.Context(), &flight{request: request}, nil) }()
 		time.Sleep(time.Second) // synctest.Wait would hide a data race
 		entries := step.Interrupt(nil)

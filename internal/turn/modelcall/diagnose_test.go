@@ -123,15 +123,25 @@ func TestDiagnose_StopsIfProbesFail(t *testing.T) {
 }
 
 func TestDiagnose_ProbesOnlySomeRetriesOfAnOutage(t *testing.T) {
-	step := longStep()
-	var counts []int
-	for range 6 {
-		_, requests, err := do(&step, failsIf(500, func(model.Request) bool { return true }))
-		step.Meter.Observe(journal.RetryScheduled{Because: err.Error()}, nil)
-		counts = append(counts, len(requests))
-	}
-	if want := []int{3, 1, 1, 1, 3, 1}; !slices.Equal(counts, want) {
-		t.Errorf("the attempts made %v requests, want %v", counts, want)
+	for name, record := range map[string]func(*Outage) journal.RetryScheduled{
+		"an earlier release": func(down *Outage) journal.RetryScheduled {
+			return journal.RetryScheduled{Dependency: down.Dependency, Because: down.Error()}
+		},
+		"an error that quotes the phrase": func(down *Outage) journal.RetryScheduled {
+			return journal.RetryScheduled{Dependency: down.Dependency, Because: probeFailed, Diagnosed: &down.Diagnosed}
+		},
+	} {
+		step := longStep()
+		var counts []int
+		for range 6 {
+			_, requests, err := do(&step, failsIf(500, func(model.Request) bool { return true }))
+			down, _ := errors.AsType[*Outage](err)
+			step.Meter.Observe(record(down), nil)
+			counts = append(counts, len(requests))
+		}
+		if want := []int{3, 1, 1, 1, 3, 1}; !slices.Equal(counts, want) {
+			t.Errorf("%s: the attempts made %v requests, want %v", name, counts, want)
+		}
 	}
 }
 

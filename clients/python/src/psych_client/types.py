@@ -618,6 +618,7 @@ class UsageTotal(TypedDict):
     day: NotRequired[str]
     requests: int
     estimated_requests: int
+    unpriced_requests: NotRequired[int]
     input_tokens: int
     output_tokens: int
     cache_read_tokens: int
@@ -633,6 +634,7 @@ class RunStartedClientToolsItem(TypedDict):
     input_schema: Any
     read_only: NotRequired[bool]
     claimable: NotRequired[bool]
+    delegate_only: NotRequired[bool]
 
 
 class RunStartedAgentClient(TypedDict):
@@ -690,6 +692,7 @@ class RunStarted(TypedDict):
     draft: NotRequired[bool]
     options_digest: NotRequired[str]
     relayed: NotRequired[bool]
+    thread: NotRequired[str]
     typed_from: NotRequired[int]
     saves_files: NotRequired[bool]
     memory: NotRequired[Literal["off"]]
@@ -1069,6 +1072,7 @@ class ResumedContextToolsItem(TypedDict):
     input_schema: Any
     read_only: NotRequired[bool]
     claimable: NotRequired[bool]
+    delegate_only: NotRequired[bool]
 
 
 class ResumedContext(TypedDict):
@@ -1090,6 +1094,7 @@ class Resumed(TypedDict):
     arguments: NotRequired[Any]
     typed: NotRequired[bool]
     claimant: NotRequired[str]
+    rule: NotRequired[str]
     unknown: NotRequired[bool]
     context: NotRequired[ResumedContext]
 
