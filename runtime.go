@@ -338,7 +338,6 @@ func (r *Runtime) spawn(mcp MCP) {
 		LeaseUntil:           leaseUntil,
 		Gate:                 r.gate,
 		Notes:                r.features.Notes,
-		Totals:               r.features.Internal,
 		BeforeAppend:         beforeAppend,
 		MemoryFiles:          r.features.Memory,
 		CheckMemoryQuota:     r.checkMemoryQuota,

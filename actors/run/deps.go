@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/hostcall"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -66,8 +65,6 @@ type Deps struct {
 	// Notes stores the labels of a [Client]. Each call of a client is a separate Run, so its labels must be kept
 	// outside the journal to affect its later calls. If Notes is nil, a client's call fails if labels apply to it.
 	Notes journal.NoteStore
-	// Totals stores the totals of rules. If it is nil, a call that a total counts fails.
-	Totals totals.Counter
 	// BeforeAppend, if not nil, is called on the worker before each of a Run's appends, which fails with its error.
 	BeforeAppend func(ctx context.Context, runID string, expected int64, records []journal.Record) error
 	// CheckFileQuota fails if a Scope's storage quota does not allow adding to /files. It must not block, and may be

@@ -20,7 +20,6 @@ func (r *run) prepareCall(e prepareCall) {
 		Journal: r.store,
 		Rules:   r.deps.rulesFor,
 		Policy:  r.deps.Policy,
-		Totals:  r.deps.Totals,
 		Notes:   r.deps.Notes,
 		Schemas: r.toolCache(),
 		Memory:  r.deps.Memory,

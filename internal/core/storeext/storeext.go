@@ -68,18 +68,23 @@ func Resolve(store journal.Store) Features {
 	f.Searcher, f.Has.Searcher = lookup[journal.Searcher](store)
 	f.OwnedLister, f.Has.OwnedLister = lookup[OwnedLister](store)
 	f.KeyMigrator, f.Has.KeyMigrator = lookup[KeyMigrator](store)
-	f.Internal = NoInternal{}
-	if p := Find[provider](store); p != nil {
-		f.Internal = p.provided().methods
-		f.Has.Totals = true
-		f.Has.UserBudgets = f.Has.Ledger
-	}
+	f.Internal = InternalOf(store)
+	f.Has.Totals = Find[provider](store) != nil
+	f.Has.UserBudgets = f.Has.Totals && f.Has.Ledger
 	skills, hasSkills := lookup[journal.SkillStore](store)
 	if !hasSkills && store != nil && !store.Durable() {
 		skills = &skillstore.Memory{}
 	}
 	f.Skills = skillstore.New(skills)
 	return f
+}
+
+// InternalOf returns the [Features.Internal] of a store, without resolving its other features.
+func InternalOf(store journal.Store) Internal {
+	if p := Find[provider](store); p != nil {
+		return p.provided().methods
+	}
+	return NoInternal{}
 }
 
 // CheckFilter fails with [Unsupported] if filter has a field that the store's Searcher would ignore. For example, a

@@ -17,7 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/quota"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/internal/turn/toolcache"
@@ -82,8 +81,6 @@ type Checker struct {
 	Rules func(*journal.RunStarted) gate.Rules
 	// Policy is the embedding program's policy, or nil.
 	Policy approval.Policy
-	// Totals stores the totals of rules. If it is nil, a call that a total counts fails.
-	Totals totals.Counter
 	// Notes stores the labels, unknown outcomes and sessions of gateway clients. It may be nil.
 	Notes   journal.NoteStore
 	Schemas toolcache.Cache

@@ -47,11 +47,8 @@ func (c Checker) Commit(ctx context.Context, request Request, result Result) (Re
 }
 
 func (c Checker) count(ctx context.Context, request Request, decision gate.Decision) (gate.Decision, error) {
-	if c.Totals == nil {
-		return gate.Decision{}, storeext.Unsupported("rules with a total")
-	}
 	tally := gate.Tally{
-		Counter:   c.Totals,
+		Counter:   storeext.InternalOf(c.Journal.Shared()),
 		Scope:     c.Run.Scope,
 		Call:      fmt.Sprint(c.RunID, " ", request.Counting.RunStartedAt.UnixNano(), " ", request.Counting.Turn, " ", request.CallID),
 		Tool:      request.Tool.Public,
