@@ -882,7 +882,30 @@ paths:
                   budgets:
                     type: object
                     description: The budgets of the queried tenant and of those in the rows, by tenant. An unlimited tenant is absent
-                    additionalProperties: {type: object, properties: {daily: {$ref: "#/components/schemas/Allowance"}, monthly: {$ref: "#/components/schemas/Allowance"}}}
+                    additionalProperties: {type: object, properties: {daily: {$ref: "#/components/schemas/Allowance"}, monthly: {$ref: "#/components/schemas/Allowance"}, per_user: {$ref: "#/components/schemas/UserBudget"}}}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/budget:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    get:
+      operationId: readBudget
+      summary: Read what is left of a user's budget
+      parameters:
+        - {name: principal, in: query, schema: {type: string}, description: "Another user, for admins and operators. The default is the caller"}
+        - {name: tenant, in: query, schema: {type: string}, description: For operators}
+      responses:
+        "200":
+          description: The user's share under budget.per_user. A period without a limit is absent. The tenant's own budget applies too
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [scope]
+                properties:
+                  scope: {$ref: "#/components/schemas/Scope"}
+                  daily: {$ref: "#/components/schemas/BudgetPeriod"}
+                  monthly: {$ref: "#/components/schemas/BudgetPeriod"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/memory:
@@ -1761,6 +1784,17 @@ components:
     Empty: {type: object, additionalProperties: false}
     Document: {type: object, additionalProperties: true, description: "A Spec or a tenant's policy, with the fields of its YAML file"}
     Allowance: {type: object, properties: {max_tokens: {type: integer}, max_cost: {type: number}}}
+    UserBudget: {type: object, properties: {daily: {$ref: "#/components/schemas/Allowance"}, monthly: {$ref: "#/components/schemas/Allowance"}}}
+    BudgetPeriod:
+      type: object
+      additionalProperties: false
+      required: [used, remaining, resets_at]
+      properties:
+        max_tokens: {type: integer}
+        max_cost: {type: number}
+        used: {type: object, description: It omits the requests in flight, required: [tokens, cost], properties: {tokens: {type: integer}, cost: {type: number}}}
+        remaining: {type: object, description: It has only the fields that are limited, properties: {tokens: {type: integer}, cost: {type: number}}}
+        resets_at: {type: string, format: date-time}
     InputResponse:
       type: object
       required: [action]
@@ -2213,6 +2247,7 @@ components:
         because: {type: string, description: "What requires the decision, with the rule's reason"}
         rule: {$ref: "#/components/schemas/Rule"}
         labels: {type: array, items: {$ref: "#/components/schemas/Label"}, description: The labels that the rule saw}
+        unknown: {$ref: "#/components/schemas/UnknownWrite"}
         input_schema: {description: "The tool's input schema, unless it exceeds 32 KiB"}
         input:
           type: object
@@ -2251,6 +2286,20 @@ components:
         call_id: {type: string}
         tool: {type: string}
         file: {type: string, description: The file with which the label came back. The call may then belong to another conversation}
+    UnknownWrite:
+      type: object
+      description: A conversation's latest call of one tool whose outcome is unknown. In a wait, it is an earlier call of the same tool
+      additionalProperties: false
+      required: [name]
+      properties:
+        name: {type: string}
+        server: {type: string}
+        tool: {type: string}
+        run_id: {type: string}
+        call_id: {type: string}
+        at: {type: string, format: date-time, description: When the outcome was recorded}
+        arguments: {type: string, description: "JSON with long strings shortened; absent if the Run was deleted"}
+        cleared: {type: boolean, description: A later call of the tool has been approved}
     FileChange:
       type: object
       description: A change that replaces or deletes a file
@@ -2476,6 +2525,7 @@ components:
         parent: {$ref: "#/components/schemas/Parent"}
         metadata: {$ref: "#/components/schemas/Metadata"}
         labels: {type: array, items: {$ref: "#/components/schemas/Label"}}
+        unknown: {type: array, items: {$ref: "#/components/schemas/UnknownWrite"}}
         compaction: {$ref: "#/components/schemas/Compaction"}
         branch_writes: {type: array, items: {$ref: "#/components/schemas/Write"}, description: "The writes on the conversation's other branches, except those that the earlier Run knew"}
         open_branches: {type: array, items: {type: string}, description: The Runs on those branches that had not finished}
@@ -2503,6 +2553,7 @@ components:
         skills: {type: array, items: {type: string}, description: The names of the skills that the earlier conversation has loaded}
         compaction: {$ref: "#/components/schemas/Compaction"}
         labels: {type: array, items: {$ref: "#/components/schemas/Label"}}
+        unknown: {type: array, items: {$ref: "#/components/schemas/UnknownWrite"}}
         branch_writes: {type: array, items: {$ref: "#/components/schemas/Write"}, description: As in run_started}
         open_branches: {type: array, items: {type: string}, description: As in run_started}
     MessageReceived:
@@ -2708,6 +2759,7 @@ components:
         usage: {$ref: "#/components/schemas/Usage"}
         cost: {type: number}
         labels: {type: array, items: {$ref: "#/components/schemas/Label"}}
+        unknown: {type: array, items: {$ref: "#/components/schemas/UnknownWrite"}}
         writes: {type: array, items: {type: string}, description: The calls that took effect or may have}
         calls: {type: array, items: {$ref: "#/components/schemas/Write"}, description: "The same calls, as a model gets them when its history omits the sub-agent's answer"}
         warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}, description: The sub-agent's warnings that are new to this Run}
@@ -2814,6 +2866,7 @@ components:
         model: {type: string}
         usage: {$ref: "#/components/schemas/Usage"}
         usage_estimated: {type: boolean, description: The runtime estimated counts that the endpoint omitted}
+        per_user: {type: boolean, description: The usage also counts against the user's budget}
         cost: {type: number, description: Absent if the model has no price}
         unpriced: {type: boolean, description: "The endpoint has prices, but none for the model"}
         warning_details: {type: array, items: {$ref: "#/components/schemas/RunWarning"}}
