@@ -25,7 +25,8 @@ type Result struct {
 	Waits []journal.Suspended
 	// Seq is the sequence number of the last record. Pass it to [Seen] when deciding.
 	Seq int64
-	// Text is the model's final response, if the Run completed.
+	// Text is the model's final response, if the Run completed. If it failed at its turn limit, Text is the report that
+	// limits.wrap_up requests.
 	Text string
 	// EarlierAnswers lists the responses that would have been final if a steering message had not arrived, in order. Show
 	// them before Text: after "thanks" during a report, Text may be only "You are welcome."

@@ -76,6 +76,9 @@ func agentResult(run *agentrun.Snapshot, files []mcp.Content, problem error) []b
 	switch {
 	case end != nil && end.Error != nil:
 		text = fmt.Sprintf("Run %s did not complete (%s): %s", run.RunID, end.State, end.Error.Message)
+		if end.Text != "" {
+			text += "\n\n" + end.Text
+		}
 	case end != nil && run.Refusal != "":
 		text = strings.TrimSpace("The model refused the task: " + run.Refusal + "\n" + end.Text)
 	case end != nil:

@@ -78,7 +78,7 @@ func (a *API) createCompletion(r request) (response, error) {
 		events:  encoder.Events,
 		respond: func(w http.ResponseWriter, end chat.End) {
 			if end.Error != nil {
-				writeOpenAIError(w, openaichat.Status(end), *end.Error)
+				writeOpenAIError(w, openaichat.Status(end), openaichat.Problem(end))
 				return
 			}
 			writeJSON(w, http.StatusOK, encoder.Completion())

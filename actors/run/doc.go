@@ -39,7 +39,8 @@
 //	finished   has recorded the end; the actor stops
 //
 // A turn goes from resolving through thinking to acting. A Run starts in loading, and returns there whenever it abandons
-// a step but keeps its actor. state.go lists those cases and all transitions.
+// a step but keeps its actor. state.go lists those cases and all transitions. wrapup.go describes the turn that may
+// follow the turn limit.
 //
 // # Phases of a tool call
 //

@@ -132,6 +132,7 @@ func (f *fileRunner) nextCall() []effect {
 	if logged := f.log.Call(call.id); logged != nil {
 		request.Written = gjson.Get(logged.Arguments, "path").Str
 	}
+	request.ByProgram = f.parentOf(call.id) != ""
 	var writer memories.Writer
 	if filename.RootOf(request.Path) == filename.Memory {
 		writer = memories.WriterOf(f.log, f.parentOf(call.id))

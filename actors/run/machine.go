@@ -141,6 +141,8 @@ func (m *machine) proceed() []effect {
 	switch {
 	case m.client != nil && answered && settled:
 		return m.end(journal.StateCompleted, nil)
+	case answered && modelcall.WrapsUp(&m.spec, m.log.Turn):
+		return m.fail(m.turn.limitError())
 	case answered && len(m.log.Calls) == 0 && m.log.Cut != "":
 		return m.fail(failure.New(failure.KindModelError, "the model's final response is incomplete: "+m.log.Cut, nil))
 	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected && len(m.log.Unread) == 0:
@@ -212,6 +214,10 @@ func (m *machine) fail(err error) []effect { return m.end(journal.StateFailed, e
 
 func (m *machine) end(state journal.RunState, cause error) []effect {
 	finished := journal.RunFinished{State: state, Error: journalError(cause)}
+	if state == journal.StateFailed && m.turn.wrapsUp() {
+		finished.Error = journalError(m.turn.limitError())
+		finished.Text = m.turn.report()
+	}
 	if state == journal.StateCompleted {
 		finished.Text = lastResponseText(m.log)
 		if m.spec.OutputSchema != "" && m.client == nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/programfiles"
@@ -237,9 +238,9 @@ func (r *programRunner) requireApproval(call *toolCall, now time.Time) []effect 
 	}
 	tool := call.route.Tool
 	decision := call.checked.Decision
-	decision.Err = failure.New(failure.KindApprovalRequiredInProgram, fmt.Sprintf(
-		"%s is %s and %s requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program",
-		tool.Public, tool.Class, decision.Because), nil)
+	const advice = "requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program"
+	err := failure.New(failure.KindApprovalRequiredInProgram, fmt.Sprintf("%s is %s and %s %s", tool.Public, tool.Class, decision.Because, advice), nil)
+	decision.Err = modeltext.With(err, tool.Public+" "+advice)
 	return r.calls.stop(call, tool.Public, decision)
 }
 
@@ -280,6 +281,10 @@ func answerFor(finished journal.ToolCallFinished) sandbox.Answer {
 	if finished.Error != nil {
 		answer.Kind = string(finished.Error.Kind)
 		answer.Text = finished.Error.Message
+	}
+	// The program's author is a model, so it gets the wording for a model if the runtime has recorded one.
+	if finished.Outcome == journal.OutcomeRefused || finished.Result == modeltext.WithoutSettings(answer.Text) {
+		answer.Text = finished.Result
 	}
 	return answer
 }

@@ -31,7 +31,12 @@ func (c *callRunner) routeRequested(logged journal.Call) (route offer.Route, rep
 			repaired = true
 		}
 	}
-	route, err = c.route(c.turn.offer.Route, logged.Name, arguments, logged.Edit)
+	// A call that has started is not rejected for its arguments now, because an older release may have accepted them.
+	lookup := c.turn.offer.Route
+	if c.client == nil && logged.Started == nil {
+		lookup = c.turn.offer.RouteModel
+	}
+	route, err = c.route(lookup, logged.Name, arguments, logged.Edit)
 	switch {
 	case err != nil:
 	case logged.Started != nil && !route.BuiltIn:

@@ -77,8 +77,10 @@ func (t *turnRunner) next() []effect {
 	switch invalid := modelcall.RepairsExhausted(t.log); {
 	case invalid != nil:
 		return t.fail(invalid)
+	case modelcall.WrapsUp(&t.spec, t.log.Turn+1):
+		return t.startWrapUp()
 	case t.log.Turn >= t.spec.Limits.MaxTurns:
-		return t.fail(failure.New(failure.KindTurnLimit, fmt.Sprintf("the run reached its limit of %d turns", t.spec.Limits.MaxTurns), nil))
+		return t.fail(t.limitError())
 	case t.guards.Err != nil:
 		return t.fail(t.guards.Err)
 	case t.log.UndispatchableTurns >= maxUndispatchableTurns:
@@ -187,6 +189,9 @@ func (t *turnRunner) onCatalogue(requestID string, snapshot *messages.Snapshot, 
 // itself is always retried. So is a lack of capacity, except in a [Client]'s Run. Once the first turn has started, a
 // transient failure of a server that the Run needs is also retried.
 func (t *turnRunner) shouldRetryListing(server spec.Server, err error) bool {
+	if t.wrapsUp() {
+		return false
+	}
 	if errors.Is(err, messages.ErrOwnFault) || (lacksCapacity(err) && t.client == nil) {
 		return true
 	}
@@ -244,7 +249,8 @@ func (t *turnRunner) finishResolving() []effect {
 	servers := make([]offer.Server, len(t.listings))
 	for i, found := range t.listings {
 		definition := t.spec.MCPServers[i]
-		if found.err != nil && !t.waits.needsConsent(found.err) && !t.tolerates(definition, found.err) {
+		waitsForConsent := t.waits.needsConsent(found.err) && !t.wrapsUp()
+		if found.err != nil && !waitsForConsent && !t.tolerates(definition, found.err) {
 			return t.fail(found.err)
 		}
 		servers[i] = offer.Server{
@@ -300,7 +306,12 @@ func (t *turnRunner) finishResolving() []effect {
 		started := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: resolved.Servers}
 		return t.journal.write(started, t.client.asModelResponse(turn, t.log))
 	}
-	started := resolved.TurnStarted(t.log.Started.Scope.Tenant, turn)
+	return t.recordTurn(turn)
+}
+
+// recordTurn records the start of a model's turn with the current offer.
+func (t *turnRunner) recordTurn(turn int) []effect {
+	started := t.offer.TurnStarted(t.log.Started.Scope.Tenant, turn)
 	started.Notes = t.withLoginNotes(t.guards.Unrecorded)
 	started.WarningDetails = append(t.staleLists(), t.withheldTools()...)
 	return t.journal.write(started)
@@ -354,7 +365,7 @@ func (t *turnRunner) onModelDone(done modelDone, now time.Time) []effect {
 	if t.state != Thinking || done.request != t.request {
 		return nil
 	}
-	if down, ok := errors.AsType[*modelcall.Outage](done.err); ok && t.waits.survivesOutages() {
+	if down, ok := errors.AsType[*modelcall.Outage](done.err); ok && t.mayWaitForModel() {
 		t.waits.scheduleRetry(outage{
 			dependency: down.Dependency,
 			name:       down.Endpoint,

@@ -231,6 +231,16 @@ var kindStatuses = map[failure.Kind]int{
 	failure.KindAccessDenied:     http.StatusForbidden,
 }
 
+// Problem returns the error for a response that is not streamed. Such a response has no text, so the report that a model
+// wrote at its turn limit follows the message.
+func Problem(end chat.End) journal.Error {
+	problem := *end.Error
+	if problem.Kind == failure.KindTurnLimit {
+		problem.Message = chat.Join(problem.Message, end.Answers)
+	}
+	return problem
+}
+
 // Status returns the HTTP status for a response that ends with an error.
 func Status(end chat.End) int {
 	if end.Cancelled {

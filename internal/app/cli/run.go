@@ -131,9 +131,10 @@ func (p *program) runToCompletion(ctx context.Context, w *worker, start func(opt
 	return err
 }
 
-// finishRun prints the response of a Run that has not failed, even if some of its files could not be saved.
+// finishRun prints the response of a Run, even if some of its files could not be saved. A failed Run has a response only if
+// the model has wrapped up at the turn limit.
 func (p *program) finishRun(result psych.Result, failed, unsaved error) error {
-	if failed == nil && !p.asJSON {
+	if (failed == nil || result.Text != "") && !p.asJSON {
 		if err := p.printResponse(cmp.Or(string(result.Output), strings.Join(append(result.EarlierAnswers, result.Text), "\n\n"))); err != nil {
 			return err
 		}

@@ -62,6 +62,7 @@ func (p *Project) spec() []byte {
 		{"instructions", "You are a helpful assistant. Use your tools when they help."},
 		{"context", []string{"time"}},
 		{"model", p.Model},
+		{"limits", mapping{{"wrap_up", true}}},
 		{"mcp_servers", servers},
 	})
 }

@@ -432,7 +432,7 @@ func (s *Transcript) end(at time.Time, entry journal.RunFinished) []string {
 // outcome formats a Run's full response or its error.
 func (s *Transcript) outcome(entry journal.RunFinished) []string {
 	if entry.Error != nil {
-		return s.labelled(s.paint.bad, "because", entry.Error.Message)
+		return append(s.labelled(s.paint.bad, "because", entry.Error.Message), s.block(s.paint.dim, "report", entry.Text)...)
 	}
 	return s.block(s.paint.Good, "answer", cmp.Or(string(entry.Output), entry.Text))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/journal"
@@ -51,7 +52,7 @@ func (d Delegation) explain(child *journal.State, work childWork) string {
 	cause := cmp.Or(end.Error, &journal.Error{Kind: failure.KindInternal})
 	switch {
 	case end.State != journal.StateCompleted:
-		message += fmt.Sprintf(" did not finish its task (%s, %s): %s", end.State, cause.Kind, cause.Message)
+		message += fmt.Sprintf(" did not finish its task (%s, %s): %s", end.State, cause.Kind, modeltext.WithoutSettings(cause.Message))
 	case child.Refusal != "":
 		message += " gave no answer, because its model declined: " + truncate.MarkedBytes(child.Refusal, maxWriteBytes)
 	default:
@@ -62,7 +63,9 @@ func (d Delegation) explain(child *journal.State, work childWork) string {
 	} else if cause.Kind != failure.KindOutcomeUnknown { // that error names the calls whose records were lost
 		message += "\nIt made no call that could have changed anything."
 	}
-	if work.lastText != "" {
+	if end.State != journal.StateCompleted && end.Text != "" {
+		message += "\nIts report of what was done and what is missing:\n" + truncate.MarkedBytes(end.Text, maxLastText)
+	} else if work.lastText != "" {
 		message += "\nIts last text, which may be incomplete:\n" + work.lastText
 	}
 	return message

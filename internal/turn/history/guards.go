@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/guard"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -91,6 +92,10 @@ func (g *Guards) Observe(log *journal.State) {
 		if finished.Error != nil {
 			calls[i].Kind = finished.Error.Kind
 			calls[i].Error = finished.Error.Message
+			// A note quotes the error, so it must not name the settings that the result leaves out.
+			if finished.Result == modeltext.WithoutSettings(finished.Error.Message) {
+				calls[i].Error = finished.Result
+			}
 		}
 		if call.Started != nil && call.Started.Server != "" {
 			calls[i].Harmless = call.Started.Class == string(narrow.ReadOnly) || wasNotExecuted(call)

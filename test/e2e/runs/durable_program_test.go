@@ -169,7 +169,7 @@ func TestProgram_HasSameToolAccessAsRun(t *testing.T) {
 		"call_tool":                  {catchingProgram(`call_tool("call_tool", server="crm", tool="find")`), `["UnknownTool","call_tool cannot be called by a program"]`},
 		"arguments that do not fit":  {catchingProgram(`crm__strict(q="x")`), `["InvalidArguments",ANY]`},
 		"arguments of another form":  {catchingProgram(`call_tool("crm__find", [1])`), `"TypeError"`},
-		"needs approval":             {catchingProgram(`crm__write()`), `["approval_required_in_program","crm__write is write and the selector @write requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program"]`},
+		"needs approval":             {catchingProgram(`crm__write()`), `["approval_required_in_program","crm__write requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program"]`},
 		"a search":                   {`await list_tools(search="repos")`, `"docs__list-repos(q=...): Does list-repos.\n"`},
 		"a schema":                   {`"Input schema: " in await get_tool_info("docs__list-repos")`, `true`},
 		"a schema by server":         {`(await get_tool_info(server="docs", tool="list-repos"))[:17]`, `"docs__list-repos "`},
