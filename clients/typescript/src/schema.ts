@@ -940,6 +940,28 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/budget": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        /** Read what is left of a user's budget */
+        get: operations["readBudget"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/memory": {
         parameters: {
             query?: never;
@@ -2048,6 +2070,26 @@ export interface components {
             max_tokens?: number;
             max_cost?: number;
         };
+        UserBudget: {
+            daily?: components["schemas"]["Allowance"];
+            monthly?: components["schemas"]["Allowance"];
+        };
+        BudgetPeriod: {
+            max_tokens?: number;
+            max_cost?: number;
+            /** @description It omits the requests in flight */
+            used: {
+                tokens: number;
+                cost: number;
+            };
+            /** @description It has only the fields that are limited */
+            remaining: {
+                tokens?: number;
+                cost?: number;
+            };
+            /** Format: date-time */
+            resets_at: string;
+        };
         InputResponse: {
             /** @enum {unknown} */
             action: "accept" | "decline" | "cancel";
@@ -2555,6 +2597,7 @@ export interface components {
             rule?: components["schemas"]["Rule"];
             /** @description The labels that the rule saw */
             labels?: components["schemas"]["Label"][];
+            unknown?: components["schemas"]["UnknownWrite"];
             /** @description The tool's input schema, unless it exceeds 32 KiB */
             input_schema?: unknown;
             /** @description What a wait for input requests */
@@ -2605,6 +2648,23 @@ export interface components {
             tool: string;
             /** @description The file with which the label came back. The call may then belong to another conversation */
             file?: string;
+        };
+        /** @description A conversation's latest call of one tool whose outcome is unknown. In a wait, it is an earlier call of the same tool */
+        UnknownWrite: {
+            name: string;
+            server?: string;
+            tool?: string;
+            run_id?: string;
+            call_id?: string;
+            /**
+             * Format: date-time
+             * @description When the outcome was recorded
+             */
+            at?: string;
+            /** @description JSON with long strings shortened; absent if the Run was deleted */
+            arguments?: string;
+            /** @description A later call of the tool has been approved */
+            cleared?: boolean;
         };
         /** @description A change that replaces or deletes a file */
         FileChange: {
@@ -2845,6 +2905,7 @@ export interface components {
             parent?: components["schemas"]["Parent"];
             metadata?: components["schemas"]["Metadata"];
             labels?: components["schemas"]["Label"][];
+            unknown?: components["schemas"]["UnknownWrite"][];
             compaction?: components["schemas"]["Compaction"];
             /** @description The writes on the conversation's other branches, except those that the earlier Run knew */
             branch_writes?: components["schemas"]["Write"][];
@@ -2874,6 +2935,7 @@ export interface components {
             skills?: string[];
             compaction?: components["schemas"]["Compaction"];
             labels?: components["schemas"]["Label"][];
+            unknown?: components["schemas"]["UnknownWrite"][];
             /** @description As in run_started */
             branch_writes?: components["schemas"]["Write"][];
             /** @description As in run_started */
@@ -3098,6 +3160,7 @@ export interface components {
             usage: components["schemas"]["Usage"];
             cost?: number;
             labels?: components["schemas"]["Label"][];
+            unknown?: components["schemas"]["UnknownWrite"][];
             /** @description The calls that took effect or may have */
             writes?: string[];
             /** @description The same calls, as a model gets them when its history omits the sub-agent's answer */
@@ -3205,6 +3268,8 @@ export interface components {
             usage?: components["schemas"]["Usage"];
             /** @description The runtime estimated counts that the endpoint omitted */
             usage_estimated?: boolean;
+            /** @description The usage also counts against the user's budget */
+            per_user?: boolean;
             /** @description Absent if the model has no price */
             cost?: number;
             /** @description The endpoint has prices, but none for the model */
@@ -5317,8 +5382,45 @@ export interface operations {
                             [key: string]: {
                                 daily?: components["schemas"]["Allowance"];
                                 monthly?: components["schemas"]["Allowance"];
+                                per_user?: components["schemas"]["UserBudget"];
                             };
                         };
+                    };
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
+    readBudget: {
+        parameters: {
+            query?: {
+                /** @description Another user, for admins and operators. The default is the caller */
+                principal?: string;
+                /** @description For operators */
+                tenant?: string;
+            };
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The user's share under budget.per_user. A period without a limit is absent. The tenant's own budget applies too */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        scope: components["schemas"]["Scope"];
+                        daily?: components["schemas"]["BudgetPeriod"];
+                        monthly?: components["schemas"]["BudgetPeriod"];
                     };
                 };
             };

@@ -231,6 +231,11 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/usage", query={"tenant": tenant, "spec": spec, "model": model, "since": since, "until": until, "group_by": group_by})
         return cast(types.ReadUsageResponse, response.json())
 
+    async def read_budget(self, *, principal: str | None = None, tenant: str | None = None) -> types.ReadBudgetResponse:
+        """Read what is left of a user's budget."""
+        response = await self._send("GET", "/v1/budget", query={"principal": principal, "tenant": tenant})
+        return cast(types.ReadBudgetResponse, response.json())
+
     async def list_all_memory(self) -> types.MemoryFiles:
         """List the files in all of the caller's memories."""
         response = await self._send("GET", "/v1/memory")
@@ -727,6 +732,11 @@ class Operations:
         """Report model usage and cost (admins and approvers for their tenant, operators for all)."""
         response = self._send("GET", "/v1/usage", query={"tenant": tenant, "spec": spec, "model": model, "since": since, "until": until, "group_by": group_by})
         return cast(types.ReadUsageResponse, response.json())
+
+    def read_budget(self, *, principal: str | None = None, tenant: str | None = None) -> types.ReadBudgetResponse:
+        """Read what is left of a user's budget."""
+        response = self._send("GET", "/v1/budget", query={"principal": principal, "tenant": tenant})
+        return cast(types.ReadBudgetResponse, response.json())
 
     def list_all_memory(self) -> types.MemoryFiles:
         """List the files in all of the caller's memories."""

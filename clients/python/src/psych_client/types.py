@@ -16,6 +16,29 @@ class Allowance(TypedDict):
     max_cost: NotRequired[float]
 
 
+class UserBudget(TypedDict):
+    daily: NotRequired[Allowance]
+    monthly: NotRequired[Allowance]
+
+
+class BudgetPeriodUsed(TypedDict):
+    tokens: int
+    cost: float
+
+
+class BudgetPeriodRemaining(TypedDict):
+    tokens: NotRequired[int]
+    cost: NotRequired[float]
+
+
+class BudgetPeriod(TypedDict):
+    max_tokens: NotRequired[int]
+    max_cost: NotRequired[float]
+    used: BudgetPeriodUsed
+    remaining: BudgetPeriodRemaining
+    resets_at: str
+
+
 class InputResponse(TypedDict):
     action: Literal["accept", "decline", "cancel"]
     content: NotRequired[dict[str, Any]]
@@ -435,6 +458,17 @@ class Label(TypedDict):
     file: NotRequired[str]
 
 
+class UnknownWrite(TypedDict):
+    name: str
+    server: NotRequired[str]
+    tool: NotRequired[str]
+    run_id: NotRequired[str]
+    call_id: NotRequired[str]
+    at: NotRequired[str]
+    arguments: NotRequired[str]
+    cleared: NotRequired[bool]
+
+
 class WaitInput(TypedDict):
     requests: dict[str, Any]
     state: NotRequired[str]
@@ -462,6 +496,7 @@ Wait = TypedDict("Wait", {
     "because": NotRequired[str],
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[Label]],
+    "unknown": NotRequired[UnknownWrite],
     "input_schema": NotRequired[Any],
     "input": NotRequired[WaitInput],
     "parent_call_id": NotRequired[str],
@@ -712,6 +747,7 @@ class RunStarted(TypedDict):
     parent: NotRequired[Parent]
     metadata: NotRequired[Metadata]
     labels: NotRequired[list[Label]]
+    unknown: NotRequired[list[UnknownWrite]]
     compaction: NotRequired[Compaction]
     branch_writes: NotRequired[list[Write]]
     open_branches: NotRequired[list[str]]
@@ -732,6 +768,7 @@ HistoryJoined = TypedDict("HistoryJoined", {
     "skills": NotRequired[list[str]],
     "compaction": NotRequired[Compaction],
     "labels": NotRequired[list[Label]],
+    "unknown": NotRequired[list[UnknownWrite]],
     "branch_writes": NotRequired[list[Write]],
     "open_branches": NotRequired[list[str]],
 })
@@ -829,6 +866,7 @@ class ModelCallFinished(TypedDict):
     model: NotRequired[str]
     usage: Usage
     usage_estimated: NotRequired[bool]
+    per_user: NotRequired[bool]
     cost: NotRequired[float]
     unpriced: NotRequired[bool]
     warning_details: NotRequired[list[RunWarning]]
@@ -860,6 +898,7 @@ class ModelCallDiscarded(TypedDict):
     model: str
     usage: Usage
     usage_estimated: NotRequired[bool]
+    per_user: NotRequired[bool]
     cost: NotRequired[float]
     unpriced: NotRequired[bool]
     warning_details: NotRequired[list[RunWarning]]
@@ -882,6 +921,7 @@ class ContextCompacted(TypedDict):
     model: NotRequired[str]
     usage: NotRequired[Usage]
     usage_estimated: NotRequired[bool]
+    per_user: NotRequired[bool]
     cost: NotRequired[float]
     unpriced: NotRequired[bool]
     warning_details: NotRequired[list[RunWarning]]
@@ -1003,6 +1043,7 @@ class ChildFinished(TypedDict):
     usage: Usage
     cost: NotRequired[float]
     labels: NotRequired[list[Label]]
+    unknown: NotRequired[list[UnknownWrite]]
     writes: NotRequired[list[str]]
     calls: NotRequired[list[Write]]
     warning_details: NotRequired[list[RunWarning]]
@@ -1036,6 +1077,7 @@ Suspended = TypedDict("Suspended", {
     "because": NotRequired[str],
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[Label]],
+    "unknown": NotRequired[UnknownWrite],
     "input_schema": NotRequired[Any],
     "input": NotRequired[SuspendedInput],
     "parent_call_id": NotRequired[str],
@@ -1204,6 +1246,7 @@ class Spending(TypedDict):
     model: NotRequired[str]
     usage: NotRequired[Usage]
     usage_estimated: NotRequired[bool]
+    per_user: NotRequired[bool]
     cost: NotRequired[float]
     unpriced: NotRequired[bool]
     warning_details: NotRequired[list[RunWarning]]
@@ -1666,12 +1709,19 @@ class DisconnectResponse(TypedDict):
 class ReadUsageResponseBudgetsValue(TypedDict):
     daily: NotRequired[Allowance]
     monthly: NotRequired[Allowance]
+    per_user: NotRequired[UserBudget]
 
 
 class ReadUsageResponse(TypedDict):
     usage: list[UsageTotal]
     total: UsageTotal
     budgets: NotRequired[dict[str, ReadUsageResponseBudgetsValue]]
+
+
+class ReadBudgetResponse(TypedDict):
+    scope: Scope
+    daily: NotRequired[BudgetPeriod]
+    monthly: NotRequired[BudgetPeriod]
 
 
 class ListSchedulesResponse(TypedDict):
