@@ -62,7 +62,7 @@ func (r *Runtime) Tools(ctx context.Context, scope messages.Scope, version spec.
 		Definitions: resolved.Definitions(),
 	}
 	found.Warnings = r.gate(scope.Tenant).Unmatched(found.Servers, func() (tools []gate.Tool) {
-		for _, tool := range found.Tools {
+		for _, tool := range slices.Concat(found.Tools, resolved.AppTools()) {
 			tools = append(tools, gate.NewTool(tool.Name, tool.Server, tool.Tool, ""))
 		}
 		return tools

@@ -24,6 +24,18 @@ func (s Server) allTools() []*messages.Tool {
 	return append(slices.Clip(s.Snapshot.GetTools()), s.appTools()...)
 }
 
+// AppTools returns the names and classes of all the tools that only pages may call, whether or not this offer has them.
+// A rule may name such a tool, although [Offer.Explain] does not list it for a model.
+func (o *Offer) AppTools() (rows []Explained) {
+	for _, server := range o.servers {
+		for _, listed := range server.Snapshot.GetAppTools() {
+			tool := toolOf(server, listed)
+			rows = append(rows, Explained{Name: tool.Public, Server: tool.Server, Tool: tool.Name, Class: string(tool.Class)})
+		}
+	}
+	return rows
+}
+
 // addAppTools adds the callable tools of pages to the offer, except those whose public name another tool has.
 func (o *Offer) addAppTools() {
 	taken := map[string]bool{}

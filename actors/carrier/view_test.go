@@ -57,3 +57,11 @@ func TestApplyView_StripsExcludedTools(t *testing.T) {
 		t.Error("two views have one digest")
 	}
 }
+
+// The requesting node caches only a list's ordinary tools, so even an unchanged list must carry those of pages.
+func TestApplyView_KeepsToolsOfPages(t *testing.T) {
+	whole := &messages.Snapshot{Etag: "e", AppTools: []*messages.Tool{{Name: "refresh"}}}
+	if got := withoutTools(applyView(whole, &messages.View{})); len(got.GetAppTools()) != 1 {
+		t.Errorf("got %v", got)
+	}
+}

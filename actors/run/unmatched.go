@@ -1,6 +1,8 @@
 package run
 
 import (
+	"slices"
+
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -22,7 +24,7 @@ func (d *Deps) unmatched(scope messages.Scope, offered *offer.Offer) []string {
 		return nil // the real server may have the tool
 	}
 	warnings := d.rulesFor(&journal.RunStarted{Scope: scope}).Unmatched(offered.Servers, func() (tools []gate.Tool) {
-		for _, tool := range offered.Explain() {
+		for _, tool := range slices.Concat(offered.Explain(), offered.AppTools()) {
 			tools = append(tools, gate.NewTool(tool.Name, tool.Server, tool.Tool, ""))
 		}
 		return tools

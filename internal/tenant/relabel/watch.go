@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -89,7 +90,7 @@ func (w *Watcher) Observe(ctx context.Context, key messages.PoolKey, listed *mes
 		if etag, _ := w.compared.Get(id); etag == listed.GetEtag() {
 			return true
 		}
-		if done, err = w.compare(ctx, id, listed.GetTools()); done {
+		if done, err = w.compare(ctx, id, slices.Concat(listed.GetTools(), listed.GetAppTools())); done {
 			w.compared.Put(id, listed.GetEtag(), 1)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 
 func always(messages.Scope) bool { return true }
 
-// observe shows a watcher a list that is written as "NAME:CLASS ...".
+// observe shows a watcher a list that is written as "NAME:CLASS ...". The tool "page" is only for pages.
 func observe(t *testing.T, w *relabel.Watcher, tenant, list string) bool {
 	t.Helper()
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: tenant, Principal: "ann"}, "https://shop.example.com/mcp?key=s3cret", messages.TransportHTTP, "")
@@ -32,7 +32,11 @@ func observe(t *testing.T, w *relabel.Watcher, tenant, list string) bool {
 	snapshot := &messages.Snapshot{Etag: "etag " + list}
 	for tool := range strings.FieldsSeq(list) {
 		name, class, _ := strings.Cut(tool, ":")
-		snapshot.Tools = append(snapshot.Tools, &messages.Tool{Name: name, Class: class})
+		if name == "page" {
+			snapshot.AppTools = []*messages.Tool{{Name: name, Class: class}}
+		} else {
+			snapshot.Tools = append(snapshot.Tools, &messages.Tool{Name: name, Class: class})
+		}
 	}
 	return w.Observe(t.Context(), key, snapshot)
 }
@@ -50,6 +54,8 @@ func TestWatcher_ReportsOnlyLessDangerousClasses(t *testing.T) {
 		{"acme", "", 1},
 		{"acme", "a:read-only b:read-only", 3},
 		{"acme", "a:read-only b:read-only c:write", 3},
+		{"acme", "page:destructive", 3},
+		{"acme", "page:read-only", 4},
 	} {
 		if !observe(t, w, step.tenant, step.list) || w.Count() != step.want {
 			t.Errorf("%+v: %d reported", step, w.Count())

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -62,6 +63,26 @@ func TestPageTools_ArePinned(t *testing.T) {
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Pins: pinned, Model: harness.ByInput()})
 		if callAsPage(t, runtime, version) != isPinned {
 			t.Errorf("%s: callable = %t", description, !isPinned)
+		}
+	}
+}
+
+func TestPageTools_MayBeNamedByRules(t *testing.T) {
+	t.Parallel()
+	server := mcptest.NewServer(t, mcptest.Tools(pageTool("Refreshes."), mcptest.Tool{Name: "show"}))
+	version := harness.Agent(t, nil, spec.Server{Name: "s", URL: server.URL(), Apps: true})
+	for pattern, warnings := range map[string]int{"s__refresh": 0, "s__refesh": 1} {
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: psych.UseModel(harness.Play(harness.Say("Hi."))), Approvals: approval.Rules{Always: []string{pattern}}})
+		tools, err := runtime.Tools(t.Context(), harness.Acme, version)
+		must(t, err)
+		run, err := runtime.Start(t.Context(), harness.Acme, version, "hi")
+		must(t, err)
+		result, err := run.Wait(t.Context())
+		if err != nil || len(tools.Warnings) != warnings || len(result.Warnings) != warnings {
+			t.Errorf("%s: the tools have the warnings %q, and the Run %q, %v", pattern, tools.Warnings, result.Warnings, err)
+		}
+		if callAsPage(t, runtime, version) != (warnings == 1) {
+			t.Errorf("%s: the rule was applied wrongly", pattern)
 		}
 	}
 }
