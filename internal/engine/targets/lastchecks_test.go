@@ -35,6 +35,8 @@ func (s *oneSecret) ResolveFor(context.Context, messages.Scope, string, string) 
 
 func (*oneSecret) Restricted(string, string, string) bool { return false }
 
+func (*oneSecret) CatchUp(context.Context, string) {}
+
 // fixture is a Targets whose policy allows everything at first, and one server.
 type fixture struct {
 	*Targets
