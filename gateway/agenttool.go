@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -65,6 +66,9 @@ func (v *clientRequest) listAgent() []byte {
 // The second tells a model how to continue, and _meta tells a program. The blocks of files follow.
 func agentResult(run *agentrun.Snapshot, files []mcp.Content, problem error) []byte {
 	meta := mcpserver.Object{"psych/run": run.RunID, "psych/conversation": run.ConversationID(), "psych/status": run.Standing.Status}
+	if codes := warning.Codes(run.WarningDetails); codes != nil {
+		meta["psych/warning_codes"] = codes
+	}
 	result := mcpserver.Object{"_meta": meta, "isError": true}
 	text := fmt.Sprintf("Run %s has not finished yet.", run.RunID)
 	next := fmt.Sprintf("To get its result, call this tool with run_id %q and an empty input.", run.RunID)

@@ -19,7 +19,7 @@ type Sent struct {
 	TopP            *float64 `json:"top_p,omitempty"`
 	MaxOutputTokens int      `json:"max_output_tokens,omitempty"`
 	ReasoningEffort string   `json:"reasoning_effort,omitempty"`
-	// NoOutputSchema reports that only the system prompt described the output schema.
+	// NoOutputSchema reports that the endpoint rejects an output schema, so that only the system prompt described it.
 	NoOutputSchema bool `json:"no_output_schema,omitempty"`
 	// NoSystemRole reports that the system prompt was sent as a user's message.
 	NoSystemRole bool `json:"no_system_role,omitempty"`

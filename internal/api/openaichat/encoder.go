@@ -156,10 +156,8 @@ func (e *Encoder) End(end chat.End) {
 	if len(calls) > 0 {
 		message["tool_calls"] = calls
 	}
-	if len(end.Waits) > 0 {
-		last["psych"] = chat.Object{"run_id": e.run, "status": journal.StatusSuspended, "waits": chat.Details(end.Waits)}
-	} else if len(end.Files) > 0 {
-		last["psych"] = chat.Object{"run_id": e.run, "status": journal.StateCompleted, "files": end.Files}
+	if len(end.Waits)+len(end.Files)+len(end.WarningCodes) > 0 {
+		last["psych"] = e.details(end)
 	}
 	input, output := end.Tokens()
 	usage := chat.Object{"prompt_tokens": input, "completion_tokens": output, "total_tokens": input + output}
@@ -192,6 +190,21 @@ func (e *Encoder) End(end chat.End) {
 		e.Events.Add(chunk)
 	}
 	e.Events.AddDone()
+}
+
+// details returns the member "psych" of the last chunk, which holds what the protocol has no place for.
+func (e *Encoder) details(end chat.End) chat.Object {
+	details := chat.Object{"run_id": e.run, "status": journal.StateCompleted}
+	if len(end.Waits) > 0 {
+		details["status"] = journal.StatusSuspended
+		details["waits"] = chat.Details(end.Waits)
+	} else if len(end.Files) > 0 {
+		details["files"] = end.Files
+	}
+	if len(end.WarningCodes) > 0 {
+		details["warning_codes"] = end.WarningCodes
+	}
+	return details
 }
 
 // Completion returns the body of a response that is not streamed and has no error.

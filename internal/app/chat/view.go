@@ -3,7 +3,6 @@ package chat
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -36,8 +35,6 @@ type view struct {
 	midLine bool
 	// reasoning is the last line of the model's reasoning, which is printed once it is complete.
 	reasoning strings.Builder
-	// unavailable holds the lines about the servers that the previous turn lacked.
-	unavailable []string
 }
 
 func (s Screen) newView() *view {
@@ -108,21 +105,16 @@ func (v *view) showRecord(record journal.Record) {
 	v.endReasoning()
 	v.pause()
 	v.activity.Record(record, time.Now())
-	lines := v.transcript.Lines(record) // the transcript must see every record
+	lines, warnings := v.transcript.LinesAndWarnings(record) // the transcript must see every record
 	switch entry := record.Entry.(type) {
 	case journal.ToolCallStarted, journal.ToolCallFinished, journal.ChildFinished, journal.RetryScheduled, journal.ContextCompacted, journal.OutputRejected:
 		v.print(lines)
-	case journal.TurnStarted:
-		lines = v.transcript.Unavailable(entry)
-		if !slices.Equal(lines, v.unavailable) {
-			v.print(lines)
-		}
-		v.unavailable = lines
 	case journal.Resumed:
 		if len(entry.Arguments) > 0 {
 			v.print(lines)
 		}
 	}
+	v.print(warnings)
 	if v.Status != nil {
 		v.Status.Follow(v.activity.Describe)
 	}

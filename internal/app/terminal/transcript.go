@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
@@ -36,10 +37,8 @@ type Transcript struct {
 	usage     model.Usage
 	// responder is the model and endpoint of the previous response.
 	responder string
-	// omitted lists the tools that the previous request omitted.
-	omitted []model.OmittedTool
-	// warnings holds those of the previous response, which are not shown again.
-	warnings []string
+	// warnings holds the warnings that have been shown.
+	warnings []model.Warning
 	// offered holds the names of the previous turn's tools, or nil before the first turn.
 	offered   []string
 	arguments map[string]string
@@ -82,6 +81,26 @@ func NewTranscript(paint Color, width int) *Transcript {
 
 // Lines formats one record. Records must be passed in order.
 func (s *Transcript) Lines(record journal.Record) []string {
+	lines, warnings := s.LinesAndWarnings(record)
+	return append(lines, warnings...)
+}
+
+// LinesAndWarnings is like [Transcript.Lines], but returns the lines of the record's new warnings separately.
+func (s *Transcript) LinesAndWarnings(record journal.Record) (lines, warnings []string) {
+	// With no earlier records, this yields what the record carries or proves by itself. A Run of an earlier release
+	// repeats its warnings in every turn.
+	entries := []journal.Entry{record.Entry}
+	new(journal.State).PrepareWarnings(entries, nil)
+	for _, one := range journal.WarningsOf(entries[0]) {
+		if !warning.Contains(s.warnings, one) {
+			s.warnings = append(s.warnings, one)
+			warnings = append(warnings, s.labelled(s.paint.warning, "warning", fmt.Sprintf("%s (%s)", one.Text, one.Code))...)
+		}
+	}
+	return s.withEarlierAnswer(record), warnings
+}
+
+func (s *Transcript) withEarlierAnswer(record journal.Record) []string {
 	if !s.answers.Observe(record) || !s.Whole {
 		return s.lines(record)
 	}
@@ -128,11 +147,7 @@ func (s *Transcript) lines(record journal.Record) []string {
 	case journal.ToolCallFinished:
 		defer delete(s.brings, entry.CallID)
 		s.noteChanges(entry.Files)
-		lines := s.call(entry)
-		for _, warning := range entry.Warnings {
-			lines = append(lines, s.labelled(s.paint.warning, "warning", warning)...)
-		}
-		return slices.Concat(lines, s.files(entry.Parts), s.newLabels(s.brings[entry.CallID]), s.newLabels(entry.Labels))
+		return slices.Concat(s.call(entry), s.files(entry.Parts), s.newLabels(s.brings[entry.CallID]), s.newLabels(entry.Labels))
 	case journal.RunFinished:
 		return append(s.results(), s.end(record.At, entry)...)
 	default:
@@ -259,17 +274,7 @@ func (s *Transcript) turn(entry journal.TurnStarted) []string {
 		text += changes(s.offered, names)
 	}
 	s.offered = names
-	return append(s.labelled(s.paint.Head, fmt.Sprintf("turn %d", entry.Turn), text), s.Unavailable(entry)...)
-}
-
-// Unavailable lists the servers that a turn lacks.
-func (s *Transcript) Unavailable(entry journal.TurnStarted) (lines []string) {
-	for _, server := range entry.Servers {
-		if !server.Reachable {
-			lines = append(lines, s.labelled(s.paint.warning, "without", server.Name+", which is unavailable: "+server.Reason)...)
-		}
-	}
-	return lines
+	return s.labelled(s.paint.Head, fmt.Sprintf("turn %d", entry.Turn), text)
 }
 
 // changes describes the tools that were added and removed between two turns.
@@ -317,22 +322,13 @@ func (s *Transcript) model(entry journal.ModelCallFinished) []string {
 	if entry.Refusal != "" {
 		lines = append(lines, s.labelled(s.paint.warning, "refused", entry.Refusal)...)
 	}
-	if entry.Empty {
-		lines = append(lines, s.labelled(s.paint.warning, "empty", "the response was empty, also when the request was repeated")...)
-	}
-	for _, warning := range entry.Warnings {
-		if !slices.Contains(s.warnings, warning) {
-			lines = append(lines, s.labelled(s.paint.warning, "warning", warning)...)
-		}
-	}
-	s.warnings = entry.Warnings
 	return lines
 }
 
 // Reasoning formats one line of the model's reasoning, so that it stands apart from the answer.
 func (s *Transcript) Reasoning(line string) string { return s.paint.dim("  | " + Printable(line)) }
 
-// modelChanges reports the responding model and the omitted tools when they change.
+// modelChanges reports the responding model when it changes.
 func (s *Transcript) modelChanges(entry journal.ModelCallFinished) []string {
 	var lines []string
 	responder := entry.Model
@@ -342,13 +338,7 @@ func (s *Transcript) modelChanges(entry journal.ModelCallFinished) []string {
 	if responder != "" && responder != s.responder {
 		lines = s.labelled(s.paint.dim, "using", responder)
 	}
-	for _, tool := range entry.OmittedTools {
-		if !slices.Contains(s.omitted, tool) {
-			lines = append(lines, s.labelled(s.paint.warning, "omitted", tool.Name+": "+truncate.Fit(tool.Reason, maxReason))...)
-		}
-	}
 	s.responder = responder
-	s.omitted = entry.OmittedTools
 	return lines
 }
 

@@ -15,7 +15,8 @@ import (
 const wantTranscript = `
 run      run_7 of support, version 0123456789ab, for acme/ann
 turn 1   3 tools: desk 2, crm 351 on demand
-without  mail, which is unavailable: the connection timed out
+warning  a turn ran without the server mail, which is unavailable: the
+         connection timed out (server_unavailable)
 model    1.5 s, 12 tokens in and 5 out, makes 2 parallel calls:
          desk__find, desk__drop
          text: One moment.
@@ -194,8 +195,8 @@ func TestTranscript_ShowsWaitsCompactionAndFallback(t *testing.T) {
 	const want = `waits    for model, retry 2 at 2026-08-02 12:00:00: HTTP 503
 context  compacted to fit the context window, 4 messages summarized, 12 tokens in and 5 out
 using    small at endpoint backup
-omitted  find: bad schema
 model    0 ms, 12 tokens in and 5 out, responds
+warning  the model was not offered the tool find: bad schema (tool_omitted)
 end      completed after 0 turns, 0 calls and 0 ms, 24 tokens in and 10 out`
 	if got := strings.Join(lines, "\n"); got != want {
 		t.Errorf("got:\n%s", got)

@@ -20,7 +20,7 @@ func TestDialects_ShowReasoningApartFromAnswer(t *testing.T) {
 		result, err := run(t, rt, modelAcme, "{name: agent, show_reasoning: true, tools: [lookup], model: {model: m, reasoning_effort: high}}", "Go.",
 			psych.OnText(func(delta string) { text += delta }), psych.OnReasoning(func(delta string) { reasoning += delta }))
 		check(t, err)
-		if text != result.Text || len(result.Warnings) > 0 {
+		if rejectsEffort := d.provider == mcptest.XAI; text != result.Text || (len(result.Warnings) > 0) != rejectsEffort {
 			t.Errorf("streamed %q for the answer %q, with the warnings %q", text, result.Text, result.Warnings)
 		}
 		if readable := d.provider == mcptest.DeepSeek || d.provider == mcptest.Anthropic; readable && reasoning == "" {

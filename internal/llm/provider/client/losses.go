@@ -18,7 +18,7 @@ func (s *session) reportLosses(e *encoded, response *model.Response) {
 		TopP:            e.request.TopP,
 		MaxOutputTokens: e.request.MaxOutputTokens,
 		ReasoningEffort: e.request.ReasoningEffort,
-		NoOutputSchema:  s.request.OutputSchema != nil && e.request.OutputSchema == nil,
+		NoOutputSchema:  s.request.OutputSchema != nil && e.plan.quirks.Has(noOutputSchema),
 		NoSystemRole:    s.request.System != "" && e.request.System == "",
 	}
 	if e.api.Effort != nil {
