@@ -15,8 +15,8 @@ import (
 const wantTranscript = `
 run      run_7 of support, version 0123456789ab, for acme/ann
 turn 1   3 tools: desk 2, crm 351 on demand
-warning  a turn ran without the server mail, which is unavailable: the
-         connection timed out (server_unavailable)
+warning  a turn ran without the server mail, which is unavailable:
+         the connection timed out (server_unavailable)
 model    1.5 s, 12 tokens in and 5 out, makes 2 parallel calls:
          desk__find, desk__drop
          text: One moment.
