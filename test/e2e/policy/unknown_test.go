@@ -107,6 +107,20 @@ func TestUnknown_PassesThroughBranches(t *testing.T) {
 	})
 }
 
+// The message is queued behind a Run that waits, so it inherits the list only when it leaves the queue. An approval in that
+// Run has cleared one tool, which the history's writes alone would not show.
+func TestUnknown_PassesToAQueuedMessage(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		n := s.start(psych.Options{Store: harness.NewStore(t)}, afterUnknown)
+		first := n.run(s.version, inTurns(lostRefund, refundOf(2)))
+		queued := must(n.runtime.Send(t.Context(), harness.Acme, first, s.version, inTurns(refundOf(3), lostRefund, refundOf(4))))(t)
+		n.decideAndResume(first, true)
+		n.held(n.wait(n.runtime.Resume(t.Context(), queued)), afterUnknown.Name)
+		s.wantRefunds(1, 2, 3, 1)
+	})
+}
+
 // forgetfulStore drops what an older release does not write.
 type forgetfulStore struct{ journal.Store }
 

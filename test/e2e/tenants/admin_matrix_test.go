@@ -36,6 +36,7 @@ var (
 	scheduleReaders  = statuses{401, yes, 404, yes, yes, 404, 404, yes, yes, 403}
 	scheduleOwner    = statuses{401, yes, 404, 403, 403, 404, 404, 403, 403, 403}
 	usageReaders     = statuses{401, 403, 403, yes, yes, 403, 403, yes, yes, 403}
+	budgetReaders    = statuses{401, 403, 403, 403, yes, 403, 403, yes, yes, 403}
 	contentSearchers = statuses{401, yes, yes, yes, 403, yes, 403, yes, yes, 403}
 	operators        = statuses{401, 403, 403, 403, 403, 403, 403, yes, yes, 403}
 	anyAdmin         = statuses{401, 403, 403, 403, yes, yes, 404, yes, yes, 403}
@@ -81,6 +82,8 @@ var matrix = []struct {
 	{pattern: "GET /v1/stats", want: anyCaller, request: "GET /v1/stats?group_by=principal"},
 	{pattern: "GET /v1/stats", want: contentSearchers, request: "GET /v1/stats?group_by=principal&q=secret"},
 	{pattern: "GET /v1/usage", want: usageReaders, request: "GET /v1/usage?tenant=acme"},
+	{pattern: "GET /v1/budget", want: anyCaller},
+	{pattern: "GET /v1/budget", want: budgetReaders, request: "GET /v1/budget?tenant=acme&principal=another"},
 
 	{pattern: "GET /v1/specs", want: anyCaller},
 	{pattern: "GET /v1/specs/{spec}/tools", want: tenantMembers},
