@@ -12,7 +12,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	version "github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -50,7 +52,9 @@ func (p *process) watch(id string) func(until string) string {
 func TestEvents_CrossNodesBesideTheRelease(t *testing.T) {
 	t.Parallel()
 	released, binary := testenv.ReleasedBinary(t, testenv.LastRelease), testenv.RuntimeBinary(t)
-	db, ca := &database{url: postgrestest.Start(t).Database()}, linktest.NewCA(t)
+	server := postgrestest.Start(t)
+	db := &database{t: t, url: server.Database(), server: server}
+	ca := linktest.NewCA(t)
 	peers := startPeers(t, "127.0.0.1:0", "access-token")
 	join := func(binary, name, host string) *process {
 		authority, certificate, key := ca.Files(t, name, host)
@@ -62,13 +66,25 @@ func TestEvents_CrossNodesBesideTheRelease(t *testing.T) {
 	}
 	const unfinished, final = "This response never ends.", "A second node responds in full."
 	respond(mcptest.Say(unfinished).IdlesAfter(2))
-	// Any node may claim a new Run, so the others join once it has started.
+	// The release comes first, because it cannot start on a migrated store.
+	old := join(released, "old", "127.0.0.21")
 	owner := join(binary, "owner", "127.0.0.22")
 	owner.authorize()
-	id := owner.start("hello")
-	owner.watch(id)("text_delta")
+	// Either node may claim a new Run. The remaining nodes join once the new node has one.
+	store := db.open()
+	var id string
+	eventually(t, "a Run on the new node", func() bool {
+		id = owner.start("hello")
+		owner.watch(id)("text_delta")
+		runs, err := store.Runs(t.Context(), journal.Query{RunID: id, Limit: 1})
+		check(t, err)
+		if strings.Contains(runs[0].Owner, version.Tag) {
+			return true
+		}
+		owner.post("runs/"+id+"/cancel", "{}")
+		return false
+	})
 
-	old := join(released, "old", "127.0.0.21")
 	streams := []func(string) string{join(binary, "b", "127.0.0.23").watch(id), join(binary, "c", "127.0.0.24").watch(id)}
 	// The released binary receives live text too.
 	if text := old.watch(id)("text_delta"); !strings.HasPrefix(unfinished, text) {

@@ -55,3 +55,32 @@ func TestProgramSkills_AreCopiedOncePerTenantAndRemoved(t *testing.T) {
 		t.Errorf("run_code has the description %q", about)
 	}
 }
+
+// An operator who tries a tenant's draft has the copy of its skills under their own Scope.
+func TestProgramSkills_AreRemovedByTheErasureOfAnotherTenant(t *testing.T) {
+	t.Parallel()
+	box := &copyingSandbox{}
+	playing := harness.Play(harness.Ask(harness.Call("p", "run_code", `{"code":"1+1"}`)), harness.Say("2"))
+	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(playing), Sandbox: box, Store: harness.NewStore(t)})
+	version := harness.Agent(t, func(s *spec.Spec) {
+		s.CodeExecution = &spec.CodeExecution{}
+		s.Skills = []spec.Skill{newSkill("report", "Steps")}
+	})
+	run, err := runtime.Start(t.Context(), messages.Scope{Tenant: "ops", Principal: "root"}, version, "go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	harness.Follow(t, run)
+	copies := func() int {
+		box.mu.Lock()
+		defer box.mu.Unlock()
+		return box.made - box.removed
+	}
+	if copies() != 1 {
+		t.Fatalf("the Run left %d copies, want 1", copies())
+	}
+	if err := runtime.Admin().StartErasure(t.Context(), messages.Scope{Tenant: "acme"}); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, "the copy is removed", func() bool { return copies() == 0 })
+}

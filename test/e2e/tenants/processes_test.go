@@ -25,6 +25,7 @@ func TestProcesses_SeeEachOthersChangesImmediately(t *testing.T) {
 		if strings.HasSuffix(t.Name(), "cluster") {
 			p.testRotatedSecret()
 		}
+		p.testRetryWithoutSpec()
 	})
 }
 
@@ -221,6 +222,26 @@ func (p pair) testRepeatWithoutSpec() {
 	if got := len(server.Requests("tools/call")); got != calls {
 		p.t.Errorf("the repeats made %d calls", got-calls)
 	}
+}
+
+func (p pair) testRetryWithoutSpec() {
+	server := mcptest.NewServer(p.t, callerTools(nil))
+	p.a.publish("root", "acme", shopSpec("stopped", server.URL(), ""))
+	p.a.want(200, "root", "PUT /v1/tenants/acme", `{"rules": [{"name": "hold", "tools": ["shop__read"], "then": "ask"}]}`, "*")
+	cancelled := func() string {
+		route := "POST /v1/runs/" + p.a.call("user0", "stopped", "shop__read").Get("run_id").Str
+		p.a.want(200, "user0", route+"/cancel", "{}")
+		return route + "/retry"
+	}
+	retried := cancelled()
+	untouched := cancelled()
+	first := p.a.want(202, "user0", retried, "{}").Get("run_id").Str
+	p.a.want(200, "root", "DELETE /v1/specs/stopped?tenant=acme", "", "*")
+	p.b.eventually(404, "user0", "GET /v1/specs/stopped/tools")
+	if got := p.b.want(202, "user0", retried, "{}").Get("run_id").Str; got != first {
+		p.t.Errorf("the repeated retry got the run %s, want %s", got, first)
+	}
+	p.b.want(403, "user0", untouched, "{}")
 }
 
 func TestIdentityURLs_AreCheckedOnEachUse(t *testing.T) {
