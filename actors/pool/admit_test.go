@@ -10,6 +10,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
@@ -29,7 +30,7 @@ type laggingPool struct {
 	replies chan *messages.CallDone
 }
 
-func startLaggingPool(t *testing.T) *laggingPool {
+func startLaggingPool(t *testing.T, middleware ...actor.ReceiverMiddleware) *laggingPool {
 	system := supervision.NewSystem(zap.NewNop())
 	t.Cleanup(func() { supervision.Shutdown(system) })
 	p := &laggingPool{
@@ -41,7 +42,8 @@ func startLaggingPool(t *testing.T) *laggingPool {
 		replies: make(chan *messages.CallDone, 10),
 	}
 	p.pid = p.root.Spawn(Props(Deps{
-		Logger: zap.NewNop(),
+		Logger:     zap.NewNop(),
+		Middleware: middleware,
 		Admit: func(key messages.PoolKey, target *messages.Target) error {
 			if p.permits.Load() {
 				return nil
@@ -127,4 +129,24 @@ func TestPool_CancelsACallThatWaitsForThePolicy(t *testing.T) {
 	if done := <-p.replies; done.GetCallId() != "kept" || !done.GetSent() {
 		t.Errorf("got %v, want only the other call to be sent", done)
 	}
+}
+
+func TestPool_RespondsToAHeldCallAfterAPanic(t *testing.T) {
+	var panicked atomic.Bool
+	p := startLaggingPool(t, func(next actor.ReceiverFunc) actor.ReceiverFunc {
+		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
+			if _, isResult := envelope.Message.(*async.Done); isResult && panicked.CompareAndSwap(false, true) {
+				panic("injected")
+			}
+			next(ctx, envelope)
+		}
+	})
+	p.call("lost")
+	p.results <- nil
+	if done := <-p.replies; done.GetCallId() != "lost" || done.GetFailure() == nil {
+		t.Errorf("got %v, want a failure of the held call", done)
+	}
+	p.call("next")
+	p.results <- nil
+	_ = p.wantFailure("next", failure.KindAccessDenied)
 }

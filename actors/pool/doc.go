@@ -22,6 +22,11 @@
 // Routed messages, with their original senders; messages.Connections and messages.Disconnected; messages.CallProgress
 // when a listing with ReportQueue starts and stops waiting for a slot.
 //
+// # Policy
+//
+// A request that the tenant's policy rejects may come from a node with a newer policy. The pool holds it until this node
+// has loaded the latest policy, and then checks it again.
+//
 // # Limits
 //
 // A full pool evicts an unused connection: one that has no calls, is not dialing or listing tools, and has reported

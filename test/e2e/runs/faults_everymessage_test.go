@@ -96,6 +96,8 @@ var testedElsewhere = map[string]string{
 	// These messages occur only in a cluster, when a connection moves to another node.
 	"pool Retire":    "actors/pool",
 	"pool retireDue": "actors/pool",
+	// This message occurs only if two nodes have different policies.
+	"pool caughtUp": "actors/pool",
 	// This message occurs only with stdio servers.
 	"pool ProcessNeeded": "actors/pool",
 	// These messages occur only after a PostgreSQL failover.
