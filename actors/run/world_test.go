@@ -79,7 +79,7 @@ func newWorld(t *rapid.T) *world {
 	version, err := spec.New(spec.Spec{
 		Name: "s", Model: spec.Model{Model: "m"}, CodeExecution: &spec.CodeExecution{
 			Approvals: rapid.SampledFrom([]spec.Approvals{spec.ApprovalsRefuse, spec.ApprovalsSuspend}).Draw(t, "approvals"),
-		}, Tools: []string{"host", "must"}, Limits: spec.Limits{MaxTurns: 4},
+		}, Tools: []string{"host", "must"}, Limits: spec.Limits{MaxTurns: 4, WrapUp: rapid.Bool().Draw(t, "wrap up")},
 		MCPServers: []spec.Server{
 			{Name: "a", URL: "https://a.example.com/"},
 			{Name: "b", URL: "https://b.example.com/", Optional: true, Session: rapid.SampledFrom([]spec.Session{spec.SessionRun, spec.SessionShared}).Draw(t, "session")},
