@@ -81,7 +81,7 @@ func admitInput(c *callRunner, call *toolCall) error {
 	case c.parentOf(call.id) != "":
 		return failure.New(failure.KindInputRequiredInProgram, "a program cannot wait for the user: call "+call.route.Tool.Public+" yourself, outside of a program", nil)
 	case !c.waits.canWait(journal.ReasonInput):
-		return failure.New(failure.KindAccessDenied, "the user cannot be asked, because this run cannot wait; put the question in your response", nil)
+		return failure.New(failure.KindAccessDenied, "the user cannot be asked, because an in-memory run cannot wait; put the question in your response", nil)
 	default:
 		return nil
 	}

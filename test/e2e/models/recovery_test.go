@@ -122,7 +122,7 @@ func TestConversation_LargeSavedFileIsSentAsStartAndPath(t *testing.T) {
 		t.Fatalf("after %d requests: %+v", len(bodies), first)
 	}
 	sent := gjson.Get(bodies[0], `messages.#(role=="user")`).Raw
-	contains(t, sent, "id,total", fmt.Sprintf("the first 8192 of %d bytes", len(csv)), "/files/sales.csv")
+	contains(t, sent, "id,total", fmt.Sprintf("the first 1364 of 130001 lines. The whole text has %d bytes", len(csv)), "/files/sales.csv")
 	_, bodies = c.say("Thanks.")
 	contains(t, bodies[0], sent)
 }

@@ -163,7 +163,7 @@ func TestProgram_HasSameToolAccessAsRun(t *testing.T) {
 		"on demand":                  {`await call_tool("docs__list-repos")`, `"repos"`},
 		"tool error":                 {catchingProgram(`call_tool("%s")`, "says no"), `["McpToolError","no such order"]`},
 		"lost response":              {catchingProgram(`crm__lost()`), `["OutcomeUnknown",ANY]`},
-		"what the tenant forbids":    {catchingProgram(`call_tool("crm__secret")`), `["AccessDenied","crm__secret may not be called: the tenant does not permit it"]`},
+		"what the tenant forbids":    {catchingProgram(`call_tool("crm__secret")`), `["AccessDenied","crm__secret may not be called: you are not permitted to use it"]`},
 		"unknown tool":               {catchingProgram(`call_tool("crm__fnd")`), `["UnknownTool","the tool \"crm__fnd\" does not exist; similar names: crm__find"]`},
 		"itself":                     {catchingProgram(`call_tool("run_code", code="1")`), `["UnknownTool","run_code cannot be called by a program"]`},
 		"call_tool":                  {catchingProgram(`call_tool("call_tool", server="crm", tool="find")`), `["UnknownTool","call_tool cannot be called by a program"]`},

@@ -60,7 +60,7 @@ func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 		"twice":     {journal.OutcomeRefused, failure.KindInvalidArguments, "unexpected data after the JSON object"},
 		"typo":      {journal.OutcomeRefused, failure.KindUnknownTool, "similar names: crm__find"},
 		"nothing":   {journal.OutcomeRefused, failure.KindUnknownTool, `the tool "zzzzzzzzzzz" does not exist`},
-		"ungranted": {journal.OutcomeRefused, failure.KindAccessDenied, "the Spec does not grant it"},
+		"ungranted": {journal.OutcomeRefused, failure.KindAccessDenied, "you are not permitted to use it"},
 		"unfit":     {journal.OutcomeRefused, failure.KindInvalidArguments, "do not match its input schema"},
 		"held":      {journal.OutcomeRefused, failure.KindApprovalDenied, "approvals.selectors: []"},
 	} {
@@ -71,6 +71,11 @@ func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 		}
 		if outcome.Outcome != want.outcome || kind != want.kind || !strings.Contains(outcome.Result, want.text) {
 			t.Errorf("%s: got %s, %s, %q; want %s, %s, %q", id, outcome.Outcome, kind, outcome.Result, want.outcome, want.kind, want.text)
+		}
+	}
+	for id, setting := range map[string]string{"ungranted": "the Spec does not grant it", "held": "approvals.selectors: []"} {
+		if outcome := got.Finished[id]; !strings.Contains(outcome.Error.Message, setting) {
+			t.Errorf("%s: the operator reads %q, want %q", id, outcome.Error.Message, setting)
 		}
 	}
 	if len(got.Started) != 2 || got.End.State != journal.StateCompleted {
@@ -178,7 +183,7 @@ func TestRun_RechecksTenantPolicyAtCallTime(t *testing.T) {
 	}
 	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL()}))
 	if outcome := got.Finished["a"]; outcome.Outcome != journal.OutcomeRefused || outcome.Error.Kind != failure.KindAccessDenied ||
-		!strings.Contains(outcome.Result, "the tenant does not permit it") {
+		!strings.Contains(outcome.Error.Message, "the tenant does not permit it") || strings.Contains(outcome.Result, "tenant") {
 		t.Errorf("the call ended %+v", outcome)
 	}
 	if len(got.Turns[0].Tools) != 1 || len(got.Turns[1].Tools) != 0 {
@@ -212,10 +217,10 @@ func TestCallTool_IsOnlyRouteToDeferredServer(t *testing.T) {
 		"list":        "Tools 1 to 50 of 120; search, or continue with offset 50.",
 		"search":      "big tool_070: Does tool_070.",
 		"info":        `Input schema: {"type":"object","properties":{"q":{"type":"string"}}}`,
-		"denied info": "big__wipe may not be called: the Spec does not grant it",
+		"denied info": "big__wipe may not be called: you are not permitted to use it",
 		"call":        "ran tool_007",
 		"unfit":       "the arguments of big__tool_007 do not match its input schema",
-		"denied":      "big__wipe may not be called: the Spec does not grant it",
+		"denied":      "big__wipe may not be called: you are not permitted to use it",
 		"no server":   `the server "small" does not exist; the servers are big`,
 		"no tool":     `the tool "big__tool_999" does not exist`,
 		"direct":      "use call_tool with server \"big\" and tool \"tool_007\"",
