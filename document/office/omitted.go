@@ -28,6 +28,7 @@ var (
 	formatRule    = omission{name: "conditional format", isHarmless: true}
 	macroProject  = omission{name: "macro project", isHarmless: true}
 	lineNumbering = omission{name: "line numbering", isHarmless: true}
+	pageNumbering = omission{name: "per-page note numbering", isHarmless: true}
 
 	embeddedObject = omission{name: "embedded object"}
 	recording      = omission{name: "recording"}

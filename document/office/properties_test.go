@@ -33,6 +33,19 @@ func wordPropertyExamples() map[string]example {
 			add(wordMain, "header", "word/first.xml", "hdr", para(run("DRAFT"))).
 			add(wordMain, "footer", "word/even.xml", "ftr", para(run("Left")))
 	}
+	// withNotes returns a file in which each section has the given properties and two footnotes.
+	withNotes := func(sections ...string) file {
+		var body, notes string
+		for i, properties := range sections {
+			references := ""
+			for _, id := range []int{2 * i, 2*i + 1} {
+				references += fmt.Sprintf(`<r><footnoteReference id="%d"/></r>`, id)
+				notes += fmt.Sprintf(`<footnote id="%d">%s</footnote>`, id, para(run("x")))
+			}
+			body += para("<pPr><sectPr>"+properties+"</sectPr></pPr>", references)
+		}
+		return wordFile(body).add(wordMain, "footnotes", "word/footnotes.xml", "footnotes", notes)
+	}
 	return map[string]example{
 		"articles through all chapters": {
 			file: numberedFile(chapter+listLevelXML(1, "decimal", "Article %2", `<lvlRestart val="0"/>`), listItems(0, 1, 1, 0, 1)),
@@ -94,6 +107,23 @@ func wordPropertyExamples() map[string]example {
 				add(wordMain, "settings", "word/settings.xml", "settings", `<footnotePr><numStart val="12"/></footnotePr>`).
 				add(wordMain, "footnotes", "word/footnotes.xml", "footnotes", `<footnote id="1">`+para(run("a"))+`</footnote><footnote id="2">`+para(run("b"))+"</footnote>"),
 			want: "[^m1]*[^12][^e1]\n\n[^m1]: a\n\n[^12]: b",
+		},
+		"notes that restart in a section": {
+			file: withNotes(`<footnotePr><numRestart val="eachSect"/></footnotePr>`, `<footnotePr><numRestart val="eachSect"/></footnotePr>`),
+			want: "[^1][^2]\n\n[^3][^4]\n\n[^1]: x\n\n[^2]: x\n\n[^3]: [displayed as 1] x\n\n[^4]: [displayed as 2] x",
+		},
+		"notes that a section labels with letters": {
+			file: withNotes(`<endnotePr><numFmt val="upperRoman"/></endnotePr>`, `<footnotePr><numFmt val="lowerLetter"/></footnotePr>`),
+			want: "[^1][^2]\n\n[^3][^4]\n\n[^1]: x\n\n[^2]: x\n\n[^3]: [displayed as c] x\n\n[^4]: [displayed as d] x",
+		},
+		"notes whose section overrides the settings": {
+			file: withNotes(`<footnotePr><numStart val="7"/></footnotePr>`).
+				add(wordMain, "settings", "word/settings.xml", "settings", `<footnotePr><numFmt val="lowerRoman"/><numStart val="3"/></footnotePr>`),
+			want: "[^3][^4]\n\n[^3]: [displayed as vii] x\n\n[^4]: [displayed as viii] x",
+		},
+		"notes that restart on each page": {
+			file: withNotes(`<footnotePr><numRestart val="eachPage"/></footnotePr>`),
+			want: "[^1][^2]\n\n[^1]: x\n\n[^2]: x\n\n[not shown: 1 per-page note numbering]",
 		},
 		"resolved comment in Word": {
 			file: wordFile("").

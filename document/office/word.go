@@ -58,7 +58,9 @@ func (r *reader) document(main *part) {
 
 func (w *wordReader) readSettings(_ *part, root *node) {
 	w.sections.hasEvenPages = root.child("evenAndOddHeaders").isOn()
-	w.notes.readStarts(root)
+	for kind, counter := range w.notes.counters {
+		counter.defaults = readNoteNumbering(root, kind, noteNumbering{})
+	}
 }
 
 // readBody writes each block of the body as soon as it has been parsed. One table can be the whole document, and its

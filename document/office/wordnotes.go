@@ -1,7 +1,6 @@
 package office
 
 import (
-	"math"
 	"slices"
 	"strconv"
 
@@ -11,9 +10,11 @@ import (
 // wordNotes connects footnotes, endnotes and comments with their places in the text. Their IDs are arbitrary, so they
 // are numbered in the order in which the text refers to them.
 type wordNotes struct {
-	// labels holds the label of each note, and latest the number of the latest label with each prefix.
-	labels map[noteID]string
-	latest map[string]int
+	// labels holds the label of each note, and displayed the mark that Word displays if that is not the label's number.
+	labels, displayed map[noteID]string
+	// counters holds a counter for each kind of note. ownMarks is the number of notes that have their own mark.
+	counters map[string]*noteCounter
+	ownMarks int
 
 	comments map[string]*comment
 	// states holds the states of comments by the ID of their last paragraph.
@@ -51,18 +52,12 @@ const maxQuotation = 100
 
 func newWordNotes() wordNotes {
 	return wordNotes{
-		labels:   map[noteID]string{},
-		latest:   map[string]int{},
-		states:   map[string]commentState{},
-		comments: map[string]*comment{},
-		quoting:  map[*comment]bool{},
-	}
-}
-
-// readStarts reads the numbers of the first footnote and the first endnote from the file's settings.
-func (n wordNotes) readStarts(settings *node) {
-	for kind, prefix := range notePrefixes {
-		n.latest[prefix] = integer(settings.child(kind+"Pr", "numStart").val(), 1, math.MaxInt16) - 1
+		labels:    map[noteID]string{},
+		displayed: map[noteID]string{},
+		counters:  map[string]*noteCounter{"footnote": {}, "endnote": {}},
+		states:    map[string]commentState{},
+		comments:  map[string]*comment{},
+		quoting:   map[*comment]bool{},
 	}
 }
 
@@ -70,14 +65,15 @@ func (n wordNotes) readStarts(settings *node) {
 // its own mark, such as an asterisk, takes no number in Word. It gets a label such as "[^m1]", so that the others keep theirs.
 func (w *wordReader) noteLabel(kind, id string, hasOwnMark bool) string {
 	key := noteID{kind, id}
-	if w.notes.labels[key] == "" {
-		prefix := notePrefixes[kind]
-		if hasOwnMark {
-			prefix = "m"
-		}
-		w.retain(mapEntryBytes + len(id))
-		w.notes.latest[prefix]++
-		w.notes.labels[key] = "[^" + prefix + strconv.Itoa(w.notes.latest[prefix]) + "]"
+	if label := w.notes.labels[key]; label != "" {
+		return label
+	}
+	w.retain(mapEntryBytes + len(id))
+	if hasOwnMark {
+		w.notes.ownMarks++
+		w.notes.labels[key] = "[^m" + strconv.Itoa(w.notes.ownMarks) + "]"
+	} else {
+		w.notes.labels[key] = "[^" + notePrefixes[kind] + strconv.Itoa(w.notes.counters[kind].add(id)) + "]"
 	}
 	return w.notes.labels[key]
 }
@@ -92,9 +88,15 @@ func (w *wordReader) writeNotes(root *node) {
 		if slices.Contains(separators, element.attr("type")) {
 			continue
 		}
-		if text := joinLines(w.blocks(element, marks{})); text != "" {
-			w.write(block{text: w.noteLabel(element.name, element.attr("id"), false) + ": " + text})
+		text := joinLines(w.blocks(element, marks{}))
+		if text == "" {
+			continue
 		}
+		id := element.attr("id")
+		if displayed := w.notes.displayed[noteID{element.name, id}]; displayed != "" {
+			text = note("displayed as "+displayed) + " " + text
+		}
+		w.write(block{text: w.noteLabel(element.name, id, false) + ": " + text})
 	}
 }
 

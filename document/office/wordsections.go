@@ -26,6 +26,7 @@ func (w *wordReader) endSection(properties *node) {
 	if properties == nil {
 		return
 	}
+	w.numberNotes(properties)
 	s := &w.sections
 	if s.shown == nil {
 		s.shown = map[string]bool{}
