@@ -78,8 +78,14 @@ func TestPins_WithholdChangesFromEveryEntryPoint(t *testing.T) {
 				refused = append(refused, "indirect", "info")
 			}
 			for _, id := range refused {
-				if call := got.Finished[id]; call.Error == nil || call.Error.Kind != failure.KindAccessDenied || !strings.Contains(call.Result, "pinned") {
+				call := got.Finished[id]
+				if call.Error == nil || call.Error.Kind != failure.KindAccessDenied {
 					t.Errorf("preload %t, %s: %+v", preload, id, call)
+					continue
+				}
+				// Only an operator can review a change, so the record has the reason, and the model reads a plain denial.
+				if !strings.Contains(call.Error.Message, "pinned") || !strings.Contains(call.Result, "you are not permitted to use it") {
+					t.Errorf("preload %t, %s: the error is %q, and the model read %q", preload, id, call.Error.Message, call.Result)
 				}
 			}
 			if calls := server.Requests("tools/call"); len(calls) != 1 || !calls[0].About(mcptest.CallOf("a")) {
