@@ -241,7 +241,7 @@ paths:
     post:
       operationId: startRun
       summary: Start a Run of a published Spec
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/ContextEnd"}]
       requestBody:
         required: true
         content:
@@ -422,7 +422,7 @@ paths:
     post:
       operationId: followUp
       summary: Continue a finished Run's conversation in a new Run
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/ContextEnd"}]
       requestBody:
         required: true
         content:
@@ -777,6 +777,7 @@ paths:
       description: The response describes the Run that receives the message. A stream starts at that Run's first record.
       parameters:
         - {name: Idempotency-Key, in: header, schema: {type: string}, description: Requests with the same key within seven days deliver only one message}
+        - {$ref: "#/components/parameters/ContextEnd"}
       requestBody:
         required: true
         content:
@@ -1425,7 +1426,7 @@ paths:
         Needs the roles and passes the checks of publishing the definition for the tenant. The Run is in the caller's own
         Scope, with real tools, rules and budgets. Its memory starts empty and lasts for the conversation. The Run is
         audited as spec.draft. A follow-up, a message or a retry continues it with the same definition.
-      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IdempotencyKey"}]
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/ContextEnd"}]
       requestBody:
         required: true
         content:

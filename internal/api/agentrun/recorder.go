@@ -50,8 +50,14 @@ func (e *Engine) recorder(by string) Recorder {
 
 // Record records decisions on a Run in order, and notifies the schedulers once at the end. A decision may come too
 // late, because its wait was decided by someone else or has expired. Record then continues with the others, and returns
-// that error at the end; see [IsLate]. Any other error stops it.
+// that error at the end; see [IsLate]. Any other error stops it. If one of several decisions is invalid, none
+// is recorded.
 func (r Recorder) Record(ctx context.Context, id string, decisions ...Decision) (late error) {
+	if len(decisions) > 1 {
+		if err := r.checkAll(ctx, id, decisions); err != nil {
+			return err
+		}
+	}
 	store := r.Store
 	if r.Resumes {
 		store = wakeup.ExpectResume(ctx, store)
@@ -66,6 +72,16 @@ func (r Recorder) Record(ctx context.Context, id string, decisions ...Decision) 
 		late = cmp.Or(late, err)
 	}
 	return late
+}
+
+func (r Recorder) checkAll(ctx context.Context, id string, decisions []Decision) error {
+	var made []approval.Decision
+	for _, d := range decisions {
+		if d.Action != waitkind.Cancel {
+			made = append(made, d.by(r.By))
+		}
+	}
+	return runstore.CheckDecisions(ctx, r.Store, id, made, r.Checks)
 }
 
 func (r Recorder) record(ctx context.Context, store journal.Store, id string, d Decision) error {

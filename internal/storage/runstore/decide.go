@@ -39,14 +39,7 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 			return approval.Abandon(state, expired.Wait), err
 		}
 		if err == nil {
-			call := state.Call(resumed.CallID)
-			err = cmp.Or(checks.checkCaller(state, *call.Wait), checkUnclaimed(call, now))
-		}
-		if err == nil && len(resumed.Arguments) > 0 {
-			err = checks.check(ctx, store, state, &resumed)
-		}
-		if err == nil && resumed.Reason == journal.ReasonInput {
-			err = checkAnswer(&resumed, state.Call(resumed.CallID).Wait, state.Started.Client == "")
+			err = checks.checkEntry(ctx, store, state, &resumed, now)
 		}
 		return []journal.Entry{resumed}, err
 	})
@@ -54,6 +47,41 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 		return decideOnRoot(ctx, store, child, decision, checks)
 	}
 	return err
+}
+
+// checkEntry returns an error if a decision may not be recorded on its waiting call. It normalizes the edited arguments
+// and the answer in resumed.
+func (e DecisionChecks) checkEntry(ctx context.Context, store journal.Store, state *journal.State, resumed *journal.Resumed, now time.Time) error {
+	call := state.Call(resumed.CallID)
+	err := cmp.Or(e.checkCaller(state, *call.Wait), checkUnclaimed(call, now))
+	if err == nil && len(resumed.Arguments) > 0 {
+		err = e.check(ctx, store, state, resumed)
+	}
+	if err == nil && resumed.Reason == journal.ReasonInput {
+		err = checkAnswer(resumed, call.Wait, state.Started.Client == "")
+	}
+	return err
+}
+
+// CheckDecisions returns an error if [Decide] would now reject one of the decisions for its content or its caller, as for
+// an invalid answer. It records nothing, and ignores the decisions that match no waiting call.
+func CheckDecisions(ctx context.Context, store journal.Store, id string, decisions []approval.Decision, checks DecisionChecks) error {
+	defer memory.Mark(ctx)()
+	summary, err := Retain(ctx, store, id, nil)
+	if err != nil {
+		return err
+	}
+	now := time.Now().UTC()
+	for _, decision := range decisions {
+		resumed, notWaiting := approval.Decide(&summary.State, decision, now)
+		if notWaiting != nil {
+			continue
+		}
+		if err := checks.checkEntry(ctx, store, &summary.State, &resumed, now); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // decideOnRoot takes a decision that was addressed to a sub-agent's Run, and records it on the same wait of the root

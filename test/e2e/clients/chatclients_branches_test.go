@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
 )
 
 // listOfWrites matches the message in which the runtime lists the calls that a request omits.
@@ -158,4 +160,21 @@ func TestRejectedMessage_ChangesNothing(t *testing.T) {
 	answerAndWrite()
 	_, read, _ := f.lastRequest()
 	equal(t, "the history", read, "ask|null|blue|hello")
+}
+
+func TestRejectedDecision_LeavesTheOthersUnrecorded(t *testing.T) {
+	f := newChatFixture(t)
+	f.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer {
+		return mcptest.Ask(mcptest.ModelCall{Name: "shop__drop", Arguments: `{"n":1}`}, mcptest.ModelCall{Name: "shop__drop", Arguments: `{"n":2}`})
+	})
+	waiting := f.send(agUI, "t", "twice", "", "")
+	waits := slices.Compact(waitID.FindAllString(waiting.body, -1))
+	if len(waits) != 2 {
+		t.Fatalf("the stream has the waits %v: %s", waits, waiting.body)
+	}
+	const resume = `,"resume":[{"interruptId":%q,"status":"resolved","payload":{"approved":true}},` +
+		`{"interruptId":%q,"status":"resolved","payload":{"approved":true,"editedArgs":[]}}]`
+	got := f.send(agUI, "t", "twice", "", fmt.Sprintf(resume, waits[0], waits[1]))
+	contains(t, got.body, "must be a JSON object")
+	equal(t, "the pending waits", gjson.Get(f.do("ann", "GET /v1/runs/"+waiting.run, "").body, "waits.#").Int(), 2)
 }

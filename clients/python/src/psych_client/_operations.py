@@ -71,9 +71,9 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/runs", query={"status": status, "failed": failed, "tenant": tenant, "principal": principal, "spec": spec, "version": version, "tool": tool, "feedback": feedback, "warning": warning, "kind": kind, "since": since, "until": until, "metadata": metadata, "conversation": conversation, "q": q, "before": before, "limit": limit})
         return cast(types.ListRunsResponse, response.json())
 
-    async def start_run(self, body: types.StartRunRequest, *, idempotency_key: str | None = None) -> types.Run:
+    async def start_run(self, body: types.StartRunRequest, *, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Start a Run of a published Spec."""
-        response = await self._send("POST", "/v1/runs", body=body, header={"Idempotency-Key": idempotency_key})
+        response = await self._send("POST", "/v1/runs", body=body, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     async def read_run(self, run: str) -> types.Run:
@@ -131,9 +131,9 @@ class AsyncOperations:
         response = await self._send("DELETE", "/v1/runs/{run}/feedback", path={"run": run}, header={"Idempotency-Key": idempotency_key})
         return cast(dict[str, Any], response.json())
 
-    async def follow_up(self, run: str, body: types.FollowUpRequest, *, idempotency_key: str | None = None) -> types.Run:
+    async def follow_up(self, run: str, body: types.FollowUpRequest, *, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Continue a finished Run's conversation in a new Run."""
-        response = await self._send("POST", "/v1/runs/{run}/follow-up", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key})
+        response = await self._send("POST", "/v1/runs/{run}/follow-up", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     async def retry(self, run: str, body: types.RetryRequest | None = None, *, idempotency_key: str | None = None) -> types.Run:
@@ -201,9 +201,9 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/conversations/{conversation}/messages", path={"conversation": conversation})
         return cast(types.ReadMessagesResponse, response.json())
 
-    async def send_message(self, conversation: str, body: types.SendMessageRequest, *, idempotency_key: str | None = None) -> types.Run:
+    async def send_message(self, conversation: str, body: types.SendMessageRequest, *, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Send a message to a conversation, whatever the status of its Runs (its owner)."""
-        response = await self._send("POST", "/v1/conversations/{conversation}/messages", body=body, path={"conversation": conversation}, header={"Idempotency-Key": idempotency_key})
+        response = await self._send("POST", "/v1/conversations/{conversation}/messages", body=body, path={"conversation": conversation}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     async def list_connections(self, *, tenant: str | None = None, principal: str | None = None) -> types.ListConnectionsResponse:
@@ -431,9 +431,9 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/specs/{spec}/reach", path={"spec": spec}, query={"tenant": tenant})
         return cast(types.ReadSpecReachResponse, response.json())
 
-    async def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, idempotency_key: str | None = None) -> types.Run:
+    async def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Send a message to a Spec without publishing it."""
-        response = await self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key})
+        response = await self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     async def list_audit(self, *, tenant: str | None = None, after: str | None = None, limit: int | None = None) -> types.ListAuditResponse:
@@ -573,9 +573,9 @@ class Operations:
         response = self._send("GET", "/v1/runs", query={"status": status, "failed": failed, "tenant": tenant, "principal": principal, "spec": spec, "version": version, "tool": tool, "feedback": feedback, "warning": warning, "kind": kind, "since": since, "until": until, "metadata": metadata, "conversation": conversation, "q": q, "before": before, "limit": limit})
         return cast(types.ListRunsResponse, response.json())
 
-    def start_run(self, body: types.StartRunRequest, *, idempotency_key: str | None = None) -> types.Run:
+    def start_run(self, body: types.StartRunRequest, *, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Start a Run of a published Spec."""
-        response = self._send("POST", "/v1/runs", body=body, header={"Idempotency-Key": idempotency_key})
+        response = self._send("POST", "/v1/runs", body=body, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     def read_run(self, run: str) -> types.Run:
@@ -633,9 +633,9 @@ class Operations:
         response = self._send("DELETE", "/v1/runs/{run}/feedback", path={"run": run}, header={"Idempotency-Key": idempotency_key})
         return cast(dict[str, Any], response.json())
 
-    def follow_up(self, run: str, body: types.FollowUpRequest, *, idempotency_key: str | None = None) -> types.Run:
+    def follow_up(self, run: str, body: types.FollowUpRequest, *, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Continue a finished Run's conversation in a new Run."""
-        response = self._send("POST", "/v1/runs/{run}/follow-up", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key})
+        response = self._send("POST", "/v1/runs/{run}/follow-up", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     def retry(self, run: str, body: types.RetryRequest | None = None, *, idempotency_key: str | None = None) -> types.Run:
@@ -703,9 +703,9 @@ class Operations:
         response = self._send("GET", "/v1/conversations/{conversation}/messages", path={"conversation": conversation})
         return cast(types.ReadMessagesResponse, response.json())
 
-    def send_message(self, conversation: str, body: types.SendMessageRequest, *, idempotency_key: str | None = None) -> types.Run:
+    def send_message(self, conversation: str, body: types.SendMessageRequest, *, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Send a message to a conversation, whatever the status of its Runs (its owner)."""
-        response = self._send("POST", "/v1/conversations/{conversation}/messages", body=body, path={"conversation": conversation}, header={"Idempotency-Key": idempotency_key})
+        response = self._send("POST", "/v1/conversations/{conversation}/messages", body=body, path={"conversation": conversation}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     def list_connections(self, *, tenant: str | None = None, principal: str | None = None) -> types.ListConnectionsResponse:
@@ -933,9 +933,9 @@ class Operations:
         response = self._send("GET", "/v1/specs/{spec}/reach", path={"spec": spec}, query={"tenant": tenant})
         return cast(types.ReadSpecReachResponse, response.json())
 
-    def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, idempotency_key: str | None = None) -> types.Run:
+    def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Send a message to a Spec without publishing it."""
-        response = self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key})
+        response = self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     def list_audit(self, *, tenant: str | None = None, after: str | None = None, limit: int | None = None) -> types.ListAuditResponse:
