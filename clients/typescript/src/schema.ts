@@ -4220,6 +4220,8 @@ export interface operations {
                 "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
                 /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
                 "Idempotency-Key"?: components["parameters"]["IdempotencyKey"];
+                /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
+                "Psych-Context-End"?: components["parameters"]["ContextEnd"];
             };
             path?: never;
             cookie?: never;
@@ -4610,6 +4612,8 @@ export interface operations {
                 "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
                 /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
                 "Idempotency-Key"?: components["parameters"]["IdempotencyKey"];
+                /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
+                "Psych-Context-End"?: components["parameters"]["ContextEnd"];
             };
             path: {
                 run: components["parameters"]["Run"];
@@ -5182,6 +5186,8 @@ export interface operations {
                 "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
                 /** @description Requests with the same key within seven days deliver only one message */
                 "Idempotency-Key"?: string;
+                /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
+                "Psych-Context-End"?: components["parameters"]["ContextEnd"];
             };
             path: {
                 /** @description The ID of any of its Runs */
@@ -6666,6 +6672,8 @@ export interface operations {
                 "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
                 /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
                 "Idempotency-Key"?: components["parameters"]["IdempotencyKey"];
+                /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
+                "Psych-Context-End"?: components["parameters"]["ContextEnd"];
             };
             path: {
                 /** @description A published Spec's name */
