@@ -163,18 +163,18 @@ func TestRejectedMessage_ChangesNothing(t *testing.T) {
 }
 
 func TestRejectedDecision_LeavesTheOthersUnrecorded(t *testing.T) {
-	f := newChatFixture(t)
+	f := newBackendFixture(t)
 	f.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.Ask(mcptest.ModelCall{Name: "shop__drop", Arguments: `{"n":1}`}, mcptest.ModelCall{Name: "shop__drop", Arguments: `{"n":2}`})
 	})
-	waiting := f.send(agUI, "t", "twice", "", "")
+	waiting := f.say("ann", agUI, "twice")
 	waits := slices.Compact(waitID.FindAllString(waiting.body, -1))
 	if len(waits) != 2 {
 		t.Fatalf("the stream has the waits %v: %s", waits, waiting.body)
 	}
 	const resume = `,"resume":[{"interruptId":%q,"status":"resolved","payload":{"approved":true}},` +
 		`{"interruptId":%q,"status":"resolved","payload":{"approved":true,"editedArgs":[]}}]`
-	got := f.send(agUI, "t", "twice", "", fmt.Sprintf(resume, waits[0], waits[1]))
+	got := f.do("approving ann", agUI, fmt.Sprintf(chatProtocols[agUI], "twice", "", fmt.Sprintf(resume, waits[0], waits[1])))
 	contains(t, got.body, "must be a JSON object")
 	equal(t, "the pending waits", gjson.Get(f.do("ann", "GET /v1/runs/"+waiting.run, "").body, "waits.#").Int(), 2)
 }
