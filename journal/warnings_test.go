@@ -48,6 +48,21 @@ func TestState_DerivesTheWarningsOfAnEarlierRelease(t *testing.T) {
 	}
 }
 
+func TestState_ListsTheUnknownWritesOfAProgramButNotTheProgram(t *testing.T) {
+	state := stateAfter(t,
+		journal.RunStarted{},
+		journal.TurnStarted{Turn: 1},
+		journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "a", Name: "run_code"}}},
+		journal.ToolCallStarted{CallID: "a", Name: "run_code"},
+		journal.ToolCallStarted{CallID: "a/1", ParentCallID: "a", Name: "pay", Class: "write"},
+		journal.ToolCallFinished{CallID: "a/1", ParentCallID: "a", Name: "pay", Outcome: journal.OutcomeUnknown},
+		journal.ToolCallFinished{CallID: "a", Name: "run_code", Outcome: journal.OutcomeUnknown},
+	)
+	if want := []journal.UnknownCall{{RunID: "run", CallID: "a/1", Name: "pay"}}; !slices.Equal(state.UnknownCalls, want) || len(state.Warnings) != 1 {
+		t.Errorf("the unknown calls are %+v, and the warnings %q", state.UnknownCalls, state.Warnings)
+	}
+}
+
 func TestSettle_RecordsEachUnknownToolOnceAndKeepsTheLimits(t *testing.T) {
 	response := journal.ModelCallFinished{Turn: 1}
 	var starts []journal.Entry

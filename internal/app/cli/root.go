@@ -48,6 +48,8 @@ type program struct {
 
 	logLevel string
 	logJSON  bool
+	// serves is set for the command serve, whose only output is its log.
+	serves bool
 }
 
 // runCommandLine runs one command line and returns the exit code. The first interrupt cancels the command's

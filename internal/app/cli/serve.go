@@ -54,6 +54,7 @@ A node that loses its membership is unready until it has rejoined.`,
 
 func (p *program) serve(ctx context.Context, flags nodeFlags, watch bool) error {
 	p.interactive = false // a server never prompts on its terminal
+	p.serves = true
 	signals := catchHangups()
 	d, options, err := p.load()
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 )
@@ -103,7 +104,26 @@ func (p *program) logger() (*zap.Logger, error) {
 	if err != nil || !slices.Contains(logLevels, p.logLevel) {
 		return nil, usageError(fmt.Sprintf("invalid log level %q; use one of %s", p.logLevel, strings.Join(logLevels, ", ")), nil)
 	}
-	return p.newLogger(level), nil
+	logger := p.newLogger(level)
+	// Every command but serve prints its Runs' warnings itself, so the default log would only repeat them.
+	if !p.serves && !p.logJSON && level == zapcore.WarnLevel {
+		logger = logger.WithOptions(zap.WrapCore(func(core zapcore.Core) zapcore.Core { return withoutRunLines{core} }))
+	}
+	return logger, nil
+}
+
+// withoutRunLines drops the entries of the logger [warning.RunLogger].
+type withoutRunLines struct{ zapcore.Core }
+
+func (c withoutRunLines) With(fields []zap.Field) zapcore.Core {
+	return withoutRunLines{c.Core.With(fields)}
+}
+
+func (c withoutRunLines) Check(entry zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	if entry.LoggerName == warning.RunLogger {
+		return checked
+	}
+	return c.Core.Check(entry, checked)
 }
 
 func (p *program) newLogger(level zapcore.Level) *zap.Logger {

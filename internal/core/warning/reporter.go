@@ -19,10 +19,13 @@ const (
 	maxLasting = 1 << 15
 )
 
+// RunLogger is the name of the logger for the lines about a Run. A command that prints the Run's records can drop them.
+const RunLogger = "runs"
+
 // Reporter counts and logs the warnings of one runtime. It is safe for concurrent use, and none of its methods blocks. A nil
 // Reporter does nothing.
 type Reporter struct {
-	logger *zap.Logger
+	logger, runLogger *zap.Logger
 
 	mu     sync.Mutex
 	counts map[Code]int64
@@ -41,10 +44,11 @@ type line struct {
 // NewReporter returns a Reporter that writes to logger.
 func NewReporter(logger *zap.Logger) *Reporter {
 	return &Reporter{
-		logger:  logger,
-		counts:  map[Code]int64{},
-		lines:   map[string]line{},
-		lasting: map[[sha256.Size]byte]time.Time{},
+		logger:    logger,
+		runLogger: logger.Named(RunLogger),
+		counts:    map[Code]int64{},
+		lines:     map[string]line{},
+		lasting:   map[[sha256.Size]byte]time.Time{},
 	}
 }
 
@@ -58,17 +62,24 @@ func (r *Reporter) Report(code Code, fields ...zap.Field) {
 	r.counts[code]++
 	r.mu.Unlock()
 	row, _ := Find(model.WarningCode(code))
-	r.Log(string(code), "something was lost", append([]zap.Field{zap.String("code", string(code)), zap.String("cause", row.Cause)}, fields...)...)
+	logger := r.runLogger
+	if row.Outside {
+		logger = r.logger
+	}
+	r.log(logger, string(code), "something was lost", append([]zap.Field{zap.String("code", string(code)), zap.String("cause", row.Cause)}, fields...))
 }
 
-// Log writes a warning to the log, unless one of the same kind was written within the last minute. The next line of that
+// Log writes a line about a Run, unless one of the same kind was written within the last minute. The next line of that
 // kind says how many were left out. The kinds must be few, because they are never forgotten.
 func (r *Reporter) Log(kind, message string, fields ...zap.Field) {
-	if r == nil {
-		return
+	if r != nil {
+		r.log(r.runLogger, kind, message, fields)
 	}
+}
+
+func (r *Reporter) log(logger *zap.Logger, kind, message string, fields []zap.Field) {
 	if suppressed, due := r.takeLine(kind); due {
-		r.logger.Warn(message, append(fields, zap.Int("suppressed", suppressed))...)
+		logger.Warn(message, append(fields, zap.Int("suppressed", suppressed))...)
 	}
 }
 

@@ -197,8 +197,8 @@ var Table = []Row{
 	{
 		Code:    MessageShortened,
 		Subject: "The message's number",
-		Cause:   "A model did not accept a long message, and got only its start and its end",
-		Remedy:  "Send the text as a file to an agent with `files`, or use a larger model",
+		Cause:   "A model did not accept a message, or its filter rejected it, so it got only a part of it or none",
+		Remedy:  "Send a long text as a file to an agent with `files`, or use a larger model",
 	},
 	{
 		Code:    FileOmitted,
