@@ -74,6 +74,9 @@ func testFaults(t *testing.T, until time.Duration) {
 		s.checkListing(s.nodes[0])
 		s.injectFaults(until)
 	})
+	if *only == "" || *only == "limits" { // its many short steps would be slow under the load
+		s.greedyRuns()
+	}
 	s.report()
 }
 

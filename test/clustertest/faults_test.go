@@ -19,17 +19,16 @@ type fault struct {
 
 // testCluster holds the nodes, their dependencies and the load.
 type testCluster struct {
-	t             *testing.T
-	random        *rand.Rand
-	nodes         []*node
-	spare         *node
-	database      *postgrestest.Server
-	databaseURL   string
-	endpoint      *nettest.Endpoint // nil unless the database can be switched
-	servers       *servers
-	load          *load
-	began         time.Time
-	hadGreedyRuns bool
+	t           *testing.T
+	random      *rand.Rand
+	nodes       []*node
+	spare       *node
+	database    *postgrestest.Server
+	databaseURL string
+	endpoint    *nettest.Endpoint // nil unless the database can be switched
+	servers     *servers
+	load        *load
+	began       time.Time
 	// failures holds the messages of errorf.
 	failures []string
 }
@@ -106,7 +105,6 @@ var nodeFaults = []fault{
 		s.note("left " + one.name)
 		one.start()
 	}},
-	{"limits", (*testCluster).greedyRuns},
 	{"poisonous Run", (*testCluster).poisonousRun},
 	{"database restart", func(s *testCluster) {
 		s.note("database crash")

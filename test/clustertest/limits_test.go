@@ -120,10 +120,6 @@ func (s *shop) log() []refund {
 // greedyRuns kills a node while an agent's refunds are in flight. The server's log must show that no total was exceeded,
 // and that no later turn made a refund after an unknown outcome without an approval.
 func (s *testCluster) greedyRuns() {
-	if s.hadGreedyRuns { // the totals are used up
-		return
-	}
-	s.hadGreedyRuns = true
 	server := &shop{released: make(chan struct{})}
 	server.Server = mcptest.NewServer(s.t, mcptest.At(hubAddress), mcptest.Modern(),
 		mcptest.Tools(mcptest.Tool{Name: "refund", InputSchema: `{"type":"object"}`, Call: server.refund}))
@@ -146,6 +142,7 @@ func (s *testCluster) greedyRuns() {
 		}
 		return finished
 	})
+	s.awaitReady(one)
 	if time.Now().UTC().Month() == month {
 		s.checkRefunds(ids, server.log(), approved)
 	}
