@@ -1,4 +1,4 @@
-"""Downloads SmolLM2-1.7B-Instruct (3.4 GB, Apache-2.0) and writes it as a GGUF file of 1 GB for llama.cpp.
+"""Downloads SmolLM3-3B (6.2 GB, Apache-2.0) and writes it as a GGUF file of 1.9 GB for llama.cpp.
 
 Usage: python convert.py OUTPUT.gguf
 
@@ -16,9 +16,9 @@ import numpy as np
 from huggingface_hub import hf_hub_download
 from numpy.typing import NDArray
 
-REPOSITORY = "HuggingFaceTB/SmolLM2-1.7B-Instruct"
-REVISION = "31b70e2e869a7173562077fd711b654946d38674"
-ARCHITECTURE = gguf.MODEL_ARCH.LLAMA
+REPOSITORY = "HuggingFaceTB/SmolLM3-3B"
+REVISION = "fcdab600285a1a9288ed2b08a38e2499bb9cca79"
+ARCHITECTURE = gguf.MODEL_ARCH.SMOLLM3
 
 
 def download(name: str) -> Path:
@@ -54,14 +54,18 @@ def add_hyperparameters(writer: gguf.GGUFWriter, config: dict[str, Any]) -> None
 
 
 def add_tokenizer(writer: gguf.GGUFWriter, tokenizer: dict[str, Any]) -> None:
-    ids: dict[str, int] = tokenizer["model"]["vocab"]
+    ids: dict[str, int] = dict(tokenizer["model"]["vocab"])
+    kinds: dict[str, gguf.TokenType] = {}
+    for added in tokenizer["added_tokens"]:
+        ids[added["content"]] = added["id"]
+        # llama.cpp removes control tokens from the output, so one such as <tool_call> must have another type.
+        kinds[added["content"]] = gguf.TokenType.CONTROL if added["special"] else gguf.TokenType.USER_DEFINED
     tokens = sorted(ids, key=ids.__getitem__)
-    special = {token["content"] for token in tokenizer["added_tokens"]}
     writer.add_tokenizer_model("gpt2")
-    writer.add_tokenizer_pre("smollm")
+    writer.add_tokenizer_pre("smaug-bpe")
     writer.add_token_list(tokens)
-    writer.add_token_types([gguf.TokenType.CONTROL if token in special else gguf.TokenType.NORMAL for token in tokens])
-    writer.add_token_merges(tokenizer["model"]["merges"])
+    writer.add_token_types([kinds.get(token, gguf.TokenType.NORMAL) for token in tokens])
+    writer.add_token_merges([" ".join(pair) for pair in tokenizer["model"]["merges"]])
     writer.add_add_bos_token(False)
 
 
@@ -89,7 +93,9 @@ def convert(output: Path) -> None:
     writer = gguf.GGUFWriter(partial, gguf.MODEL_ARCH_NAMES[ARCHITECTURE])
     add_hyperparameters(writer, config)
     add_tokenizer(writer, json.loads(download("tokenizer.json").read_bytes()))
-    add_weights(writer, config, download("model.safetensors"))
+    index = json.loads(download("model.safetensors.index.json").read_bytes())
+    for name in sorted(set(index["weight_map"].values())):
+        add_weights(writer, config, download(name))
     writer.write_header_to_file()
     writer.write_kv_data_to_file()
     writer.write_tensors_to_file()

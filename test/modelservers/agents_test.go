@@ -15,7 +15,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"sync"
@@ -42,10 +41,7 @@ type agent struct {
 	name string
 	// start starts the agent's MCP server, and returns the project's files by path.
 	start func(t *testing.T) (map[string]string, *recorder)
-	// token and allowed give pydantic-ai what the runtime reads from secrets.yaml and runtime.yaml.
-	token   string
-	allowed []string
-	tasks   []task
+	tasks []task
 }
 
 // tutorial returns the files that the tutorial has its reader write.
@@ -56,14 +52,6 @@ func tutorial(t *testing.T) (map[string]string, *recorder) {
 		files[found[1]] = found[2]
 	}
 	return files, startBackend(t, "127.0.0.1:7070", testenv.RuntimeBinary(t), "demo", "--desk", backendAddress)
-}
-
-func helpDesk(t *testing.T) (map[string]string, *recorder) {
-	example, binary := testenv.Path("examples", "helpdesk"), filepath.Join(t.TempDir(), "helpdesk")
-	if output, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", binary, example).CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, output)
-	}
-	return readTree(t, example), startBackend(t, "127.0.0.1:7071", binary, "-listen", backendAddress)
 }
 
 // shop returns the start function of an agent with further Spec fields and files.

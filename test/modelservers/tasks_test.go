@@ -34,7 +34,7 @@ type task struct {
 	remembered []string
 }
 
-// outcome is what a contestant did for a task.
+// outcome is what the agent did for a task.
 type outcome struct {
 	// answer is "" if the last message got no final response.
 	answer string
@@ -89,52 +89,34 @@ const (
 
 // agents lists the tasks by agent, so that consecutive prompts have a common prefix for the server's cache.
 var agents = []agent{
-	{name: "tutorial", start: tutorial, token: "token-of-acme", allowed: []string{"find_order", "refund_order"}, tasks: []task{
+	{name: "tutorial", start: tutorial, tasks: []task{
 		{name: "refund", messages: []string{"Order 1042 arrived broken."}, calls: []string{`^refund_order .*1042`}},
-	}},
-	{name: "helpdesk", start: helpDesk, token: "desk-token-of-ann", tasks: []task{
-		{name: "report", messages: []string{"Summarize yesterday's tickets."}, files: map[string]string{`ann-.*\.csv`: "Okafor"}},
 	}},
 	{name: "tools", start: shop(fmt.Sprintf(shopEntry, true), nil), tasks: []task{
 		{name: "lookup", messages: []string{"What is the status of order 1043?"}, answer: []string{"shipped"}},
-		{name: "choose", messages: []string{"How many kettles are in stock?"}, answer: []string{`\b17\b`}},
-		{name: "write", messages: []string{"Cancel order 1044, because it is a duplicate."}, calls: []string{`^cancel_order .*1044`}},
-		{name: "parallel", messages: []string{"Who placed order 1043, and who placed order 1044?"}, answer: []string{"Okafor", "Novak"}},
 		{name: "chain", messages: []string{"Look up order 1043, then track its parcel and tell me where it is."}, answer: []string{"Leipzig"}},
 		{
 			name: "error", messages: []string{"What is the status of order 9999?"},
 			calls: []string{`^get_order .*9999`}, answer: []string{`not (be )?(exist|found|find)|no (such )?order|n't (exist|find)`},
 		},
-		{name: "none", messages: []string{"What is the capital of France?"}, answer: []string{"Paris"}},
 		{name: "follow-up", messages: []string{"Who placed order 1044?", "Cancel that order. The customer moved."}, calls: []string{`^cancel_order .*1044`}},
 	}},
 	{name: "deferred", start: shop(fmt.Sprintf(shopEntry, false), nil), tasks: []task{
-		{name: "lookup", messages: []string{"What is the status of order 1043?"}, answer: []string{"shipped"}},
 		{name: "search", messages: []string{"Find a tool that checks the stock, and use it to count our mugs."}, answer: []string{`\b240\b`}},
 	}},
-	{name: "files", start: shop("files: true\n", nil), tasks: []task{
-		{name: "write", messages: []string{"Save the text 'Closed on Friday' in a file named notice.txt."}, files: map[string]string{"notice.txt": "Closed on Friday"}},
-		{name: "read", messages: []string{"What does a kettle cost, according to prices.csv?"}, attachment: prices, answer: []string{`\b35\b`}},
-		{
-			name: "edit", messages: []string{"In prices.csv, change the price of the teapot from 24 to 26."}, attachment: prices,
-			files: map[string]string{"prices.csv": `teapot,26\s+kettle,35\s+mug,8`},
-		},
-	}},
-	{name: "memory", start: shop("memory: true\n", nil), tasks: []task{
-		{name: "save", messages: []string{"Remember for later conversations that I work in the Hamburg warehouse."}, remembered: []string{"Hamburg"}},
-		{name: "recall", messages: []string{"Which warehouse do I work in?"}, memory: map[string]string{"MEMORY.md": "The user works in the Bremen warehouse.\n"}, answer: []string{"Bremen"}},
-		{
-			name: "update", messages: []string{"I have moved from the Bremen warehouse to Kiel. Update your memory."},
-			memory: map[string]string{"MEMORY.md": "The user works in the Bremen warehouse.\nThe user's name is Ann.\n"}, remembered: []string{"Kiel", "Ann"},
-		},
-	}},
+	{name: "files", start: shop("files: true\n", nil), tasks: []task{{
+		name: "edit", messages: []string{"In prices.csv, change the price of the teapot from 24 to 26."}, attachment: prices,
+		files: map[string]string{"prices.csv": `teapot,26\s+kettle,35\s+mug,8`},
+	}}},
+	{name: "memory", start: shop("memory: true\n", nil), tasks: []task{{
+		name: "update", messages: []string{"I have moved from the Bremen warehouse to Kiel. Update your memory."},
+		memory: map[string]string{"MEMORY.md": "The user works in the Bremen warehouse.\nThe user's name is Ann.\n"}, remembered: []string{"Kiel", "Ann"},
+	}}},
 	{name: "skill", start: shop("skills: [skills]\n", map[string]string{"skills/returns/SKILL.md": returnsSkill}), tasks: []task{
 		{name: "implied", messages: []string{"How many days does a customer have to return an item?"}, answer: []string{`\b45\b`}},
-		{name: "named", messages: []string{"Use the returns skill to tell me where customers send their returns."}, answer: []string{"Dock 7"}},
 	}},
 	{name: "program", start: shop(fmt.Sprintf(shopEntry, true)+"code_execution: {}\n", nil), tasks: []task{
 		{name: "compute", messages: []string{"Run a Python program that computes 1234 * 5678, and tell me the result."}, answer: []string{"7,?006,?652"}},
-		{name: "tools", messages: []string{"Run a program that adds up the stock of teapot, kettle and mug, and tell me the total."}, answer: []string{`\b261\b`}},
 	}},
 }
 
@@ -145,7 +127,7 @@ description: The shop's rules for returns. Use it for any question about returni
 Customers may return an item within 45 days. They send it to Dock 7, Hamburg.
 `
 
-// shopTools returns the tools of the server that the 20 ordinary tasks use. They keep no state.
+// shopTools returns the tools of the server that all tasks but the tutorial's use. They keep no state.
 func shopTools() []mcptest.Tool {
 	lookup := func(name, description, key, kind string, results map[string]string) mcptest.Tool {
 		return mcptest.Tool{

@@ -5,7 +5,6 @@ package modelservers_test
 import (
 	"crypto/sha256"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -19,72 +18,62 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// Both contestants have these limits for each message.
+// These limits apply to each message.
 const (
 	maxTurns        = 5
 	maxOutputTokens = 120
-	// comparableScore is the number of tasks that one contestant must solve for the scores to mean anything.
-	comparableScore = 5
 )
 
-// contestant performs a task in dir, which holds the agent's project, and writes what happens to transcript.
-type contestant func(t *testing.T, a agent, k task, dir string, transcript io.Writer) outcome
-
-// TestTrainedModel gives the same tasks to the runtime and to pydantic-ai, on SmolLM2-1.7B-Instruct. A task that the model
-// does not solve is no failure. The transcripts are in .cache/transcripts. To repeat one:
+// TestTrainedModel gives tasks to the runtime on SmolLM3-3B. The score varies with the CPU and with small changes to a
+// prompt, so a task that the model does not solve is no failure. The transcripts are in .cache/transcripts. To repeat one:
 //
-//	PSYCH_LARGE_PEERS=1 go test ./test/modelservers -v -run TestTrainedModel/psych/files/edit
+//	PSYCH_LARGE_PEERS=1 go test ./test/modelservers -v -run TestTrainedModel/tools/chain
 func TestTrainedModel(t *testing.T) {
-	testenv.LargePeer(t, "downloads a model of 3.4 GB")
+	testenv.LargePeer(t, "downloads a model of 6.2 GB")
 	program := findServer(t, "llama-server")
-	model, python := trainedModel(t), venv.Install(t, "testdata/pydantic-ai.txt")
+	model := trainedModel(t)
 	testenv.RuntimeBinary(t) // the build may need the network
 	if !venv.Isolate(t) {
 		return
 	}
 	startTrainedModel(t, program, model)
-	var ours, theirs score
-	t.Run("psych", func(t *testing.T) { ours = compete(t, runWithPsych) })
-	t.Run("pydantic-ai", func(t *testing.T) { theirs = compete(t, startPydanticAI(t, python)) })
-	t.Logf("psych solved %d of %d tasks, and pydantic-ai %d of %d", ours.solved, ours.tried, theirs.solved, theirs.tried)
-	// The scores are a measurement, and no assertion, because they vary with the CPU, the date and the temporary paths in prompts.
-	if max(ours.solved, theirs.solved) < comparableScore {
-		t.Log("these scores are too low to compare")
-	}
-}
-
-type score struct{ solved, tried int }
-
-func compete(t *testing.T, perform contestant) (total score) {
+	solved, tried := 0, 0
 	for _, a := range agents {
 		t.Run(a.name, func(t *testing.T) {
 			files, server := a.start(t)
 			for _, k := range a.tasks {
 				t.Run(k.name, func(t *testing.T) {
-					transcript := createTranscript(t)
-					server.take()
-					got := perform(t, a, k, writeProject(t, files), transcript)
-					got.calls = server.take()
-					for _, call := range got.calls {
-						if call.malformed != nil && strings.Contains(t.Name(), "/psych/") {
-							t.Errorf("the server received the malformed call %s: %v", call.text, call.malformed)
-						}
+					tried++
+					if attempt(t, k, files, server) {
+						solved++
 					}
-					verdict := "solved"
-					if flaws := k.flaws(got); len(flaws) > 0 {
-						verdict = "not solved: " + strings.Join(flaws, "; ")
-					} else {
-						total.solved++
-					}
-					total.tried++
-					t.Log(verdict)
-					_, err := fmt.Fprintln(transcript, "=>", verdict)
-					check(t, err)
 				})
 			}
 		})
 	}
-	return total
+	t.Logf("the model solved %d of %d tasks", solved, tried)
+}
+
+// attempt performs a task in a new project with the given files, and reports whether the model solved it.
+func attempt(t *testing.T, k task, files map[string]string, server *recorder) bool {
+	transcript := createTranscript(t)
+	server.take()
+	got := perform(t, k, writeProject(t, files), transcript)
+	got.calls = server.take()
+	for _, call := range got.calls {
+		if call.malformed != nil {
+			t.Errorf("the server received the malformed call %s: %v", call.text, call.malformed)
+		}
+	}
+	flaws := k.flaws(got)
+	verdict := "solved"
+	if len(flaws) > 0 {
+		verdict = "not solved: " + strings.Join(flaws, "; ")
+	}
+	t.Log(verdict)
+	_, err := fmt.Fprintln(transcript, "=>", verdict)
+	check(t, err)
+	return len(flaws) == 0
 }
 
 func createTranscript(t *testing.T) *os.File {
@@ -104,7 +93,7 @@ func writeProject(t *testing.T, files map[string]string) string {
 		switch name {
 		case "agent.yaml":
 			content = modelLine.ReplaceAllString(content, fmt.Sprintf(
-				"model: {model: smollm2, temperature: 0, max_output_tokens: %d}\nlimits: {max_turns: %d, deadline: 1h}", maxOutputTokens, maxTurns))
+				"model: {model: smollm3, temperature: 0, max_output_tokens: %d}\nlimits: {max_turns: %d, deadline: 1h}", maxOutputTokens, maxTurns))
 		case "runtime.yaml":
 			content = modelLine.ReplaceAllString(content, "model: {base_url: 'http://"+address+"/v1'}")
 		}
@@ -124,7 +113,7 @@ func trainedModel(t *testing.T) string {
 	cache, err := os.UserCacheDir()
 	check(t, err)
 	digest := sha256.Sum256([]byte(harness.ReadFile(t, converter)))
-	path := filepath.Join(cache, "psych-go", "models", fmt.Sprintf("smollm2-%x.gguf", digest[:6]))
+	path := filepath.Join(cache, "psych-go", "models", fmt.Sprintf("smollm3-%x.gguf", digest[:6]))
 	if _, err := os.Stat(path); err == nil {
 		return path
 	}

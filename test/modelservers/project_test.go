@@ -17,7 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/internal/testutil/venv"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -107,7 +106,8 @@ func checkClean(t *testing.T, entries []journal.Entry, end journal.RunFinished) 
 	}
 }
 
-func runWithPsych(t *testing.T, _ agent, k task, dir string, transcript io.Writer) (got outcome) {
+// perform performs a task in dir, which holds the agent's project, and writes what happens to transcript.
+func perform(t *testing.T, k task, dir string, transcript io.Writer) (got outcome) {
 	p := project{t, dir, transcript}
 	for name, content := range k.memory {
 		p.run(content, "memory", "put", "agent", name, scope)
@@ -136,36 +136,4 @@ func byBaseName(files map[string]string) map[string]string {
 		named[filepath.Base(path)] += content
 	}
 	return named
-}
-
-// startPydanticAI starts one process for all tasks, because Python takes seconds to import the library.
-func startPydanticAI(t *testing.T, python venv.Env) contestant {
-	script := python.Command(t, "python", "testdata/pydantic_agent.py", "http://"+address+"/v1")
-	script.Stderr = os.Stderr
-	requests, err := script.StdinPipe()
-	check(t, err)
-	output, err := script.StdoutPipe()
-	check(t, err)
-	check(t, script.Start())
-	t.Cleanup(func() { _ = script.Wait() }) // the test's context kills it
-	responses := json.NewDecoder(output)
-	return func(t *testing.T, a agent, k task, dir string, transcript io.Writer) outcome {
-		memory, workspace := filepath.Join(dir, "memory", "main"), filepath.Join(dir, "workspace")
-		check(t, os.Mkdir(workspace, 0o750))
-		check(t, os.MkdirAll(memory, 0o750))
-		for name, content := range k.memory {
-			writeFile(t, filepath.Join(memory, name), content)
-		}
-		messages := append([]string{}, k.messages...)
-		if k.attachment != "" { // the runtime also puts an attachment both in the message and in a file
-			writeFile(t, filepath.Join(workspace, attachmentName), k.attachment)
-			messages[0] += "\n\nThe attached file " + attachmentName + ":\n" + k.attachment
-		}
-		check(t, json.NewEncoder(requests).Encode(map[string]any{"directory": dir, "token": a.token, "allowed": a.allowed, "messages": messages}))
-		var response struct{ Answer, Transcript string }
-		check(t, responses.Decode(&response))
-		_, err := io.WriteString(transcript, response.Transcript)
-		check(t, err)
-		return outcome{answer: response.Answer, files: byBaseName(readTree(t, workspace)), memory: readTree(t, memory)["MEMORY.md"]}
-	}
 }
