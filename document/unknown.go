@@ -84,6 +84,9 @@ func (s *Source) unknownField(entry *ast.MappingValueNode, path string, into ref
 	if near := nearest(key, known); near != "" {
 		return fmt.Sprintf("%s; did you mean %q?", message, near)
 	}
+	if near, parent := nearestNested(key, known, into.Type(), fields); near != "" {
+		return fmt.Sprintf("%s; did you mean %q under %s?", message, near, parent)
+	}
 	return message + "; its fields are " + strings.Join(known, ", ")
 }
 
@@ -131,18 +134,34 @@ func inline(node ast.Node) string {
 // parentsOf returns those of a struct's fields that have a field named key, which was probably not indented.
 func parentsOf(key string, known []string, structure reflect.Type, fields map[string]field) (parents []string) {
 	for _, name := range known {
-		inner := structure.Field(fields[name].index).Type
-		if inner.Kind() == reflect.Pointer {
-			inner = inner.Elem()
-		}
-		if inner.Kind() != reflect.Struct {
-			continue
-		}
-		if _, found := fieldsOf(inner)[key]; found {
+		if _, found := innerFields(structure, fields[name])[key]; found {
 			parents = append(parents, name)
 		}
 	}
 	return parents
+}
+
+// innerFields returns the fields within one field of a struct, or nil if that is not a struct itself.
+func innerFields(structure reflect.Type, outer field) map[string]field {
+	inner := structure.Field(outer.index).Type
+	if inner.Kind() == reflect.Pointer {
+		inner = inner.Elem()
+	}
+	if inner.Kind() != reflect.Struct {
+		return nil
+	}
+	return fieldsOf(inner)
+}
+
+// nearestNested is like [nearest] for a key that is both mistyped and one level too high. It also returns the field's parent.
+func nearestNested(key string, known []string, structure reflect.Type, fields map[string]field) (near, parent string) {
+	for _, name := range known {
+		inner := slices.Sorted(maps.Keys(innerFields(structure, fields[name])))
+		if near := nearest(key, inner); near != "" {
+			return near, name
+		}
+	}
+	return "", ""
 }
 
 // nearest returns the known name closest to a mistyped one, or "" if none is close. Two edits can turn a short word
