@@ -32,6 +32,8 @@ type Caller struct {
 	// Scope is the caller's tenant and principal.
 	Scope messages.Scope
 	Roles []Role
+	// DisplayName is the user's name, if the token has one. Users can often choose it, so it identifies no one.
+	DisplayName string
 	// Via is the delegate that acts for the principal, or nil. [Caller.ActFor] sets it.
 	Via *Caller
 }

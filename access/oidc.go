@@ -14,7 +14,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 // OIDCOptions identifies a trusted provider and maps its claims to callers.
@@ -26,6 +25,12 @@ type OIDCOptions struct {
 	// Tenant, Principal and Roles are claim names, by default tenant, sub and roles. "a.b" selects
 	// a nested claim unless a claim has that exact name.
 	Tenant, Principal, Roles string
+	// FixedTenant is the tenant of every caller, for a provider whose tokens have no such claim. It needs Require.
+	FixedTenant string
+	// Require lists the value that each of some claims must have, or contain if the claim is a list. An issuer that other
+	// organizations share would otherwise admit their users to FixedTenant. An empty map, unlike nil, declares that the
+	// issuer is private.
+	Require map[string]string
 	// OperatorIs and ApproverIs are the provider's role names, by default operator and approver.
 	OperatorIs, ApproverIs string
 	// AdminIs is the provider's name for the admin role. It has no default, because many providers
@@ -119,60 +124,6 @@ func (o *OIDC) Authenticate(ctx context.Context, token string) (Caller, error) {
 		return Caller{}, &Unknown{Why: "malformed claims"}
 	}
 	return o.callerOf(claims)
-}
-
-// callerOf maps a token's claims to a caller.
-func (o *OIDC) callerOf(claims map[string]any) (Caller, error) {
-	tenant, _ := claim(claims, o.options.Tenant).(string)
-	principal, _ := claim(claims, o.options.Principal).(string)
-	scope, err := messages.NewScope(tenant, principal)
-	if err != nil || principal == "" {
-		return Caller{}, &Unknown{Why: fmt.Sprintf("the tenant claim %q or the principal claim %q is missing or invalid", o.options.Tenant, o.options.Principal)}
-	}
-	caller := Caller{Scope: scope}
-	named := stringList(claim(claims, o.options.Roles))
-	for role, is := range map[Role]string{
-		Operator: o.options.OperatorIs,
-		Approver: o.options.ApproverIs,
-		Admin:    o.options.AdminIs,
-		Delegate: o.options.DelegateIs,
-	} {
-		if is != "" && slices.Contains(named, is) {
-			caller.Roles = append(caller.Roles, role)
-		}
-	}
-	slices.Sort(caller.Roles)
-	return caller, nil
-}
-
-// claim returns the claim with the exact name, or else the nested claim at that dotted path.
-func claim(claims map[string]any, name string) any {
-	if value, found := claims[name]; found {
-		return value
-	}
-	outer, rest, nested := strings.Cut(name, ".")
-	if within, ok := claims[outer].(map[string]any); nested && ok {
-		return claim(within, rest)
-	}
-	return nil
-}
-
-// stringList reads a claim that is a list of strings or one space-separated string.
-func stringList(value any) []string {
-	switch value := value.(type) {
-	case string:
-		return strings.Fields(value)
-	case []any:
-		var all []string
-		for _, one := range value {
-			if text, ok := one.(string); ok {
-				all = append(all, text)
-			}
-		}
-		return all
-	default:
-		return nil
-	}
 }
 
 // provider returns the token verifier. The first caller runs discovery while the others wait.

@@ -58,6 +58,11 @@ type OIDC struct {
 	Tenant    string `yaml:"tenant"`
 	Principal string `yaml:"principal"`
 	Roles     string `yaml:"roles"`
+	// FixedTenant is the tenant of every user, for a provider whose tokens have no claim for it. It needs require.
+	FixedTenant string `yaml:"fixed_tenant"`
+	// Require lists claims with the value that each must have, or contain if it is a list. With fixed_tenant, write {} to
+	// declare that only your own users can get a token from the issuer.
+	Require map[string]string `yaml:"require"`
 	// Operator and Approver are the provider's role names, by default operator and approver.
 	Operator string `yaml:"operator"`
 	Approver string `yaml:"approver"`
@@ -99,6 +104,7 @@ func (h HTTP) validate(found *document.Problems) {
 	if name := h.PrincipalHeader; name != "" && (!headerName.MatchString(name) || reservedHeader.MatchString(name)) {
 		found.Add("$.http.principal_header", "http.principal_header must be the name of a header that has no other meaning, such as X-User-Id")
 	}
+	h.OIDC.validateTenant(found)
 	h.OIDC.validateSSO(found)
 	h.CORS.validate(found)
 	if h.Rate < 0 || h.Burst < 0 {

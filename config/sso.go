@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // OIDCConsole adapts the console's single sign-on to a provider.
@@ -26,6 +27,24 @@ type OIDCConsole struct {
 // reservedParameters lists the parameters that the console sets itself, or that would break or expose the sign-in.
 var reservedParameters = []string{
 	"client_id", "client_secret", "code_challenge", "code_challenge_method", "nonce", "redirect_uri", "response_mode", "response_type", "scope", "state",
+}
+
+// validateTenant checks how a token gets its tenant.
+func (o *OIDC) validateTenant(found *document.Problems) {
+	if o == nil || o.FixedTenant == "" {
+		return
+	}
+	const path = "$.http.oidc.fixed_tenant"
+	if _, err := messages.NewScope(o.FixedTenant, ""); err != nil || o.FixedTenant == "*" {
+		found.Add(path, "http.oidc.fixed_tenant must be the name of one tenant")
+	}
+	if o.Tenant != "" {
+		found.Add(path, "http.oidc has both fixed_tenant and tenant, which names a claim; remove one")
+	}
+	if o.Require == nil {
+		found.Add(path, "http.oidc.fixed_tenant admits everyone who gets a token from the issuer; add require: {CLAIM: VALUE} for a claim that "+
+			"only your users have, or require: {} if the issuer is your own")
+	}
 }
 
 // validateSSO checks the settings of the console's single sign-on.

@@ -97,6 +97,9 @@ func (a *API) prepareError(w http.ResponseWriter, r *http.Request, err error) (s
 		}
 		a.Logger.Info("authentication failed", zap.String("path", r.URL.Path), zap.String("why", unknown.Why))
 		message = "the request needs a valid bearer token"
+		if explained, ok := errors.AsType[explainedRejection](err); ok {
+			message += ": " + explained.PublicReason()
+		}
 	}
 	if own, ok := errors.AsType[*httpError](err); ok && own.retryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(own.retryAfter))
@@ -115,6 +118,12 @@ func (a *API) prepareError(w http.ResponseWriter, r *http.Request, err error) (s
 		a.Logger.Warn("request rejected", zap.String("path", r.URL.Path), zap.Error(err), zap.NamedError("cause", cause))
 	}
 	return status, journal.Error{Kind: kind, Message: message}
+}
+
+// explainedRejection is the error of a token whose holder may learn why it is rejected.
+type explainedRejection interface {
+	error
+	PublicReason() string
 }
 
 func statusOf(err error) int {

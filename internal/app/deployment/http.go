@@ -105,15 +105,17 @@ func authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, err
 	}
 	if o := settings.OIDC; o != nil {
 		callers = append(callers, access.NewOIDC(access.OIDCOptions{
-			Issuer:     o.Issuer,
-			Audiences:  o.Audiences,
-			Tenant:     o.Tenant,
-			Principal:  o.Principal,
-			Roles:      o.Roles,
-			OperatorIs: o.Operator,
-			ApproverIs: o.Approver,
-			AdminIs:    o.Admin,
-			DelegateIs: o.Delegate,
+			Issuer:      o.Issuer,
+			Audiences:   o.Audiences,
+			Tenant:      o.Tenant,
+			FixedTenant: o.FixedTenant,
+			Require:     o.Require,
+			Principal:   o.Principal,
+			Roles:       o.Roles,
+			OperatorIs:  o.Operator,
+			ApproverIs:  o.Approver,
+			AdminIs:     o.Admin,
+			DelegateIs:  o.Delegate,
 		}))
 	}
 	return callers, nil

@@ -1,0 +1,136 @@
+package access
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// maxName limits [Caller.DisplayName], in characters.
+const maxName = 100
+
+// callerOf maps the claims of a verified token to a caller.
+func (o *OIDC) callerOf(claims map[string]any) (Caller, error) {
+	scope, err := o.scopeOf(claims)
+	if err != nil {
+		return Caller{}, err
+	}
+	caller := Caller{Scope: scope, DisplayName: nameOf(claims)}
+	named := stringList(claim(claims, o.options.Roles))
+	for role, is := range map[Role]string{
+		Operator: o.options.OperatorIs,
+		Approver: o.options.ApproverIs,
+		Admin:    o.options.AdminIs,
+		Delegate: o.options.DelegateIs,
+	} {
+		if is != "" && slices.Contains(named, is) {
+			caller.Roles = append(caller.Roles, role)
+		}
+	}
+	slices.Sort(caller.Roles)
+	return caller, nil
+}
+
+func (o *OIDC) scopeOf(claims map[string]any) (messages.Scope, error) {
+	if o.options.FixedTenant != "" && o.options.Require == nil {
+		return messages.Scope{}, &Unknown{Why: "OIDCOptions.FixedTenant needs Require; set it to an empty map if the issuer is private"}
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.options.Require)) {
+		value := claim(claims, name)
+		if value == nil {
+			return messages.Scope{}, rejectClaim("the token lacks the required claim %q", name)
+		}
+		if !matches(value, o.options.Require[name]) {
+			return messages.Scope{}, rejectClaim("the token's claim %q does not have the required value", name)
+		}
+	}
+	tenant := o.options.FixedTenant
+	if tenant == "" {
+		tenant, _ = claim(claims, o.options.Tenant).(string)
+	}
+	if tenant == "" {
+		return messages.Scope{}, rejectClaim("the token lacks the claim %q, a string that names the tenant; add it at the provider, or set http.oidc.fixed_tenant", o.options.Tenant)
+	}
+	principal, _ := claim(claims, o.options.Principal).(string)
+	if principal == "" {
+		return messages.Scope{}, rejectClaim("the token lacks the claim %q, a string that names the user", o.options.Principal)
+	}
+	scope, err := messages.NewScope(tenant, principal)
+	if err != nil {
+		return messages.Scope{}, rejectClaim("the token's claim %q or %q is not a valid name", o.options.Tenant, o.options.Principal)
+	}
+	return scope, nil
+}
+
+// claimError rejects a token that the provider has really issued for this API. Its holder may therefore learn the reason.
+type claimError struct{ unknown *Unknown }
+
+func rejectClaim(format string, args ...any) error {
+	return claimError{&Unknown{Why: fmt.Sprintf(format, args...)}}
+}
+
+func (e claimError) Error() string { return e.unknown.Error() }
+
+func (e claimError) Unwrap() error { return e.unknown }
+
+// PublicReason returns the reason for the API's response.
+func (e claimError) PublicReason() string { return e.unknown.Why }
+
+// matches reports whether a claim equals a value, or is a list that contains it. A boolean or a number is compared as text.
+func matches(value any, want string) bool {
+	switch value := value.(type) {
+	case []any:
+		return slices.ContainsFunc(value, func(one any) bool { return matches(one, want) })
+	case string:
+		return value == want
+	case bool:
+		return strconv.FormatBool(value) == want
+	case float64:
+		return strconv.FormatFloat(value, 'f', -1, 64) == want
+	}
+	return false
+}
+
+func nameOf(claims map[string]any) string {
+	for _, key := range []string{"name", "preferred_username", "email"} {
+		if name, _ := claims[key].(string); strings.TrimSpace(name) != "" {
+			return truncate.Line(name, maxName)
+		}
+	}
+	return ""
+}
+
+// claim returns the claim with the exact name, or else the nested claim at that dotted path.
+func claim(claims map[string]any, name string) any {
+	if value, found := claims[name]; found {
+		return value
+	}
+	outer, rest, nested := strings.Cut(name, ".")
+	if within, ok := claims[outer].(map[string]any); nested && ok {
+		return claim(within, rest)
+	}
+	return nil
+}
+
+// stringList reads a claim that is a list of strings or one space-separated string.
+func stringList(value any) []string {
+	switch value := value.(type) {
+	case string:
+		return strings.Fields(value)
+	case []any:
+		var all []string
+		for _, one := range value {
+			if text, ok := one.(string); ok {
+				all = append(all, text)
+			}
+		}
+		return all
+	default:
+		return nil
+	}
+}

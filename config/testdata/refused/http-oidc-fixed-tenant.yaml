@@ -1,0 +1,3 @@
+http:
+  listen: 127.0.0.1:8080
+  oidc: {issuer: https://id.example.com, audiences: [psych], fixed_tenant: acme}
