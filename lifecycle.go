@@ -122,13 +122,14 @@ func (r *Runtime) deliverWebhooks(ctx context.Context) (stop func()) {
 		return func() {} // admission rejects the Runs that would need it
 	}
 	d := &webhook.Dispatcher{
-		Outbox:   r.features.Outbox,
-		Runs:     r.store,
-		Webhooks: r.planes.Webhooks,
-		Client:   r.egress.Client,
-		Secrets:  r.admin.Secrets,
-		Warnings: r.warnings,
-		Logger:   r.options.Logger,
+		Outbox:     r.features.Outbox,
+		Runs:       r.store,
+		Webhooks:   r.planes.Webhooks,
+		Client:     r.egress.Client,
+		Secrets:    r.admin.Secrets,
+		ConsoleURL: r.options.ConsoleURL,
+		Warnings:   r.warnings,
+		Logger:     r.options.Logger,
 	}
 	return r.background(ctx, d.Run)
 }

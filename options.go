@@ -108,6 +108,9 @@ type Options struct {
 	DrainTime time.Duration
 	// Cluster, if set, makes the runtime a cluster node.
 	Cluster *Cluster
+	// ConsoleURL is the address at which browsers reach package console, such as https://agents.example.com/console/. If it is
+	// set, the webhook of a wait links to that wait's card.
+	ConsoleURL string
 	// Logger receives operational logs; nil disables logging. For package log/slog, see [Slog].
 	Logger *zap.Logger
 	// OnSupervision, if set, is called when a failed actor is scheduled for a restart,

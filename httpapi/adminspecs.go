@@ -28,6 +28,20 @@ func putSpec(c admin.Client, r request) (response, error) {
 	return r.stored(written, written.Meta), err
 }
 
+// checkSpec validates a Spec for an editor, which needs the line of an error rather than the name of its field.
+func checkSpec(c admin.Client, r request) (response, error) {
+	body, skills, err := r.readSpecBody()
+	if err != nil {
+		return response{}, err
+	}
+	version, err := r.parseNamedSpec(body, skills)
+	if err != nil {
+		_, located := spec.Parse("spec", body)
+		return response{}, cmp.Or(located, err)
+	}
+	return response{body: checked{}}, c.CheckSpec(r.Context(), r.managedTenant(), version)
+}
+
 // parseNamedSpec is like parseSpec, but also fails if the Spec's name differs from the one in the request's path.
 func (r request) parseNamedSpec(body []byte, skills detachedSkills) (spec.Version, error) {
 	version, err := parseSpec(body, skills)

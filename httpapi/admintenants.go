@@ -29,6 +29,20 @@ func putTenant(c admin.Client, r request) (response, error) {
 	return r.stored(tenant, tenant.Meta), err
 }
 
+func checkTenant(c admin.Client, r request) (response, error) {
+	policy, err := r.readDocument()
+	if err != nil {
+		return response{}, err
+	}
+	warnings, err := c.CheckTenant(r.Context(), r.managedTenant(), policy)
+	return response{body: checked{warnings}}, err
+}
+
+// checked is the response to a document that could be stored.
+type checked struct {
+	Warnings []string `json:"warnings,omitempty"`
+}
+
 func deleteTenant(c admin.Client, r request) (response, error) {
 	return response{body: struct{}{}}, c.DeleteTenant(r.Context(), r.managedTenant(), r.etag())
 }

@@ -3,10 +3,12 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	_ "embed"
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/internal/api/agui"
 	"github.com/psych-systems/psych-go/internal/api/aisdk"
+	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -79,6 +82,8 @@ type API struct {
 	listings *limits
 	// validating lets each tenant have one request at a time that validates a policy or a Spec; see [oneAtATime].
 	validating *fair.Semaphore
+	// storedNames holds the time at which this process last stored a user's name; see [API.rememberName].
+	storedNames *cache.Cache[[sha256.Size]byte, time.Time]
 	// prefix is the path of PublicURL.
 	prefix string
 	// authority authenticates each request. It keeps checking while the request lasts, and aborts it if the caller
@@ -135,6 +140,8 @@ var operations = map[string]operation{
 	"GET /v1/usage":                                     (*API).readUsage,
 	"GET /v1/grants":                                    (*API).listGrants,
 	"POST /v1/grants/{grant}/disconnect":                (*API).disconnectGrant,
+	"GET /v1/names":                                     (*API).readNames,
+	"GET /v1/warnings":                                  (*API).countWarnings,
 	"GET /v1/caller":                                    (*API).readCaller,
 	"POST /v1/specs/{spec}/servers/{server}/authorize":  (*API).authorize,
 	"POST /v1/specs/{spec}/servers/{server}/authorized": (*API).authorized,
@@ -142,6 +149,7 @@ var operations = map[string]operation{
 	"GET /v1/tenants":                                                         adminRoute(listTenants, "after", "limit"),
 	"GET /v1/tenants/{tenant}":                                                adminRoute(readTenant),
 	"PUT /v1/tenants/{tenant}":                                                oneAtATime(adminRoute(putTenant)),
+	"POST /v1/tenants/{tenant}/check":                                         oneAtATime(adminRoute(checkTenant)),
 	"DELETE /v1/tenants/{tenant}":                                             adminRoute(deleteTenant),
 	"GET /v1/tenants/{tenant}/secrets":                                        adminRoute(listSecrets, "after", "limit"),
 	"GET /v1/tenants/{tenant}/secrets/{name}":                                 adminRoute(readSecret, "principal"),
@@ -159,6 +167,7 @@ var operations = map[string]operation{
 	"GET /v1/specs/{spec}/versions/{version}/skills/{digest}/files":           onVersion((*API).listSkillFiles),
 	"GET /v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path...}": onVersion((*API).downloadSkillFile),
 	"POST /v1/specs/{spec}/rollback":                                          oneAtATime(adminRoute(rollbackSpec, "tenant")),
+	"POST /v1/specs/{spec}/check":                                             oneAtATime(adminRoute(checkSpec, "tenant")),
 	"GET /v1/specs/{spec}/reach":                                              adminRoute(readSpecReach, "tenant"),
 	"POST /v1/specs/{spec}/drafts":                                            oneAtATime((*API).startDraft),
 	"GET /v1/audit":                                                           adminRoute(listAudit, "tenant", "after", "limit"),
@@ -213,6 +222,7 @@ func New(options Options) *API {
 	a.listings = newLimits(listingRate, listingBurst)
 	a.errorWriters = map[string]errorWriter{}
 	a.validating = newValidationSlots()
+	a.storedNames = cache.New[[sha256.Size]byte, time.Time](maxStoredNames)
 	a.prefix = a.pathPrefix()
 	a.authority = accesswatch.Authority{
 		Authenticate: a.identify,
@@ -296,6 +306,9 @@ func (a *API) identify(r *http.Request) (access.Caller, error) {
 	}
 	if err == nil && !accesswatch.IsRecheck(r.Context()) {
 		err = a.limits.admit(caller.Scope.Tenant)
+		if err == nil {
+			a.rememberName(r, caller)
+		}
 	}
 	return caller, err
 }

@@ -22,11 +22,12 @@ func (a *API) readCaller(r request) (response, error) {
 	}
 	return response{body: struct {
 		Scope    messages.Scope `json:"scope"`
+		Name     string         `json:"name,omitempty"`
 		Roles    []access.Role  `json:"roles"`
 		Delegate string         `json:"delegate,omitempty"`
 		Header   string         `json:"principal_header,omitempty"`
 		Currency string         `json:"currency,omitempty"`
-	}{r.caller.Scope, append([]access.Role{}, r.caller.Roles...), admission.DelegateOf(r.caller).Name, header, a.Currency}}, nil
+	}{r.caller.Scope, r.caller.DisplayName, append([]access.Role{}, r.caller.Roles...), admission.DelegateOf(r.caller).Name, header, a.Currency}}, nil
 }
 
 // applyPrincipalHeader returns the caller of a request: the principal that a delegate names, or else the token's owner.

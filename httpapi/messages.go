@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // sendMessage delivers a message to one of the caller's conversations, and responds with the Run that receives it.
@@ -20,7 +22,8 @@ func (a *API) sendMessage(r request) (response, error) {
 	var body struct {
 		userInput
 
-		Mode conversation.Mode `json:"mode"`
+		Mode     conversation.Mode `json:"mode"`
+		Replaces string            `json:"replaces"`
 	}
 	if err := r.readUpTo(&body, maxInputBody); err != nil {
 		return response{}, err
@@ -38,7 +41,51 @@ func (a *API) sendMessage(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	return a.deliver(r, to, body.userInput, conversation.Message{Conversation: newest.Conversation, Newest: newest, Mode: body.Mode})
+	message := conversation.Message{Conversation: newest.Conversation, Newest: newest, Mode: body.Mode}
+	if body.Replaces != "" {
+		if message, err = a.replacement(r, newest, body.Replaces, body.userInput, body.Mode); err != nil {
+			return response{}, err
+		}
+	}
+	return a.deliver(r, to, body.userInput, message)
+}
+
+// replacement returns the position of a message that takes the place of the one with which a Run started, as an edit
+// does. newest is the conversation's newest Run.
+func (a *API) replacement(r request, newest *journal.RunInfo, id string, input userInput, mode conversation.Mode) (conversation.Message, error) {
+	if mode != "" {
+		return conversation.Message{}, invalid("replaces always starts a new Run; omit mode")
+	}
+	if newest.WaitsFor == journal.DependencyConversation { // cancelling it would leave the Run before it at work
+		return conversation.Message{}, failure.New(failure.KindInvalidArguments,
+			"cannot replace a message while another is queued; cancel the unfinished Runs, or wait for them", errcode.RunUnfinished)
+	}
+	found, err := a.service(r).Resolve(r.Context(), id)
+	if err != nil {
+		return conversation.Message{}, err
+	}
+	if found == nil || found.Conversation != newest.Conversation {
+		return conversation.Message{}, invalid("replaces must name a Run of this conversation")
+	}
+	replaced, err := a.storedRuns().Started(r.Context(), id)
+	for err == nil && replaced != nil && replaced.Retries != "" { // a retry has no message of its own
+		replaced, err = a.storedRuns().Started(r.Context(), replaced.Retries)
+	}
+	switch {
+	case err != nil:
+		return conversation.Message{}, err
+	case replaced == nil:
+		return conversation.Message{}, invalid("the message to replace has been deleted")
+	case replaced.Follows == "" && replaced.Imported > 0 && len(input.History) == 0:
+		return conversation.Message{}, invalid("the message to replace came with history; send that again, or start a new conversation")
+	}
+	message := conversation.Message{Conversation: newest.Conversation, Branch: true}
+	message.Follows = replaced.Follows
+	message.Choices = []string{"replaces " + id}
+	if !newest.Status.Ended() {
+		message.Supersede = func(ctx context.Context) error { return a.chatService(r, spec.Version{}).Cancel(ctx, newest.RunID) }
+	}
+	return message, nil
 }
 
 // findOwnConversation returns the newest Run of a conversation to which the caller may send a message.
@@ -57,13 +104,15 @@ func (a *API) findOwnConversation(r request, id string) (*journal.RunInfo, error
 }
 
 // deliver sends a message to a conversation or thread, and responds with the Run that receives it. The caller sets the
-// conversation, the mode and any choices in message, and deliver adds the validated input.
+// conversation, the mode, a branch and any choices in message, and deliver adds the validated input.
 func (a *API) deliver(r request, to target, input userInput, message conversation.Message) (_ response, err error) {
-	choices := message.Choices
+	position := message.Request
 	if message.Request, err = input.request(r, to); err != nil {
 		return response{}, err
 	}
-	message.Choices = choices
+	message.Choices = position.Choices
+	message.Follows = position.Follows
+	message.Supersede = position.Supersede
 	return a.launch(r, input.responseMode, func(ctx context.Context) (string, error) {
 		delivered, err := a.service(r).Agent(to.version).Send(ctx, message)
 		message = conversation.Message{} // free the attachments, because the request may wait for a long time

@@ -286,6 +286,8 @@ type Suspended struct {
 	Labels []Label `json:"labels,omitempty"`
 	// Unknown is an earlier call of the same tool whose outcome is unknown. Approving this call clears it.
 	Unknown *UnknownWrite `json:"unknown,omitempty"`
+	// Description is the start of the tool's description, for the approver.
+	Description string `json:"description,omitempty"`
 	// InputSchema is the tool's schema, for validating edited arguments. It is absent if it exceeds 32 KiB.
 	InputSchema json.RawMessage `json:"input_schema,omitempty"`
 	// Definition is the digest of the tool's definition at suspension. An approval applies only to

@@ -57,6 +57,8 @@ type WebhookRun struct {
 	Metadata     map[string]string `json:"metadata,omitempty"`
 	// WarningCodes holds the codes of the Run's warnings at the time of the event. It is read as Conversation is.
 	WarningCodes []string `json:"warning_codes,omitempty"`
+	// ConsoleURL is the console's page with the Run's waits, if it has any. It is set when the event is sent.
+	ConsoleURL string `json:"console_url,omitempty"`
 	// Reason explains why the schedule was paused.
 	Reason string `json:"reason,omitempty"`
 }
@@ -70,6 +72,8 @@ type WebhookWait struct {
 	ExpiresAt time.Time `json:"expires_at"`
 	// Kind is the wait's kind in the HTTP API, such as "question". It is set when the event is sent, and is not stored.
 	Kind string `json:"kind,omitempty"`
+	// ConsoleURL is the console's page with this wait. It is not stored either.
+	ConsoleURL string `json:"console_url,omitempty"`
 }
 
 // WebhookQueue identifies the pending deliveries of one webhook.

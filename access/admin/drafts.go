@@ -70,10 +70,7 @@ func (c Client) CheckDraft(ctx context.Context, tenant string, version spec.Vers
 		return err
 	}
 	key := specKey(tenant, version.Name())
-	markers, err := c.checkDraftSpec(tenant, version)
-	if err = cmp.Or(c.checkWritable(key), err, c.checkSize(key, version.Canonical())); err == nil && c.host.Get(key) == nil {
-		err = c.checkQuota(key)
-	}
+	markers, err := c.checkUnpublished(tenant, version)
 	if err == nil {
 		err = c.host.CheckPasted(ctx, tenant, version)
 	}
@@ -94,6 +91,18 @@ func (c Client) CheckDraft(ctx context.Context, tenant string, version spec.Vers
 		return slices.Clone(markers), err
 	})
 	return err
+}
+
+// checkUnpublished has the checks of a draft that need only this process's copy of the tenant's resources. It returns the
+// markers of [Client.checkSpec].
+func (c Client) checkUnpublished(tenant string, version spec.Version) (markers []journal.Resource, err error) {
+	key := specKey(tenant, version.Name())
+	markers, err = c.checkDraftSpec(tenant, version)
+	err = cmp.Or(c.checkWritable(key), err, c.checkSize(key, version.Canonical()))
+	if err == nil && c.host.Get(key) == nil {
+		err = c.checkQuota(key)
+	}
+	return markers, err
 }
 
 // RecordDraft adds the start of a draft's Run to the audit log of the caller's own tenant, whose tools and budget the

@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/tenant/rulecheck"
 	"github.com/psych-systems/psych-go/journal"
@@ -82,27 +83,12 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 	}
 	key := tenantKey(name)
 	entry, err := c.write(ctx, "put", key, func(detail *string) ([]journal.Resource, error) {
-		current := c.host.Planes.Policy()
-		if _, ok := current.Configured(name); ok {
-			return nil, readOnly("tenant", name)
+		if err := c.checkPolicyChange(name, settings, data, c.checkPut(key, etag)); err != nil {
+			return nil, err
 		}
 		var before []byte
 		if old := c.host.Get(key); old != nil {
 			before = old.Data
-		} else if !c.isOperator() {
-			// With a policy of its own, even a stricter one, the tenant would no longer be subject to later
-			// changes of the default policy "*".
-			return nil, denied("creating a tenant's policy also needs the operator role")
-		}
-		if err := cmp.Or(c.checkPut(key, etag), c.checkSize(key, data)); err != nil {
-			return nil, err
-		}
-		escalations, err := current.Escalations(c.host.Approvals(), name, settings)
-		if err != nil {
-			return nil, err
-		}
-		if len(escalations) > 0 && !c.isOperator() {
-			return nil, denied("widening a policy also needs the operator role: %s", strings.Join(escalations, "; "))
 		}
 		*detail = strings.Join(registry.ChangedFields(before, data), ", ")
 		return []journal.Resource{{ResourceKey: key, Data: data}}, nil
@@ -111,10 +97,39 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 		return Tenant{}, err
 	}
 	tenant := tenantOf(entry)
-	if len(settings.Rules) > 0 {
-		tenant.Warnings = rulecheck.Tenant("rules", name, settings, c.host.Approvals(), c.publishedFor(name))
-	}
+	tenant.Warnings = c.ruleWarnings(name, settings)
 	return tenant, nil
+}
+
+// checkPolicyChange checks that the caller may give a tenant a policy, whose stored form is data. precondition is the error
+// for the write's ETag, if any. It is reported only to a caller who could otherwise write the policy.
+func (c Client) checkPolicyChange(name string, settings policy.Tenant, data []byte, precondition error) error {
+	key := tenantKey(name)
+	current := c.host.Planes.Policy()
+	if _, ok := current.Configured(name); ok {
+		return readOnly("tenant", name)
+	}
+	if c.host.Get(key) == nil && !c.isOperator() {
+		// With a policy of its own, even a stricter one, the tenant would no longer be subject to later
+		// changes of the default policy "*".
+		return denied("creating a tenant's policy also needs the operator role")
+	}
+	if err := cmp.Or(precondition, c.checkSize(key, data)); err != nil {
+		return err
+	}
+	escalations, err := current.Escalations(c.host.Approvals(), name, settings)
+	if err == nil && len(escalations) > 0 && !c.isOperator() {
+		return denied("widening a policy also needs the operator role: %s", strings.Join(escalations, "; "))
+	}
+	return err
+}
+
+// ruleWarnings describes the rules of a tenant's policy that can never apply.
+func (c Client) ruleWarnings(name string, settings policy.Tenant) []string {
+	if len(settings.Rules) == 0 {
+		return nil
+	}
+	return rulecheck.Tenant("rules", name, settings, c.host.Approvals(), c.publishedFor(name))
 }
 
 // publishedFor returns the shared Specs and the tenant's own.

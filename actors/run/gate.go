@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
@@ -19,6 +20,9 @@ import (
 // maxRecordedSchema is the size up to which a tool's input schema is recorded with a request for approval. Larger
 // values are omitted.
 const maxDeniedArguments, maxRecordedSchema = 16 << 10, 32 << 10
+
+// maxRecordedDescription limits the description of a tool that is recorded with a request for approval, in bytes.
+const maxRecordedDescription = 2 << 10
 
 // checked is the gate's result for a call.
 type checked = callcheck.Result
@@ -171,6 +175,7 @@ func (c *callRunner) newApproval(call *toolCall, now time.Time) journal.Suspende
 	wait.Rule = call.checked.Rule
 	wait.Labels = call.checked.Seen
 	wait.Unknown = call.checked.Earlier
+	wait.Description = truncate.MarkedBytes(call.route.Tool.Description, maxRecordedDescription)
 	if schema := call.route.Tool.InputSchema; len(schema) <= maxRecordedSchema && c.client == nil {
 		wait.InputSchema = schema
 	}

@@ -94,6 +94,7 @@ func (d *Deployment) Options() psych.Options {
 			CallTimeout:             c.Timeouts.Call,
 			IdleClose:               c.Timeouts.Idle,
 		},
+		ConsoleURL:       d.consoleURL(),
 		Tools:            d.Host.Tools,
 		Policy:           d.Host.Policy,
 		Tenants:          tenants,

@@ -154,8 +154,16 @@ func newRuntime(ctx context.Context, options psych.Options, leases membership.Le
 
 // consents returns the redirect for authorization in the console, or nil without http.public_url.
 func (d *Deployment) consents(tokens tokenstore.Store) *browser.Redirect {
-	if d.Config.HTTP == nil || d.Config.HTTP.PublicURL == "" {
+	if d.consoleURL() == "" {
 		return nil
 	}
-	return &browser.Redirect{Store: tokens, Back: d.Config.HTTP.PublicURL + console.Path}
+	return &browser.Redirect{Store: tokens, Back: d.consoleURL()}
+}
+
+// consoleURL returns the console's address, or "" without http.public_url.
+func (d *Deployment) consoleURL() string {
+	if d.Config.HTTP == nil || d.Config.HTTP.PublicURL == "" {
+		return ""
+	}
+	return d.Config.HTTP.PublicURL + console.Path
 }

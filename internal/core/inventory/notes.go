@@ -40,6 +40,8 @@ var (
 	RequestResult = &Note{prefix: "responses", Lifetime: day, Fallback: Cache}
 	// Title holds the title of a conversation.
 	Title = &Note{prefix: "titles", Replaced: true}
+	// UserName holds the name from a user's token.
+	UserName = &Note{prefix: "user-name", Lifetime: 400 * day, Replaced: true}
 	// DeletedRun marks the ID of a deleted Run, so that it is not derived again.
 	DeletedRun = &Note{prefix: "deleted-runs"}
 	// ChatPending marks a Run whose chat response ended before the Run did.

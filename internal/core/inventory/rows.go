@@ -269,6 +269,7 @@ var Rows = []Row{
 	note("shown waits", ShownWait, export{Why: onlyDigests}, Limit{By: "each wait adds at most one for its owner and for each approver, for a week"}),
 	note("drafts with skills", DraftSkills, export{Why: onlyDigests}, Limit{By: "the rate of administrative requests"}),
 	note("authors of drafts", DraftAuthor, export{Why: onlyDigests}, Limit{By: "the rate of administrative requests"}),
+	note("names of users", UserName, export{Step: ExportNotes}, Limit{Quota: NoteQuota}),
 	note("client labels", ClientLabel, export{Step: ExportNotes}, Limit{Quota: NoteQuota}),
 	note("unknown outcomes of clients", ClientUnknown, export{Why: onlyDigests},
 		Limit{By: "each unknown outcome or approval adds at most two, for an hour; a quota would lose outcomes"}),

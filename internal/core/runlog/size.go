@@ -40,7 +40,7 @@ func Size(record journal.Record) int64 {
 		size += len(entry.Result) + len(entry.Structured) + len(entry.Raw) + len(entry.RawError) + len(entry.Arguments) + partsSize(entry.Parts)
 		size += filesSize(entry.Files)
 	case journal.Suspended:
-		size += len(entry.Arguments) + len(entry.InputSchema)
+		size += len(entry.Arguments) + len(entry.Description) + len(entry.InputSchema)
 		if entry.Input != nil {
 			size += len(entry.Input.Requests)
 			if entry.Input.State != nil {

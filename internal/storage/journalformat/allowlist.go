@@ -84,6 +84,7 @@ func (a allowlist) format(value []byte) int {
 // A process that ignores "poll_at" and "reported" only wakes a parent later, or repeats a webhook.
 // A process that ignores "thread" starts follow-ups without it. The next Run of a newer process then reads the thread's
 // other conversations again. One that ignores the "rule" of a decision still fails the call, as a declined one.
+// The "description" of a held call's tool is only shown to its approver.
 // A process that ignores "consent" only requests a login again.
 // A process that ignores "agent_client" still applies the labels that the client had when the Run was admitted.
 // A process that ignores "replaced_settings" only diagnoses a rejected setting again, and one that ignores
@@ -118,7 +119,7 @@ var (
 			with("memory", since(4, "memory path version size labels run_id updated_at replaces").with("labels", labelFields)).
 			since(6, "login").with("login", since(6, "challenge status token_version"))},
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
-			canonical_definition asked input expires_at rule input_schema poll_at reported consent warning_details unknown_calls`).since(2, "webhooks").
+			canonical_definition asked input expires_at rule description input_schema poll_at reported consent warning_details unknown_calls`).since(2, "webhooks").
 			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
 		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed rule").since(3, "arguments").since(4, "context").
 			since(6, "claimant unknown").

@@ -57,6 +57,8 @@ type Dispatcher struct {
 	Secrets  secret.Resolver
 	Logger   *zap.Logger
 	Warnings *warning.Reporter
+	// ConsoleURL is the address of the console, or "".
+	ConsoleURL string
 
 	slots   *fair.Semaphore
 	running sync.WaitGroup

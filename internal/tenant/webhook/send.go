@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,7 +70,7 @@ func (d *Dispatcher) send(ctx context.Context, webhook journal.Webhook, delivery
 }
 
 // encode returns the body of a request.
-func encode(event journal.WebhookEvent) ([]byte, error) {
+func (d *Dispatcher) encode(event journal.WebhookEvent) ([]byte, error) {
 	if data := event.Data; event.Type == scheduling.PausedEvent { // it concerns no Run
 		return json.Marshal(map[string]any{"type": event.Type, "timestamp": event.Timestamp, "data": map[string]any{
 			"schedule_id": data.ScheduleID,
@@ -79,7 +80,7 @@ func encode(event journal.WebhookEvent) ([]byte, error) {
 		}})
 	}
 	event.Data.ScheduleID = scheduling.OfRun(event.Data.RunID)
-	return json.Marshal(withKinds(event))
+	return json.Marshal(d.describeWaits(event))
 }
 
 // describeRun adds what the outbox does not store, so that a deleted Run leaves no metadata there.
@@ -108,10 +109,16 @@ func (d *Dispatcher) describeRun(ctx context.Context, webhook journal.Webhook, r
 	return err
 }
 
-// withKinds returns an event in which each wait has its kind.
-func withKinds(event journal.WebhookEvent) journal.WebhookEvent {
+// describeWaits returns an event in which each wait has its kind, and a link to the console if there is one.
+func (d *Dispatcher) describeWaits(event journal.WebhookEvent) journal.WebhookEvent {
 	event.Data.Waits = slices.Clone(event.Data.Waits)
+	if d.ConsoleURL != "" && len(event.Data.Waits) > 0 {
+		event.Data.ConsoleURL = d.ConsoleURL + "#/waiting/" + url.PathEscape(event.Data.RunID)
+	}
 	for i, wait := range event.Data.Waits {
+		if event.Data.ConsoleURL != "" {
+			event.Data.Waits[i].ConsoleURL = event.Data.ConsoleURL + "?call=" + url.QueryEscape(wait.CallID)
+		}
 		event.Data.Waits[i].Kind = string(waitkind.Of(journal.Suspended{Reason: wait.Reason, Name: wait.Name, Server: wait.Server}).Kind)
 	}
 	return event
@@ -121,7 +128,7 @@ func (d *Dispatcher) signedRequest(ctx context.Context, webhook journal.Webhook,
 	if err := d.describeRun(ctx, webhook, &delivery.Event.Data); err != nil {
 		return nil, fmt.Errorf("cannot read the Run: %w", err)
 	}
-	body, err := encode(delivery.Event)
+	body, err := d.encode(delivery.Event)
 	if err != nil {
 		return nil, err
 	}

@@ -155,6 +155,7 @@ func TestWebhooks_ReportSuspensionAndEveryFinalState(t *testing.T) {
 	gateway := calls.webhook("run.completed")
 	gateway.GatewayCalls = true
 	options := withWebhooks(store, all.webhook(), failures.webhook("run.failed"), gateway)
+	options.ConsoleURL = "https://agents.example.com/console/"
 	runtime := newRuntime(t, respond, options)
 	serve(t, runtime)
 
@@ -162,7 +163,10 @@ func TestWebhooks_ReportSuspensionAndEveryFinalState(t *testing.T) {
 	result, got := budgetWait(t, run, ""), all.expect(t, "run.suspended")[0].Data
 	if got.RunID != run.ID() || got.Seq != result.Seq || got.Spec != "a" || len(got.Waits) != 1 || got.Waits[0].CallID != "c" ||
 		got.Waits[0].Kind != "approval" {
-		t.Errorf("suspension: %+v", got)
+		t.Fatalf("suspension: %+v", got)
+	}
+	if page := options.ConsoleURL + "#/waiting/" + run.ID(); got.ConsoleURL != page || got.Waits[0].ConsoleURL != page+"?call=c" {
+		t.Errorf("the links are %q and %q", got.ConsoleURL, got.Waits[0].ConsoleURL)
 	}
 	check(t, psych.NewRuns(store).Cancel(t.Context(), run.ID(), "ann")) // without a policy, like the CLI
 	budgetWait(t, start(t, runtime, acme, plain+"limits: {max_tokens: 1}"), exceeded)
