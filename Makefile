@@ -105,7 +105,7 @@ test-python: peers ## run LiteLLM, Open WebUI, markitdown and schemathesis, inst
 	@tools/need soffice libreoffice-writer-nogui libreoffice-calc-nogui libreoffice-impress-nogui libreoffice-math-nogui
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -timeout 30m -run '^TestLargePeer' ./test/interop
 
-test-models: ## run agents on Ollama and llama.cpp, also with a trained model; installs them and downloads 3.4 GB
+test-models: ## run agents on Ollama and llama.cpp, also with a trained model; installs them and downloads 6.2 GB
 	@tools/need-model-servers
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -v -timeout 60m ./test/modelservers
 
@@ -147,6 +147,9 @@ js-tools:
 
 docs-tables: ## regenerate the manual's tables of fields, commands and routes
 	$(GOTEST) -count=1 -run '^TestManual_TablesAreCurrent$$' ./internal/app/cli -update
+
+screenshots: peers ## regenerate the manual's screenshots of the console
+	$(GOTEST) -count=1 -run '^TestDemo_SavesTheManualsScreenshots$$' ./console -images $(CURDIR)/docs/images
 
 vendor-js: js-tools ## rebuild the libraries that the console embeds
 	node tools/js/vendor.js

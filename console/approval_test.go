@@ -18,7 +18,7 @@ func TestApprovals_CallIsSentAsShown(t *testing.T) {
 	page.Do(`
 		await page.getByRole("navigation").getByRole("link", { name: "Approvals" }).click();
 		const card = page.getByRole("article", { name: "shop__drop" });
-		await card.getByText("Held by the selector @destructive").waitFor();
+		await card.getByText("This tool can delete or overwrite data").waitFor();
 		await card.getByText("expires in").waitFor();
 		return await card.getByRole("group").textContent();
 	`, nil, &shown)

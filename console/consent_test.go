@@ -37,6 +37,31 @@ func TestAuthorization_ConnectsServerAndResumesRun(t *testing.T) {
 	}
 }
 
+// A restart closes the connection, but the grant is still stored.
+func TestAuthorization_IsShownWithoutAConnection(t *testing.T) {
+	s := newFixture(t)
+	page := s.signIn("ann", drive.Look{})
+	page.Do(`
+		await page.getByRole("link", { name: "Servers" }).click();
+		await page.getByRole("button", { name: "Authorize crm" }).click();
+		await page.getByText("crm is authorized.").waitFor();
+	`, nil, nil)
+	if _, err := s.runtime.Reconnect(t.Context(), ann.Scope, s.crm.URL()); err != nil {
+		t.Fatal(err)
+	}
+	page.Do(`
+		await page.reload();
+		const crm = page.getByRole("listitem").filter({ hasText: "crm" });
+		await crm.getByText("authorized", { exact: true }).waitFor();
+		await crm.getByText("not connected yet").waitFor();
+		await page.getByRole("button", { name: "Disconnect crm" }).click();
+		await crm.getByText("requires user authorization").waitFor();
+	`, nil, nil)
+	if grants, err := s.runtime.Grants(t.Context(), ann.Scope); err != nil || len(grants) > 0 {
+		t.Errorf("the grants are %v, %v", grants, err)
+	}
+}
+
 // A callback for a flow that this tab did not start shows an error and has no effect.
 func TestAuthorization_IgnoresUnsolicitedCallback(t *testing.T) {
 	s := newFixture(t)

@@ -13,6 +13,8 @@ import (
 
 var screenshots = flag.String("screenshots", "", "save every page in every layout to this absolute `directory`")
 
+var images = flag.String("images", "", "save the manual's screenshots to this absolute `directory`")
+
 // startDemo serves "runtime demo --console" until the test ends.
 func startDemo(t *testing.T) (url, token string) {
 	t.Helper()
@@ -53,4 +55,15 @@ func TestDemo_AdministrationWorksAndEveryPageIsAccessible(t *testing.T) {
 			t.Errorf("%s, %s", name, problem)
 		}
 	}
+}
+
+func TestDemo_SavesTheManualsScreenshots(t *testing.T) {
+	if *images == "" {
+		t.Skip(`run "make screenshots"`)
+	}
+	browser := useBrowser(t)
+	url, token := startDemo(t)
+	page := browser.Open(t, drive.Look{})
+	signIn(t, page, url, token)
+	scenario(t, page, "manual.js", "saveImages", object{"directory": *images}, nil)
 }

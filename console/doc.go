@@ -1,4 +1,4 @@
-// Package console serves a web console for inspecting and managing Runs.
+// Package console serves a web console in which people chat with agents, build them and approve their calls.
 //
 // The console is static HTML, CSS and ES modules, with embedded libraries and no build
 // step. It is an ordinary client of package httpapi and has only the permissions of the

@@ -35,6 +35,8 @@ var (
 	cho      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}}
 	ada      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ada"}, Roles: []access.Role{access.Admin, access.Approver}}
 	oda      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "oda"}, Roles: []access.Role{access.Operator, access.Admin}}
+	eve      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "00u1f3a9c2-7b41"}, DisplayName: "Eve <i>Okafor</i>"}
+	long     = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: strings.Repeat("0a1b", 16)}, DisplayName: strings.Repeat("Wolfeschlegel", 7)}
 	operator = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "root"}, Roles: []access.Role{access.Operator}}
 )
 
@@ -99,7 +101,7 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	}
 	s.shop = mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "find", Annotations: `{"readOnlyHint":true}`, Call: answers("a teapot")},
-		mcptest.Tool{Name: "drop", Annotations: `{"destructiveHint":true}`, Call: answers("dropped")},
+		mcptest.Tool{Name: "drop", Description: "Deletes an <b>order</b>.", Annotations: `{"destructiveHint":true}`, Call: answers("dropped")},
 		mcptest.Tool{Name: "paint", Annotations: `{"readOnlyHint":true}`, Call: func(context.Context, mcptest.Call) mcptest.Result { return *s.paint.Load() }},
 		mcptest.Tool{Name: "order", Annotations: `{"readOnlyHint":true}`, Call: func(_ context.Context, call mcptest.Call) mcptest.Result {
 			if len(call.InputResponses) == 0 {
@@ -127,7 +129,7 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	}
 	s.publishSpecs(gone.URL())
 	api := httpapi.New(httpapi.Options{
-		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "ada": ada, "root": operator, "oda": oda}, Consents: consents,
+		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "ada": ada, "root": operator, "oda": oda, "eve": eve, "long": long}, Consents: consents,
 		Specs: func() map[string]spec.Version { return s.specs }, Currency: "EUR",
 	})
 	api.Mount("GET "+console.Path, console.Pages())
@@ -187,12 +189,21 @@ func (s *fixture) publishSpecs(unreachableURL string) {
 // Generate is the fixture's model. The last message selects its response:
 //
 //	crm__find {"q":"x"}   If a user's first word contains "_", the model calls that tool with the rest as arguments.
+//	a_b {} then c_d {}    It makes the second call after the first has its result, and announces it.
 //	pause here            After "pause", it streams "I read: ", waits for resumeModel, and then streams the message.
 //	ponder this           After "ponder", it streams some reasoning, and waits for resumeModel.
 //	hello                 It repeats any other message, and any tool result: "I read: hello".
 func (s *fixture) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	usage := model.Usage{Input: new(int64(100)), Output: new(int64(10))}
 	last := request.Messages[len(request.Messages)-1]
+	first, second, isChain := strings.Cut(request.Messages[0].Text, " then ")
+	switch {
+	case isChain && len(request.Messages) == 1:
+		last.Text = first
+	case isChain && len(request.Messages) == 3:
+		name, arguments, _ := strings.Cut(second, " ")
+		return model.Response{Text: "Next I call " + name + ".", ToolCalls: []model.ToolCall{{ID: "next", Name: name, Arguments: arguments}}, Usage: usage}, nil
+	}
 	if name, arguments, ok := strings.Cut(last.Text, " "); ok && last.Role == model.RoleUser && strings.Contains(name, "_") {
 		return model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: name, Arguments: arguments}}, Usage: usage}, nil
 	}

@@ -33,10 +33,13 @@ func TestApprovals_ShowRuleAndLabelsAndAcceptEdits(t *testing.T) {
 		"input": "shop__drop {\"order\":12345678901234567890,\"path\":\"/é\u200d\u3164\U000e0041\"}",
 	}
 	s.signIn("cho", drive.Look{}).Do(capture+`
-		await page.goto(given.url + "#/run/" + given.id);
-		await page.getByText("Send follow-up").waitFor();
-		await page.getByLabel("Follow-up message").fill(given.input);
-		await page.keyboard.press("Control+Enter");
+		await page.goto(given.url + "#/chat/" + given.id);
+		await page.getByRole("button", { name: "Regenerate" }).waitFor();
+		await page.getByLabel("Message", { exact: true }).fill(given.input);
+		await page.keyboard.press("Enter");
+		await page.getByRole("article", { name: "shop__drop" }).waitFor();
+		await page.getByRole("link", { name: "Trace" }).last().click();
+		await page.getByRole("heading", { name: "Timeline" }).waitFor();
 		const card = page.getByRole("article", { name: "shop__drop" });
 		await card.getByText(/no-leaks.*May deleteU\+202E data/).waitFor();
 		await card.getByRole("group").getByText("/é\\u200d\\u3164\\udb40\\udc41").waitFor();

@@ -1,17 +1,12 @@
 package console
 
 import (
-	"embed"
-	"io/fs"
 	"net/http"
 	"strings"
 )
 
 // Path is the URL path of [Pages]. It is also the OAuth redirect path.
 const Path = "/console/"
-
-//go:embed pages
-var files embed.FS
 
 // policy restricts the page to its own origin, apart from requests to the origins of an identity provider. Trusted Types allow
 // only the sanitizer to parse HTML.
@@ -24,15 +19,7 @@ func policy(providerOrigins ...string) string {
 }
 
 // Pages serves the console at [Path].
-func Pages() http.Handler { return withHeaders(policy(), staticFiles()) }
-
-func staticFiles() http.Handler {
-	pages, err := fs.Sub(files, "pages")
-	if err != nil {
-		panic(err) // the directory is embedded
-	}
-	return http.StripPrefix(Path, http.FileServerFS(pages))
-}
+func Pages() http.Handler { return withHeaders(policy(), newSite(nil)) }
 
 // withHeaders adds the security headers to a handler's responses.
 func withHeaders(contentPolicy string, next http.Handler) http.Handler {

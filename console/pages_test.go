@@ -16,7 +16,7 @@ func TestServers_ShowConnectionError(t *testing.T) {
 		await page.getByRole("status").getByText('the server "old" could not be reached: the connection was refused').waitFor();
 		await page.getByRole("button", { name: "Test shop" }).first().click();
 		await page.getByText("The server is reachable and has 4 tools.").waitFor();
-		await page.getByRole("link", { name: "Tools", exact: true }).click();
+		await page.getByRole("link", { name: "View tools" }).first().click();
 		await page.getByText("3 tools excluded").waitFor();
 		await page.getByText('the server "old" could not be reached').waitFor();
 		await page.getByRole("listitem").filter({ hasText: "shop__drop" }).getByText("The Spec does not allow it.").waitFor();
@@ -93,13 +93,16 @@ func TestRuns_StartFollowUpAndCancel(t *testing.T) {
 	var runs int
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.getByText("There are no Runs yet.").waitFor();
-		await page.getByText("Start a Run").click();
-		await page.getByRole("dialog").getByLabel("Spec").selectOption("support");
-		await page.getByRole("dialog").getByLabel("Input").fill("hello");
-		await page.getByRole("button", { name: "Start", exact: true }).dblclick();
-		await page.getByText("I read: hello").waitFor();
-		await page.getByLabel("Follow-up message").fill("shop__drop {}");
-		await page.getByRole("button", { name: "Send follow-up" }).click();
+		await page.getByRole("link", { name: "Chat" }).click();
+		await page.getByRole("combobox", { name: "Agent" }).selectOption("support");
+		await page.waitForURL(/agent=support/);
+		await page.getByLabel("Message", { exact: true }).fill("hello");
+		await page.getByRole("button", { name: "Send the message" }).dblclick();
+		await page.getByRole("button", { name: "Regenerate" }).waitFor();
+		await page.getByLabel("Message", { exact: true }).fill("shop__drop {}");
+		await page.keyboard.press("Enter");
+		await page.getByRole("article", { name: "shop__drop" }).waitFor();
+		await page.getByRole("link", { name: "Trace" }).last().click();
 		await page.getByRole("link", { name: "follows an earlier Run" }).waitFor();
 		await page.getByRole("article", { name: "shop__drop" }).waitFor();
 		await page.getByRole("button", { name: "Cancel Run" }).click();

@@ -52,15 +52,7 @@ func PagesWithSSO(sso SSO) (http.Handler, error) {
 		return nil, err
 	}
 	module := fmt.Appendf(nil, "export const sso = %s;\n", settings)
-	static := staticFiles()
-	return withHeaders(policy(origins...), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != Path+"settings.js" {
-			static.ServeHTTP(w, r)
-			return
-		}
-		w.Header().Set("Content-Type", "text/javascript; charset=utf-8")
-		_, _ = w.Write(module) // an error means that the browser has disconnected
-	})), nil
+	return withHeaders(policy(origins...), newSite(map[string][]byte{"settings.js": module})), nil
 }
 
 // originsOf returns the origins of the provider's URLs, in a form that is safe to put in a Content Security Policy.

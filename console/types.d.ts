@@ -11,7 +11,7 @@ interface ViewProps { caller: Caller; id: string; params: Record<string, string>
 interface SSOSettings { issuer: string; client_id: string; scopes: string[]; parameters: Record<string, string>; id_token: boolean; origins: string[] }
 
 interface Scope { tenant: string; principal: string }
-interface Caller { scope: Scope; roles: string[]; principal_header?: string; currency?: string }
+interface Caller { scope: Scope; name?: string; roles: string[]; principal_header?: string; currency?: string }
 interface Failure { kind: string; message: string }
 interface Usage { input?: number; output?: number; cache_read?: number; cache_write?: number; reasoning?: number }
 interface Part { type: string; name?: string; media_type: string; digest: string }
@@ -43,7 +43,7 @@ interface Feedback { by: Scope; score: number; comment?: string; at: string }
 interface FeedbackCounts { positive: number; negative: number }
 
 interface ConversationRow {
-  id: string; scope: Scope; input_preview: string; last_run_id: string; spec: string; status: string; changed_at: string;
+  id: string; title?: string; scope: Scope; input_preview: string; last_run_id: string; spec: string; status: string; changed_at: string;
   run_count: number; tokens: number; cost: number; draft?: boolean;
 }
 
@@ -62,7 +62,8 @@ interface Label { name: string; run_id: string; call_id: string; tool: string; f
 interface Wait {
   kind: "approval" | "question" | "client_tool" | "elicitation" | "authorization";
   reason: "approval" | "input" | "authorization"; call_id: string; expires_at: string;
-  name?: string; server?: string; class?: string; arguments?: string; because?: string; labels?: Label[];
+  name?: string; server?: string; class?: string; description?: string; parent_call_id?: string; arguments?: string; because?: string; labels?: Label[];
+  unknown?: { name: string; run_id?: string; arguments?: string };
   input?: { requests: Record<string, { params: InputRequest }> };
   origin?: { run_id: string; call_id: string; seq: number; agent: string };
 }
@@ -101,7 +102,7 @@ interface Progress { call_id: string; progress: number; total?: number; message?
 
 interface Entries {
   run_started: {
-    owner?: string; client?: string; conversation?: string; delegate?: string; parent?: { run_id: string; root: string; agent: string };
+    scope: Scope; owner?: string; client?: string; conversation?: string; delegate?: string; parent?: { run_id: string; root: string; agent: string };
     interrupts?: string; instructions?: string; imported?: number; client_tools?: { name: string }[];
   };
   message_received: { input: string; attachments?: Part[]; delegate?: string };
@@ -139,6 +140,7 @@ interface Server { name: string; url: string; person: boolean }
 interface OfferedServer { name: string; reachable: boolean; reason: string }
 interface Probe { tool_count: number; warnings?: string[]; error: Failure | null }
 interface Grant { state: string; why: string; issuer: string; scopes: string[]; valid_until: string | null }
+interface StoredGrant { id: string; scope: Scope; url: string; issuer: string; scopes: string[]; valid_until: string | null }
 
 interface Connection {
   id: string; scope: Scope; server: string; url: string; node?: string; state: string; revision: string; breaker: string; last_error: string;
@@ -153,7 +155,8 @@ interface PinChange { server: string; tool: string; kind: "new" | "changed" | "r
 interface Schema {
   type?: string | string[]; title?: string; description?: string; format?: string; default?: unknown; const?: unknown;
   properties?: Record<string, Schema>; required?: string[]; items?: Schema;
-  examples?: unknown[]; enum?: unknown[]; enumNames?: string[]; oneOf?: Schema[]; anyOf?: Schema[];
+  examples?: unknown[]; enum?: unknown[]; enumNames?: string[]; oneOf?: Schema[]; anyOf?: Schema[]; allOf?: Schema[];
+  $ref?: string; additionalProperties?: Schema | boolean;
   minLength?: number; maxLength?: number; minimum?: number; maximum?: number;
 }
 

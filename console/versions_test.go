@@ -29,7 +29,7 @@ func TestVersions_ShowDifferencesAndSkills(t *testing.T) {
 	page := s.signIn("ada", drive.Look{})
 	var changed string
 	page.Do(`
-		await page.evaluate(() => { location.hash = "#/versions"; });
+		await page.evaluate(() => { location.hash = "#/agent/desk?tab=versions"; });
 		await page.getByRole("button", { name: "Definition of " + given }).click();
 		await page.locator(".diff-line.added").waitFor();
 		return (await page.locator(".diff-line:is(.added, .removed)").allTextContents()).join("|");
@@ -40,7 +40,6 @@ func TestVersions_ShowDifferencesAndSkills(t *testing.T) {
 	checkAccessible(t, page)
 	page.Do(`
 		await page.keyboard.press("Escape");
-		await page.evaluate(() => { location.hash = "#/spec/desk?owner=acme"; });
 		await page.getByRole("button", { name: "Read refunds" }).click();
 		await page.getByText("Check the date.").waitFor();
 		await page.getByRole("dialog").getByRole("combobox").selectOption("scripts/total.py");

@@ -7,6 +7,7 @@ import { askForAccount, clearToken, endSession, finishSSO, isSSOCallback, storeP
 import { Shell } from "./shell.js";
 import { SignIn, whyRejected } from "./signin.js";
 import { Notification, notify } from "./ui/controls.js";
+import { resetNames } from "./ui/person.js";
 import { discardDrafts } from "./unsaved.js";
 
 /** @param {Children} content */
@@ -48,6 +49,7 @@ async function enter(rejection) {
     /** @type {Caller} */
     const caller = await get("/caller");
     if (caller.currency) setCurrency(caller.currency);
+    resetNames(caller);
     const result = await completeAuthorization();
     if (storedToken() === null) return; // the token has been rejected in the meantime
     show(h(Shell, { caller, signOut }));
@@ -57,7 +59,7 @@ async function enter(rejection) {
       showSignIn(messageOf(error));
     } else if (rejection) {
       askForAccount(); // the user may have signed in with the wrong one
-      showSignIn(rejection);
+      showSignIn(`${rejection}\nThe runtime's error: ${messageOf(error)}`);
     }
   }
 }

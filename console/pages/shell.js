@@ -1,21 +1,21 @@
 // The navigation, the tenant picker and the current view.
 import { Audit } from "./admin/audit.js";
-import { DraftView } from "./admin/draft.js";
 import { Secrets } from "./admin/secrets.js";
-import { SpecView, Specs } from "./admin/specs.js";
 import { Tenants } from "./admin/tenants.js";
 import { Tokens } from "./admin/tokens.js";
+import { Agents } from "./agent/list.js";
+import { AgentView } from "./agent/page.js";
 import { listTenantNames, listWaiting, messageOf } from "./api.js";
-import { scopeName } from "./format.js";
+import { Chat } from "./chat/page.js";
 import { useEvent, useQuery } from "./hooks.js";
 import { h, useErrorBoundary, useLayoutEffect, useState } from "./lib/preact.js";
 import { currentRoute, link, setParams } from "./router.js";
 import { usePendingCalls } from "./run/pending.js";
 import { canDecide } from "./run/wait.js";
 import { valueOf } from "./ui/controls.js";
-import { Page, errorBox, focusTitle, icon } from "./ui/layout.js";
+import { Page, empty, errorBox, focusTitle, icon, tabs } from "./ui/layout.js";
+import { person } from "./ui/person.js";
 import { badge } from "./ui/status.js";
-import { text } from "./ui/text.js";
 import { mayDiscardEdits } from "./unsaved.js";
 import { Approvals } from "./views/approvals.js";
 import { Conversations } from "./views/conversations.js";
@@ -26,51 +26,58 @@ import { Runs } from "./views/runs.js";
 import { Schedules } from "./views/schedules.js";
 import { Servers } from "./views/servers.js";
 import { Supervision } from "./views/supervision.js";
-import { Tools } from "./views/tools.js";
 import { TurnView } from "./views/turn.js";
 import { UsageView } from "./views/usage.js";
-import { Versions } from "./views/versions.js";
 
 /** @typedef {import("preact").FunctionComponent<ViewProps>} View */
 
 /** @type {Record<string, View>} */
 const views = {
-  overview: Overview, runs: Runs, run: RunView, turn: TurnView, waiting: Approvals, servers: Servers, supervision: Supervision,
-  schedules: Schedules, conversations: Conversations, versions: Versions,
-  memory: Memory, tools: Tools, usage: UsageView, tenants: Tenants, specs: Specs, spec: SpecView, tokens: Tokens, secrets: Secrets, audit: Audit,
-  draft: DraftView,
+  chat: Chat, agents: Agents, agent: AgentView, waiting: Approvals,
+  overview: Overview, runs: Runs, run: RunView, turn: TurnView, conversations: Conversations, servers: Servers, supervision: Supervision,
+  schedules: Schedules, memory: Memory, usage: UsageView, tenants: Tenants, tokens: Tokens, secrets: Secrets, audit: Audit,
 };
 
-/** @type {{title: string, roles?: string[], links: [view: string, label: string, icon: import("./ui/layout.js").IconName][]}[]} */
+/**
+ * @typedef {object} Entry An entry of the menu. It leads to the first of its views.
+ * @property {string} label @property {import("./ui/layout.js").IconName} symbol
+ * @property {string[]} [roles] The entry is shown only to callers with one of them.
+ * @property {[view: string, tab?: string][]} views The views with a tab link to each other.
+ */
+
+/** @type {Entry[][]} */
 const menu = [
-  {
-    title: "Activity",
-    links: [
-      ["overview", "Overview", "chart-column"], ["runs", "Runs", "list"], ["conversations", "Conversations", "messages-square"],
-      ["waiting", "Approvals", "inbox"], ["versions", "Versions", "git-compare"], ["schedules", "Schedules", "clock"], ["memory", "Memory", "paperclip"],
-    ],
-  },
-  { title: "MCP", links: [["servers", "Servers", "server"], ["supervision", "Supervision", "network"], ["tools", "Tools", "wrench"]] },
-  {
-    title: "Administration", roles: ["admin", "operator"],
-    links: [
-      ["usage", "Usage", "coins"], ["tenants", "Tenants", "users"], ["specs", "Specs", "file-code"], ["tokens", "Tokens", "key-round"],
-      ["secrets", "Secrets", "lock"], ["audit", "Audit log", "scroll-text"],
-    ],
-  },
+  [
+    { label: "Chat", symbol: "messages-square", views: [["chat"]] },
+    { label: "Agents", symbol: "bot", views: [["agents"], ["agent"]] },
+    { label: "Approvals", symbol: "inbox", views: [["waiting"]] },
+  ],
+  [
+    { label: "Overview", symbol: "chart-column", roles: ["approver", "admin", "operator"], views: [["overview"]] },
+    { label: "Runs", symbol: "list", views: [["runs", "By Run"], ["conversations", "By conversation"], ["run"], ["turn"]] },
+    { label: "Servers", symbol: "server", views: [["servers", "By agent"], ["supervision", "Supervision"]] },
+    { label: "Schedules", symbol: "clock", views: [["schedules"]] },
+    { label: "Memory", symbol: "paperclip", views: [["memory"]] },
+  ],
+  [{
+    label: "Administration", symbol: "users", roles: ["admin", "operator"],
+    views: [["usage", "Usage"], ["tenants", "Tenants"], ["tokens", "Tokens"], ["secrets", "Secrets"], ["audit", "Audit log"]],
+  }],
 ];
 
-/** @type {Record<string, string>} The menu entry that each detail view belongs to. */
-const listOf = { run: "runs", turn: "runs", spec: "specs", draft: "specs" };
+/** @param {Entry} entry @param {string} view */
+const hasView = (entry, view) => entry.views.some(([own]) => own === view);
+
+const NotFound = () => h(Page, { title: "Not found" }, empty("The console has no page at this address.", h("a", { href: link("/") }, "Go to the first page")));
 
 const maxCounted = 100;
 
-export const logo = () => h("img", { src: "icon.svg", alt: "", width: 24, height: 24 });
+export const logo = () => h("img", { src: new URL("icon.svg", import.meta.url).href, alt: "", width: 24, height: 24 });
 
 /** @param {KeyboardEvent} event */
 function focusSearchOnSlash(event) {
   const search = /** @type {HTMLElement | null} */ (document.querySelector("main [type=search]"));
-  if (event.key !== "/" || !search || document.activeElement?.matches("input, textarea, select")) return;
+  if (event.key !== "/" || !search || document.activeElement?.matches("input, textarea, select, .editor")) return;
   event.preventDefault();
   search.focus();
 }
@@ -79,12 +86,15 @@ function focusSearchOnSlash(event) {
 export function Shell({ caller, signOut }) {
   const [{ view: requested, id, params }, setRoute] = useState(currentRoute);
   const [open, setOpen] = useState(false);
-  const view = Object.hasOwn(views, requested) ? requested : "overview";
+  const view = requested || (caller.roles.length > 0 ? "overview" : "chat");
+  const shown = Object.hasOwn(views, view) ? views[view] : NotFound;
+  // A new chat gets its ID with its first message. The page then keeps its state, and the composer keeps the focus.
+  const isChat = view === "chat";
   useEvent("hashchange", (/** @type {HashChangeEvent} */ event) => (mayDiscardEdits() ? setRoute(currentRoute()) : history.pushState(null, "", event.oldURL)));
   useEvent("keydown", focusSearchOnSlash);
   useLayoutEffect(() => {
     setOpen(false);
-    focusTitle();
+    if (!isChat) focusTitle();
     scrollTo(0, 0);
   }, [view, id, params.before]);
   const suspended = useQuery((signal) => listWaiting({ tenant: params.tenant }, maxCounted, signal), [params.tenant], 5000);
@@ -98,19 +108,24 @@ export function Shell({ caller, signOut }) {
         caller.roles.includes("operator") && h(TenantPicker, { tenant: params.tenant }),
         navigation(view, caller, pendingCalls),
         h("div", { class: "account" },
-          h("div", null, h("strong", null, text(scopeName(caller.scope))), h("p", { class: "muted" }, caller.roles.join(", "))),
+          h("div", null, h("strong", null, person(caller.scope)), h("p", { class: "muted" }, caller.roles.join(", "))),
           h("button", { class: "quiet small", "aria-label": "Sign out", title: "Sign out", onClick: signOut }, icon("log-out")))))),
-    h("main", null, h(Boundary, { key: `${view}/${id}`, view: views[view], props: { caller, id, params, waiting } })));
+    h("main", null, siblingTabs(view), h(Boundary, { key: isChat ? view : `${view}/${id}`, view: shown, props: { caller, id, params, waiting } })));
 }
 
 /** @param {string} current @param {Caller} caller @param {number} waiting */
 function navigation(current, caller, waiting) {
-  const sections = menu.filter(({ roles }) => roles?.some((role) => caller.roles.includes(role)) ?? true);
-  return h("nav", { "aria-label": "Console" }, sections.map(({ title, links }) => [
-    h("span", { class: "label" }, title),
-    links.map(([view, label, symbol]) => h("a", { href: link("/" + view), "aria-current": view === (listOf[current] ?? current) ? "page" : undefined },
-      icon(symbol), label, view === "waiting" && waiting > 0 && badge(waiting < maxCounted ? waiting : "99+", "warn"))),
-  ]));
+  /** @param {Entry} entry */
+  const isOffered = ({ roles }) => roles?.some((role) => caller.roles.includes(role)) ?? true;
+  return h("nav", { "aria-label": "Console" }, menu.filter((group) => group.some(isOffered)).map((group) => h("div", null, group.filter(isOffered).map((entry) =>
+    h("a", { href: link("/" + entry.views[0][0]), "aria-current": hasView(entry, current) ? "page" : undefined },
+      icon(entry.symbol), entry.label, hasView(entry, "waiting") && waiting > 0 && badge(waiting < maxCounted ? waiting : "99+", "warn"))))));
+}
+
+/** @param {string} current */
+function siblingTabs(current) {
+  const entry = menu.flat().find((one) => one.views.some(([view, tab]) => view === current && tab));
+  return entry && tabs(`Pages of ${entry.label}`, entry.views.flatMap(([view, tab]) => (tab ? [[link("/" + view), tab, view === current]] : [])));
 }
 
 /**

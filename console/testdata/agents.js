@@ -1,7 +1,7 @@
 // Scenarios for agents_test.go. Each response of the fixture's model has 110 tokens and costs 0.11 euros.
 import assert from "node:assert/strict";
 import { text } from "node:stream/consumers";
-import { capture, follow, press, see, visit } from "./helpers.js";
+import { capture, follow, press, see, seeFinished, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -26,13 +26,13 @@ export async function approveOnRoot(page, given) {
   await capture(page, given, "sub-agents");
   await follow(page, "View the sub-agent's Run");
   await page.getByRole("definition").getByText("€0.44").waitFor();
-  assert.equal(await page.getByLabel("Follow-up message").count(), 0);
+  assert.equal(await page.getByRole("link", { name: "Continue in Chat" }).count(), 0);
 }
 
 /** @type {Scenario} */
 export async function viewRequests(page, given) {
   await visit(page, "run/" + given.id);
-  await see(page, "Send follow-up");
+  await seeFinished(page);
   const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download as a case")]);
   assert.equal(download.suggestedFilename(), given.id + ".yaml");
   assert.match(await text(await download.createReadStream()), /shop_agent/);

@@ -1,6 +1,6 @@
 // Scenarios for chat_test.go.
 import assert from "node:assert/strict";
-import { followUp, press, see, seeRows, startRun, submit, visit } from "./helpers.js";
+import { followUp, press, see, seeFinished, seeRows, startRun, submit, visit } from "./helpers.js";
 
 /** @import { Scenario } from "./helpers.js" */
 
@@ -21,7 +21,7 @@ export async function approveFollowUp(page) {
   await press(page, "Approve");
   await see(page, "I read: dropped");
   await see(page, "I read: pause before the end");
-  await see(page, "Send follow-up");
+  await seeFinished(page);
   return page.url().split("/").at(-1);
 }
 
@@ -59,7 +59,7 @@ export async function findBySearch(page, { id }) {
 export async function viewUntrustedOutput(page, { id }) {
   await visit(page, "run/" + id);
   await see(page, "End of output");
-  await see(page, "Send follow-up");
+  await seeFinished(page);
   await press(page, /^shop__paint/);
   await press(page, "Show as Markdown");
   await page.locator(".waterfall .markdown table").waitFor();

@@ -1,6 +1,6 @@
 // Scenarios for conversation_test.go. A Run that waits for an approval stands for one that is busy.
 import assert from "node:assert/strict";
-import { capture, follow, followUp, press, see, visit } from "./helpers.js";
+import { capture, follow, followUp, press, say, see, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -8,15 +8,16 @@ import { capture, follow, followUp, press, see, visit } from "./helpers.js";
 /** @param {Page} page @param {string} mode @param {string} input */
 async function send(page, mode, input) {
   await page.getByLabel("Delivery").selectOption(mode);
-  await page.getByLabel("Follow-up message").fill(input);
-  await press(page, "Send message");
+  await say(page, input);
   await page.locator(".message", { hasText: input }).first().waitFor();
-  await page.waitForFunction(() => document.querySelector("textarea")?.value === "");
 }
+
+/** @param {Page} page */
+const openLastTrace = (page) => page.getByRole("link", { name: "Trace" }).last().click();
 
 /** @type {Scenario} */
 export async function queueAndSteer(page, given) {
-  await visit(page, "run/" + given.id);
+  await visit(page, "chat/" + given.id);
   await see(page, "Approve");
   await send(page, "queue", "Then <b>wrap</b> it.");
   await send(page, "steer", "Mind the lid.");
@@ -33,10 +34,11 @@ export async function queueAndSteer(page, given) {
 
 /** @type {Scenario} */
 export async function interrupt(page, given) {
-  await followUp(page, "shop__drop {}");
+  await say(page, "shop__drop {}");
   await see(page, "Approve");
   await send(page, "interrupt", "Stop that.");
   await see(page, "I read: Stop that.");
+  await openLastTrace(page);
   await see(page, "interrupted a Run");
   await see(page, "aborted");
   await see(page, "Mind the lid.");
@@ -55,8 +57,7 @@ export async function branch(page, given) {
   await follow(page, "Then <b>wrap</b> it.");
   await see(page, "This is not the current branch");
   await capture(page, given, "branch");
-  await page.getByLabel("Follow-up message").fill("Back again.");
-  await press(page, "Continue this branch");
+  await followUp(page, "Back again.");
   await see(page, "I read: Back again.");
   await see(page, "1 other branch");
   await see(page, "Run 5 of 5");

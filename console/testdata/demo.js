@@ -1,7 +1,7 @@
 // Scenarios for demo_test.go.
 import assert from "node:assert/strict";
 import { geometryProblems } from "./geometry.js";
-import { follow, followUp, press, see, seeRows, startRun, submit, visit } from "./helpers.js";
+import { editor, editorText, follow, followUp, press, say, see, seeFinished, seeRows, startRun, submit, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -11,9 +11,10 @@ export async function manageTenant(page) {
   await visit(page, "tenants");
   await press(page, "Add tenant");
   await submit(page, "Save", { Name: "initech", Policy: "budgit: {}" });
-  await page.getByRole("alert").getByText("budgit").waitFor();
+  await page.getByRole("alert").getByText("Line 1").getByText("budgit").waitFor();
   await submit(page, "Save", { Policy: "specs: [support, assistant]" });
   await press(page, "Edit initech");
+  await page.getByRole("textbox", { name: "Policy" }).waitFor();
   await submit(page, "Save"); // the displayed policy must be valid input
   await page.getByRole("dialog").waitFor({ state: "detached" });
   await visit(page, "secrets?tenant=initech");
@@ -27,22 +28,23 @@ export async function manageTenant(page) {
 
 /** @type {Scenario} */
 export async function manageSpec(page) {
-  await visit(page, "specs");
-  await follow(page, "New Spec");
+  await visit(page, "agents");
+  await follow(page, "New agent");
   await press(page, "Publish assistant");
   await submit(page, "Publish");
-  await follow(page, "Edit and try");
   await see(page, "There are no differences.");
-  const editor = page.getByRole("textbox", { name: "Definition" });
-  const definition = await editor.inputValue();
+  const definition = await editorText(page);
   assert.deepEqual(definition.match(/^\w+/gm), ["name", "instructions", "model"]);
-  await editor.fill(definition.replace("helpful", "concise"));
+  await editor(page).fill(definition.replace("helpful", "concise"));
   await press(page, "Publish assistant");
   await submit(page, "Publish");
-  await page.getByLabel("Current definition").getByText("concise").waitFor();
-  await press(page, /^Roll back to/);
-  await submit(page, "Roll back");
-  await page.getByLabel("Current definition").getByText("helpful").waitFor();
+  await see(page, "Published assistant.");
+  await follow(page, "Versions");
+  await press(page, /^Publish again/);
+  await submit(page, "Publish again");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  await follow(page, "Definition");
+  await editor(page).getByText("helpful").waitFor();
 }
 
 /** @type {Scenario} */
@@ -146,18 +148,22 @@ const pages = {
     await startRun(page, "Has order 1043 shipped?");
     await followUp(page, "Thanks. Order 1042 arrived broken, please refund it.");
     await press(page, "Approve");
-    await see(page, "Send follow-up");
+    await seeFinished(page);
     await press(page, "Dismiss");
     await press(page, /^desk__refund_order/);
   },
   async image(page) {
-    await page.getByLabel("Attach images or files").setInputFiles({ name: "notes.txt", mimeType: "text/plain", buffer: Buffer.from("weekly figures") });
-    await followUp(page, "Show me a sales chart.");
+    await followUp(page, "Show me a sales chart.", [{ name: "notes.txt", mimeType: "text/plain", buffer: Buffer.from("weekly figures") }]);
     await see(page, "notes.txt");
     await page.getByRole("img", { name: "Attachment" }).waitFor();
-    await see(page, "Send follow-up");
+    await seeFinished(page);
+  },
+  async chat(page) {
+    await follow(page, "Continue in Chat");
+    await see(page, "Regenerate");
   },
   async turn(page) {
+    await page.getByRole("link", { name: "Trace" }).last().click();
     await page.getByRole("button", { name: /^demo-large/ }).last().click();
     await page.getByRole("link", { name: "View the request" }).click();
     await see(page, "Change from turn 1");
@@ -168,26 +174,28 @@ const pages = {
     await page.getByRole("status").getByText("refused").waitFor();
     assert.equal(await page.getByText("completed").count(), 0);
   },
+  missing: view("nowhere", "Not found"),
+  conversations: view("conversations", "First message"),
   error: view("run/run_1234", "there is no run"),
   usage: view("usage", "warehouse"),
   servers: view("servers", "MCP 20"),
   supervision: view("supervision", "Catalogue age", "1 failing"),
   async tools(page) {
-    await view("tools/support", "Find an order by its number.")(page);
+    await view("agent/support?tab=tools", "Find an order by its number.")(page);
     await page.getByText("desk__find_order").click();
     await see(page, "the number of the order");
   },
   tenants: view("tenants", "read-only"),
-  specs: view("specs", "assistant"),
-  spec: view("spec/assistant", "Roll back"),
+  agents: view("agents", "assistant"),
+  problems: view("agent/support?tab=runs", "Failures by cause", "Recent Runs"),
+  versions: view("agent/support?tab=versions", "Turns per Run"),
+  history: view("agent/assistant?tab=versions", "Publish again"),
   async draft(page) {
-    await follow(page, "Edit and try");
+    await follow(page, "Definition");
     await see(page, "There are no differences.");
-    const editor = page.getByRole("textbox", { name: "Definition" });
-    await editor.fill((await editor.inputValue()).replace("a helpful assistant.", "a helpful assistant. Keep your answers short."));
-    await page.getByRole("textbox", { name: "Message", exact: true }).fill("Hello!");
-    await press(page, "Send");
-    await see(page, "View Run");
+    await editor(page).fill((await editorText(page)).replace("a helpful assistant.", "a helpful assistant. Keep your answers short."));
+    await say(page, "Hello!");
+    await see(page, "Trace");
     await page.getByLabel("Delivery").waitFor({ state: "detached" });
   },
   schedules: view("schedules", "List the open orders."),

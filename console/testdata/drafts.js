@@ -1,18 +1,14 @@
 // Scenarios for drafts_test.go.
 import assert from "node:assert/strict";
-import { capture, follow, press, see, submit, visit } from "./helpers.js";
+import { capture, editor, editorText, follow, press, say, see, submit, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
 
-/** @param {Page} page */
-const editor = (page) => page.getByRole("textbox", { name: "Definition" });
-
 /** @param {Page} page @param {string} message */
 async function send(page, message) {
   await page.getByLabel("Delivery").waitFor({ state: "detached" });
-  await page.getByRole("textbox", { name: "Message", exact: true }).fill(message);
-  await press(page, "Send");
+  await say(page, message);
 }
 
 /** @param {import("playwright-core").Locator} within */
@@ -29,13 +25,13 @@ async function answer(page, accept, action) {
 
 /** @type {Scenario} */
 export async function tryDraft(page, given) {
-  await visit(page, "specs");
-  await follow(page, "New Spec");
+  await visit(page, "agents");
+  await follow(page, "New agent");
   await editor(page).fill(given.definition + "modle: gpt-5\n");
   await send(page, "shop__drop {}");
-  await page.getByRole("alert").getByText("modle").waitFor();
+  await page.locator(".composer").getByRole("alert").getByText("modle").waitFor();
   await editor(page).fill(given.definition);
-  await press(page, "Send"); // the rejected message is still there
+  await press(page, "Send the message"); // the rejected message is still there
   await page.getByRole("article", { name: "shop__drop" }).waitFor();
   await capture(page, given, "draft-approval");
   await press(page, "Approve");
@@ -47,23 +43,22 @@ export async function tryDraft(page, given) {
   await see(page, "Edited, now");
   await press(page, "Authorize"); // leaves the console and returns
   await see(page, "I read: Ann and Bob");
-  assert.equal(await editor(page).inputValue(), edited);
+  assert.equal(await editorText(page), edited);
   await capture(page, given, "draft-chat");
 }
 
 /** @type {Scenario} */
 export async function keepEdits(page) {
-  await follow(page, "Specs");
+  await follow(page, "Agents");
   await answer(page, false, () => press(page, "Sign out"));
-  await follow(page, "a new Spec");
-  assert.match(await editor(page).inputValue(), /Be kind/);
+  await follow(page, "a new agent");
+  assert.match(await editorText(page), /Be kind/);
 
   await press(page, "Publish desk");
   await page.getByRole("dialog").getByRole("group", { name: "Tenants reached" }).getByText("acme").waitFor();
   await submit(page, "Publish");
-  await follow(page, "Edit and try");
   await see(page, "There are no differences.");
-  await editor(page).fill((await editor(page).inputValue()).replace("Be kind.", "Be quick."));
+  await editor(page).fill((await editorText(page)).replace("Be kind.", "Be quick."));
   await see(page, "+ instructions: Be quick.");
   assert.deepEqual(await changedLines(page.getByRole("main")), ["- instructions: Be kind.", "+ instructions: Be quick."]);
 }
@@ -80,8 +75,9 @@ export async function publishAfterConflict(page) {
   await dialog.getByRole("alert").getByText("has changed").waitFor();
   assert.deepEqual(await changedLines(dialog), ["- instructions: Be formal.", "+ instructions: Be quick."]);
   await submit(page, "Publish");
-  await page.getByLabel("Current definition").getByText("Be quick.").waitFor();
+  await see(page, "Published desk.");
 
+  await follow(page, "Versions");
   await press(page, /^Differences of/);
   await dialog.getByLabel("From").selectOption({ index: 2 });
   await dialog.getByLabel("To", { exact: true }).selectOption({ index: 1 });
@@ -89,7 +85,7 @@ export async function publishAfterConflict(page) {
   assert.deepEqual(await changedLines(dialog), ["- instructions: Be kind.", "+ instructions: Be formal."]);
   await press(page, "Close");
 
-  await follow(page, "Edit and try");
+  await follow(page, "Definition");
   await editor(page).fill("name: lost");
   await press(page, "Discard edits");
   await submit(page, "Discard");
@@ -119,7 +115,7 @@ export async function confirmGrants(page, given) {
   await page.getByRole("alert").getByText("your own OAuth grants").waitFor();
   const consent = page.getByRole("checkbox", { name: "Let this draft use my OAuth grants" });
   await consent.check();
-  await press(page, "Send");
+  await press(page, "Send the message");
   await page.getByRole("button", { name: "Authorize" }).waitFor();
   assert.ok(await consent.isChecked());
 }

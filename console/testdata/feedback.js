@@ -23,7 +23,7 @@ export async function rate(page, given) {
 
 /** @type {Scenario} */
 export async function compareAndDownload(page, given) {
-  await follow(page, "Versions");
+  await visit(page, "agent/support?tab=versions");
   await page.getByRole("row", { name: "current" }).getByRole("cell", { name: "2.0", exact: true }).waitFor();
   await page.getByRole("link", { name: "100%" }).waitFor();
   await capture(page, given, "versions");

@@ -33,19 +33,62 @@ export async function submit(page, button, fields = {}) {
   await dialog.getByRole("button", { name: button, exact: true }).click();
 }
 
-/** @param {Page} page @param {string} input */
-export async function startRun(page, input) {
-  await press(page, "Start a Run");
-  await page.getByRole("dialog").getByLabel("Spec").selectOption("support");
-  await submit(page, "Start", { Input: input });
+/** @param {Page} page */
+export const editor = (page) => page.getByRole("textbox", { name: "Definition" });
+
+/** @param {Page} page */
+export const editorText = async (page) => {
+  await editor(page).waitFor();
+  return (await page.locator(".cm-line").allTextContents()).join("\n");
+};
+
+/** @param {Page} page */
+export const messageBox = (page) => page.getByRole("textbox", { name: "Message", exact: true });
+
+/**
+ * Sends a message in the chat that the page shows, once that has loaded.
+ * @param {Page} page @param {string} input
+ */
+export async function say(page, input) {
+  await page.locator(".messages :is(.exchange, .empty)").first().waitFor();
+  await page.getByRole("button", { name: "Send the message", disabled: false }).waitFor();
+  await messageBox(page).fill(input);
+  await page.keyboard.press("Enter");
+}
+
+/**
+ * Sends a message in the chat, and opens the page of its Run.
+ * @param {Page} page @param {string} input
+ */
+async function sayAndTrace(page, input) {
+  await page.locator(".messages :is(.exchange, .empty)").first().waitFor();
+  const earlier = await page.locator(".exchange").count();
+  await say(page, input);
+  await page.locator(".exchange").nth(earlier).getByRole("link", { name: "Trace" }).dispatchEvent("click"); // it moves while text streams
+  await page.getByRole("heading", { name: "Timeline" }).waitFor();
 }
 
 /** @param {Page} page @param {string} input */
-export async function followUp(page, input) {
-  await see(page, "Send follow-up");
-  await page.getByLabel("Follow-up message").fill(input);
-  await page.keyboard.press("Control+Enter");
+export async function startRun(page, input, agent = "support") {
+  await visit(page, "chat?agent=" + agent);
+  await sayAndTrace(page, input);
 }
+
+/**
+ * Continues the conversation of the Run whose page is open.
+ * @param {Page} page @param {string} input @param {{name: string, mimeType: string, buffer: Buffer}[]} [files]
+ */
+export async function followUp(page, input, files) {
+  await follow(page, "Continue in Chat");
+  if (files) await page.locator(".composer [type=file]").setInputFiles(files);
+  await sayAndTrace(page, input);
+}
+
+/**
+ * Waits until the Run whose page is open has finished.
+ * @param {Page} page
+ */
+export const seeFinished = (page) => see(page, "Download as a case");
 
 /** @param {Page} page @param {number} count */
 export const seeRows = (page, count) => page.waitForFunction((n) => document.querySelectorAll("tbody tr").length === n, count);

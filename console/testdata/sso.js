@@ -1,6 +1,6 @@
 // Scenarios for sso_test.go. The provider's tokens last an hour, and the scenarios move the page's clock instead of waiting.
 import assert from "node:assert/strict";
-import { capture, follow, press, see, submit, visit } from "./helpers.js";
+import { capture, follow, press, see, startRun, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -45,8 +45,7 @@ export async function consentWhileSessionEnds(page, given) {
   await logIn(page, "ann");
   await see(page, "acme/ann");
   assert.equal(page.url(), given.url + "#/runs?status=suspended");
-  await press(page, "Start a Run");
-  await submit(page, "Start", { Input: "crm__drop {}" });
+  await startRun(page, "crm__drop {}", "sales");
   await page.getByRole("button", { name: "Authorize" }).waitFor();
   const link = page.url();
 
@@ -68,7 +67,7 @@ export async function renewAndSignOut(page, given) {
   // An outage of the provider does not end the session, even though the token has expired.
   await page.route(given.issuer + "/token", (route) => route.abort());
   await advanceClock(page, 120);
-  await follow(page, "Conversations");
+  await follow(page, "Agents");
   await see(page, "The identity provider cannot be reached");
   const expired = await tokenOf(page);
   await page.unrouteAll();
@@ -95,7 +94,7 @@ export async function useIDToken(page, given) {
   await logIn(page, "ada");
   await see(page, "acme/ada");
   await expectRenewal(page, 120);
-  await visit(page, "specs");
+  await visit(page, "agents");
   await see(page, "sales");
 }
 

@@ -17,6 +17,13 @@ export { useEffect, useErrorBoundary, useId, useLayoutEffect, useMemo, useRef, u
   dompurify: `export { default } from "dompurify";`,
   uplot: `export { default } from "uplot";`,
   yaml: `export { dump, load } from "js-yaml";`,
+  codemirror: `export { autocompletion } from "@codemirror/autocomplete";
+export { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
+export { yaml } from "@codemirror/lang-yaml";
+export { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
+export { lintGutter, setDiagnostics } from "@codemirror/lint";
+export { EditorView, highlightActiveLine, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
+export { tags } from "@lezer/highlight";`,
   oauth: `export {
   AuthorizationResponseError, None, ResponseBodyError, allowInsecureRequests, authorizationCodeGrantRequest, calculatePKCECodeChallenge,
   clockTolerance, discoveryRequest, generateRandomCodeVerifier, generateRandomNonce, generateRandomState, getValidatedIdTokenClaims,
@@ -25,10 +32,11 @@ export { useEffect, useErrorBoundary, useId, useLayoutEffect, useMemo, useRef, u
 } from "oauth4webapi";`,
 };
 const icons = [
-  "bot", "chart-column", "check", "clock", "coins", "copy", "file-code", "git-compare", "inbox", "info", "key-round", "list",
-  "lock", "log-out", "menu", "messages-square", "network", "paperclip", "plus", "scroll-text", "server", "thumbs-down", "thumbs-up",
-  "user", "users", "wrench", "x",
+  "arrow-up", "bot", "chart-column", "check", "chevron-left", "chevron-right", "clock", "copy", "inbox", "info", "list", "log-out", "menu",
+  "messages-square", "paperclip", "pencil", "plus", "refresh-cw", "server", "square", "thumbs-down", "thumbs-up", "user", "users", "wrench", "x",
 ];
+
+const notBundled = ["node_modules/@types/trusted-types", "node_modules/argparse"];
 
 /** @param {...string} path */
 const read = (...path) => readFileSync(join(here, ...path), "utf8");
@@ -37,7 +45,10 @@ const read = (...path) => readFileSync(join(here, ...path), "utf8");
 const licenseOf = (name) => read("node_modules", name, existsSync(join(here, "node_modules", name, "LICENSE")) ? "LICENSE" : "LICENSE.md");
 
 const shapes = JSON.parse(read("node_modules/lucide-static/icon-nodes.json"));
-const versions = Object.entries(JSON.parse(read("package.json")).dependencies);
+// The libraries bring dependencies of their own, whose licenses apply too.
+const versions = Object.entries(JSON.parse(read("package-lock.json")).packages)
+  .filter(([path, { dev, devOptional }]) => path && !dev && !devOptional && !notBundled.includes(path))
+  .map(([path, { version }]) => [path.replace("node_modules/", ""), version]);
 const files = new Map([
   ["LICENSES.txt", versions.map(([name, version]) => `== ${name} ${version} ==\n\n${licenseOf(name).trim()}\n`).join("\n")],
   ["uplot.css", `/* ${banner} */\n${read("node_modules/uplot/dist/uPlot.min.css")}\n`],

@@ -1,7 +1,8 @@
 // The log of administrative changes.
-import { none, scopeName } from "../format.js";
+import { none } from "../format.js";
 import { h } from "../lib/preact.js";
 import { Page, empty, table } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { code, plain, text, time } from "../ui/text.js";
 import { useList } from "./shared.js";
 
@@ -13,7 +14,7 @@ export function Audit({ params: { tenant, before } }) {
     useList("/audit", "records", { tenant, before }, empty("No changes are recorded."), (/** @type {AuditRecord[]} */ records) =>
       table("Audit log", records, (record) => String(record.id), [
         ["Time", (record) => time(record.at)],
-        ["Actor", (record) => text(scopeName(record.actor))],
+        ["Actor", (record) => person(record.actor)],
         ["Action", (record) => code(record.action)],
         ["Tenant", (record) => (record.tenant === "*" ? "all" : text(record.tenant))],
         ["Target", (record) => text(record.target || none)],

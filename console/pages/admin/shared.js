@@ -1,14 +1,15 @@
-// What the administration pages share: paged lists, ETags and the document editor.
+// What the administration pages share: paged lists, ETags and YAML.
 import { get, listTenantNames, path, query, request } from "../api.js";
 import { none } from "../format.js";
-import { refresh, useQuery } from "../hooks.js";
-import { h, useState } from "../lib/preact.js";
+import { useQuery } from "../hooks.js";
+import { h } from "../lib/preact.js";
 import { dump } from "../lib/yaml.js";
 import { link } from "../router.js";
-import { Form, field, notify } from "../ui/controls.js";
+import { field } from "../ui/controls.js";
 import { loaded, pager } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { block, text, time } from "../ui/text.js";
+import { inNaturalOrder } from "./specorder.js";
 
 /** @param {Caller} caller */
 export const isAdmin = (caller) => caller.roles.includes("admin");
@@ -33,6 +34,9 @@ export const updated = (item) => (item.updated_at ? time(item.updated_at) : none
 
 /** @param {object} value */
 export const toYAML = (value) => dump(value, { lineWidth: -1 });
+
+/** @param {object} definition */
+export const specYAML = (definition) => toYAML(inNaturalOrder(definition));
 
 /**
  * Loads and shows one page of a list.
@@ -90,28 +94,6 @@ export function useTenantList(props, member, whenEmpty, show) {
       h("a", { href: link("/" + member, { tenant: page.tenant, before: page.next }) }, `More ${member} of `, text(page.tenant))),
     pager(before, next),
   ]);
-}
-
-/**
- * Creates a YAML document, or edits the item as it was when the editor opened. The API rejects
- * the write if the item has changed since.
- * @param {{
- *   label: string, yaml: string, hint: string, item?: Managed, close: () => void,
- *   route: (name: string) => string,
- * }} props
- */
-export function Editor(props) {
-  const [{ label, yaml, item, route, hint, close }] = useState(props);
-  return h(Form, {
-    label: "Save",
-    async submit({ body, name = item?.name ?? "" }) {
-      await request("PUT", route(name), { body, headers: { "Content-Type": "application/yaml", ...ifMatch(item) } }).finally(refresh);
-      notify(`Saved ${name}.`);
-      close();
-    },
-  },
-  !item && field("Name", h("input", { name: "name", required: true, autocomplete: "off" })),
-  field(label, h("textarea", { name: "body", class: "code", rows: 16, spellcheck: false, required: true, defaultValue: yaml }), hint));
 }
 
 /** @param {object} value @param {string} label */

@@ -1,14 +1,12 @@
-// The branch of a conversation that contains a Run, links to the other branches, and the form for the next message.
-import { path } from "../api.js";
+// The branch of a conversation that contains a Run, and links to the other branches.
 import { plural } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h, useLayoutEffect, useRef } from "../lib/preact.js";
-import { link, runLink } from "../router.js";
-import { Panel, errorBox } from "../ui/layout.js";
+import { chatLink, link, runLink } from "../router.js";
+import { Panel, errorBox, icon } from "../ui/layout.js";
 import { badge, isFinished } from "../ui/status.js";
 import { facts, text, time } from "../ui/text.js";
 import { branchesOf, loadConversation } from "./branches.js";
-import { Composer } from "./composer.js";
 import { Rating } from "./feedback.js";
 import { firstMessage, otherRun, responses } from "./messages.js";
 import { isOwn } from "./wait.js";
@@ -47,18 +45,8 @@ export function Conversation({ run, live, caller }) {
       shown.slice(0, position).map(neighbor),
       h("div", { ref: current }, firstMessage(run, started)), responses(run, live, shown.length > 1 && "this Run"), rating(run),
       later.map(neighbor))),
-    data && !started?.parent && isOwn(run, caller) && composer(shown, line ? data.id : undefined, branches.length > 1));
-}
-
-/**
- * Returns the form for the next message. Only the line accepts one while a Run is unfinished.
- * @param {Run[]} branch @param {string | undefined} conversation Set if the branch is the line. @param {boolean} branched
- */
-function composer(branch, conversation, branched) {
-  const busy = !branch.every(isFinished);
-  const route = conversation ? path`/conversations/${conversation}/messages` : path`/runs/${branch[branch.length - 1].run_id}/follow-up`;
-  const action = (busy && "Send message") || (branched && !conversation ? "Continue this branch" : "Send follow-up");
-  return (conversation || !busy) && h("div", { class: "padded composer" }, h(Composer, { route, label: "Follow-up message", action, busy }));
+    data?.line && !started?.parent && isOwn(run, caller) && h("div", { class: "padded continue" },
+      h("a", { class: "button", href: chatLink(data.id, line ? undefined : shown[shown.length - 1].run_id) }, icon("messages-square"), "Continue in Chat")));
 }
 
 /**

@@ -5,6 +5,7 @@ import { refresh, useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { Button, DialogButton, Form, field, notify } from "../ui/controls.js";
 import { Panel, errorBox, icon } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge } from "../ui/status.js";
 import { facts, text, time } from "../ui/text.js";
 import { download } from "./parts.js";
@@ -86,6 +87,6 @@ export function FeedbackPanel({ run }) {
     h("ul", { class: "list" }, given.map(({ by, score, comment, at }) => {
       const { label, tone } = scores[score > 0 ? 0 : 1];
       return h("li", { key: scopeName(by), class: "stack" },
-        facts(badge(label, tone), text(scopeName(by)), time(at)), comment && h("p", { class: "verbatim" }, text(comment)));
+        facts(badge(label, tone), person(by), time(at)), comment && h("p", { class: "verbatim" }, text(comment)));
     })));
 }

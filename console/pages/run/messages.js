@@ -1,11 +1,12 @@
 // The messages of one Run in a conversation.
 import { plural } from "../format.js";
-import { h } from "../lib/preact.js";
+import { h, useState } from "../lib/preact.js";
 import { runLink, turnLink } from "../router.js";
 import { icon } from "../ui/layout.js";
 import { Markdown } from "../ui/markdown.js";
+import { person } from "../ui/person.js";
 import { badge, runBadge, statusBadge } from "../ui/status.js";
-import { block, code, facts, text, time } from "../ui/text.js";
+import { block, code, exact, facts, text, time } from "../ui/text.js";
 import { attachments, producedFiles } from "./parts.js";
 
 /** @import { LiveRun } from "./stream.js" */
@@ -16,7 +17,7 @@ function message(symbol, author, notes, content) {
 }
 
 /** @param {Run} run */
-const owner = ({ scope }) => text(scope.principal || scope.tenant);
+const owner = ({ scope }) => person(scope, "bare");
 
 /** @param {Run} run @param {{input: string, attachments?: Part[]}} said */
 const body = (run, said) => [h("p", { class: "verbatim" }, text(said.input)), attachments(run.run_id, said.attachments)];
@@ -29,10 +30,10 @@ const steering = (run, received, note) => message("user", owner(run), [time(rece
 
 /**
  * Returns a Run other than the page's, without its calls.
- * @param {Run} run @param {boolean} withdrawn Whether it was cancelled while it was queued.
+ * @param {Run} run @param {boolean} withdrawn Whether it was cancelled while it was queued. @param {boolean} [linked]
  */
-export function otherRun(run, withdrawn) {
-  const view = h("a", { href: runLink(run.run_id) }, "View Run");
+export function otherRun(run, withdrawn, linked = true) {
+  const view = linked && h("a", { href: runLink(run.run_id) }, "View Run");
   const pending = (withdrawn && badge("withdrawn")) || (isQueued(run) && badge("queued", "warn"));
   return [
     message("user", owner(run), [time(run.started_at), run.retries && "retry", pending, pending && view], body(run, run)),
@@ -66,9 +67,9 @@ export function firstMessage(run, { parent, delegate, interrupts, instructions, 
 
 /**
  * Returns the responses of the page's Run. A steering message appears where the model read it.
- * @param {Run} run @param {LiveRun} live @param {Children} note
+ * @param {Run} run @param {LiveRun} live @param {Children} note @param {boolean} [collapsed] Whether reasoning is collapsed while it streams.
  */
-export function responses(run, live, note) {
+export function responses(run, live, note, collapsed) {
   /** @type {Children[]} */
   const result = [];
   /** @type {Children[]} */
@@ -88,7 +89,7 @@ export function responses(run, live, note) {
     }
     content.push(step(record, live));
   }
-  content.push(...ending(run, live));
+  content.push(...ending(run, live, collapsed));
   flush();
   return [...result, ...unread.map((received) => steering(run, received, live.trace.finished ? "left for the next Run" : "waits for the next turn"))];
 }
@@ -106,17 +107,32 @@ function step(record, { trace }) {
   if (record.type !== "tool_call_finished" || record.parent_call_id) return null;
   const question = trace.questions.get(record.seq);
   return [
-    h("p", { class: "row muted" }, icon("wrench"), code(record.name), statusBadge(record.outcome)),
+    h(Call, { name: record.name, status: record.outcome, input: trace.spans.find((span) => span.records.includes(record))?.arguments, result: record.result }),
     question && [h("p", { class: "verbatim" }, text(question)), h("blockquote", { class: "answer verbatim" }, text(record.result))],
     attachments(record.run_id, record.parts),
   ];
 }
 
-/** @param {Run} run @param {LiveRun} live */
-function ending(run, { trace: { records, finished }, draft, reasoning }) {
+/**
+ * A tool call, which opens to show its arguments and its result.
+ * @param {{name: string, status: string, input?: string, result?: string}} props
+ */
+function Call({ name, status, input, result }) {
+  const [open, setOpen] = useState(false);
+  const onToggle = (/** @type {Event} */ event) => setOpen(/** @type {HTMLDetailsElement} */ (event.currentTarget).open);
+  return h("details", { class: "call", onToggle },
+    h("summary", { class: "muted" }, icon("wrench"), code(name), statusBadge(status)),
+    open && h("div", { class: "stack" },
+      input && [h("span", { class: "label" }, "Arguments"), block(input, `What ${name} received`, exact)],
+      result && [h("span", { class: "label" }, "Result"), block(result, `What ${name} returned`)]));
+}
+
+/** @param {Run} run @param {LiveRun} live @param {boolean} [collapsed] */
+function ending(run, { trace: { records, finished, spans }, draft, reasoning }, collapsed) {
   const lastText = records.findLast((record) => record.type === "model_call_finished")?.text;
   return [
-    reasoningOf(reasoning, !draft),
+    ...spans.filter((span) => span.kind === "tool" && !span.end).map((span) => h(Call, { name: span.name, status: "running", input: span.arguments })),
+    reasoningOf(reasoning, !draft && !collapsed),
     draft && h(Markdown, { source: draft }),
     !finished && run.status === "running" && !isQueued(run) && h("span", { class: "typing", role: "img", "aria-label": "The agent is working" }),
     run.status === "suspended" && h("p", null, runBadge(run)),

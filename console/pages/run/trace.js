@@ -5,6 +5,7 @@ import { totalTokens } from "../format.js";
  * @typedef {object} Span
  * @property {"model" | "tool" | "wait" | "event" | "gap"} kind
  * @property {string} name
+ * @property {string} [tenant] That of the Run.
  * @property {string} [about] What the Run did during a gap.
  * @property {number} start Unix milliseconds.
  * @property {number} [end] Absent while the span is open.
@@ -153,7 +154,7 @@ export class Trace {
   #span(key, kind, name, record, siblings = this.spans) {
     let span = this.#open.get(key);
     if (!span) {
-      span = { kind, name, start: Date.parse(record.at), records: [], children: [] };
+      span = { kind, name, tenant: this.started?.scope.tenant, start: Date.parse(record.at), records: [], children: [] };
       this.#open.set(key, span);
       siblings.push(span);
     }

@@ -1,21 +1,22 @@
 // A card for each decision that a Run waits for.
 import { messageOf, path, post, statusOf } from "../api.js";
 import { authorize } from "../consent.js";
-import { extractTexts } from "../exact.js";
-import { scopeName } from "../format.js";
+import { extractTexts, prettyJSON } from "../exact.js";
 import { refresh } from "../hooks.js";
 import { h, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { runLink } from "../router.js";
 import { Button, Form, field, notify, valueOf } from "../ui/controls.js";
-import { focusTitle } from "../ui/layout.js";
+import { focusTitle, notice } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { RelativeTime, block, code, escapeJSON, exact, facts, text } from "../ui/text.js";
 import { answerForm } from "./elicitation.js";
+import { Evidence, plainReason } from "./evidence.js";
 import { attachments } from "./parts.js";
 import { isForClient } from "./trace.js";
 
 /** @typedef {(operation: string, body: object, confirmation: string, edited?: string) => Promise<void>} Decide */
-/** @typedef {{run: Run, wait: Wait, caller: Caller}} Props */
+/** @typedef {{run: Run, wait: Wait, caller: Caller, inChat?: boolean}} Props */
 
 /** @param {{scope: Scope}} resource @param {Caller} caller */
 export const isOwn = ({ scope }, caller) => scope.tenant === caller.scope.tenant && scope.principal === caller.scope.principal;
@@ -29,11 +30,12 @@ export const canDecide = (run, reason, caller) => reason !== "authorization" || 
 /**
  * The key keeps a card's input across reloads, and discards it if the request changes.
  * @param {Run} run @param {Wait} wait @param {Caller} caller
+ * @param {boolean} [inChat] The card follows the conversation's messages, so it does not repeat them.
  */
-export const waitCard = (run, wait, caller) => h(WaitCard, { key: run.run_id + JSON.stringify(wait), run, wait, caller });
+export const waitCard = (run, wait, caller, inChat) => h(WaitCard, { key: run.run_id + JSON.stringify(wait), run, wait, caller, inChat });
 
 /** @param {Props} props */
-function WaitCard({ run, wait, caller }) {
+function WaitCard({ run, wait, caller, inChat }) {
   const id = useId();
   const ref = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => {
@@ -41,7 +43,9 @@ function WaitCard({ run, wait, caller }) {
     return () => {
       if (!card?.contains(document.activeElement)) return;
       const next = card.nextElementSibling?.closest("article")?.querySelector("h2");
+      const composer = card.closest(".thread")?.querySelector(".composer textarea");
       if (next) next.focus();
+      else if (composer instanceof HTMLElement) composer.focus();
       else focusTitle();
     };
   }, []);
@@ -51,7 +55,7 @@ function WaitCard({ run, wait, caller }) {
     try {
       // Edited arguments are sent as typed, because parsing them would round large numbers.
       await post(path`/runs/${run.run_id}/${operation}`, edited ? `${json.slice(0, -1)},"arguments":${edited}}` : json);
-      notify(confirmation);
+      if (!inChat) notify(confirmation);
     } catch (error) {
       if (![404, 409].includes(statusOf(error))) throw error;
       notify(messageOf(error)); // the wait is over, so the card is about to disappear
@@ -63,26 +67,38 @@ function WaitCard({ run, wait, caller }) {
       h("h2", { id, class: "row", tabIndex: -1 }, code(wait.name ?? wait.server),
         wait.reason === "approval" ? statusBadge(wait.class ?? "approval") : badge(isForClient(wait) ? "client tool" : wait.reason, "warn")),
       facts(wait.origin && h("a", { href: runLink(wait.origin.run_id) }, "From the sub-agent ", text(wait.origin.agent)),
-        h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)), ["expires ", h(RelativeTime, { at: wait.expires_at })])),
+        !inChat && h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)), ["expires ", h(RelativeTime, { at: wait.expires_at })])),
     h("div", { class: "columns padded" },
-      h("div", { class: "stack" }, h("h3", { class: "label" }, text(scopeName(run.scope)), " asked"),
-        [run, ...run.messages ?? []].map((message) =>
-          [h("blockquote", { class: "request verbatim", tabIndex: 0 }, text(message.input)), attachments(run.run_id, message.attachments)]),
-        run.follows && h("a", { href: runLink(run.run_id) }, "Read the earlier messages")),
-      wait.reason === "approval" && h(Approval, { wait, caller, decide }),
+      wait.reason === "approval" && heldCall(wait),
       wait.reason === "input" && answerForm(wait, decide),
-      wait.reason === "authorization" && h(Authorization, { run, wait, caller })));
+      wait.reason === "authorization" && h(Authorization, { run, wait, caller }),
+      // The conversation shows neither the steps of a sub-agent nor its words.
+      (!inChat || wait.origin) && h("div", { class: "stack" }, !inChat && userMessages(run), wait.reason === "approval" && h(Evidence, { run, wait })),
+      wait.reason === "approval" && h(Decision, { wait, caller, decide })));
 }
 
+/** @param {Run} run */
+const userMessages = (run) => [
+  h("h3", { class: "label" }, person(run.scope, "full"), " asked"),
+  [run, ...run.messages ?? []].map((message) =>
+    [h("blockquote", { class: "request verbatim", tabIndex: 0 }, text(message.input)), attachments(run.run_id, message.attachments)]),
+  run.follows && h("a", { href: runLink(run.run_id) }, "Read the earlier messages"),
+];
+
+/** @param {Wait} wait */
+const heldCall = (wait) => h("div", { class: "stack" },
+  h("h3", { class: "label" }, "Arguments"), argumentBlocks(wait),
+  wait.unknown && earlierCall(wait.unknown),
+  wait.description && [h("h3", { class: "label" }, "How the tool describes itself"), h("blockquote", { class: "request verbatim", tabIndex: 0 }, text(wait.description))],
+  whyHeld(wait));
+
 /** @param {{wait: Wait, caller: Caller, decide: Decide}} props */
-function Approval({ wait, caller, decide }) {
+function Decision({ wait, caller, decide }) {
   const [why, setWhy] = useState("");
   const [editing, setEditing] = useState(false);
   const approver = caller.roles.includes("approver");
   const label = "Reason to deny (shown to the model)";
-  return h("div", { class: "stack" },
-    h("h3", { class: "label" }, "Arguments"), argumentBlocks(wait),
-    whyHeld(wait),
+  return h("div", { class: "stack decision" },
     !approver && h("p", { class: "muted" }, "Only an approver can approve this call. You can deny it."),
     editing ? h(Editor, { wait, decide, close: () => setEditing(false) }) : h("div", { class: "row" },
       approver && h(Button, { class: "primary", action: () => decide("approve", {}, `${wait.name} is approved.`) }, "Approve"),
@@ -90,6 +106,12 @@ function Approval({ wait, caller, decide }) {
       h("input", { class: "grow", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),
       h(Button, { action: () => decide("deny", { why }, `${wait.name} is denied.`) }, "Deny")));
 }
+
+/** @param {NonNullable<Wait["unknown"]>} call */
+const earlierCall = ({ name, run_id: id, arguments: sent }) => [
+  notice("An earlier call of this tool got no response, so it may already have taken effect. ", id && h("a", { href: runLink(id) }, "View its Run")),
+  sent && [h("h3", { class: "label" }, "Arguments of the earlier call"), block(prettyJSON(sent), `Earlier arguments of ${name}`, exact)],
+];
 
 /**
  * Shows a call's arguments. A text of several lines gets a block of its own, in which it cannot pose as another argument.
@@ -109,7 +131,7 @@ function argumentBlocks(wait) {
  */
 export function whyHeld({ because, labels = [] }) {
   return [
-    because && h("p", null, "Held by ", exact(because), /[.!?]\)?$/.test(because) ? "" : "."),
+    because && h("p", null, exact(plainReason(because))),
     labels.length > 0 && h("ul", { class: "stack labels", "aria-label": "Labels" }, labels.map((label) => h("li", { key: label.name },
       badge(exact(label.name), "warn"), " from ", label.file && ["the file ", code(label.file), ", which has it from "],
       h("a", { href: runLink(label.run_id) }, code(label.tool)),

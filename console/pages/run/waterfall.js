@@ -6,6 +6,7 @@ import { h, useState } from "../lib/preact.js";
 import { runLink, turnLink } from "../router.js";
 import { empty, icon } from "../ui/layout.js";
 import { Markdown } from "../ui/markdown.js";
+import { person } from "../ui/person.js";
 import { dependency, nextAttempt, statusBadge } from "../ui/status.js";
 import { block, code, exact, facts, plain, text } from "../ui/text.js";
 import { findGaps } from "./gaps.js";
@@ -81,7 +82,7 @@ const section = (title, name, value, show) => [h("h3", { class: "label" }, title
  * Returns what is shown without expanding the row.
  * @param {Span} span
  */
-function note({ kind, records, children, child }) {
+function note({ kind, records, children, child, tenant = "" }) {
   if (kind === "gap") return null;
   const [first] = records;
   const last = records[records.length - 1];
@@ -99,7 +100,7 @@ function note({ kind, records, children, child }) {
     case "resumed": {
       const answered = first.type === "suspended" && isForClient(first) ? "returned the result of" : "answered";
       const [yes, no] = last.reason === "input" ? [answered, "declined"] : ["approved", "denied"];
-      return h("p", null, text(last.by), ` ${last.approved ? yes : no} `, subject, last.arguments && " with edited arguments", last.why && [": ", exact(last.why)]);
+      return h("p", null, person({ tenant, principal: last.by }, "bare"), ` ${last.approved ? yes : no} `, subject, last.arguments && " with edited arguments", last.why && [": ", exact(last.why)]);
     }
     case "retry_scheduled":
       return last.dependency !== "agent" && last.dependency !== "conversation" && text(last.because);
@@ -108,7 +109,7 @@ function note({ kind, records, children, child }) {
     case "output_rejected":
       return text(last.feedback);
     case "cancel_requested":
-      return h("p", null, text(last.by || "The calling program"), " cancelled the Run");
+      return h("p", null, last.by ? person({ tenant, principal: last.by }, "bare") : "The calling program", " cancelled the Run");
     default:
       return subject;
   }

@@ -122,7 +122,7 @@ function Portal({ children }) {
 }
 
 /**
- * Asks before Escape or the close button discards what the user has typed into a text area.
+ * Asks before Escape or the close button discards what the user has typed into a text area or an editor.
  * @param {{id: string, title: string, close: () => void, children?: Children}} props
  */
 function Dialog({ id, title, close, children }) {
@@ -142,8 +142,9 @@ function Dialog({ id, title, close, children }) {
   }
   return h("dialog", {
     ref, "aria-labelledby": id, onClose: close, onCancel: dismiss, onReset: () => editors.delete(ref),
-    onInput: (/** @type {Event} */ event) => event.target instanceof HTMLTextAreaElement && editors.add(ref),
-    onKeyDown: (/** @type {KeyboardEvent} */ event) => event.key === "Escape" && dismiss(event), // a second "cancel" event cannot be prevented
+    onInput: (/** @type {Event} */ event) => /** @type {Element} */ (event.target).matches("textarea, .editor") && editors.add(ref),
+    // A second "cancel" event cannot be prevented. An editor may have used the key to close its suggestions.
+    onKeyDown: (/** @type {KeyboardEvent} */ event) => event.key === "Escape" && !event.defaultPrevented && dismiss(event),
   }, h("h2", { id }, text(title)), children, h("button", { class: "quiet close", "aria-label": "Close", onClick: dismiss }, icon("x")));
 }
 

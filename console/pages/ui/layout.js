@@ -14,11 +14,16 @@ export function icon(name) {
 
 export const focusTitle = () => document.querySelector("h1")?.focus({ preventScroll: true });
 
-/** @param {{title: string, status?: Children, subtitle?: Children, actions?: Children, children?: Children}} props */
-export function Page({ title, status, subtitle, actions, children }) {
+/** @param {string} title */
+export function useTitle(title) {
   useLayoutEffect(() => {
     document.title = `${plain(title)} – Psych`;
   }, [title]);
+}
+
+/** @param {{title: string, status?: Children, subtitle?: Children, actions?: Children, children?: Children}} props */
+export function Page({ title, status, subtitle, actions, children }) {
+  useTitle(title);
   return h("div", { class: "page" },
     h("div", { class: "page-head" },
       h("div", null,
@@ -36,7 +41,14 @@ export function Panel({ title, aside, children }) {
 /** @param {string} title @param {Children} [hint] */
 export const empty = (title, hint) => h("div", { class: "empty" }, icon("inbox"), h("strong", null, title), hint && h("p", null, hint));
 
-export const noSpecs = () => empty("No Specs are available.", "Publish a Spec, and check that the tenant's policy permits it.");
+export const noSpecs = () => empty("No agents are available.", "An admin must publish one that your tenant's policy permits.");
+
+/** @param {string} message */
+export const allClear = (message) => h("p", { class: "row padded all-clear" }, icon("check"), message);
+
+/** @param {string} label @param {[href: string, title: string, isCurrent: boolean][]} links */
+export const tabs = (label, links) => h("nav", { class: "tabs", "aria-label": label },
+  links.map(([href, title, isCurrent]) => h("a", { href, "aria-current": isCurrent ? "page" : undefined }, title)));
 
 /** @param {string | undefined} message @param {Children} [action] */
 export function errorBox(message, action) {

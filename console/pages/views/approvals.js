@@ -1,14 +1,36 @@
 // The queue of approvals, input requests and authorizations.
 import { getRun, listWaiting, statusOf } from "../api.js";
+import { plural } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h, useRef } from "../lib/preact.js";
+import { link, linkWith, runLink } from "../router.js";
 import { canDecide, waitCard } from "../run/wait.js";
 import { Page, empty, loaded, pager } from "../ui/layout.js";
+import { isFinished } from "../ui/status.js";
 
 const pageSize = 20;
 
 /** @param {ViewProps} props */
-export function Approvals({ caller, params: { tenant, before } }) {
+export const Approvals = (props) => h(props.id ? WaitsOfRun : Queue, props);
+
+/**
+ * The page to which a webhook's console_url leads. The parameter call selects one of the Run's waits.
+ * @param {ViewProps} props
+ */
+function WaitsOfRun({ id, caller, params: { call } }) {
+  const found = useQuery((signal) => getRun(id, signal), [id], (run) => (isFinished(run) ? 0 : 3000));
+  return h(Page, { title: "Approval", actions: h("a", { class: "button", href: link("/waiting") }, "All approvals") }, loaded(found, (run) => {
+    const waits = run.waits.filter((wait) => !call || wait.call_id === call);
+    return [
+      waits.map((wait) => waitCard(run, wait, caller)),
+      waits.length === 0 && empty("This request no longer waits for a decision.", h("a", { href: runLink(id) }, "See what happened")),
+      run.waits.length > waits.length && h("a", { href: linkWith({ call: "" }) }, `This Run has ${plural(run.waits.length - waits.length, "other request")}.`),
+    ];
+  }));
+}
+
+/** @param {ViewProps} props */
+function Queue({ caller, params: { tenant, before } }) {
   // Runs keep their position, so that a new card never moves another one under the pointer.
   const shown = useRef(/** @type {Map<string, {changed: string, run: Run}>} */ (new Map()));
   const queue = useQuery(async (signal) => {

@@ -1,12 +1,12 @@
 // The table of conversations, the most recently continued first. Filters apply to a conversation's latest Run.
 import { get, listSpecs, query } from "../api.js";
-import { cost, none, number, scopeName } from "../format.js";
+import { cost, none, number } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, runLink, setParams } from "../router.js";
-import { startButton } from "../run/composer.js";
 import { Search, select } from "../ui/controls.js";
 import { Page, empty, loaded, pager, table } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
 
@@ -19,14 +19,14 @@ const listConversations = (params, signal) => get("/conversations" + query(param
 export function Conversations({ params: { tenant, spec, q, before } }) {
   const specs = useQuery(listSpecs, []).data ?? [];
   const found = useQuery((signal) => listConversations({ tenant, spec, q: q?.trim(), before, limit: pageSize + 1 }, signal), [tenant, spec, q, before], 15_000);
-  return h(Page, { title: "Conversations", actions: startButton() },
+  return h(Page, { title: "Conversations" },
     h("div", { class: "row toolbar" },
       h(Search, { label: "Search the latest message and answer", value: q }),
-      select("Spec", spec, [["", "Any Spec"], ...specs.map(({ name }) => [name])], (name) => setParams({ spec: name }))),
+      select("Agent", spec, [["", "Any agent"], ...specs.map(({ name }) => [name])], (name) => setParams({ spec: name }))),
     loaded(found, (rows) => [
       rows.length > 0 && conversationTable(rows.slice(0, pageSize)),
       rows.length === 0 && (q || spec ? empty("No conversations match.", "The Runs page searches earlier messages too.")
-        : empty("There are no conversations yet.", "Start a Run here or with POST /v1/runs.")),
+        : empty("There are no conversations yet.", "Start one under Chat, or with POST /v1/runs.")),
       pager(before, rows[pageSize] && rows[pageSize - 1].last_run_id),
     ]));
 }
@@ -37,8 +37,8 @@ function conversationTable(rows) {
     ["First message", (row) => h("a", { class: "truncate", href: runLink(row.last_run_id), title: plain(row.input_preview) },
       row.draft && [badge("draft", "warn"), " "], text(row.input_preview || row.id)), "main"],
     ["Status", (row) => (row.status === "suspended" ? badge("waiting", "warn") : statusBadge(row.status))],
-    ["Spec", (row) => text(row.spec)],
-    ["User", (row) => text(scopeName(row.scope))],
+    ["Agent", (row) => text(row.spec)],
+    ["User", (row) => person(row.scope)],
     ["Last activity", (row) => time(row.changed_at)],
     ["Runs", (row) => h("a", { class: "scores", href: link("/runs", { conversation: row.id, kind: "agent" }) }, number(row.run_count)), "number"],
     ["Tokens", (row) => (row.tokens ? number(row.tokens) : none), "number"],

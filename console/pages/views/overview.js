@@ -1,15 +1,16 @@
 // What needs attention, followed by charts of recent Runs.
 import { get, listConnections, query } from "../api.js";
-import { compact, cost, duration, failureRate, none, number, plural, ranges, scopeName, shortMoney, sum } from "../format.js";
+import { compact, cost, duration, failureRate, none, number, plural, ranges, shortMoney, sum } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, runLink, setParams } from "../router.js";
-import { startButton } from "../run/composer.js";
 import { chartPanel } from "../ui/chart.js";
 import { select } from "../ui/controls.js";
-import { Page, Panel, empty, icon, loaded, table } from "../ui/layout.js";
+import { Page, Panel, allClear, empty, loaded, table } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge, failingServers, problemOf } from "../ui/status.js";
 import { RelativeTime, facts, text, time } from "../ui/text.js";
+import { Problems } from "./problems.js";
 
 const previewSize = 3;
 
@@ -23,11 +24,12 @@ export function Overview({ params, waiting }) {
     const until = Math.ceil(Date.now() / 1000 / range.step) * range.step;
     return get("/stats" + query({ tenant, since: isoTime(until - range.seconds), until: isoTime(until), step: `${range.step}s` }), signal);
   }, [tenant, range.id], range.seconds <= 3600 ? 5000 : 30_000);
-  const actions = [select("Time range", range.id, ranges.map(({ id, label }) => [id, label]), (id) => setParams({ range: id })), startButton()];
+  const actions = select("Time range", range.id, ranges.map(({ id, label }) => [id, label]), (id) => setParams({ range: id }));
   return h(Page, { title: "Overview", actions },
     h("div", { class: "columns" },
       h(Panel, { title: "Failing servers", aside: h("a", { href: link("/servers") }, "All servers") }, loaded(connections, failingList)),
       h(Panel, { title: "Waiting approvals", aside: h("a", { href: link("/waiting") }, "Review all") }, loaded(waiting, waitingRuns))),
+    h(Problems, { filter: { tenant }, range: range.id }),
     loaded(stats, ({ buckets }) => (buckets.some((bucket) => bucket.runs > 0) ? [charts(buckets, range.step), chartData(buckets, range.step)]
       : empty("No Runs started in this period.", "Choose a longer time range, or start a Run."))));
 }
@@ -43,9 +45,9 @@ function bucketLink({ start }, step, failed) {
   return link("/runs", { since: start, until: isoTime(Date.parse(start) / 1000 + step), failed: failed ? "true" : "" });
 }
 
-/** @param {Children[]} items @param {string} allClear */
-function preview(items, allClear) {
-  if (items.length === 0) return h("p", { class: "row padded all-clear" }, icon("check"), allClear);
+/** @param {Children[]} items @param {string} whenEmpty */
+function preview(items, whenEmpty) {
+  if (items.length === 0) return allClear(whenEmpty);
   return h("ul", { class: "list" }, items.slice(0, previewSize),
     items.length > previewSize && h("li", { class: "muted" }, `and ${number(items.length - previewSize)} more`));
 }
@@ -62,7 +64,7 @@ function failingList(connections) {
 function waitingRuns(runs) {
   return preview(runs.map((run) => h("li", { key: run.run_id },
     h("a", { class: "truncate", href: runLink(run.run_id) }, text(run.input_preview || run.run_id)),
-    facts(text(scopeName(run.scope)), `waiting for ${run.reason}`, h(RelativeTime, { at: run.changed_at })))), "Nothing waits for a decision.");
+    facts(person(run.scope), `waiting for ${run.reason}`, h(RelativeTime, { at: run.changed_at })))), "Nothing waits for a decision.");
 }
 
 /** @param {Bucket[]} buckets @param {number} step */

@@ -1,6 +1,6 @@
 // One Run: its totals, pending decisions, conversation and timeline.
 import { getRun, path, post } from "../api.js";
-import { cost, duration, none, number, scopeName, sum } from "../format.js";
+import { cost, duration, none, number, sum } from "../format.js";
 import { refresh, useNow, useQuery } from "../hooks.js";
 import { h, useEffect } from "../lib/preact.js";
 import { link, runLink } from "../router.js";
@@ -12,6 +12,7 @@ import { isOwn, waitCard } from "../run/wait.js";
 import { Waterfall } from "../run/waterfall.js";
 import { Button, copyButton } from "../ui/controls.js";
 import { Page, Panel, definitions, errorBox, loaded, notice } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { code, facts, text, time } from "../ui/text.js";
 
@@ -66,7 +67,7 @@ function waits(run, { started }, caller) {
 function summary(run, { started }) {
   const { client, parent, delegate } = started ?? {};
   return h("div", { class: "row" },
-    facts([code(run.run_id), copyButton(run.run_id, "Run ID")], text(scopeName(run.scope)), time(run.started_at),
+    facts([code(run.run_id), copyButton(run.run_id, "Run ID")], person(run.scope, "full"), time(run.started_at),
       ["Version ", h("a", { href: link("/runs", { version: run.version }), title: "List the Runs of this Version" }, code(run.version.slice(0, 8)))],
       client && ["gateway call from ", text(client)], nextAttempt(run),
       delegate && ["started by ", text(delegate), " for this user"],

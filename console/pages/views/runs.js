@@ -1,13 +1,13 @@
 // The table of Runs. Its search, filters and page are URL parameters.
 import { listRuns, listSpecs } from "../api.js";
-import { cost, none, number, ranges, scopeName, timestamp } from "../format.js";
+import { cost, none, number, ranges, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, linkWith, runLink, setParams } from "../router.js";
-import { startButton } from "../run/composer.js";
 import { downloadCase, scoreBadges } from "../run/feedback.js";
 import { Button, DialogButton, Form, Search, field, select } from "../ui/controls.js";
 import { Page, empty, icon, loaded, pager, table } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge, elapsed, failureReason, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
 
@@ -28,12 +28,12 @@ export function Runs({ params }) {
   const filtered = Object.keys(params).some((name) => name !== "tenant" && name !== "before");
   /** @type {(label: string, name: string, all: string, options: string[][]) => Children} */
   const filter = (label, name, all, options) => select(label, params[name], [["", all], ...options], (value) => setParams({ [name]: value }));
-  return h(Page, { title: "Runs", actions: startButton() },
+  return h(Page, { title: "Runs" },
     h("div", { class: "row toolbar crowded" },
       h(Search, { label: "Search text or ID", value: q }),
       select("Status", failed ? failures : status, [["", "Any status"], [failures], ...statuses.map((name) => [name])],
         (value) => setParams(value === failures ? { status: "", failed: "true" } : { status: value, failed: "" })),
-      filter("Spec", "spec", "Any Spec", specs.map(({ name }) => [name])),
+      filter("Agent", "spec", "Any agent", specs.map(({ name }) => [name])),
       filter("Kind", "kind", "Any kind", [["agent", "Agent Runs"], ["gateway", "Gateway calls"], ["child", "Sub-agent Runs"]]),
       filter("Feedback", "feedback", "Any feedback", [["-1", "Rated bad"], ["1", "Rated good"]]),
       select("Time range", range, [["", "Any time"], ...ranges.map(({ id, label }) => [id, label])], (id) => setParams({ range: id, since: "", until: "" })),
@@ -42,7 +42,7 @@ export function Runs({ params }) {
     loaded(runs, (rows) => [
       rows.length > 0 && runTable(rows.slice(0, pageSize), Boolean(feedback)),
       rows.length === 0 && (filtered ? empty("No Runs match.", "Change the search or clear the filters.")
-        : empty("There are no Runs yet.", "Start one here or with POST /v1/runs.")),
+        : empty("There are no Runs yet.", "Start one under Chat, or with POST /v1/runs.")),
       pager(before, rows[pageSize] && rows[pageSize - 1].run_id),
     ]));
 }
@@ -83,7 +83,7 @@ const caseColumn = [
 ];
 
 /** @param {RunRow[]} rows @param {boolean} rated Whether the list is filtered by feedback. */
-function runTable(rows, rated) {
+export function runTable(rows, rated) {
   return table("Runs", rows, (run) => run.run_id, [
     ["Input", (run) => [
       h("a", { class: "truncate", href: runLink(run.run_id), title: plain(run.input_preview ?? "") },
@@ -94,8 +94,8 @@ function runTable(rows, rated) {
     ["Status", (run) => [
       h("div", { class: "row scores" }, runBadge(run, run.outcome), scoreBadges(run.feedback)), nextAttempt(run) && h("p", { class: "muted" }, nextAttempt(run)),
     ]],
-    ["Spec", (run) => text(run.spec)],
-    ["User", (run) => text(scopeName(run.scope))],
+    ["Agent", (run) => text(run.spec)],
+    ["User", (run) => person(run.scope)],
     ["Started", (run) => time(run.started_at)],
     ["Duration", elapsed, "number"],
     ["Tokens", (run) => (run.tokens ? number(run.tokens) : none), "number"],

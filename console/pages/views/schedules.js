@@ -6,6 +6,7 @@ import { h } from "../lib/preact.js";
 import { runLink, setParams } from "../router.js";
 import { Button, DialogButton, Form, confirmButton, field, notify } from "../ui/controls.js";
 import { Page, empty, loaded, noSpecs, pager, table } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { block, code, plain, text, time, zonedTime } from "../ui/text.js";
 
@@ -58,7 +59,7 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
       field("User", h("input", { name: "user", autocomplete: "off", defaultValue: user }))),
     loaded(list, ({ schedules, next }) => [schedules.length === 0 ? empty("There are no schedules.") : table("Schedules", schedules, ({ id }) => id, [
       ["Spec", ({ spec, input }) => [text(spec), h("p", { class: "muted" }, text(input.slice(0, 80)))], "main"],
-      ["Owner", ({ scope }) => text(scope.principal)],
+      ["Owner", ({ scope }) => person(scope, "bare")],
       ["When", ({ cron, at = "", time_zone: zone }) => (cron ? [code(cron), " ", text(zone)] : zonedTime(at, zone))],
       ["Status", ({ status, paused_reason: reason, expires_at: expiry }) => [
         badge(status, status === "paused" ? "warn" : "neutral"),

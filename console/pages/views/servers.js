@@ -1,37 +1,52 @@
 // The servers of the published Specs, their failing connections, and the caller's connection to each.
-import { listConnections, listSpecs, path, post } from "../api.js";
+import { get, listConnections, listSpecs, path, post, query } from "../api.js";
 import { authorize } from "../consent.js";
-import { plural, scopeName } from "../format.js";
+import { plural } from "../format.js";
 import { refresh, useAction, useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
-import { link } from "../router.js";
+import { agentLink, link } from "../router.js";
 import { isOwn } from "../run/wait.js";
 import { notify } from "../ui/controls.js";
 import { Page, Panel, errorBox, loaded, noSpecs } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge, connectionBadge, failingServers, isFailing, problemOf } from "../ui/status.js";
 import { RelativeTime, code, facts, text } from "../ui/text.js";
+
+/**
+ * Loads the state of the servers, and returns a function that lists those of one agent.
+ * @param {Caller} caller @param {string | undefined} tenant
+ */
+export function useServers(caller, tenant) {
+  const connections = useQuery((signal) => listConnections({ ...caller.scope }, signal), [], 4000);
+  // A stored grant outlives its connection, for example across a restart.
+  /** @type {Query<{grants: StoredGrant[]}>} */
+  const grants = useQuery((signal) => get("/grants" + query({ ...caller.scope }), signal), [], 15_000);
+  // The overview lists the same failures.
+  const visible = useQuery((signal) => listConnections({ tenant }, signal), [tenant], 10_000);
+  const failing = failingServers(visible.data ?? []);
+  /** @param {Spec} spec @param {Server} server */
+  function row(spec, server) {
+    const own = connections.data?.filter((one) => one.url === server.url && isOwn(one, caller));
+    const stored = grants.data?.grants.find((one) => server.person && one.url === server.url && isOwn(one, caller));
+    const connection = own?.find(({ state }) => state === "ready") ?? own?.at(-1);
+    return h(ServerRow, { key: server.name, spec: spec.name, server, connection, stored, failing: failing.get(server.url) });
+  }
+  /** @param {Spec} spec */
+  const list = (spec) => h("ul", { class: "list" },
+    spec.servers.length === 0 && h("li", { class: "muted" }, "This agent has no servers."), spec.servers.map((server) => row(spec, server)));
+  return { list, failing, error: connections.error || visible.error };
+}
 
 /** @param {ViewProps} props */
 export function Servers({ caller, params: { tenant } }) {
   const specs = useQuery(listSpecs, []);
-  const connections = useQuery((signal) => listConnections({ ...caller.scope }, signal), [], 4000);
-  // The overview lists the same failures.
-  const visible = useQuery((signal) => listConnections({ tenant }, signal), [tenant], 10_000);
-  const failing = failingServers(visible.data ?? []);
-  /** @param {Server} server */
-  function connectionTo(server) {
-    const own = connections.data?.filter((one) => one.url === server.url && isOwn(one, caller));
-    return own?.find(({ state }) => state === "ready") ?? own?.at(-1);
-  }
-  return h(Page, { title: "Servers", subtitle: "The MCP servers of each Spec, who they are failing for, and your own connection to them." },
-    errorBox(connections.error || visible.error),
+  const { list, failing, error } = useServers(caller, tenant);
+  return h(Page, { title: "Servers", subtitle: "The MCP servers of each agent, who they are failing for, and your own connection to them." },
+    errorBox(error),
     loaded(specs, (all) => [
       unlistedFailures([...failing].filter(([url]) => !all.some(({ servers }) => servers.some((server) => server.url === url)))),
       all.length === 0 && noSpecs(),
-      all.map(({ name, servers }) =>
-        h(Panel, { key: name, title: text(name), aside: h("a", { href: link(path`/tools/${name}`) }, "View tools") }, h("ul", { class: "list" },
-          servers.length === 0 && h("li", { class: "muted" }, "This Spec has no servers."),
-          servers.map((server) => h(ServerRow, { key: server.name, spec: name, server, connection: connectionTo(server), failing: failing.get(server.url) }))))),
+      all.map((spec) => h(Panel, { key: spec.name, title: text(spec.name), aside: h("a", { href: agentLink(spec.name, { tab: "tools" }) }, "View tools") }, list(spec))),
     ]));
 }
 
@@ -39,7 +54,7 @@ export function Servers({ caller, params: { tenant } }) {
 function failure([first, ...others]) {
   return h("p", { class: "problem" },
     h("a", { href: link("/supervision", { q: first.url, health: "failing" }) },
-      "Failing for ", text(scopeName(first.scope)), others.length > 0 && ` and ${plural(others.length, "other connection")}`),
+      "Failing for ", person(first.scope), others.length > 0 && ` and ${plural(others.length, "other connection")}`),
     problemOf(first) && [": ", text(problemOf(first))]);
 }
 
@@ -48,15 +63,15 @@ function failure([first, ...others]) {
  * @param {[url: string, failing: Connection[]][]} servers
  */
 function unlistedFailures(servers) {
-  return servers.length > 0 && h(Panel, { title: "Failing servers of other Specs" }, h("ul", { class: "list" }, servers.map(([url, failing]) =>
+  return servers.length > 0 && h(Panel, { title: "Failing servers of other agents" }, h("ul", { class: "list" }, servers.map(([url, failing]) =>
     h("li", { key: url }, h("div", { class: "row" }, h("h3", null, text(failing[0].server || url)), badge("failing", "bad")), facts(code(url)), failure(failing)))));
 }
 
-/** @param {{spec: string, server: Server, connection?: Connection, failing?: Connection[]}} props */
-function ServerRow({ spec, server, connection, failing }) {
+/** @param {{spec: string, server: Server, connection?: Connection, stored?: StoredGrant, failing?: Connection[]}} props */
+function ServerRow({ spec, server, connection, stored, failing }) {
   const { busy, error, run } = useAction();
   const [result, setResult] = useState("");
-  const grant = connection?.grant;
+  const grant = connection?.grant ?? (stored && { ...stored, state: "valid" });
   /** @type {(label: string, action: () => Promise<string>, style?: string) => Children} */
   const button = (label, action, style) => h("button", {
     class: style, "aria-label": `${label} ${server.name}`, "aria-disabled": busy, onClick: () => run(() => action().then(setResult).finally(refresh)),
@@ -74,7 +89,7 @@ function ServerRow({ spec, server, connection, failing }) {
     return `The server now lists ${plural(tools, "tool")}.`;
   }
   async function disconnect() {
-    await post(path`/connections/${connection?.id ?? ""}/disconnect`);
+    await post(connection?.grant ? path`/connections/${connection.id}/disconnect` : path`/grants/${stored?.id ?? ""}/disconnect`);
     notify(`${server.name} is disconnected, and its authorization is deleted.`);
     return "";
   }
@@ -90,7 +105,7 @@ function ServerRow({ spec, server, connection, failing }) {
         facts(code(server.url), connection?.revision && `MCP ${connection.revision}`, connection?.tools && plural(connection.tools, "tool"),
           server.person && !grant && "requires user authorization"),
         grant?.state === "valid" && facts("authorized", grant.issuer && text(grant.issuer), grant.scopes.length && text(grant.scopes.join(" ")),
-          grant.valid_until && ["token expires ", h(RelativeTime, { at: grant.valid_until })])),
+          grant.valid_until && Date.parse(grant.valid_until) > Date.now() && ["token expires ", h(RelativeTime, { at: grant.valid_until })])),
       h("div", { class: "row" },
         server.person && grant?.state !== "valid" && button("Authorize", consent, "primary"), button("Test", test),
         connection?.state === "ready" && button("Refresh", refreshTools), grant && button("Disconnect", disconnect))),

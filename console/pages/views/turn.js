@@ -1,4 +1,5 @@
 // The request that the model received in one turn. All text is verbatim: Markdown could hide what the model read.
+import { ToolRow } from "../agent/tools.js";
 import { get, path } from "../api.js";
 import { prettyJSON } from "../exact.js";
 import { number, plural } from "../format.js";
@@ -8,7 +9,6 @@ import { runLink, turnLink } from "../router.js";
 import { Page, Panel, icon, loaded, notice } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { block, code, diffLines, exact, facts, text } from "../ui/text.js";
-import { ToolRow } from "./tools.js";
 
 /** @param {ViewProps} props */
 export function TurnView({ id, params: { n = "1" } }) {

@@ -7,6 +7,7 @@ import { link, linkWith, setParams } from "../router.js";
 import { chartPanel } from "../ui/chart.js";
 import { select, valueOf } from "../ui/controls.js";
 import { Page, Panel, empty, errorBox, loaded, table } from "../ui/layout.js";
+import { person } from "../ui/person.js";
 import { badge } from "../ui/status.js";
 import { plain, text } from "../ui/text.js";
 
@@ -127,7 +128,8 @@ function Users({ range }) {
   const users = useQuery((signal) => listGroups({ ...range, group_by: "principal", limit: maxUsers }, signal), [range], 60_000);
   return loaded(users, (rows) => [
     table("Usage by user", rows, userName, [
-      ["User", (user) => h("a", { href: link("/runs", { ...range, tenant: user.tenant, principal: user.principal }) }, text(userName(user))), "main"],
+      ["User", (user) => h("a", { href: link("/runs", { ...range, tenant: user.tenant, principal: user.principal }) },
+        person({ tenant: user.tenant ?? "", principal: user.principal ?? "" })), "main"],
       ["Runs", (user) => number(user.runs), "number"],
       ["Failed", (user) => number(user.failed), "number"],
       ["Tokens", (user) => number(user.tokens), "number"],

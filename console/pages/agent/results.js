@@ -1,44 +1,36 @@
-// Compares the Versions of each Spec by their stored Runs. Drafts are not counted.
+// Compares the Versions of an agent by their stored Runs. Drafts are not counted.
 import { diffBlock } from "../admin/diff.js";
-import { specYAML } from "../admin/draft.js";
-import { get, listGroups, listSpecs, path } from "../api.js";
+import { specYAML } from "../admin/shared.js";
+import { get, listGroups, path } from "../api.js";
 import { cost, duration, failureRate, none, number, ranges, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { link, setParams } from "../router.js";
 import { scoreBadges } from "../run/feedback.js";
 import { DialogButton, select } from "../ui/controls.js";
-import { Page, Panel, empty, loaded, notice, table } from "../ui/layout.js";
+import { Panel, empty, loaded, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
-import { block, code, plain, text, time } from "../ui/text.js";
+import { block, code, plain, time } from "../ui/text.js";
 
 const maxVersions = 200;
 
-/** @param {ViewProps} props */
-export function Versions({ caller, params: { tenant, spec, range: chosen } }) {
+/** @param {{name: string, current?: {tenant: string, version: string}, caller: Caller, params: Record<string, string>}} props */
+export function Results({ name, current, caller, params: { tenant, range: chosen } }) {
   const range = ranges.find(({ id }) => id === chosen) ?? ranges[ranges.length - 1];
-  const specs = useQuery(listSpecs, []).data ?? [];
-  const groups = useQuery((signal) => listGroups({ group_by: "version", tenant, spec, since: `${range.seconds}s`, limit: maxVersions }, signal),
-    [tenant, spec, range.id], 60_000);
-  const actions = [
-    select("Spec", spec, [["", "Every Spec"], ...specs.map(({ name }) => [name])], (name) => setParams({ spec: name })),
-    select("Time range", range.id, ranges.map(({ id, label }) => [id, label]), (id) => setParams({ range: id })),
-  ];
+  const groups = useQuery((signal) => listGroups({ group_by: "version", tenant, spec: name, since: `${range.seconds}s`, limit: maxVersions }, signal),
+    [tenant, name, range.id], 60_000);
+  const aside = select("Time range", range.id, ranges.map(({ id, label }) => [id, label]), (id) => setParams({ range: id }));
   const seesAll = caller.roles.some((role) => ["approver", "operator"].includes(role));
   // An admin gets the totals of all users, but a list would have only the admin's own Runs.
   const totalsOnly = !seesAll && caller.roles.includes("admin");
-  const whose = seesAll || totalsOnly ? "stored Runs" : "your stored Runs";
-  const subtitle = `Computed from ${whose}. Unlike on the Overview, drafts, sub-agents and gateway calls do not count as Runs or failures. `
-    + "Tokens and cost include sub-agents.";
-  return h(Page, { title: "Versions", subtitle, actions },
-    loaded(groups, (rows) => [
-      rows.length === 0 && empty("No agent ran in this period.", "Choose a longer time range or another Spec."),
-      rows.length > 0 && totalsOnly && notice("These totals cover all users. Listing their Runs needs the approver role."),
-      rows.length === maxVersions && notice(`These are the ${maxVersions} most recently used Versions. Choose a Spec to see others.`),
-      [...Map.groupBy(rows, (row) => row.spec ?? "")].toSorted(([a], [b]) => a.localeCompare(b)).map(([name, versions]) =>
-        h(Panel, { key: name, title: text(name) },
-          comparison(name, versions, totalsOnly ? null : range.id, specs.find((one) => one.name === name), caller))),
-    ]));
+  return h(Panel, { title: "Results by Version", aside }, loaded(groups, (rows) => (rows.length === 0 ? empty("The agent did not run in this period.") : [
+    comparison(name, rows, totalsOnly ? null : range.id, current, caller),
+    h("p", { class: "padded muted" },
+      `Computed from ${seesAll || totalsOnly ? "stored Runs" : "your stored Runs"}. `,
+      "Unlike on the Overview, drafts, sub-agents and gateway calls do not count as Runs or failures. Tokens and cost include sub-agents. ",
+      totalsOnly && "These totals cover all users. Listing their Runs needs the approver role. ",
+      rows.length === maxVersions && `These are the ${maxVersions} most recently used Versions.`),
+  ])));
 }
 
 /** @param {(group: Group) => Children} cell @returns {(group: Group) => Children} */
@@ -47,7 +39,7 @@ const ifFinished = (cell) => (group) => (group.finished > 0 ? cell(group) : none
 /**
  * @param {string} name @param {Group[]} versions
  * @param {string | null} range The time range of the links to Runs, or null for no links.
- * @param {Spec | undefined} current @param {Caller} caller
+ * @param {{tenant: string, version: string} | undefined} current @param {Caller} caller
  */
 function comparison(name, versions, range, current, caller) {
   const mayRead = caller.roles.includes("operator") || (caller.roles.includes("admin") && current?.tenant !== "*");

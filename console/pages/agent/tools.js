@@ -1,13 +1,13 @@
 // The tools that a Spec offers the caller, and why others are excluded.
-import { get, listSpecs, path } from "../api.js";
+import { get, path } from "../api.js";
 import { none, plural } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { Fragment, h, useState } from "../lib/preact.js";
-import { link } from "../router.js";
-import { Search, select } from "../ui/controls.js";
-import { Page, Panel, empty, errorBox, loaded, noSpecs, notice, table } from "../ui/layout.js";
+import { Search } from "../ui/controls.js";
+import { Panel, empty, errorBox, loaded, notice, table } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { block, code, diffLines, text } from "../ui/text.js";
+import { useServers } from "../views/servers.js";
 
 /** @type {Record<string, string>} */
 const exclusions = {
@@ -15,17 +15,15 @@ const exclusions = {
   unreachable: "Its server cannot be reached.", withheld: "It is temporarily withheld.",
 };
 
-/** @param {ViewProps} props */
-export function Tools({ id, params: { q = "" } }) {
-  return h(Page, { title: "Tools", subtitle: "What a Run that you start would be offered now." }, loaded(useQuery(listSpecs, []), (specs) => {
-    const spec = id || specs[0]?.name;
-    if (!spec) return noSpecs();
-    return [
-      h("div", { class: "row toolbar" }, h(Search, { label: "Filter by name or description", value: q }),
-        select("Spec", spec, specs.map(({ name }) => [name]), (name) => location.assign(link(path`/tools/${name}`, { q })))),
-      h(ToolList, { spec, filter: q.trim().toLowerCase() }),
-    ];
-  }));
+/** @param {{spec: Spec, caller: Caller, params: Record<string, string>}} props */
+export function Tools({ spec, caller, params: { q = "", tenant } }) {
+  const servers = useServers(caller, tenant);
+  return h(Fragment, null,
+    errorBox(servers.error),
+    h(Panel, { title: "Servers" }, servers.list(spec)),
+    h("div", { class: "row toolbar" }, h(Search, { label: "Filter by name or description", value: q }),
+      h("span", { class: "muted" }, "What a Run that you start would be offered now")),
+    h(ToolList, { spec: spec.name, filter: q.trim().toLowerCase() }));
 }
 
 /** @param {{spec: string, filter: string}} props */
@@ -44,7 +42,7 @@ function ToolList({ spec, filter }) {
         aside: h("span", { class: "muted" }, "Whatever is new or changed is withheld until you accept it with ", code("runtime pin")),
       }, changes.map(pinChange)),
       h(Panel, { title: `${plural(offered.length, "tool")} offered` },
-        offered.length === 0 && empty(filter ? "No tools match." : "This Spec offers you no tools."),
+        offered.length === 0 && empty(filter ? "No tools match." : "This agent offers you no tools."),
         offered.map((tool) => h(ToolRow, { key: tool.name, tool }, tool.deferred && badge("on demand"), statusBadge(tool.class)))),
       excluded.length > 0 && h(Panel, { title: `${plural(excluded.length, "tool")} excluded` }, h("ul", { class: "list" },
         excluded.map((tool) => h("li", { class: "row spread" }, code(tool.name), h("span", { class: "muted" }, tool.why ? text(`Withheld: ${tool.why}.`) : exclusions[tool.excluded_by]))))),

@@ -1,0 +1,125 @@
+// The editor of an agent's Spec, beside a chat that runs the unpublished definition.
+import { diffBlock } from "../admin/diff.js";
+import { ifMatch, specYAML } from "../admin/shared.js";
+import { get, path, query, request } from "../api.js";
+import { CodeEditor, useCheck } from "../editor/editor.js";
+import { refresh, useQuery } from "../hooks.js";
+import { Fragment, h, useLayoutEffect, useMemo, useRef, useState } from "../lib/preact.js";
+import { load } from "../lib/yaml.js";
+import { agentLink } from "../router.js";
+import { DialogButton, Form, confirmButton, notify } from "../ui/controls.js";
+import { Panel, notice } from "../ui/layout.js";
+import { badge } from "../ui/status.js";
+import { exact } from "../ui/text.js";
+import { editors, loadDraft, storeDraft } from "../unsaved.js";
+import { DraftChat } from "./draftchat.js";
+import { Reach } from "./reach.js";
+import { distinctSkills } from "./skills.js";
+
+/** @import { Draft } from "../unsaved.js" */
+
+const template = `name: assistant
+instructions: You are a helpful assistant.
+model: {model: gpt-6.2-sol}
+`;
+
+/**
+ * Returns a definition's name, and its text as the console shows a published one, so that comments and the order of
+ * fields are not differences.
+ * @param {string} text
+ */
+function parse(text) {
+  try {
+    const definition = Object(load(text));
+    return { name: String(definition.name ?? ""), normalized: specYAML(definition) };
+  } catch {
+    return { name: "", normalized: text }; // the server's check explains it
+  }
+}
+
+/**
+ * Returns why a name is not available to a Spec of owner, or "" if it is.
+ * @param {string} name @param {string} owner @param {(Managed & {tenant: string})[]} specs The Specs that the owner can use.
+ */
+function whyTaken(name, owner, specs) {
+  const other = specs.find((spec) => spec.name === name);
+  if (other?.source === "file") return `${name} is defined in the operator's files, so you can try it here but not publish it under that name.`;
+  if (other?.tenant === "*" && owner !== "*") return `${name} is the name of a Spec that all tenants share. To publish your own, choose another name.`;
+  return "";
+}
+
+/**
+ * The editor shows a Version as it is stored, which is not how its file is written. A copy would replace the file's references
+ * to other files, and would name skills by a digest that only this store knows.
+ * @param {SpecVersion} spec
+ */
+const fileAdvice = (spec) => " To keep your edits, make the changes listed under Differences in its file." + (distinctSkills(spec).length > 0
+  ? " Do not copy the whole definition: it names skills by digest, which fails on a new store. Leave the file's skills as they are." : "");
+
+/**
+ * Keeps a draft in the tab's storage. If that is full, leaving the page asks first.
+ * @param {Caller} caller @param {Draft} initial @returns {[Draft, (changes: Partial<Draft>) => void]}
+ */
+function useDraft(caller, initial) {
+  const [draft, setDraft] = useState(() => loadDraft(caller, initial));
+  const latest = useRef(draft); // a response may arrive after further edits
+  useLayoutEffect(() => () => void editors.delete(latest), []);
+  return [draft, (changes) => {
+    setDraft(latest.current = { ...latest.current, ...changes });
+    if (storeDraft(caller, latest.current)) editors.delete(latest);
+    else editors.add(latest);
+  }];
+}
+
+/** @param {{id: string, owner: string, caller: Caller, current?: SpecVersion}} props id is "" for a new agent. */
+export function Workbench({ id, owner, caller, current }) {
+  const [draft, change] = useDraft(caller, { owner, id });
+  const original = useMemo(() => (current ? specYAML(current.definition) : ""), [current?.version, current?.etag]);
+  const start = original || (id ? template.replace("assistant", () => JSON.stringify(id)) : template);
+  const text = draft.text ?? start;
+  const { name, normalized } = useMemo(() => parse(text), [text]);
+  /** @param {string} operation */
+  const routeOf = (operation) => path`/specs/${name || "unnamed"}` + operation + query({ tenant: owner });
+  const verdict = useCheck(routeOf("/check"), text);
+  const replaced = name === id ? current : undefined;
+  const reset = { text: undefined, base: undefined };
+  /** @type {Query<{specs: Spec[]}>} */
+  const usable = useQuery((signal) => get("/specs" + query({ tenant: owner }), signal), [owner]);
+  const fromFile = replaced?.source === "file" ? replaced : undefined;
+  const taken = whyTaken(name, owner, fromFile ? [fromFile] : usable.data?.specs ?? []);
+  const warnings = [
+    taken && notice(exact(taken), fromFile && fileAdvice(fromFile)),
+    replaced && draft.base && draft.base !== replaced.version &&
+      notice("Another Version has been published since you started editing. Publishing replaces it, so check the differences."),
+  ];
+  const differences = verdict.invalid ? h("p", { class: "muted" }, "Correct the definition to see the differences.") : diffBlock(original, normalized, "Differences");
+  /** @param {string} next */
+  const onChange = (next) => change(next === start ? reset : { text: next, base: draft.base ?? current?.version });
+  /** @param {() => void} close */
+  const publish = (close) => h(Form, {
+    label: "Publish",
+    async submit() {
+      await request("PUT", routeOf(""), { body: text, headers: { "Content-Type": "application/yaml", ...ifMatch(replaced) } }).finally(refresh);
+      change({ ...reset, conversation: undefined });
+      close();
+      if (name === id) notify(`Published ${name}.`);
+      else location.assign(agentLink(name, { owner }));
+    },
+  }, warnings, name && h(Reach, { name, owner }), differences, h("p", { class: "muted" }, "Runs that have already started keep their Version."));
+  const edited = draft.text !== undefined;
+  const actions = h("div", { class: "row" },
+    edited && confirmButton("Discard", "edits", "Your edits of this draft will be lost.", async () => change(reset)),
+    h(DialogButton, { key: "publish", title: `Publish ${name || "the draft"}`, class: "primary small", disabled: Boolean(!name || verdict.invalid || taken), content: publish },
+      "Publish"));
+  return h(Fragment, null, warnings,
+    h("div", { class: "columns run draft" },
+      h("div", { class: "stack" },
+        h(Panel, { title: ["Spec ", edited && badge("unpublished edits", "warn")], aside: actions }, h("div", { class: "padded stack" },
+          h(CodeEditor, { label: "Definition", value: text, onChange, schema: "spec", verdict }),
+          h("p", { class: "muted" }, "YAML or JSON. Ctrl+Space suggests fields. This tab keeps your edits."))),
+        h(Panel, { title: current ? "Differences from the current Version" : "What will be published" },
+          h("div", { class: "padded stack" }, differences, name && h(Reach, { name, owner })))),
+      h(DraftChat, {
+        route: routeOf("/drafts"), definition: text, caller, conversation: draft.conversation, setConversation: (conversation) => change({ conversation }),
+      })));
+}

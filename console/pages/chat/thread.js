@@ -1,0 +1,92 @@
+// A conversation with its composer. The Chat page and the chat beside a draft both show one.
+import { path, post, statusOf } from "../api.js";
+import { refresh, useQuery } from "../hooks.js";
+import { Fragment, h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
+import { branchesOf, loadConversation } from "../run/branches.js";
+import { errorBox, icon } from "../ui/layout.js";
+import { isFinished } from "../ui/status.js";
+import { code } from "../ui/text.js";
+import { Composer } from "./composer.js";
+import { Exchange } from "./exchange.js";
+
+/** @import { Message } from "./composer.js" */
+/** @import { Conversation } from "../run/branches.js" */
+
+// The steps of a Run take a request each, so those of older Runs are loaded on demand.
+const detailedRuns = 4;
+
+/**
+ * Loads a conversation, and reloads it while a Run is unfinished.
+ * @param {string | undefined} id @returns {Query<Conversation | null>}
+ */
+export const useConversation = (id) => useQuery(async (signal) => (id ? loadConversation(id, signal) : null), [id],
+  (found) => (found?.runs.every(isFinished) === false ? 2000 : 0));
+
+/**
+ * Cancels the newest Run first, because a queued one would start as soon as its predecessor has ended.
+ * @param {Run[]} unfinished
+ */
+async function cancel(unfinished) {
+  for (const run of unfinished.toReversed()) {
+    await post(path`/runs/${run.run_id}/cancel`).catch((error) => {
+      if (statusOf(error) !== 409) throw error; // it has just finished
+    });
+  }
+  refresh();
+}
+
+/**
+ * @param {{
+ *   conversation: Query<Conversation | null>, caller: Caller, send: (message: Message, after?: Run) => Promise<unknown>,
+ *   welcome: Children, through?: string, isDraft?: boolean, readOnly?: Children, focusKey?: string, children?: Children,
+ * }} props The thread shows the newest branch that has the Run through. If that is not the branch which a message would
+ *   continue, send gets its last Run as after. readOnly replaces the composer. The children are shown above it.
+ */
+export function Thread({ conversation: { data, error }, caller, send, welcome, through, isDraft, readOnly, focusKey, children }) {
+  const [chosen, choose] = useState(through);
+  useLayoutEffect(() => choose(through), [through, data?.id]);
+  const [replacements, setReplacements] = useState(0); // the button or the editor that had the focus disappears with its message
+  const scroller = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const branches = branchesOf(data?.runs ?? []);
+  const runs = branches.find((branch) => branch.some((run) => run.run_id === chosen)) ?? branches[0] ?? [];
+  const unfinished = runs.filter((run) => !isFinished(run));
+  /** @param {Message} message */
+  async function deliver(message) {
+    await send(message, runs === branches[0] || message.replaces ? undefined : runs.at(-1));
+    choose(undefined);
+    if (message.replaces) setReplacements((count) => count + 1);
+    refresh();
+    scroller.current?.scrollTo(0, 0); // the column is reversed, so this is its end
+  }
+  const mayReplace = !isDraft && !readOnly && unfinished.length === 0;
+  /** @param {Run} run @param {number} i */
+  const exchange = (run, i) => h(Fragment, { key: run.run_id },
+    isDraft && i > 0 && run.version !== runs[i - 1].version && h("p", { class: "divider" }, "Edited, now ", code(run.version.slice(0, 12))),
+    h(Exchange, {
+      run, caller, isLast: i === runs.length - 1, replace: mayReplace ? deliver : undefined, versions: versionLinks(branches, runs, i, choose),
+      detailed: isFinished(run) ? i >= runs.length - detailedRuns : run === unfinished[0],
+    }));
+  return h("div", { class: "thread" },
+    h("div", { ref: scroller, class: "transcript", tabIndex: 0, role: "group", "aria-label": "Messages" }, h("div", { class: "stack messages" },
+      errorBox(error),
+      data === null && welcome,
+      data === undefined && !error && h("div", { class: "loading", role: "status", "aria-label": "Loading" }, h("i", null), h("i", null)),
+      runs.map(exchange))),
+    readOnly ? h("div", { class: "composer" }, readOnly)
+      : h(Composer, { send: deliver, stop: unfinished.length > 0 ? () => cancel(unfinished) : undefined, focusKey: focusKey && focusKey + replacements }, children));
+}
+
+/**
+ * Returns the buttons that switch between the versions of an edited or regenerated message.
+ * @param {Run[][]} branches The newest is first. @param {Run[]} shown @param {number} position @param {(id: string) => void} choose
+ */
+function versionLinks(branches, shown, position, choose) {
+  const alternatives = branches.filter((branch) => branch[position] && branch[position - 1] === shown[position - 1]).map((branch) => branch[position]);
+  const versions = [...new Set(alternatives)].toSorted((a, b) => Date.parse(a.started_at) - Date.parse(b.started_at));
+  const at = versions.indexOf(shown[position]);
+  /** @param {Run | undefined} run @param {string} label @param {"chevron-left" | "chevron-right"} symbol */
+  const button = (run, label, symbol) =>
+    h("button", { type: "button", class: "quiet small", "aria-label": label, disabled: !run, onClick: () => run && choose(run.run_id) }, icon(symbol));
+  return versions.length > 1 && h("span", { class: "versions" },
+    button(versions[at - 1], "Previous version", "chevron-left"), `${at + 1} of ${versions.length}`, button(versions[at + 1], "Next version", "chevron-right"));
+}
