@@ -96,10 +96,12 @@ func (a allowlist) format(value []byte) int {
 // a newer process then reads the writes from the conversation's Runs again.
 // "warning_details", "unknown_calls", "failed_attempts", "sent", "simplified" and "unpriced" only report what a Run has lost.
 // A process that ignores "diagnosed" finds the same fact in "because".
+// A process that ignores "unknown" has no rule that reads it, or the Run's "requires" would hide the Run. The next newer
+// process takes the list from the writes, and at worst holds a call again.
 var (
 	records = map[journal.Type]field{
 		journal.TypeRunStarted: {1, since(1, "spec version scope input key owner client follows history guard request client_session agent_client relayed").
-			since(1, "output_order tool_definitions options_digest thread warning_details").
+			since(1, "unknown output_order tool_definitions options_digest thread warning_details").
 			since(2, "attachments retries conversation metadata traceparent tracestate compaction webhooks last_message").
 			since(3, "parent labels requires queued interrupts instructions imported client_tools delegate excerpts").
 			since(4, "skills file_list saves_files memory context time_zone draft").
@@ -119,7 +121,7 @@ var (
 			with("memory", since(4, "memory path version size labels run_id updated_at replaces").with("labels", labelFields)).
 			since(6, "login").with("login", since(6, "challenge status token_version"))},
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
-			canonical_definition asked input expires_at rule description input_schema poll_at reported consent warning_details unknown_calls`).since(2, "webhooks").
+			canonical_definition asked input expires_at rule description input_schema unknown poll_at reported consent warning_details unknown_calls`).since(2, "webhooks").
 			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
 		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed rule").since(3, "arguments").since(4, "context").
 			since(6, "claimant unknown").
@@ -134,10 +136,10 @@ var (
 		journal.TypeTaskStarted:        {2, since(2, "call_id task_id request")},
 		journal.TypeModelCallDiscarded: {2, since(2, "endpoint model usage cost usage_estimated unpriced warning_details")},
 		journal.TypeTakeoverStarted:    {3, since(3, "owner attempt")},
-		journal.TypeChildFinished:      {3, since(3, "call_id child state usage cost labels writes calls warning_details unknown_calls").with("labels", labelFields)},
+		journal.TypeChildFinished:      {3, since(3, "call_id child state usage cost labels unknown writes calls warning_details unknown_calls").with("labels", labelFields)},
 		journal.TypeChildChanged:       {3, since(3, "child").since(4, "withdrawn")},
 		journal.TypeMessageReceived:    {3, since(3, "input attachments key delegate options_digest").since(4, "context time_zone").since(6, "typed_from")},
-		journal.TypeHistoryJoined: {3, since(3, "from compaction labels last_message excerpts tool_definitions").since(4, "skills file_list").
+		journal.TypeHistoryJoined: {3, since(3, "from compaction labels unknown last_message excerpts tool_definitions").since(4, "skills file_list").
 			since(6, "branch_writes open_branches").
 			with("labels", labelFields).with("compaction", compactionFields)},
 		journal.TypeCallClaimed: {6, since(6, "call_id claimant by expires_at")},

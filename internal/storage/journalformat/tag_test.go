@@ -32,6 +32,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	for tag, entries := range map[string][]journal.Entry{
 		"": {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
+			journal.RunStarted{Unknown: []journal.UnknownWrite{{Name: "n"}}}, journal.Suspended{Unknown: &journal.UnknownWrite{Name: "n"}},
 			journal.RunStarted{Input: `"parts"`}, journal.RunStarted{Thread: "t"}, journal.Resumed{Rule: "r"},
 			journal.ModelCallFinished{Replaced: journal.ReplacedSettings{NoReasoningEffort: true}, ShortenedLater: `{"1":0}`},
 			journal.RunStarted{WarningDetails: warnings}, journal.TurnStarted{WarningDetails: warnings},
@@ -60,6 +61,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			withSpec(`{"peers":[{"name":"p","url":"u","oauth":{"issuer":"i"}}]}`),
 			withSpec(`{"agents":[{"name":"a","description":"d","allow":["x"],"spec":{"agents":[{"spec":{"model":{"top_p":1}}}]}}]}`),
 			journal.RunStarted{Parent: &journal.Parent{RunID: "r", Root: "r", Limits: []journal.TreeLimit{{MaxTokens: 1, MaxCost: 1}}}, Labels: labels},
+			journal.HistoryJoined{Unknown: []journal.UnknownWrite{{Name: "n"}}}, journal.ChildFinished{Unknown: []journal.UnknownWrite{{Name: "n"}}},
 			journal.RunStarted{Requires: "rules", Queued: true, Interrupts: "r", Instructions: "i", Imported: 1, Delegate: "d"},
 			journal.RunStarted{Requires: "conditions", ClientTools: []journal.ClientTool{{Name: "n", Description: "d", InputSchema: []byte("{}")}}},
 			journal.RunStarted{History: excerpts}, journal.HistoryJoined{From: "r", History: excerpts, Compaction: compaction, Labels: labels},
@@ -100,6 +102,8 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ToolCallFinished{Login: &journal.Login{Challenge: []string{"c"}, Status: 401, TokenVersion: 1}},
 		},
 		"@7": {
+			journal.RunStarted{Requires: "conditions limits"}, journal.RunStarted{Requires: "limits"},
+			journal.ModelCallFinished{PerUser: true}, journal.ModelCallDiscarded{PerUser: true}, journal.ContextCompacted{PerUser: true},
 			journal.RunStarted{ClientTools: []journal.ClientTool{{Claimable: true, DelegateOnly: true}}},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
