@@ -53,9 +53,9 @@ const resultPollInterval = 250 * time.Millisecond
 
 // awaitsClaimedWrite reports whether a cancelled Run must not finish yet, because a client is executing one of its writes
 // and can still return the result. Usually such a Run has no actor, and the scheduler waits. It has one if another
-// call was in flight. A process that is shutting down does not wait, and the write's outcome is then unknown.
+// call was in flight.
 func (j *journalWriter) awaitsClaimedWrite() bool {
-	if j.log.Cancelled == nil || j.waits.handingOver {
+	if j.log.Cancelled == nil {
 		return false
 	}
 	now := j.recordedAt
@@ -63,6 +63,20 @@ func (j *journalWriter) awaitsClaimedWrite() bool {
 		now = j.readAt
 	}
 	return !runlog.WritesClaimedUntil(j.log, now).IsZero()
+}
+
+// awaitResult makes a cancelled Run wait for the result of a claimed write. A claim can last an hour, so a process that is
+// shutting down stops the actor instead. The next owner of the Run then waits, and finishes it.
+func (j *journalWriter) awaitResult() []effect {
+	switch {
+	case j.state == Resting:
+		return nil
+	case j.waits.handingOver:
+		j.become(Resting)
+		return []effect{stopWork{}, handedOver{}}
+	default:
+		return []effect{armResultPoll{}}
+	}
 }
 
 // onResultPollDue handles the timer of [armResultPoll].

@@ -202,7 +202,7 @@ func (j *journalWriter) flush() []effect {
 			return j.children.stop()
 		}
 		if j.awaitsClaimedWrite() {
-			return []effect{armResultPoll{}}
+			return j.awaitResult()
 		}
 		for _, call := range j.table.list(phasesUnsent | phasesResumable) {
 			j.log.Call(call.id).Unsent = true

@@ -38,8 +38,9 @@ var stateTransitions = map[State][]State{
 	Resolving: {Loading, Thinking, Acting, Resting, Finishing},
 	Thinking:  {Loading, Resolving, Acting, Resting, Finishing},
 	// The Run of a client goes from Acting straight to Finished, because its end shares an append with its call's outcome.
-	Acting:    {Loading, Resolving, Resting, Finishing, Finished},
-	Finishing: {Loading, Finished},
+	Acting: {Loading, Resolving, Resting, Finishing, Finished},
+	// A cancelled Run that waits for the result of a claimed write can be handed over; see [journalWriter.awaitResult].
+	Finishing: {Loading, Resting, Finished},
 	// The actor stops in these states.
 	Resting:  nil,
 	Finished: nil,

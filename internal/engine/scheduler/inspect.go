@@ -81,12 +81,12 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 	if err != nil {
 		return &unsupportedError{err}
 	}
+	if found.idle = awaitClaimedWrites(summary); !found.idle.until.IsZero() {
+		return nil
+	}
 	if found.ownership == ownerExpired {
 		found.takeover = takeover{from: summary.Owner, deadline: found.drive.Version.Spec().Limits.Deadline}
 		found.ends = found.takeover.end(&summary.State, time.Now()) != nil
-		return nil
-	}
-	if found.idle = awaitClaimedWrites(summary); !found.idle.until.IsZero() {
 		return nil
 	}
 	if found.idle, err = s.checkIdle(ctx, e, summary, found.drive.Version.Limits().Deadline); err != nil || !found.idle.until.IsZero() {
@@ -229,8 +229,12 @@ func (e inspect) entries(state *journal.State, owner string, now time.Time) (ent
 		if state.Cancelled == nil {
 			entries = append(entries, journal.CancelRequested{})
 		}
-		needsActor := state.HasTasks() || runlog.ExpectsResult(state, now)
-		if release || (available && !needsActor) {
+		if runlog.ExpectsResult(state, now) {
+			// Only an actor can record the result of a claimed call. If this process is shutting down, another takes the
+			// Run over once the lease is released.
+			return entries
+		}
+		if release || (available && !state.HasTasks()) {
 			entries = append(entries, journal.Settle(state, runstore.Cancelled)...)
 		}
 	case e.fail != nil && available:
@@ -264,11 +268,14 @@ type takeover struct {
 
 // end returns the entry that finishes a Run whose owner has died, if the Run was cancelled, has passed its deadline, or
 // has reached [maxTakeovers]. It returns nil if the Run should execute instead. Until it reaches maxTakeovers, a Run
-// with pending MCP tasks or sub-agents always executes, because only its actor can cancel them.
+// with pending MCP tasks or sub-agents always executes, because only its actor can cancel them. So does a
+// cancelled Run with a claimed call, because only its actor can record that call's result.
 func (t takeover) end(state *journal.State, now time.Time) *journal.RunFinished {
 	exhausted := state.Takeovers >= maxTakeovers
 	switch {
 	case (state.HasTasks() || state.HasChildren()) && !exhausted:
+		return nil
+	case state.Cancelled != nil && runlog.ExpectsResult(state, now) && !exhausted:
 		return nil
 	case state.Cancelled != nil:
 		return &runstore.Cancelled

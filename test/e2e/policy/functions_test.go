@@ -3,6 +3,7 @@ package policy_test
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -80,58 +81,83 @@ func TestFunctions_BringLabelsAndAreReplayed(t *testing.T) {
 // A client executes a write, and the Run has an actor because a host tool is running too. Then the Run is cancelled.
 func TestFunctions_ExecutingRunWaitsForACancelledWrite(t *testing.T) {
 	t.Parallel()
-	for want, lease := range map[journal.Outcome]time.Duration{journal.OutcomeOK: time.Hour, journal.OutcomeUnknown: 2 * time.Second} {
-		ctx := t.Context()
-		store := harness.NewStore(t)
-		started := make(chan struct{})
-		stopped := make(chan struct{})
-		hang := psych.NewTool("hang", "Hangs.", func(ctx context.Context, _ psych.Scope, _ struct{}) (string, error) {
-			close(started)
-			<-ctx.Done()
-			close(stopped)
-			return "", ctx.Err()
+	for _, test := range []struct {
+		name    string
+		want    journal.Outcome
+		lease   time.Duration
+		restart bool
+	}{
+		{"result", journal.OutcomeOK, time.Hour, false},
+		{"no result", journal.OutcomeUnknown, 2 * time.Second, false},
+		{"result after a restart", journal.OutcomeOK, time.Hour, true},
+		{"no result after a restart", journal.OutcomeUnknown, 4 * time.Second, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			checkCancelledWrite(t, test.want, test.lease, test.restart)
 		})
-		runtime := harness.Start(t, psych.Options{
-			Model:     psych.UseModel(harness.Play(harness.Ask(harness.Call("pay", "client__pay", `{}`), harness.Call("hang", "hang", `{}`)))),
-			Store:     store,
-			Tools:     []psych.HostTool{hang},
-			Approvals: approval.Rules{Never: []string{"client__pay"}},
-		})
-		var message conversation.Message
-		message.Scope = harness.Acme
-		message.Version = harness.Agent(t, func(s *spec.Spec) {
-			s.ClientTools = true
-			s.Tools = []string{"hang"}
-		})
-		message.Input = "Pay"
-		message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}
-		id := must(agentrun.EngineOf(runtime).Send(ctx, message))(t).RunID
-		must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
+	}
+}
 
-		claimant := runstore.Claimant{CallID: "pay", ID: "p", By: "ann"}
-		_, until, err := runstore.Claim(ctx, store, id, claimant, lease)
+func checkCancelledWrite(t *testing.T, want journal.Outcome, lease time.Duration, restart bool) {
+	ctx := t.Context()
+	store := harness.NewStore(t)
+	started := make(chan struct{})
+	stopped := make(chan struct{})
+	hang := psych.NewTool("hang", "Hangs.", func(ctx context.Context, _ psych.Scope, _ struct{}) (string, error) {
+		close(started)
+		<-ctx.Done()
+		close(stopped)
+		return "", ctx.Err()
+	})
+	options := psych.Options{
+		Model:     psych.UseModel(harness.Play(harness.Ask(harness.Call("pay", "client__pay", `{}`), harness.Call("hang", "hang", `{}`)))),
+		Store:     store,
+		Tools:     []psych.HostTool{hang},
+		Approvals: approval.Rules{Never: []string{"client__pay"}},
+	}
+	runtime := harness.Start(t, options)
+	var message conversation.Message
+	message.Scope = harness.Acme
+	message.Version = harness.Agent(t, func(s *spec.Spec) {
+		s.ClientTools = true
+		s.Tools = []string{"hang"}
+	})
+	message.Input = "Pay"
+	message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}
+	id := must(agentrun.EngineOf(runtime).Send(ctx, message))(t).RunID
+	must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
+
+	claimant := runstore.Claimant{CallID: "pay", ID: "p", By: "ann"}
+	_, until, err := runstore.Claim(ctx, store, id, claimant, lease)
+	testfail.On(t, err)
+	testfail.On(t, runtime.Runs().Approve(ctx, id, "hang", "cho"))
+	must(runtime.Resume(ctx, id))(t)
+	<-started
+	testfail.On(t, runtime.Runs().Cancel(ctx, id, "ann"))
+	<-stopped
+	if restart {
+		testfail.On(t, runtime.Close(ctx))
+		runtime = harness.Start(t, options)
+		var serving sync.WaitGroup
+		t.Cleanup(serving.Wait)
+		serving.Go(func() { testfail.Note(t, runtime.Serve(ctx)) })
+	}
+	if want == journal.OutcomeOK {
+		testfail.On(t, runstore.ReturnResult(ctx, store, id, claimant, journal.OutcomeOK, "paid"))
+	}
+
+	var got journal.Outcome
+	for record, err := range runtime.Runs().Follow(ctx, id, 0) {
 		testfail.On(t, err)
-		testfail.On(t, runtime.Runs().Approve(ctx, id, "hang", "cho"))
-		must(runtime.Resume(ctx, id))(t)
-		<-started
-		testfail.On(t, runtime.Runs().Cancel(ctx, id, "ann"))
-		<-stopped
-		if want == journal.OutcomeOK {
-			testfail.On(t, runstore.ReturnResult(ctx, store, id, claimant, journal.OutcomeOK, "paid"))
-		}
-
-		var got journal.Outcome
-		for record, err := range runtime.Runs().Follow(ctx, id, 0) {
-			testfail.On(t, err)
-			if finished, _ := record.Entry.(journal.ToolCallFinished); finished.CallID == "pay" {
-				got = finished.Outcome
-				if got == journal.OutcomeUnknown && record.At.Before(until.Truncate(time.Millisecond)) {
-					t.Errorf("the write became unknown at %s, although its claim lasts until %s", record.At, until)
-				}
+		if finished, _ := record.Entry.(journal.ToolCallFinished); finished.CallID == "pay" {
+			got = finished.Outcome
+			if got == journal.OutcomeUnknown && record.At.Before(until.Truncate(time.Millisecond)) {
+				t.Errorf("the write became unknown at %s, although its claim lasts until %s", record.At, until)
 			}
 		}
-		if got != want {
-			t.Errorf("with a lease of %s, the write is %s", lease, got)
-		}
+	}
+	if got != want {
+		t.Errorf("with a lease of %s, the write is %s", lease, got)
 	}
 }
