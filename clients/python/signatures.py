@@ -47,8 +47,8 @@ class Address(pydantic.BaseModel):
 
 @dataclasses.dataclass
 class Box:
+    scale: dataclasses.InitVar[int]
     count: int = Field(1, le=10)
-    scale: dataclasses.InitVar[int] = 1
 
     def __post_init__(self, scale: int) -> None:
         self.count *= scale
@@ -305,8 +305,38 @@ def hides_the_call() -> None:
         assert "value" not in descriptions(function.definition) and ours(function, "{}") is CALL, hint
 
 
-def requires_an_argument_with_an_ellipsis() -> None:
-    assert ours(Function(function_with(int, ...)), "{}") is REJECTED
+def passes_an_ellipsis_for_an_omitted_argument() -> None:
+    """An update uses it to distinguish an omitted argument from None."""
+    assert ours(Function(function_with(str | None, ...)), "{}") is ...
+
+
+def accepts_defaults_that_are_named_like_markers() -> None:
+    @dataclasses.dataclass(frozen=True)
+    class Security:
+        ticker: str
+
+    class Dependency(enum.StrEnum):
+        HARD = "hard"
+
+    defaults: list[tuple[Any, Any]] = [
+        (Security, Security("A")),
+        (Annotated[Security | None, "Which"], Security("A")),
+        (str, Dependency.HARD),
+    ]
+    for hint, default in defaults:
+        assert ours(Function(function_with(hint, default)), "{}") is default, hint
+
+
+def hides_an_init_var_with_a_default() -> None:
+    @dataclasses.dataclass
+    class Order:
+        number: int
+        trusted: dataclasses.InitVar[bool] = False
+        loop: dataclasses.InitVar[asyncio.AbstractEventLoop | None] = None
+
+    function = Function(function_with(Order))
+    assert ours(function, '{"value": {"number": 7}}') == Order(7)
+    assert ours(function, '{"value": {"number": 7, "trusted": true}}') is REJECTED
 
 
 def keeps_the_digits_of_numbers() -> None:
@@ -398,7 +428,9 @@ for test in (
     hides_bound_arguments,
     keeps_the_options_of_a_wrapped_tool,
     hides_the_call,
-    requires_an_argument_with_an_ellipsis,
+    passes_an_ellipsis_for_an_omitted_argument,
+    accepts_defaults_that_are_named_like_markers,
+    hides_an_init_var_with_a_default,
     keeps_the_digits_of_numbers,
     refuses_what_it_would_ignore,
     converts_results,

@@ -82,11 +82,11 @@ async function changesNoValue() {
   assert.match((await run.result()).text, /cannot receive the number 1234567890123456789 exactly/);
   assert.deepEqual(await outcomes(run.id), [...rounded.map(() => "error"), ...exact.map(() => "ok")]);
 
-  const results = [{ mean: NaN }, { order: Promise.resolve(7) }, new Response("7"), (function* () { yield 7; })()];
+  const results = [{ mean: NaN }, { order: Promise.resolve(7) }, new Response("7"), (function* () { yield 7; })(), { data: 7, response: new Response("7") }];
   const give = tool({ name: "give", readOnly: true, execute: ({ index }) => results[Number(index)] });
   const next = await client.runs.start("agent", JSON.stringify(results.map((_, index) => ["give", { index }])), { tools: [give] });
-  assert.match((await next.result()).text, /"mean":"NaN"/);
-  assert.deepEqual(await outcomes(next.id), ["ok", "error", "error", "error"]);
+  assert.match((await next.result()).text, /"mean":"NaN".*\{"data":7,"response":"\[Response omitted\]"\}/s);
+  assert.deepEqual(await outcomes(next.id), ["ok", "error", "error", "error", "ok"]);
 }
 
 async function knowsItsUser() {

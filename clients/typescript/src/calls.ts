@@ -164,15 +164,19 @@ function returned({ definition }: Tool, value: unknown): Outcome {
   return { outcome: definition.read_only ? "error" : "ok", text: `The function has completed, but its result is omitted because it ${problem}.` };
 }
 
+/** Matches the built-in types whose content JSON.stringify would drop. */
+const opaque = /^(Response|Blob|File|ArrayBuffer|Headers|FormData|URLSearchParams)$|Stream$/;
+
 /** Converts the values that JSON.stringify rejects, or turns into null or {}. It throws for one that has no JSON, such as a Promise. */
-function toJSON(_: string, value: unknown): unknown {
+function toJSON(key: string, value: unknown): unknown {
   if (typeof value === "bigint" || (typeof value === "number" && !Number.isFinite(value))) return String(value);
   if (value instanceof Map || value instanceof Set) return [...value];
   if (value instanceof RegExp) return String(value);
   if (value instanceof Error) return { ...value, name: value.name }; // its message may hold secrets
-  if (/^(Promise|Response|Blob|File|ArrayBuffer|Headers|FormData|URLSearchParams)$|Stream$|Generator$|Iterator/.test(tagOf(value))) {
-    throw new TypeError(`a ${tagOf(value)} has no JSON; await it or read its content`);
-  }
+  const tag = tagOf(value);
+  // An HTTP client may return { data, response }. The model needs the data, so only the other part is omitted.
+  if (opaque.test(tag) && key !== "") return `[${tag} omitted]`;
+  if (opaque.test(tag) || /^Promise$|Generator$|Iterator/.test(tag)) throw new TypeError(`a ${tag} has no JSON; await it or read its content`);
   return value;
 }
 

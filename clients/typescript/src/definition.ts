@@ -32,7 +32,7 @@ export function checkOptions(name: string, options: object): void {
   if (typeof (given.readOnly ?? false) !== "boolean") throw new TypeError(`readOnly of the tool ${name} must be true or false`);
   for (const [key, value] of Object.entries(given)) {
     const normal = key.toLowerCase().replaceAll("_", "");
-    if (value === undefined) continue;
+    if (value === undefined || readsProperty(given.execute, key)) continue;
     if (Object.hasOwn(replacements, normal) && given[replacements[normal]] === undefined) {
       throw new TypeError(`the tool ${name} has the option ${key}, which would be ignored; write ${replacements[normal]} instead`);
     }
@@ -41,6 +41,13 @@ export function checkOptions(name: string, options: object): void {
       throw new TypeError(`the tool ${name} has the option ${key}, which would be ignored; ${unsupported[normal]}`);
     }
   }
+}
+
+/** Reports whether a method reads a property of its own object, as in this.timeoutMs. */
+function readsProperty(method: object, key: string): boolean {
+  const source = Function.prototype.toString.call(method);
+  const reads = source.match(/\bthis\.[\w$]+|\{[^{}]*\}\s*=\s*this\b/g) ?? [];
+  return reads.some((read) => read.split(/[^\w$]+/).includes(key));
 }
 
 /** Returns the JSON Schema that the model sees, or throws a TypeError if that would not be what the options describe. */

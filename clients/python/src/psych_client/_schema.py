@@ -137,11 +137,22 @@ def _needs_pydantic(value: Any) -> bool:
 
 def _reject_foreign(marker: Any) -> None:
     """Raises TypeError for a default or a note that has its meaning only in another library."""
+    if isinstance(marker, enum.Enum):
+        return
     for name in _classes_of(marker):
         if _INJECTED.fullmatch(name.rpartition(".")[2]):
             raise TypeError(f"{name} has no effect here, so the model would choose the value; bind it with functools.partial instead")
         if name in _FOREIGN:
             raise TypeError(f"{name} has no effect here; use a plain default, or Field of Pydantic 2")
+
+
+def _is_instance(value: Any, hint: Any) -> bool:
+    """Reports whether a hint names the class of a value. Such a default is no marker, even if its class is called Security."""
+    if typing.get_origin(hint) in (typing.Union, types.UnionType):
+        return any(_is_instance(value, one) for one in typing.get_args(hint))
+    if typing.get_origin(hint) is typing.Annotated:
+        return _is_instance(value, typing.get_args(hint)[0])
+    return hint is not object and hint in type(value).__mro__
 
 
 def _notes_of(hint: Any) -> tuple[Any, ...]:
@@ -290,7 +301,8 @@ class Builder:
 
     def _property(self, name: str, member: Member) -> _Property:
         try:
-            _reject_foreign(member.default)
+            if not _is_instance(member.default, member.hint):
+                _reject_foreign(member.default)
             if _is_field(member.default) or any(map(_is_field, _notes_of(member.hint))):
                 found = self._field(name, member)
             else:
@@ -408,7 +420,7 @@ class Builder:
 
 
 def _fields_of(dataclass: Any, hints: dict[str, Any]) -> dict[str, Member]:
-    """Returns the members that the constructor of a dataclass takes, which include each InitVar."""
+    """Returns the members that the constructor of a dataclass takes, except for an InitVar that has a default."""
     members = {}
     for name, field in dataclass.__dataclass_fields__.items():
         hint = hints[name]
@@ -417,6 +429,8 @@ def _fields_of(dataclass: Any, hints: dict[str, Any]) -> dict[str, Member]:
         if constraints := sorted(_CONSTRAINTS & field.metadata.keys()):
             raise TypeError(f"{name}: the metadata {constraints} has no effect here; use Field of Pydantic 2")
         required = field.default is dataclasses.MISSING and field.default_factory is dataclasses.MISSING
+        if not required and (isinstance(hint, dataclasses.InitVar) or hint is dataclasses.InitVar):
+            continue  # it is not a field, and may be for the application's own use, such as a connection
         members[name] = Member(hint.type if isinstance(hint, dataclasses.InitVar) else hint, required, field.default)
     return members
 

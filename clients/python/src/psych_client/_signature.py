@@ -41,7 +41,7 @@ class Signature:
             if _is_call(hint):
                 self.call_parameters.append(name)
             else:
-                required = parameter.default is parameter.empty or parameter.default is ...
+                required = parameter.default is parameter.empty
                 self.members[name] = Member(hint, required, parameter.default, documented.parameters.get(name, ""))
 
 
