@@ -29,21 +29,38 @@ func (p pass) findOldDrafts(ctx context.Context) (drafts []journal.RunInfo, _ er
 		return nil, err
 	}
 	for operator := range operators {
-		filter := journal.Filter{Query: journal.Query{Tenant: operator.Tenant, Principal: operator.Principal}, Kind: journal.KindAgent}
-		candidates, err := p.searchDrafts(ctx, filter, func(run journal.RunInfo) bool {
-			return run.Scope == operator && names[run.Spec] && run.Metadata[runstore.DraftOwnerLabel] == ""
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, run := range candidates {
-			isOurs, err := p.isOldDraftOfTenant(ctx, run.RunID)
+		// An operator's token may also serve a backend with many Runs, so let the store select those of each Spec.
+		for name := range names {
+			found, err := p.oldDraftsOf(ctx, operator, name)
 			if err != nil {
 				return nil, err
 			}
-			if isOurs {
-				drafts = append(drafts, run)
-			}
+			drafts = append(drafts, found...)
+		}
+	}
+	return drafts, nil
+}
+
+// oldDraftsOf is like [pass.findOldDrafts] for one operator and the name of one Spec.
+func (p pass) oldDraftsOf(ctx context.Context, operator messages.Scope, name string) (drafts []journal.RunInfo, _ error) {
+	filter := journal.Filter{
+		Query: journal.Query{Tenant: operator.Tenant, Principal: operator.Principal},
+		Spec:  name,
+		Kind:  journal.KindAgent,
+	}
+	candidates, err := p.searchDrafts(ctx, filter, func(run journal.RunInfo) bool {
+		return run.Scope == operator && run.Spec == name && run.Metadata[runstore.DraftOwnerLabel] == ""
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, run := range candidates {
+		isOurs, err := p.isOldDraftOfTenant(ctx, run.RunID)
+		if err != nil {
+			return nil, err
+		}
+		if isOurs {
+			drafts = append(drafts, run)
 		}
 	}
 	return drafts, nil
