@@ -300,7 +300,7 @@ func (r *Runtime) spawn(mcp MCP) {
 			Opened:         opened,
 			Ended:          ended,
 			Admit:          r.planes.AdmitTarget,
-			CatchUp:        r.admin.CatchUp,
+			CatchUp:        r.admin.Sync, // needs no rate limit, because the pool makes one call at a time
 			MaxConnections: mcp.MaxConnections,
 			MaxPerTenant:   mcp.MaxConnectionsPerTenant,
 			Logger:         r.options.Logger,

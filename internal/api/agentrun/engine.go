@@ -48,7 +48,7 @@ func (e *Engine) FindSpec(ctx context.Context, tenant, name string, files map[st
 	if version, found := e.Tokens.PublishedSpec(tenant, name, files); found {
 		return version, true, nil
 	}
-	if err := e.Registry.CatchUp(ctx); err != nil {
+	if err := e.Registry.CatchUp(ctx, tenant); err != nil {
 		return spec.Version{}, false, err
 	}
 	version, found := e.Tokens.PublishedSpec(tenant, name, files)

@@ -87,7 +87,7 @@ func (a *Admitter) checkPolicy(ctx context.Context, c *Checked) error {
 	if err := a.Registry.Fresh(ctx); err != nil {
 		return err
 	}
-	return a.Registry.RetryDenied(ctx, func() error { return a.checkLoadedPolicy(ctx, c) })
+	return a.Registry.RetryDenied(ctx, c.Scope.Tenant, func() error { return a.checkLoadedPolicy(ctx, c) })
 }
 
 // checkLoadedPolicy is like [Admitter.checkPolicy], with the policy that this process has now.

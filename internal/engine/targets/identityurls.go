@@ -64,10 +64,10 @@ func (t *Targets) targetFrom(ctx context.Context, scope messages.Scope, server s
 	return target, nil
 }
 
-// checkIdentity fails if a server would get identity tokens that its Spec may not send. listed reports whether the
-// server gets them because the tenant's identity_urls lists it. Only otherwise does the Spec's author matter, and only
-// then is find called.
-func (t *Targets) checkIdentity(ctx context.Context, tenant string, server spec.Server, find func() (specSource, error)) (listed bool, _ error) {
+// checkIdentity fails if a server would get identity tokens that its Spec may not send. needsListing reports whether the
+// server gets them only because the tenant's identity_urls lists it. That is false for an operator's Spec even if the URL
+// is listed, because the node that owns the connection may have another list, as during a change of the configuration.
+func (t *Targets) checkIdentity(ctx context.Context, tenant string, server spec.Server, find func() (specSource, error)) (needsListing bool, _ error) {
 	if !server.Identity {
 		return false, nil
 	}
@@ -75,18 +75,18 @@ func (t *Targets) checkIdentity(ctx context.Context, tenant string, server spec.
 	if err != nil {
 		return false, err
 	}
-	if t.Planes.Policy().ListsIdentityURL(tenant, use.URL) {
-		return true, nil
-	}
 	restricted, err := t.isByTenantAdmin(ctx, tenant, find)
 	if err != nil {
+		if t.Planes.Policy().ListsIdentityURL(tenant, use.URL) { // any author may use it
+			return true, nil
+		}
 		return false, failure.New(failure.KindMcpServerUnreachable,
 			"cannot find out who published the Spec: the journal store is unavailable", messages.OwnFault(err))
 	}
 	if !restricted {
 		return false, nil
 	}
-	err = t.Registry.RetryDenied(ctx, func() error { return t.Planes.Policy().CheckIdentity(use) })
+	err = t.Registry.RetryDenied(ctx, tenant, func() error { return t.Planes.Policy().CheckIdentity(use) })
 	return err == nil, err
 }
 

@@ -154,7 +154,7 @@ func (t *Targets) Close(ctx context.Context) error { return t.sessions.close(ctx
 // [Targets.TargetInSpec] or [Targets.TargetInRun].
 func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
 	target, err := t.target(ctx, scope, server)
-	if t.mayBeOutdated(scope.Tenant, err) && t.Registry.CatchUp(ctx) == nil {
+	if t.catchUpAfter(ctx, scope.Tenant, err) {
 		target, err = t.target(ctx, scope, server)
 	}
 	if err == nil && server.Session == spec.SessionRun {
@@ -166,21 +166,22 @@ func (t *Targets) Target(ctx context.Context, scope messages.Scope, server spec.
 	return target, err
 }
 
-// mayBeOutdated reports whether err is a denial that is worth a read of the store, because another process may have just
-// changed the tenant's policy. A Spec may well name servers that are closed for some tenants, and each of their turns
-// meets that denial. So a closed server counts only if this process has never heard of the tenant.
-func (t *Targets) mayBeOutdated(tenant string, err error) bool {
+// catchUpAfter loads the latest policies if err is a denial that another process may have just lifted, and reports whether
+// the check is worth repeating. A Spec may well name servers that are closed for some tenants, and each of their turns
+// meets that denial. So a closed server counts only if this process has no policy of the tenant's own.
+func (t *Targets) catchUpAfter(ctx context.Context, tenant string, err error) bool {
 	if errors.Is(err, policy.ErrServerClosed) {
-		return !t.Planes.Policy().Knows(tenant)
+		// A poll may have loaded the tenant since the check, so the check is repeated even without a read.
+		return t.Planes.Policy().Knows(tenant) || t.Registry.LookForTenant(ctx, tenant) == nil
 	}
-	return err != nil && failure.KindOf(err) == failure.KindAccessDenied
+	return err != nil && failure.KindOf(err) == failure.KindAccessDenied && t.Registry.CatchUp(ctx, tenant) == nil
 }
 
 // Reload prepares for another call of [Targets.Target] after a connection has rejected a target as stale. The process that
 // owns the connection knows of a newer login, secret or policy, so Reload discards this process's copies of those.
 func (t *Targets) Reload(ctx context.Context, scope messages.Scope, server spec.Server) {
 	if server.Identity {
-		_ = t.Registry.CatchUp(ctx) // if it fails, the connection rejects the next target too
+		_ = t.Registry.CatchUp(ctx, scope.Tenant) // if it fails, the connection rejects the next target too
 	} else {
 		t.Secrets.CatchUp(ctx, scope.Tenant)
 	}

@@ -12,10 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/base/poll"
@@ -33,10 +31,6 @@ const (
 	// syncTimeout limits each query, and the wait for another caller's sync.
 	syncTimeout = 10 * time.Second
 	pageSize    = 1000
-	// catchUpRate and catchUpBurst limit the calls of [Registry.CatchUp] that query the store immediately. The rate is
-	// per second.
-	catchUpRate  = 50
-	catchUpBurst = 100
 )
 
 // ApplyTenants receives changed resources of [KindTenant] and [KindErased], before the other
@@ -70,7 +64,7 @@ type Registry struct {
 	// headWrite is the ID of a write at or after revision; see [head]. It is guarded by the syncing lock.
 	headWrite string
 	updates   atomic.Int64
-	catchUps  *rate.Limiter
+	catchUps  catchUps
 
 	mu    sync.RWMutex
 	index index
@@ -87,7 +81,6 @@ func Load(ctx context.Context, features storeext.Features, apply ApplyTenants, l
 		index:        newIndex(),
 		syncing:      make(chan struct{}, 1),
 		writing:      fair.New(fair.Limits{Total: 1}),
-		catchUps:     rate.NewLimiter(catchUpRate, catchUpBurst),
 	}
 	if !features.Has.Admin {
 		r.unsupported = storeext.Unsupported("administration")
@@ -144,32 +137,6 @@ func (r *Registry) Sync(ctx context.Context) error {
 		return nil
 	}
 	return r.syncAfter(ctx, r.started.Load())
-}
-
-// CatchUp is like [Registry.Sync], for a caller that is about to fail because the replica lacks something or disagrees
-// with another process. Any client can cause that, for example by naming an unknown Spec. So callers beyond a rate limit
-// wait for the next poll and share its query. They get the same result, but later.
-func (r *Registry) CatchUp(ctx context.Context) error {
-	if r.unsupported != nil {
-		return nil
-	}
-	arrival := r.started.Load()
-	if !r.catchUps.Allow() {
-		if err := backoff.Sleep(ctx, pollInterval); err != nil {
-			return unavailable(err)
-		}
-	}
-	return r.syncAfter(ctx, arrival)
-}
-
-// RetryDenied returns the result of check. If that is [failure.AccessDenied], another process may have just granted the
-// access, so RetryDenied catches up and calls check again. If the store is unavailable, the denial remains.
-func (r *Registry) RetryDenied(ctx context.Context, check func() error) error {
-	err := check()
-	if err != nil && failure.KindOf(err) == failure.KindAccessDenied && r.CatchUp(ctx) == nil {
-		return check()
-	}
-	return err
 }
 
 // syncAfter returns once a sync has succeeded that started later than the one with the number arrival.

@@ -80,7 +80,7 @@ func (s *Secrets) ResolveFor(ctx context.Context, scope messages.Scope, name, ur
 // the replica remains usable for as long as [Registry.Fresh] permits.
 func (s *Secrets) CatchUp(ctx context.Context, tenant string) {
 	if s.registry.Count(KindSecret, tenant) > 0 {
-		_ = s.registry.CatchUp(ctx)
+		_ = s.registry.CatchUp(ctx, tenant)
 	}
 }
 
@@ -97,7 +97,7 @@ func (s *Secrets) resolve(ctx context.Context, scope messages.Scope, name string
 			Name:      name,
 		})
 	}
-	entry, err := s.registry.find(ctx, func() *Entry { return cmp.Or(of(scope.Principal), of(All)) })
+	entry, err := s.registry.find(ctx, scope.Tenant, func() *Entry { return cmp.Or(of(scope.Principal), of(All)) })
 	if err != nil {
 		return secret.Credential{}, false, errors.Join(err, secret.ErrUnavailable)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/mcp/identitytoken"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -47,7 +48,8 @@ type Authenticator struct {
 func (a Authenticator) Authenticate(ctx context.Context, token string) (access.Caller, error) {
 	caller, err := a.identify(ctx, token)
 	if err == nil {
-		err = a.Registry.RetryDenied(ctx, func() error { return a.Planes.Policy().CheckTenant(caller.Scope.Tenant) })
+		tenant := caller.Scope.Tenant
+		err = a.Registry.RetryDenied(ctx, tenant, func() error { return a.Planes.Policy().CheckTenant(tenant) })
 	}
 	if err != nil {
 		return access.Caller{}, err
@@ -78,7 +80,7 @@ func (a Authenticator) identify(ctx context.Context, token string) (access.Calle
 // TokenCaller returns the caller of the stored token with a SHA-256 digest. It fails with [*access.Unknown] if the token
 // has expired.
 func (r *Registry) TokenCaller(ctx context.Context, digest []byte) (caller access.Caller, stored bool, err error) {
-	entry, err := r.find(ctx, func() *Entry {
+	entry, err := r.find(ctx, fair.Tenant(ctx), func() *Entry {
 		r.mu.RLock()
 		defer r.mu.RUnlock()
 		return r.index.tokens[string(digest)]
@@ -94,15 +96,15 @@ func (r *Registry) TokenCaller(ctx context.Context, digest []byte) (caller acces
 }
 
 // find runs lookup on a fresh replica. After a miss it syncs and retries, because another process
-// may have just created the resource.
-func (r *Registry) find(ctx context.Context, lookup func() *Entry) (*Entry, error) {
+// may have just created the resource. That counts against the limit of tenant; see [Registry.CatchUp].
+func (r *Registry) find(ctx context.Context, tenant string, lookup func() *Entry) (*Entry, error) {
 	if err := r.Fresh(ctx); err != nil {
 		return nil, err
 	}
 	if entry := lookup(); entry != nil {
 		return entry, nil
 	}
-	if err := r.CatchUp(ctx); err != nil {
+	if err := r.CatchUp(ctx, tenant); err != nil {
 		return nil, err
 	}
 	return lookup(), nil
