@@ -1,6 +1,6 @@
 // Model usage, cost and budgets. These totals include Runs that have been deleted. Days are those of UTC.
 import { get, listGroups, query } from "../api.js";
-import { compact, cost, money, none, number, scopeName, shortMoney, sum } from "../format.js";
+import { compact, cost, money, none, number, plural, scopeName, shortMoney, sum } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, linkWith, setParams } from "../router.js";
@@ -88,6 +88,12 @@ export function UsageView({ params }) {
     ])));
 }
 
+/** @param {UsageRow} total */
+function costNote({ cost: priced, unpriced_requests: unpriced }) {
+  if (unpriced) return `without ${plural(unpriced, "request")} to models that have no price`;
+  return priced ? "" : "no prices are configured";
+}
+
 /** @param {string[]} days @param {UsageRow[]} rows @param {UsageRow} total */
 function charts(days, rows, total) {
   const byDay = new Map(rows.map((row) => [row.day, row]));
@@ -99,7 +105,7 @@ function charts(days, rows, total) {
   /** @param {string} label @param {string} color @param {"cost" | "tokens"} metric */
   const series = (label, color, metric) => [{ label, color, values: days.map((day) => byDay.get(day)?.[metric] || null) }];
   return h("div", { class: "columns" },
-    chartPanel("Cost", cost(total.cost), total.cost ? "" : "no prices are configured", { ...shared, series: series("Cost", "teal", "cost"), format: shortMoney }),
+    chartPanel("Cost", cost(total.cost), costNote(total), { ...shared, series: series("Cost", "teal", "cost"), format: shortMoney }),
     chartPanel("Tokens", number(total.tokens), `in ${number(total.requests)} requests`, { ...shared, series: series("Tokens", "blue", "tokens"), format: compact }));
 }
 

@@ -61,7 +61,7 @@ func execute(ctx context.Context, options psych.Options, version spec.Version, c
 	}
 	running, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
-	w := &watcher{c: c, version: version, abandon: abandon, began: time.Now(), subAgents: map[string]string{}}
+	w := &watcher{c: c, fault: fault, version: version, abandon: abandon, began: time.Now(), subAgents: map[string]string{}}
 	runtime, store, err := o.newRuntime(options, w)
 	if err != nil {
 		return o, err

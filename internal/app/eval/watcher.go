@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -27,6 +28,7 @@ const maxModelRetries = 3
 // and notes what makes the Runs differ from real ones. It is safe for concurrent use.
 type watcher struct {
 	c       *Case
+	fault   Fault
 	version spec.Version
 	abandon func(error)
 	began   time.Time
@@ -68,7 +70,11 @@ func (w *watcher) observe(runID string, entry journal.Entry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, one := range journal.WarningsOf(entry) {
-		addOnce(&w.notes, "warning: %s (%s)", truncate.Line(one.Text, 300), one.Code)
+		// The name of a trial that injects an unknown outcome already says so.
+		isInjected := w.fault.Outcome == journal.OutcomeUnknown && warning.Code(one.Code) == warning.WriteUnknown
+		if !isInjected {
+			addOnce(&w.notes, "warning: %s (%s)", truncate.Line(one.Text, 300), one.Code)
+		}
 	}
 	switch entry := entry.(type) {
 	case journal.RunStarted:
