@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/trust"
@@ -118,6 +119,9 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		return c.waits.handOver()
 	}
 	tool := call.route.Tool
+	if failure.KindOf(err) == failure.KindAccessDenied { // the tenant's policy forbids the server or its credential
+		err = modeltext.With(err, tool.Public+" may not be called: you are not permitted to use it")
+	}
 	if err != nil {
 		return c.refuse(call, tool.Public, err)
 	}
@@ -155,8 +159,9 @@ func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, de
 	tool := call.route.Tool
 	wait := call.lastWait
 	if decision.Verdict == journal.VerdictAsk && wait != nil && wait.Definition != "" && !matchesDefinition(wait, tool) {
-		decision.Err = failure.New(failure.KindApprovalDenied, fmt.Sprintf(
+		changed := failure.New(failure.KindApprovalDenied, fmt.Sprintf(
 			"%s was changed by its server while the call waited, and %s requires approval: call it again", tool.Public, decision.Because), nil)
+		decision.Err = modeltext.With(changed, tool.Public+" was changed by its server while the call waited, and requires approval: call it again")
 	}
 	if decision.Err != nil {
 		finished := failed(decision.Err)
@@ -201,11 +206,14 @@ func (c *callRunner) stop(call *toolCall, name string, decision gate.Decision) [
 
 func (c *callRunner) cannotWaitForApproval(tool offer.Tool, because string) error {
 	reason := "which an in-memory run cannot wait for; configure a durable store, or set approvals.selectors: []"
+	plain := "which nobody can give in this run; it was not called, so tell the user"
 	if c.client != nil && c.rules.durable {
 		reason = "which needs the approver role and a client that supports elicitation; it was not called"
+		plain = reason
 	}
-	return failure.New(failure.KindApprovalDenied, fmt.Sprintf(
+	err := failure.New(failure.KindApprovalDenied, fmt.Sprintf(
 		"%s is %s and %s requires approval, %s", tool.Public, tool.Class, because, reason), nil)
+	return modeltext.With(err, tool.Public+" requires approval, "+plain)
 }
 
 // checkGuards returns an error if the Run blocks this call because the same call, or its tool, has failed repeatedly;

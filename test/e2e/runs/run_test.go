@@ -62,7 +62,7 @@ func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 		"nothing":   {journal.OutcomeRefused, failure.KindUnknownTool, `the tool "zzzzzzzzzzz" does not exist`},
 		"ungranted": {journal.OutcomeRefused, failure.KindAccessDenied, "you are not permitted to use it"},
 		"unfit":     {journal.OutcomeRefused, failure.KindInvalidArguments, "do not match its input schema"},
-		"held":      {journal.OutcomeRefused, failure.KindApprovalDenied, "approvals.selectors: []"},
+		"held":      {journal.OutcomeRefused, failure.KindApprovalDenied, "requires approval, which nobody can give in this run"},
 	} {
 		outcome := got.Finished[id]
 		kind := failure.Kind("")
