@@ -76,9 +76,27 @@ paths:
                 properties:
                   scope: {$ref: "#/components/schemas/Scope"}
                   roles: {type: array, items: {$ref: "#/components/schemas/Role"}}
+                  name: {type: string, description: "The user's name in an OIDC token, for display"}
                   delegate: {type: string, description: The token's own principal if it acts for another one}
                   principal_header: {type: string, description: "For a delegate that names no user, the header in which it can"}
                   currency: {type: string, description: The ISO 4217 code of all costs. It is USD if absent}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/names:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    get:
+      operationId: readNames
+      summary: Get the names from users' OIDC tokens, for display
+      description: It omits a user without a name, and one whose Runs the caller may not see. An admin gets all names of the tenant.
+      parameters:
+        - {name: tenant, in: query, schema: {type: string}, description: For operators}
+        - {name: principal, in: query, schema: {type: array, maxItems: 100, items: {type: string}}}
+      responses:
+        "200":
+          description: The names by principal
+          content:
+            application/json:
+              schema: {type: object, additionalProperties: false, required: [names], properties: {names: {type: object, additionalProperties: {type: string}}}}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs:
@@ -664,6 +682,42 @@ paths:
                         p95_ms: {type: integer}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/warnings:
+    parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    get:
+      operationId: countWarnings
+      summary: Count the Runs that the caller may see, by the codes of their warnings
+      description: The default period is the last 24 hours.
+      parameters:
+        - {$ref: "#/components/parameters/FilterTenant"}
+        - {$ref: "#/components/parameters/FilterPrincipal"}
+        - {$ref: "#/components/parameters/FilterSpec"}
+        - {$ref: "#/components/parameters/FilterVersion"}
+        - {$ref: "#/components/parameters/FilterSince"}
+        - {$ref: "#/components/parameters/FilterUntil"}
+      responses:
+        "200":
+          description: The codes that some Run has, the most frequent first
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [warnings]
+                properties:
+                  warnings:
+                    type: array
+                    items:
+                      type: object
+                      additionalProperties: false
+                      required: [code, cause, runs]
+                      properties:
+                        code: {type: string}
+                        cause: {type: string, description: "What the code means, in Markdown"}
+                        runs: {type: integer, maximum: 100}
+                        more: {type: boolean, description: Further Runs have the code}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/conversations:
     parameters: [{$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
@@ -792,6 +846,11 @@ paths:
                     queue, the default, starts a Run after the earlier ones. steer adds the message to the next turn of the
                     Run in progress, which keeps its own metadata; with other instructions, the message is queued. interrupt
                     aborts that Run and the queued ones, and the new Run reads their messages and then its own.
+                replaces:
+                  type: string
+                  description: >-
+                    A Run of the conversation whose message this one replaces, as in an edit. The new Run starts a branch, and a Run in
+                    progress is cancelled. It excludes mode.
       responses:
         "200": {$ref: "#/components/responses/Awaited"}
         "202": {$ref: "#/components/responses/Started"}
@@ -1146,6 +1205,20 @@ paths:
         "200": {$ref: "#/components/responses/Deleted"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
+  /v1/tenants/{tenant}/check:
+    parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    post:
+      operationId: checkTenant
+      summary: Validate a policy without storing it
+      description: It fails as putTenant would, apart from the ETag.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Document"}}, application/yaml: {schema: {$ref: "#/components/schemas/Document"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Checked"}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
   /v1/tenants/{tenant}/secrets:
     parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     get:
@@ -1393,6 +1466,20 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/SpecVersion"}
         "201": {$ref: "#/components/responses/SpecVersion"}
+        "4XX": {$ref: "#/components/responses/Error"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/specs/{spec}/check:
+    parameters: [{$ref: "#/components/parameters/Spec"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
+    post:
+      operationId: checkSpec
+      summary: Validate a Spec without storing it or contacting its servers
+      description: It fails as a draft would, but does not look for pasted secrets. An error in the text starts with spec:LINE:.
+      parameters: [{$ref: "#/components/parameters/SpecOwner"}, {$ref: "#/components/parameters/IdempotencyKey"}]
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Document"}}, application/yaml: {schema: {$ref: "#/components/schemas/Document"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Checked"}
         "4XX": {$ref: "#/components/responses/Error"}
         default: {$ref: "#/components/responses/Error"}
   /v1/specs/{spec}/reach:
@@ -1723,6 +1810,9 @@ components:
     PrincipalEncoded: {name: Psych-Principal-Encoded, in: header, schema: {type: string}, description: The same in percent-encoded UTF-8. Send at most one of the two}
     Thread: {name: thread, in: path, required: true, schema: {type: string}, description: "A chat client's ID of a conversation, or the conversation's own"}
   responses:
+    Checked:
+      description: The document is valid
+      content: {application/json: {schema: {type: object, additionalProperties: false, properties: {warnings: {type: array, items: {type: string}}}}}}
     Tenant: {description: The tenant, headers: {ETag: {schema: {type: string}}}, content: {application/json: {schema: {$ref: "#/components/schemas/Tenant"}}}}
     Secret: {description: The secret without its value, headers: {ETag: {schema: {type: string}}}, content: {application/json: {schema: {$ref: "#/components/schemas/Secret"}}}}
     Token: {description: The token, headers: {ETag: {schema: {type: string}}}, content: {application/json: {schema: {$ref: "#/components/schemas/Token"}}}}
@@ -2011,6 +2101,7 @@ components:
             schedule_id: {type: string}
             draft: {type: boolean, description: The Run tries a Spec without publishing it}
             reason: {type: string, description: Why the schedule was paused}
+            console_url: {type: string, description: "The console's page with the Run's waits, if the deployment has a public URL"}
             waits:
               type: array
               items:
@@ -2018,6 +2109,7 @@ components:
                 required: [reason, expires_at]
                 properties:
                   kind: {type: string, description: As in Wait}
+                  console_url: {type: string, description: The console's page with this wait}
                   reason: {$ref: "#/components/schemas/Reason"}
                   call_id: {type: string}
                   name: {type: string}
@@ -2249,6 +2341,7 @@ components:
         rule: {$ref: "#/components/schemas/Rule"}
         labels: {type: array, items: {$ref: "#/components/schemas/Label"}, description: The labels that the rule saw}
         unknown: {$ref: "#/components/schemas/UnknownWrite"}
+        description: {type: string, description: The first 2 KiB of the description of a tool that waits for approval}
         input_schema: {description: "The tool's input schema, unless it exceeds 32 KiB"}
         input:
           type: object

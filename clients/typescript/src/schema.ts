@@ -95,6 +95,31 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/names": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get the names from users' OIDC tokens, for display
+         * @description It omits a user without a name, and one whose Runs the caller may not see. An admin gets all names of the tenant.
+         */
+        get: operations["readNames"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/specs": {
         parameters: {
             query?: never;
@@ -713,6 +738,31 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/warnings": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Count the Runs that the caller may see, by the codes of their warnings
+         * @description The default period is the last 24 hours.
+         */
+        get: operations["countWarnings"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/conversations": {
         parameters: {
             query?: never;
@@ -1268,6 +1318,33 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/tenants/{tenant}/check": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path: {
+                tenant: components["parameters"]["TenantName"];
+            };
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Validate a policy without storing it
+         * @description It fails as putTenant would, apart from the ETag.
+         */
+        post: operations["checkTenant"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/tenants/{tenant}/secrets": {
         parameters: {
             query?: never;
@@ -1610,6 +1687,34 @@ export interface paths {
         put?: never;
         /** Publish an earlier Version again */
         post: operations["rollbackSpec"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/specs/{spec}/check": {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+            };
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Validate a Spec without storing it or contacting its servers
+         * @description It fails as a draft would, but does not look for pasted secrets. An error in the text starts with spec:LINE:.
+         */
+        post: operations["checkSpec"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2344,9 +2449,13 @@ export interface components {
                 draft?: boolean;
                 /** @description Why the schedule was paused */
                 reason?: string;
+                /** @description The console's page with the Run's waits, if the deployment has a public URL */
+                console_url?: string;
                 waits?: {
                     /** @description As in Wait */
                     kind?: string;
+                    /** @description The console's page with this wait */
+                    console_url?: string;
                     reason: components["schemas"]["Reason"];
                     call_id?: string;
                     name?: string;
@@ -2598,6 +2707,8 @@ export interface components {
             /** @description The labels that the rule saw */
             labels?: components["schemas"]["Label"][];
             unknown?: components["schemas"]["UnknownWrite"];
+            /** @description The first 2 KiB of the description of a tool that waits for approval */
+            description?: string;
             /** @description The tool's input schema, unless it exceeds 32 KiB */
             input_schema?: unknown;
             /** @description What a wait for input requests */
@@ -3527,6 +3638,17 @@ export interface components {
         };
     };
     responses: {
+        /** @description The document is valid */
+        Checked: {
+            headers: {
+                [name: string]: unknown;
+            };
+            content: {
+                "application/json": {
+                    warnings?: string[];
+                };
+            };
+        };
         /** @description The tenant */
         Tenant: {
             headers: {
@@ -3924,12 +4046,49 @@ export interface operations {
                     "application/json": {
                         scope: components["schemas"]["Scope"];
                         roles: components["schemas"]["Role"][];
+                        /** @description The user's name in an OIDC token, for display */
+                        name?: string;
                         /** @description The token's own principal if it acts for another one */
                         delegate?: string;
                         /** @description For a delegate that names no user, the header in which it can */
                         principal_header?: string;
                         /** @description The ISO 4217 code of all costs. It is USD if absent */
                         currency?: string;
+                    };
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
+    readNames: {
+        parameters: {
+            query?: {
+                /** @description For operators */
+                tenant?: string;
+                principal?: string[];
+            };
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The names by principal */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        names: {
+                            [key: string]: string;
+                        };
                     };
                 };
             };
@@ -4972,6 +5131,55 @@ export interface operations {
             default: components["responses"]["Error"];
         };
     };
+    countWarnings: {
+        parameters: {
+            query?: {
+                /** @description For operators */
+                tenant?: components["parameters"]["FilterTenant"];
+                /** @description For operators and approvers */
+                principal?: components["parameters"]["FilterPrincipal"];
+                /** @description The Spec's name */
+                spec?: components["parameters"]["FilterSpec"];
+                /** @description The hash of a Version or its first digits */
+                version?: components["parameters"]["FilterVersion"];
+                /** @description The earliest start: an RFC 3339 time, a UTC date, or an age such as 24h or 7d */
+                since?: components["parameters"]["FilterSince"];
+                /** @description The start is before this time, written like since */
+                until?: components["parameters"]["FilterUntil"];
+            };
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+            };
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The codes that some Run has, the most frequent first */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        warnings: {
+                            code: string;
+                            /** @description What the code means, in Markdown */
+                            cause: string;
+                            runs: number;
+                            /** @description Further Runs have the code */
+                            more?: boolean;
+                        }[];
+                    };
+                };
+            };
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
     listConversations: {
         parameters: {
             query?: {
@@ -5205,6 +5413,8 @@ export interface operations {
                      * @enum {unknown}
                      */
                     mode?: "queue" | "steer" | "interrupt";
+                    /** @description A Run of the conversation whose message this one replaces, as in an edit. The new Run starts a branch, and a Run in progress is cancelled. It excludes mode. */
+                    replaces?: string;
                 } & components["schemas"]["UserInput"];
             };
         };
@@ -5990,6 +6200,34 @@ export interface operations {
             default: components["responses"]["Error"];
         };
     };
+    checkTenant: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+                /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
+                "Idempotency-Key"?: components["parameters"]["IdempotencyKey"];
+            };
+            path: {
+                tenant: components["parameters"]["TenantName"];
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Document"];
+                "application/yaml": components["schemas"]["Document"];
+            };
+        };
+        responses: {
+            200: components["responses"]["Checked"];
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
     listSecrets: {
         parameters: {
             query?: {
@@ -6613,6 +6851,38 @@ export interface operations {
         responses: {
             200: components["responses"]["SpecVersion"];
             201: components["responses"]["SpecVersion"];
+            "4XX": components["responses"]["Error"];
+            default: components["responses"]["Error"];
+        };
+    };
+    checkSpec: {
+        parameters: {
+            query?: {
+                /** @description The Spec's owner. The default is * (the platform) for an operator, and otherwise the caller's tenant */
+                tenant?: components["parameters"]["SpecOwner"];
+            };
+            header?: {
+                /** @description The user for whom a token with the delegate role acts */
+                "Psych-Principal"?: components["parameters"]["Principal"];
+                /** @description The same in percent-encoded UTF-8. Send at most one of the two */
+                "Psych-Principal-Encoded"?: components["parameters"]["PrincipalEncoded"];
+                /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
+                "Idempotency-Key"?: components["parameters"]["IdempotencyKey"];
+            };
+            path: {
+                /** @description A published Spec's name */
+                spec: components["parameters"]["Spec"];
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["Document"];
+                "application/yaml": components["schemas"]["Document"];
+            };
+        };
+        responses: {
+            200: components["responses"]["Checked"];
             "4XX": components["responses"]["Error"];
             default: components["responses"]["Error"];
         };

@@ -41,6 +41,11 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/caller")
         return cast(types.ReadCallerResponse, response.json())
 
+    async def read_names(self, *, tenant: str | None = None, principal: list[str] | None = None) -> types.ReadNamesResponse:
+        """Get the names from users' OIDC tokens, for display."""
+        response = await self._send("GET", "/v1/names", query={"tenant": tenant, "principal": principal})
+        return cast(types.ReadNamesResponse, response.json())
+
     async def list_specs(self, *, tenant: str | None = None, after: str | None = None, limit: int | None = None) -> types.ListSpecsResponse:
         """List the published Specs that the caller's tenant may use."""
         response = await self._send("GET", "/v1/specs", query={"tenant": tenant, "after": after, "limit": limit})
@@ -175,6 +180,11 @@ class AsyncOperations:
         """Total the Runs that the caller may see, by start time, Version or user."""
         response = await self._send("GET", "/v1/stats", query={"group_by": group_by, "limit": limit, "step": step, "status": status, "failed": failed, "tenant": tenant, "principal": principal, "spec": spec, "version": version, "tool": tool, "feedback": feedback, "warning": warning, "kind": kind, "since": since, "until": until, "metadata": metadata, "conversation": conversation, "q": q})
         return cast(types.ReadStatsResponse, response.json())
+
+    async def count_warnings(self, *, tenant: str | None = None, principal: str | None = None, spec: str | None = None, version: str | None = None, since: str | None = None, until: str | None = None) -> types.CountWarningsResponse:
+        """Count the Runs that the caller may see, by the codes of their warnings."""
+        response = await self._send("GET", "/v1/warnings", query={"tenant": tenant, "principal": principal, "spec": spec, "version": version, "since": since, "until": until})
+        return cast(types.CountWarningsResponse, response.json())
 
     async def list_conversations(self, *, thread: str | None = None, status: types.Status | None = None, failed: Literal[True] | None = None, tenant: str | None = None, principal: str | None = None, spec: str | None = None, version: str | None = None, tool: str | None = None, feedback: Literal[1, -1] | None = None, warning: str | None = None, kind: Literal["agent", "gateway", "child"] | None = None, since: str | None = None, until: str | None = None, metadata: dict[str, str] | None = None, conversation: str | None = None, q: str | None = None, before: str | None = None, limit: int | None = None) -> types.ListConversationsResponse:
         """List the conversations that the caller may see, most recently continued first."""
@@ -331,6 +341,11 @@ class AsyncOperations:
         response = await self._send("DELETE", "/v1/tenants/{tenant}", path={"tenant": tenant}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
         return cast(types.Empty, response.json())
 
+    async def check_tenant(self, tenant: str, body: types.Document, *, idempotency_key: str | None = None) -> types.CheckTenantResponse:
+        """Validate a policy without storing it."""
+        response = await self._send("POST", "/v1/tenants/{tenant}/check", body=body, path={"tenant": tenant}, header={"Idempotency-Key": idempotency_key})
+        return cast(types.CheckTenantResponse, response.json())
+
     async def list_secrets(self, tenant: str, *, after: str | None = None, limit: int | None = None) -> types.ListSecretsResponse:
         """List the stored secrets, without values."""
         response = await self._send("GET", "/v1/tenants/{tenant}/secrets", path={"tenant": tenant}, query={"after": after, "limit": limit})
@@ -425,6 +440,11 @@ class AsyncOperations:
         """Publish an earlier Version again."""
         response = await self._send("POST", "/v1/specs/{spec}/rollback", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
         return cast(types.SpecVersion, response.json())
+
+    async def check_spec(self, spec: str, body: types.Document, *, tenant: str | None = None, idempotency_key: str | None = None) -> types.CheckSpecResponse:
+        """Validate a Spec without storing it or contacting its servers."""
+        response = await self._send("POST", "/v1/specs/{spec}/check", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key})
+        return cast(types.CheckSpecResponse, response.json())
 
     async def read_spec_reach(self, spec: str, *, tenant: str | None = None) -> types.ReadSpecReachResponse:
         """List the tenants that a publication of this name reaches."""
@@ -542,6 +562,11 @@ class Operations:
         """Get the caller's scope and roles."""
         response = self._send("GET", "/v1/caller")
         return cast(types.ReadCallerResponse, response.json())
+
+    def read_names(self, *, tenant: str | None = None, principal: list[str] | None = None) -> types.ReadNamesResponse:
+        """Get the names from users' OIDC tokens, for display."""
+        response = self._send("GET", "/v1/names", query={"tenant": tenant, "principal": principal})
+        return cast(types.ReadNamesResponse, response.json())
 
     def list_specs(self, *, tenant: str | None = None, after: str | None = None, limit: int | None = None) -> types.ListSpecsResponse:
         """List the published Specs that the caller's tenant may use."""
@@ -677,6 +702,11 @@ class Operations:
         """Total the Runs that the caller may see, by start time, Version or user."""
         response = self._send("GET", "/v1/stats", query={"group_by": group_by, "limit": limit, "step": step, "status": status, "failed": failed, "tenant": tenant, "principal": principal, "spec": spec, "version": version, "tool": tool, "feedback": feedback, "warning": warning, "kind": kind, "since": since, "until": until, "metadata": metadata, "conversation": conversation, "q": q})
         return cast(types.ReadStatsResponse, response.json())
+
+    def count_warnings(self, *, tenant: str | None = None, principal: str | None = None, spec: str | None = None, version: str | None = None, since: str | None = None, until: str | None = None) -> types.CountWarningsResponse:
+        """Count the Runs that the caller may see, by the codes of their warnings."""
+        response = self._send("GET", "/v1/warnings", query={"tenant": tenant, "principal": principal, "spec": spec, "version": version, "since": since, "until": until})
+        return cast(types.CountWarningsResponse, response.json())
 
     def list_conversations(self, *, thread: str | None = None, status: types.Status | None = None, failed: Literal[True] | None = None, tenant: str | None = None, principal: str | None = None, spec: str | None = None, version: str | None = None, tool: str | None = None, feedback: Literal[1, -1] | None = None, warning: str | None = None, kind: Literal["agent", "gateway", "child"] | None = None, since: str | None = None, until: str | None = None, metadata: dict[str, str] | None = None, conversation: str | None = None, q: str | None = None, before: str | None = None, limit: int | None = None) -> types.ListConversationsResponse:
         """List the conversations that the caller may see, most recently continued first."""
@@ -833,6 +863,11 @@ class Operations:
         response = self._send("DELETE", "/v1/tenants/{tenant}", path={"tenant": tenant}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
         return cast(types.Empty, response.json())
 
+    def check_tenant(self, tenant: str, body: types.Document, *, idempotency_key: str | None = None) -> types.CheckTenantResponse:
+        """Validate a policy without storing it."""
+        response = self._send("POST", "/v1/tenants/{tenant}/check", body=body, path={"tenant": tenant}, header={"Idempotency-Key": idempotency_key})
+        return cast(types.CheckTenantResponse, response.json())
+
     def list_secrets(self, tenant: str, *, after: str | None = None, limit: int | None = None) -> types.ListSecretsResponse:
         """List the stored secrets, without values."""
         response = self._send("GET", "/v1/tenants/{tenant}/secrets", path={"tenant": tenant}, query={"after": after, "limit": limit})
@@ -927,6 +962,11 @@ class Operations:
         """Publish an earlier Version again."""
         response = self._send("POST", "/v1/specs/{spec}/rollback", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
         return cast(types.SpecVersion, response.json())
+
+    def check_spec(self, spec: str, body: types.Document, *, tenant: str | None = None, idempotency_key: str | None = None) -> types.CheckSpecResponse:
+        """Validate a Spec without storing it or contacting its servers."""
+        response = self._send("POST", "/v1/specs/{spec}/check", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key})
+        return cast(types.CheckSpecResponse, response.json())
 
     def read_spec_reach(self, spec: str, *, tenant: str | None = None) -> types.ReadSpecReachResponse:
         """List the tenants that a publication of this name reaches."""

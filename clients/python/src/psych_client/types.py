@@ -257,6 +257,7 @@ class ThreadMessages(TypedDict):
 
 class WebhookEventDataWaitsItem(TypedDict):
     kind: NotRequired[str]
+    console_url: NotRequired[str]
     reason: Reason
     call_id: NotRequired[str]
     name: NotRequired[str]
@@ -278,6 +279,7 @@ class WebhookEventData(TypedDict):
     schedule_id: NotRequired[str]
     draft: NotRequired[bool]
     reason: NotRequired[str]
+    console_url: NotRequired[str]
     waits: NotRequired[list[WebhookEventDataWaitsItem]]
 
 
@@ -497,6 +499,7 @@ Wait = TypedDict("Wait", {
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[Label]],
     "unknown": NotRequired[UnknownWrite],
+    "description": NotRequired[str],
     "input_schema": NotRequired[Any],
     "input": NotRequired[WaitInput],
     "parent_call_id": NotRequired[str],
@@ -1078,6 +1081,7 @@ Suspended = TypedDict("Suspended", {
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[Label]],
     "unknown": NotRequired[UnknownWrite],
+    "description": NotRequired[str],
     "input_schema": NotRequired[Any],
     "input": NotRequired[SuspendedInput],
     "parent_call_id": NotRequired[str],
@@ -1482,9 +1486,14 @@ class ReadyzResponse(TypedDict):
 class ReadCallerResponse(TypedDict):
     scope: Scope
     roles: list[Role]
+    name: NotRequired[str]
     delegate: NotRequired[str]
     principal_header: NotRequired[str]
     currency: NotRequired[str]
+
+
+class ReadNamesResponse(TypedDict):
+    names: dict[str, str]
 
 
 class ListSpecsResponseSpecsItemServersItem(TypedDict):
@@ -1639,6 +1648,17 @@ class ReadStatsResponse(TypedDict):
     buckets: NotRequired[list[ReadStatsResponseBucketsItem]]
 
 
+class CountWarningsResponseWarningsItem(TypedDict):
+    code: str
+    cause: str
+    runs: int
+    more: NotRequired[bool]
+
+
+class CountWarningsResponse(TypedDict):
+    warnings: list[CountWarningsResponseWarningsItem]
+
+
 class ListConversationsResponse(TypedDict):
     conversations: list[Conversation]
 
@@ -1688,6 +1708,7 @@ class SendMessageRequest(TypedDict):
     wait: NotRequired[WaitForRun]
     stream: NotRequired[StreamRun]
     mode: NotRequired[Literal["queue", "steer", "interrupt"]]
+    replaces: NotRequired[str]
 
 
 class ListConnectionsResponse(TypedDict):
@@ -1747,6 +1768,10 @@ class ListTenantsResponse(TypedDict):
     next: NotRequired[str]
 
 
+class CheckTenantResponse(TypedDict):
+    warnings: NotRequired[list[str]]
+
+
 class ListSecretsResponse(TypedDict):
     secrets: list[Secret]
     next: NotRequired[str]
@@ -1792,6 +1817,10 @@ class ListSkillFilesResponse(TypedDict):
 
 class RollbackSpecRequest(TypedDict):
     version: str
+
+
+class CheckSpecResponse(TypedDict):
+    warnings: NotRequired[list[str]]
 
 
 class ReadSpecReachResponse(TypedDict):
