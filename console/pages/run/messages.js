@@ -50,7 +50,7 @@ export function otherRun(run, withdrawn, linked = true) {
 
 /**
  * Returns the message that started the page's Run, with what its caller added to the Spec.
- * @param {Run} run @param {Entries["run_started"]} [started]
+ * @param {Run} run @param {Partial<Entries["run_started"]>} [started]
  */
 export function firstMessage(run, { parent, delegate, interrupts, instructions, imported, client_tools: tools } = {}) {
   const notes = [
