@@ -48,7 +48,28 @@ export const editedDrafts = (caller) => keys().flatMap((key) => {
 
 const hasDrafts = () => keys().some((key) => read(key)?.text !== undefined);
 
-/** Deletes the tab's drafts. Returns false if the user wants to keep them. */
+/**
+ * Returns the place in the tab where Chat keeps the text that a user has not sent yet.
+ * @param {Caller} caller
+ */
+export function unsentText(caller) {
+  const key = prefix + JSON.stringify([scopeName(caller.scope), "unsent"]);
+  return {
+    /** @returns {string} */
+    load: () => JSON.parse(sessionStorage.getItem(key) ?? "{}").unsent ?? "",
+    /** @param {string} unsent */
+    store(unsent) {
+      sessionStorage.removeItem(key);
+      try {
+        if (unsent) sessionStorage.setItem(key, JSON.stringify({ unsent }));
+      } catch {
+        // The storage is full, so the text is only in its box.
+      }
+    },
+  };
+}
+
+/** Deletes the tab's drafts and unsent text. Returns false if the user wants to keep them. */
 export function discardDrafts() {
   if (hasDrafts() && !confirm("Discard your unpublished drafts?")) return false;
   for (const key of keys()) sessionStorage.removeItem(key);

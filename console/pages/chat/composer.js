@@ -55,15 +55,22 @@ const modes = [
 ];
 
 /**
- * @param {{send: (message: Message) => Promise<unknown>, stop?: () => Promise<unknown>, focusKey?: string, children?: Children}} props
- *   stop is set while the agent is working. The box takes the focus whenever focusKey changes.
+ * @param {{
+ *   send: (message: Message) => Promise<unknown>, stop?: () => Promise<unknown>, focusKey?: string, children?: Children,
+ *   unsent?: {load: () => string, store: (text: string) => void},
+ * }} props stop is set while the agent is working. The box takes the focus whenever focusKey changes. unsent keeps the text
+ *   while the user reads a trace, logs in to a server or signs in again.
  */
-export function Composer({ send, stop, focusKey, children }) {
+export function Composer({ send, stop, focusKey, unsent, children }) {
   const box = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
   const [files, setFiles] = useState(/** @type {File[]} */ ([]));
   const [mode, setMode] = useState("queue");
   const { busy, error, run } = useAction();
+  useLayoutEffect(() => {
+    if (box.current && unsent) box.current.value = unsent.load();
+  }, []);
+  const onInput = (/** @type {Event} */ event) => unsent?.store(valueOf(event));
   useLayoutEffect(() => {
     // On a phone, the focus would open a keyboard that covers the conversation.
     if (focusKey !== undefined && !matchMedia("(pointer: coarse)").matches) box.current?.focus();
@@ -77,7 +84,7 @@ export function Composer({ send, stop, focusKey, children }) {
   }
   useEvent("dragover", (/** @type {DragEvent} */ event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
   useEvent("drop", (/** @type {DragEvent} */ event) => {
-    if (!event.dataTransfer?.files.length) return;
+    if (event.defaultPrevented || !event.dataTransfer?.files.length) return; // the Spec's editor takes a file that is dropped on it
     event.preventDefault();
     attach(event.dataTransfer.files);
   });
@@ -94,10 +101,12 @@ export function Composer({ send, stop, focusKey, children }) {
     const typed = field.value;
     const input = typed.trim() ? typed : "See the attachments.";
     field.value = "";
+    unsent?.store("");
     try {
       await send({ input, attachments: await Promise.all(files.map((file) => encode(file, file.name))), mode: stop && mode });
     } catch (failure) {
-      field.value = typed + field.value;
+      field.value = [typed, field.value].filter(Boolean).join("\n"); // the user may have started the next message
+      unsent?.store(field.value);
       throw failure;
     }
     setFiles((old) => old.filter((file) => !files.includes(file)));
@@ -118,7 +127,7 @@ export function Composer({ send, stop, focusKey, children }) {
         h("button", {
           type: "button", class: "quiet small", "aria-label": `Remove ${plain(file.name)}`, onClick: () => setFiles(files.filter((other) => other !== file)),
         }, icon("x"))))),
-      h("textarea", { ref: box, rows: 1, "aria-label": "Message", placeholder: "Write a message", dir: "auto", onKeyDown: submitOnEnter, onPaste }),
+      h("textarea", { ref: box, rows: 1, "aria-label": "Message", placeholder: "Write a message", dir: "auto", onKeyDown: submitOnEnter, onInput, onPaste }),
       h("div", { class: "row" },
         h("input", {
           ref: picker, type: "file", multiple: true, hidden: true,

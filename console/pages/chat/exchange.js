@@ -20,33 +20,42 @@ import { encode, submitOnEnter } from "./composer.js";
  * @property {Run} run @property {Caller} caller
  * @property {boolean} detailed Whether to load the Run's steps, instead of showing only its answer.
  * @property {(message: Message) => Promise<unknown>} [replace] Sends a message in place of this one.
+ * @property {boolean} isIdle Whether all Runs of the branch have finished.
  * @property {boolean} isLast @property {Children} [versions] The links to the other versions of this message.
  */
 
 /**
- * Reads a message's files again, to send them with its replacement.
+ * Returns the message that started a Run and those that steered it. A replacement takes the place of them all.
+ * @param {Run} run
+ */
+const messagesOf = (run) => [run, ...run.messages ?? []];
+
+/**
+ * Reads the user's files of a Run again, to send them with its replacement.
  * @param {Run} run @returns {Promise<Upload[]>}
  */
-const uploadsOf = ({ run_id: id, attachments = [] }) => Promise.all(attachments.map(async ({ digest, name, media_type }) => {
-  const response = await request("GET", path`/runs/${id}/parts/${digest}`);
+const uploadsOf = (run) => Promise.all(messagesOf(run).flatMap((one) => one.attachments ?? []).map(async ({ digest, name, media_type }) => {
+  const response = await request("GET", path`/runs/${run.run_id}/parts/${digest}`);
   return { ...await encode(await response.blob(), name), media_type };
 }));
 
 /** @param {Props} props */
-export function Exchange({ run, caller, detailed, replace, isLast, versions }) {
+export function Exchange({ run, caller, detailed, replace, isIdle, isLast, versions }) {
   const [editing, setEditing] = useState(false);
   const [wasDetailed, setDetailed] = useState(detailed);
   useLayoutEffect(() => void (detailed && setDetailed(true)), [detailed]);
   const resend = replace && (async (/** @type {string} */ input) => replace({ input, attachments: await uploadsOf(run), replaces: run.run_id }));
-  if (editing && resend) return h(MessageEditor, { original: run.input, resend, close: () => setEditing(false) });
+  const original = messagesOf(run).map((one) => one.input).join("\n\n");
+  // An open editor stays when the agent starts to work, because it holds the user's text.
+  if (editing && resend) return h(MessageEditor, { original, resend, close: () => setEditing(false) });
   const canRetry = isLast && run.status === "failed";
   return h("div", { class: "stack exchange" },
     wasDetailed ? h(LiveMessages, { listed: run, caller }) : otherRun(run, false, false),
     h("div", { class: "row exchange-actions" }, versions,
       isFinished(run) && run.text && copyButton(run.text, "answer"),
       isFinished(run) && h(Rating, { run, caller }),
-      resend && h("button", { type: "button", class: "quiet small", onClick: () => setEditing(true) }, icon("pencil"), "Edit"),
-      resend && isLast && h(Button, { class: "quiet small", action: () => resend(run.input) }, icon("refresh-cw"), "Regenerate"),
+      resend && isIdle && h("button", { type: "button", class: "quiet small", onClick: () => setEditing(true) }, icon("pencil"), "Edit"),
+      resend && isIdle && isLast && h(Button, { class: "quiet small", action: () => resend(original) }, icon("refresh-cw"), "Regenerate"),
       canRetry && h(Button, { class: "quiet small", action: () => post(path`/runs/${run.run_id}/retry`).finally(refresh) }, "Retry"),
       !wasDetailed && isFinished(run) && h("button", { type: "button", class: "quiet small", onClick: () => setDetailed(true) }, "Show the steps"),
       h("a", { class: "button quiet small", href: runLink(run.run_id) }, icon("list"), "Trace")));
@@ -72,7 +81,8 @@ function LiveMessages({ listed, caller }) {
   const live = useLiveRun(id);
   const finished = isFinished(listed);
   // The listed Run's arguments have been through JSON.parse, which rounds numbers. An approver must see the exact ones.
-  const { data: exact, error } = useQuery(async (signal) => (finished ? undefined : getRun(id, signal)), [id, finished]);
+  const { data: exact, error } = useQuery(async (signal) => (finished ? undefined : getRun(id, signal)), [id, finished],
+    () => 0); // with a function as its interval, a failed load is retried
   useEffect(() => {
     if (live.statusChanges > 0 && !finished) refresh();
   }, [live.statusChanges]);

@@ -20,11 +20,12 @@ const maxListed = 990;
 export function Chat({ id, caller, params }) {
   const [listOpen, setListOpen] = useState(false);
   useLayoutEffect(() => setListOpen(false), [id]);
-  const agents = useQuery(listSpecs, []);
+  const agents = useQuery(listSpecs, [], () => 0); // with a function as its interval, a failed load is retried
   const conversation = useConversation(id);
   const found = conversation.data;
   const newest = found?.runs.at(-1);
-  const agent = agents.data?.find(({ name }) => name === params.agent) ?? agents.data?.[0];
+  // A link may name an agent that the user cannot start. A message for that one must not go to another.
+  const agentName = params.agent || agents.data?.[0]?.name;
   const title = id ? found?.title || found?.runs[0]?.input.slice(0, 200) || "Chat" : "Chat";
   useTitle(title);
   const post = usePost();
@@ -32,9 +33,10 @@ export function Chat({ id, caller, params }) {
   async function send(message, after) {
     if (after) return post(path`/runs/${after.run_id}/follow-up`, { ...message, mode: undefined });
     if (id) return post(path`/conversations/${found?.id ?? id}/messages`, message);
-    if (!agent) throw new Error("No agent is available to you.");
-    const run = await post("/runs", { ...message, spec: agent.name });
-    return location.assign(chatLink(run.run_id));
+    if (!agentName) throw new Error(agents.data ? "No agent is available to you." : "The agents have not been loaded yet. Try again.");
+    const from = location.hash;
+    const run = await post("/runs", { ...message, spec: agentName });
+    return location.hash === from && location.assign(chatLink(run.run_id)); // the user may have left during an upload
   }
   const isOthers = newest && !isOwn(newest, caller);
   return h("div", { class: listOpen ? "chat list-open" : "chat" },
@@ -45,18 +47,22 @@ export function Chat({ id, caller, params }) {
           icon("messages-square")),
         h("h1", { class: "truncate", tabIndex: -1 }, text(title)),
         newest && h("span", { class: "badge truncate" }, text(newest.spec)),
-        !id && agent && select("Agent", agent.name, (agents.data ?? []).map(({ name }) => [name]), (name) => setParams({ agent: name })),
+        !id && agentName && agents.data && select("Agent", agentName, agents.data.map(({ name }) => [name]), (name) => setParams({ agent: name })),
         h("span", { class: "spacer" }),
         found && newest && !isOthers && conversationActions(found.id, found.title ?? "")),
       h(Thread, {
-        conversation, caller, send, through: params.run, focusKey: id + agent?.name, welcome: loaded(agents, () => (agent ? welcome(agent) : noSpecs())),
+        conversation, caller, send, through: params.run, focusKey: id + agentName, welcome: loaded(agents, (all) => welcome(all, agentName)),
         readOnly: isOthers && notice("Only its owner can continue this conversation. ", h("a", { href: runLink(newest.run_id) }, "Open its last Run"), "."),
       })));
 }
 
-/** @param {Spec} agent */
-const welcome = ({ name, description }) => h("div", { class: "empty welcome" }, icon("bot"), h("strong", null, text(name)),
-  h("p", null, description ? text(description) : "Write a message, or drop a file here."));
+/** @param {Spec[]} agents @param {string} [name] */
+function welcome(agents, name) {
+  if (agents.length === 0) return noSpecs();
+  const agent = agents.find((one) => one.name === name);
+  const hint = agent ? "Write a message, or drop a file here." : "This agent is not available to you. Pick another one.";
+  return h("div", { class: "empty welcome" }, icon("bot"), h("strong", null, text(name)), h("p", null, agent?.description ? text(agent.description) : hint));
+}
 
 /** @param {string} id @param {string} title */
 function conversationActions(id, title) {

@@ -6,6 +6,7 @@ import { branchesOf, loadConversation } from "../run/branches.js";
 import { errorBox, icon } from "../ui/layout.js";
 import { isFinished } from "../ui/status.js";
 import { code } from "../ui/text.js";
+import { unsentText } from "../unsaved.js";
 import { Composer } from "./composer.js";
 import { Exchange } from "./exchange.js";
 
@@ -58,12 +59,13 @@ export function Thread({ conversation: { data, error }, caller, send, welcome, t
     refresh();
     scroller.current?.scrollTo(0, 0); // the column is reversed, so this is its end
   }
-  const mayReplace = !isDraft && !readOnly && unfinished.length === 0;
+  const mayReplace = !isDraft && !readOnly;
   /** @param {Run} run @param {number} i */
   const exchange = (run, i) => h(Fragment, { key: run.run_id },
     isDraft && i > 0 && run.version !== runs[i - 1].version && h("p", { class: "divider" }, "Edited, now ", code(run.version.slice(0, 12))),
     h(Exchange, {
-      run, caller, isLast: i === runs.length - 1, replace: mayReplace ? deliver : undefined, versions: versionLinks(branches, runs, i, choose),
+      run, caller, isLast: i === runs.length - 1, isIdle: unfinished.length === 0, replace: mayReplace ? deliver : undefined,
+      versions: versionLinks(branches, runs, i, choose),
       detailed: isFinished(run) ? i >= runs.length - detailedRuns : run === unfinished[0],
     }));
   return h("div", { class: "thread" },
@@ -73,7 +75,10 @@ export function Thread({ conversation: { data, error }, caller, send, welcome, t
       data === undefined && !error && h("div", { class: "loading", role: "status", "aria-label": "Loading" }, h("i", null), h("i", null)),
       runs.map(exchange))),
     readOnly ? h("div", { class: "composer" }, readOnly)
-      : h(Composer, { send: deliver, stop: unfinished.length > 0 ? () => cancel(unfinished) : undefined, focusKey: focusKey && focusKey + replacements }, children));
+      : h(Composer, {
+        send: deliver, stop: unfinished.length > 0 ? () => cancel(unfinished) : undefined, focusKey: focusKey && focusKey + replacements,
+        unsent: isDraft ? undefined : unsentText(caller),
+      }, children));
 }
 
 /**
