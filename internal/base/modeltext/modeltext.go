@@ -7,6 +7,7 @@ package modeltext
 import (
 	"errors"
 	"regexp"
+	"strings"
 )
 
 type worded struct {
@@ -25,21 +26,44 @@ func Of(err error) (string, bool) {
 	return found.text, ok
 }
 
-// Errors that cross the pool keep only their message, so [With] cannot help there. These match how such messages name a
-// setting: in a clause of advice for the operator, in parentheses, or as a noun.
-const setting = `\b(egress\.(allow_cidrs|allow_http|allow_hosts|deny_hosts)|timeouts\.(call|connect|idle)|catalogue\.max_response_bytes|` +
-	`serve\.(processes|memory_bytes)|limits\.(deadline|max_tokens|max_cost))\b`
-
+// Errors that cross the pool keep only their message, so [With] cannot help there. Such a message may also quote a server or
+// a model provider, whose words must reach the model unchanged. So these rules match the runtime's exact phrases, and never
+// a setting's name alone.
 var (
-	advice = regexp.MustCompile(`(; |\. The limit )([^;.]|\.\S)*(` + setting + `|egress: \{|in the Spec)[^;]*| \(` + setting + `\)| \(process or tenant\)`)
-	limit  = regexp.MustCompile(`reached ` + setting)
-	noun   = regexp.MustCompile(setting)
+	phrases = strings.NewReplacer(
+		"the connection timed out; the limit is timeouts.connect", "the connection timed out",
+		". The limit is the server's timeout in the Spec, or timeouts.call", "",
+		"; the limit is its timeout in the Spec, timeouts.call or the Run's deadline", "",
+		" bytes allowed by catalogue.max_response_bytes", " bytes allowed",
+		"start a new conversation, or raise serve.memory_bytes", "start a new conversation",
+		"; retry later, or raise serve.processes", "; retry later",
+		"; raise it or lower timeouts.idle", "",
+		"; set model.endpoint in the Spec", "",
+
+		"; to allow it, add it to egress.allow_cidrs", "",
+		"; use https or set egress.allow_http", "",
+		" blocked by egress.deny_hosts (process or tenant)", " blocked by the configuration",
+		" blocked by egress.deny_hosts", " blocked by the configuration",
+		" is not listed in egress.allow_hosts (process or tenant)", " is not allowed",
+
+		"; set client_secret_credential in the Spec", "",
+		"; set private_key_credential in the Spec", "",
+		"; set token_endpoint_auth_method in the Spec", "",
+		"; set preregistered_client_id or cimd_url in the Spec", "",
+		"; if you trust it, correct oauth.issuer in the Spec", "",
+	)
+
+	// These phrases contain a value.
+	deadline  = regexp.MustCompile(`(the run exceeded its deadline of \S+) \(limits\.deadline\)`)
+	budget    = regexp.MustCompile(`the run reached limits\.max_(tokens|cost)([^;]*); raise the limit in the Spec`)
+	localHTTP = regexp.MustCompile(`; to allow both, set egress: \{allow_http: true, allow_cidrs: \[[^]]*\]\}`)
 )
 
 // WithoutSettings returns one of the runtime's own error messages without the names of settings and the advice on them. For
 // example, "the connection timed out; the limit is timeouts.connect" becomes "the connection timed out".
 func WithoutSettings(message string) string {
-	message = advice.ReplaceAllString(message, "")
-	message = limit.ReplaceAllString(message, "reached its limit")
-	return noun.ReplaceAllString(message, "the configuration")
+	message = deadline.ReplaceAllString(message, "$1")
+	message = budget.ReplaceAllString(message, "the run reached its limit$2")
+	message = localHTTP.ReplaceAllString(message, "")
+	return phrases.Replace(message)
 }
