@@ -137,7 +137,8 @@ func (o *Offer) checkArgumentNames(name, arguments string) error {
 			continue
 		}
 		taken = append(taken, argument+" (required)")
-		if rawjson.Member(parsed, argument) == nil {
+		// Without a path, list_files lists every directory, which is what such a call means.
+		if rawjson.Member(parsed, argument) == nil && name != toolkind.ListFiles {
 			problems = append(problems, fmt.Sprintf("%q is missing", argument))
 		}
 	}

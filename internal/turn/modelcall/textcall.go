@@ -63,12 +63,19 @@ func (a *attempt) wroteCallAsText() bool {
 // <tool_call>…</tool_call>. A model may also be explaining that markup to the user. Markup therefore counts only outside
 // code, as for reasoning, and a call after other text only if it names one of tools.
 func isMarkedCall(text string, tools []model.Tool) bool {
+	_, found := cutMarkedCall(text, tools)
+	return found
+}
+
+// cutMarkedCall returns the text before the call that [isMarkedCall] finds, and reports whether there is such a call. If
+// not, it returns "".
+func cutMarkedCall(text string, tools []model.Tool) (before string, found bool) {
 	text = strings.TrimRight(text, whiteSpace)
 	if rest := strings.TrimLeft(text, whiteSpace); leadingCall.MatchString(rest) {
-		return !isIndented(text[:len(text)-len(rest)])
+		return "", !isIndented(text[:len(text)-len(rest)])
 	}
 	if text == "" || !strings.ContainsAny(text[len(text)-1:], ">]}`") {
-		return false
+		return "", false
 	}
 	var code codeTracker
 	scanned := 0
@@ -80,9 +87,12 @@ func isMarkedCall(text string, tools []model.Tool) bool {
 			continue
 		}
 		namesTool := slices.ContainsFunc(tools, func(tool model.Tool) bool { return strings.Contains(text[start:], tool.Name) })
-		return namesTool && !endsInUnfencedCode(text[:start])
+		if !namesTool || endsInUnfencedCode(text[:start]) {
+			break
+		}
+		return strings.TrimRight(text[:start], whiteSpace), true
 	}
-	return false
+	return "", false
 }
 
 // isBareCall reports whether text is nothing but a call of one of tools without a known marker, such as

@@ -35,8 +35,10 @@ func asWrapUp(request model.Request) model.Request {
 func (a *attempt) keepOnlyReport() {
 	response := &a.response
 	if a.wroteCallAsText() {
+		// With tool_choice none, a server may turn off its parser of calls, so a call after the report arrives as text.
 		a.resetText()
-		response.Text = ""
+		response.Text, _ = cutMarkedCall(response.Text, a.request.Tools)
+		a.unshown = response.Text != ""
 		response.Parts = nil
 	}
 	if len(response.ToolCalls) > 0 {

@@ -109,6 +109,62 @@ func TestWrapUp_EndsWithoutTextIfThereIsNoReport(t *testing.T) {
 	}
 }
 
+func TestWrapUp_KeepsTheReportBeforeACallAsText(t *testing.T) {
+	endpoint := endlessModel(t, mcptest.Say(turnReport+"\n"+`<tool_call>{"name":"crm__page","arguments":{}}</tool_call>`))
+	runtime := harness.Start(t, psych.Options{Model: psych.Endpoint{BaseURL: endpoint.URL()}.OpenAI(), MCP: &psych.MCP{}})
+	got := harness.RunAgent(t, runtime, wrappingAgent(t, func(*spec.Spec) {}))
+	if got.End.Error == nil || got.End.Error.Kind != failure.KindTurnLimit || got.End.Text != turnReport || len(got.Started) != 2 {
+		t.Errorf("the Run ended with %+v after %d calls", got.End, len(got.Started))
+	}
+}
+
+func TestWrapUp_CanBeCancelledButNotSteered(t *testing.T) {
+	reporting := make(chan struct{})
+	endpoint := mcptest.NewModel(t)
+	endpoint.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+		switch {
+		case gjson.GetBytes(request.Body, "tool_choice").Str == "none":
+			close(reporting)
+			<-t.Context().Done()
+			return mcptest.Say(turnReport)
+		case request.Messages[len(request.Messages)-1].Content == "thanks":
+			return mcptest.Say("You are welcome.")
+		default:
+			return mcptest.Ask(nextPage)
+		}
+	})
+	runtime := harness.Start(t, psych.Options{Model: psych.Endpoint{BaseURL: endpoint.URL()}.OpenAI(), MCP: &psych.MCP{}, Store: harness.NewStore(t)})
+	agent := wrappingAgent(t, func(*spec.Spec) {})
+	run := must(runtime.Start(t.Context(), harness.Acme, agent, "read"))
+	<-reporting
+	next := must(runtime.Send(t.Context(), harness.Acme, run.ID(), agent, "thanks", psych.Steer()))
+	if next == run.ID() {
+		t.Fatal("the message went to the Run that has no turn left")
+	}
+	run.Cancel()
+	if end := harness.Follow(t, run).End; end.State != journal.StateAborted || end.Text != "" {
+		t.Errorf("the cancelled Run ended with %+v", end)
+	}
+	if result := must(runtime.Wait(t.Context(), next)); result.Text != "You are welcome." {
+		t.Errorf("the follow-up ended with %+v", result)
+	}
+}
+
+func TestListFiles_NeedsNoPath(t *testing.T) {
+	endpoint := mcptest.NewModel(t)
+	endpoint.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+		if last := request.Messages[len(request.Messages)-1]; last.Role == "tool" {
+			return mcptest.Say(last.Content)
+		}
+		return mcptest.Ask(mcptest.ModelCall{Name: "list_files", Arguments: `{}`})
+	})
+	runtime := harness.Start(t, psych.Options{Model: psych.Endpoint{BaseURL: endpoint.URL()}.OpenAI(), Store: harness.NewStore(t)})
+	got := harness.RunAgent(t, runtime, harness.Agent(t, func(s *spec.Spec) { s.Files = true }))
+	if len(got.Started) != 1 {
+		t.Errorf("the call was not made: %s", got.End.Text)
+	}
+}
+
 func TestWrapUp_ObeysBudgetAndDeadline(t *testing.T) {
 	call := harness.Ask(harness.Call("c", "missing", `{}`))
 	call.Usage = model.Usage{Input: new(int64(100))}
