@@ -192,6 +192,20 @@ func (d Decision) applying(r *rule, tool, details string) Decision {
 	}
 }
 
+// Recheck completes a decision of [Rules.Decide] for a call that [Tally.Count] has let through earlier, under rules that may
+// have changed since. The stored totals may or may not include the call, so they cannot show whether it still fits.
+// Recheck therefore denies only a call that exceeds a limit by itself, and adds nothing to the totals.
+func (d Decision) Recheck(tool string) Decision {
+	for _, charge := range d.Charges {
+		total := charge.rule.Total
+		limit := totals.AmountOf(*total.Max)
+		if charge.rule.Then == journal.VerdictDeny && charge.amount > limit {
+			return d.applying(charge.rule, tool, fmt.Sprintf("%s exceeds the limit of %s per %s and %s", charge.amount, limit, total.Per, total.Period))
+		}
+	}
+	return d
+}
+
 // Tally applies the totals of rules to one call.
 type Tally struct {
 	Counter totals.Counter

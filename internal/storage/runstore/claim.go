@@ -74,6 +74,7 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 			if err != nil {
 				return nil, err
 			}
+			decision = decision.Recheck(wait.Name)
 			if decision.Err != nil {
 				ended = fmt.Errorf("call %s is refused: %w", call.CallID, decision.Err)
 				return []journal.Entry{deniedResult(call.CallID, decision)}, nil

@@ -274,3 +274,21 @@ func TestBackendFunction_FirstClaimPassesTheGateAgain(t *testing.T) {
 	running.returnResult("backend")
 	equal(t, "the outcome of the running function", running.outcome().Get("outcome").Str, "ok")
 }
+
+func TestBackendFunction_FirstClaimChecksTotals(t *testing.T) {
+	f := newBackendFixture(t)
+	setLimit := func(calls float64) {
+		total := &approval.Total{Max: &calls, Per: "user", Period: "month"}
+		rules := []approval.Rule{{Name: "cap", Tools: []string{"client__*"}, Total: total, Then: journal.VerdictDeny}}
+		for _, runtime := range f.runtimes {
+			check(t, runtime.SetTenants(map[string]psych.Tenant{"acme": {Rules: rules}}))
+		}
+	}
+	waiting := f.startFunction("backend", "a", "locate")
+	setLimit(1)
+	counted := f.startFunction("backend", "b", "locate")
+	equal(t, "the claim of the call that has used up the total", counted.claim("backend").status, http.StatusOK)
+	setLimit(0)
+	contains(t, waiting.claim("backend").body, `"not_waiting"`, "exceeds the limit of 0")
+	equal(t, "the outcome", waiting.outcome().Get("[outcome,rule]").Raw, `["refused","cap"]`)
+}
