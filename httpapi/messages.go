@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -56,7 +57,7 @@ func (a *API) replacement(r request, newest *journal.RunInfo, id string, input u
 	if mode != "" {
 		return conversation.Message{}, invalid("replaces always starts a new Run; omit mode")
 	}
-	if newest.WaitsFor == journal.DependencyConversation { // cancelling it would leave the Run before it at work
+	if newest.WaitsFor == journal.DependencyConversation { // the new branch would lack the queued message
 		return conversation.Message{}, failure.New(failure.KindInvalidArguments,
 			"cannot replace a message while another is queued; cancel the unfinished Runs, or wait for them", errcode.RunUnfinished)
 	}
@@ -82,10 +83,12 @@ func (a *API) replacement(r request, newest *journal.RunInfo, id string, input u
 	message := conversation.Message{Conversation: newest.Conversation, Branch: true}
 	message.Follows = replaced.Follows
 	message.Choices = []string{"replaces " + id}
-	if !newest.Status.Ended() {
-		message.Supersede = func(ctx context.Context) error { return a.chatService(r, spec.Version{}).Cancel(ctx, newest.RunID) }
+	message.ThreadName = runlog.ThreadOf(replaced).Name // a first message follows no Run from which to inherit it
+	unfinished, err := a.storedRuns().Unfinished(r.Context(), *newest)
+	if len(unfinished) > 0 {
+		message.Supersede = func(ctx context.Context) error { return a.chatService(r, spec.Version{}).Cancel(ctx, unfinished...) }
 	}
-	return message, nil
+	return message, err
 }
 
 // findOwnConversation returns the newest Run of a conversation to which the caller may send a message.

@@ -71,6 +71,28 @@ func (r Runs) Predecessor(ctx context.Context, id string) (string, error) {
 	return started.Follows, nil
 }
 
+// Unfinished returns the IDs of the unfinished Runs that lead up to a conversation's newest Run, newest first. Those are
+// the queued Runs and the one that they wait for. There may be some even if the newest Run has finished, because a user
+// can cancel a queued message.
+func (r Runs) Unfinished(ctx context.Context, newest journal.RunInfo) (ids []string, _ error) {
+	if newest.Status == journal.Status(journal.StateCompleted) {
+		return nil, nil
+	}
+	for id := newest.RunID; ; {
+		run, err := runstore.Find(ctx, r.store, id)
+		if run == nil {
+			return ids, err
+		}
+		if run.Finished == nil {
+			ids = append(ids, id)
+		}
+		if !run.Queued {
+			return ids, nil
+		}
+		id = run.Started.Follows
+	}
+}
+
 // Summarize returns a Run's current state without its conversation. The error for an unknown Run matches
 // [runlog.ErrUnknownRun].
 func (r Runs) Summarize(ctx context.Context, id string) (*runlog.Summary, error) {

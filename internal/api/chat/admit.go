@@ -60,22 +60,31 @@ func (a *alignment) send(ctx context.Context) (string, error) {
 	}
 	if a.latest == nil || a.latest.Status.Ended() {
 		message.Newest = a.latest
-	} else if err := a.supersede(ctx, &message); err != nil {
-		return "", err
+	}
+	if a.latest != nil {
+		if err := a.supersede(ctx, &message); err != nil {
+			return "", err
+		}
 	}
 	delivery, err := a.Send(ctx, message)
 	return delivery.RunID, err
 }
 
-// supersede prepares a message that arrives while the thread's latest Run is unfinished. Whatever the message does to
-// that Run is left to [admission.Request.Supersede], so that a message which is rejected changes nothing.
+// supersede prepares what a message does to the thread's unfinished Runs, if there are any. It leaves the changes to
+// [admission.Request.Supersede], so that a message which is rejected changes nothing.
 func (a *alignment) supersede(ctx context.Context, message *conversation.Message) error {
 	answered, answers, err := a.earlierAnswers(ctx)
 	if err != nil {
 		return err
 	}
-	replaces := message.Branch && a.anchor == nil // an interrupt does not reach a Run on another branch
-	if len(answers) == 0 && !replaces {
+	var replaced []string
+	if message.Branch && a.anchor == nil { // an interrupt does not reach a Run on another branch
+		replaced, err = a.Runs().Unfinished(ctx, *a.latest)
+		if err != nil {
+			return err
+		}
+	}
+	if len(answers) == 0 && len(replaced) == 0 {
 		return nil
 	}
 	if len(answers) > 0 {
@@ -87,10 +96,7 @@ func (a *alignment) supersede(ctx context.Context, message *conversation.Message
 				return err
 			}
 		}
-		if replaces {
-			return a.Cancel(ctx, a.latest.RunID)
-		}
-		return nil
+		return a.Cancel(ctx, replaced...)
 	}
 	return nil
 }

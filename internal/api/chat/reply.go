@@ -69,7 +69,7 @@ func isResult(d agentrun.Decision) bool {
 // because the new message supersedes the calls that they would start.
 func (a *alignment) earlierAnswers(ctx context.Context) (id string, _ []agentrun.Decision, _ error) {
 	replies := slices.Concat(a.Earlier, a.Replies)
-	if len(replies) == 0 {
+	if len(replies) == 0 || a.latest.Status.Ended() {
 		return "", nil, nil
 	}
 	run, err := a.find(ctx, replies[len(replies)-1].Wait.Run)

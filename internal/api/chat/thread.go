@@ -119,13 +119,15 @@ func (s Service) Unfinished(ctx context.Context, thread string) (string, error) 
 	return newest.RunID, nil
 }
 
-// Cancel cancels a Run, unless it has finished.
-func (s Service) Cancel(ctx context.Context, run string) error {
-	err := s.Decide(ctx, run, s.Caller.Scope, agentrun.Decision{Action: waitkind.Cancel})
-	if failure.KindOf(err) == failure.KindInvalidArguments {
-		return nil
+// Cancel cancels Runs in the given order, and skips those that have finished.
+func (s Service) Cancel(ctx context.Context, runs ...string) error {
+	for _, run := range runs {
+		err := s.Decide(ctx, run, s.Caller.Scope, agentrun.Decision{Action: waitkind.Cancel})
+		if err != nil && failure.KindOf(err) != failure.KindInvalidArguments {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // Stop cancels a Run because the user has stopped its response. Cancelling a Run that is still queued would remove its

@@ -84,6 +84,38 @@ func TestFullHistory_ListsLaterWritesOfOtherConversations(t *testing.T) {
 	equal(t, "after a deletion", f.listedDrops(), 1)
 }
 
+func TestFullHistory_ReplacedFirstMessageStaysInThread(t *testing.T) {
+	f := newChatFixture(t)
+	ui := fullHistoryUI(f, "ann", "plain", "chat-1")
+	f.approveAndFinish(ui.post("drop").run)
+	edited := ui.post("edited").run
+	got := f.do("ann", "POST /v1/conversations/"+edited+"/messages", fmt.Sprintf(`{"input":"drop","replaces":%q,"wait":true}`, edited))
+	equal(t, "in the replacement", f.listedDrops(), 1)
+	f.approveAndFinish(gjson.Get(got.body, "run_id").Str)
+	ui.post("edited again")
+	equal(t, "in another conversation", f.listedDrops(), 2)
+}
+
+// A Run that waits for an approval must be cancelled even if it is not the newest, or both Runs could make the write.
+func TestBranch_CancelsTheRunBeforeAQueuedMessage(t *testing.T) {
+	f := newChatFixture(t)
+	for _, thread := range []string{"replaces", "regenerate", "regenerate with a queue"} {
+		held := f.send(aiSDK, thread, "drop", "", "").run
+		route := "POST /v1/conversations/" + held + "/messages"
+		queued := gjson.Get(f.do("ann", route, `{"input":"hello"}`).body, "run_id").Str
+		if thread != "regenerate with a queue" {
+			equal(t, "cancelling the queued message", f.do("ann", "POST /v1/runs/"+queued+"/cancel", "{}").status, http.StatusOK)
+		}
+		if thread == "replaces" {
+			f.do("ann", route, fmt.Sprintf(`{"input":"drop","replaces":%q,"wait":true}`, held))
+		} else {
+			f.send(aiSDK, thread, "drop", "", `,"trigger":"regenerate-message"`)
+		}
+		f.awaitStatus(f.all()[0].RunID, journal.StatusSuspended)
+		equal(t, thread+": the approval of the replaced Run", f.do("cho", "POST /v1/runs/"+held+"/approve", "{}").status, http.StatusConflict)
+	}
+}
+
 // The first search for a thread's Runs is by its name alone, and returns at most 100.
 func TestFullHistory_FindsWriteBehindOtherUsersRuns(t *testing.T) {
 	f := newChatFixture(t)
@@ -148,6 +180,7 @@ func TestRejectedMessage_ChangesNothing(t *testing.T) {
 		"an edit":                  f.send(aiSDK, "held", "edited", "", ""),
 		"a new message":            f.send(aiSDK, "held", "drop", fmt.Sprintf(p.user, "hello"), ""),
 		"a message with an answer": answerAndWrite(),
+		"replaces":                 f.do("ann", "POST /v1/conversations/"+held.run+"/messages", fmt.Sprintf(`{"input":"x","replaces":%q}`, held.run)),
 	} {
 		equal(t, name+": "+got.body, got.status, http.StatusConflict)
 		equal(t, "the records after "+name, countRecords(), before)
