@@ -9,7 +9,7 @@ import (
 )
 
 // Header starts the table. The first cell of each row links to its group's section.
-const Header = "| Group | Measurement | Result | Target | Met |\n| --- | --- | --- | --- | --- |\n"
+const Header = "| Group | Measurement | Result | Threshold | Met |\n| --- | --- | --- | --- | --- |\n"
 
 // detailsHeader starts the table of details, which ends a group's section.
 const detailsHeader = "| Measurement | Details |\n| --- | --- |\n"
