@@ -158,9 +158,10 @@ var goWording = []struct {
 }{
 	{regexp.MustCompile(` (It is a pointer|The pointer keeps)[^.]*\.`), ""},
 	{regexp.MustCompile(`^is nil for a (\w+) without oauth`), "configures OAuth for this $1"},
-	{regexp.MustCompile(`^is (.+?) when (empty|nil|0)(, and at most)`), "defaults to $1, and is at most"},
+	// A default ends with its sentence, but may contain a dot, as a host name does.
+	{regexp.MustCompile(`(^|\. It )is ((?:[^.]|\.\S)+?) when (empty|nil|0), and at most`), "${1}defaults to $2, and is at most"},
 	{regexp.MustCompile(`^is (\w+) when empty, or`), "is $1, which is the default, or"},
-	{regexp.MustCompile(`^is (.+?) when (empty|nil|0)\b`), "defaults to $1"},
+	{regexp.MustCompile(`(^|\. It )is ((?:[^.]|\.\S)+?) when (empty|nil|0)\b`), "${1}defaults to $2"},
 	{regexp.MustCompile(`Nil permits all`), "If omitted, all are permitted"},
 	{regexp.MustCompile(`(when|f it is) nil\b`), "$1 omitted"},
 	{regexp.MustCompile(`^(is|are) (an? |the |like |allow, |how |who |where |added|required|requested|shown)`), "$2"},
