@@ -18,7 +18,7 @@ func TestServers_ShowConnectionError(t *testing.T) {
 		await page.getByText("The server is reachable and has 4 tools.").waitFor();
 		await page.getByRole("link", { name: "View tools" }).first().click();
 		await page.getByText("3 tools excluded").waitFor();
-		await page.getByText('the server "old" could not be reached').waitFor();
+		await page.getByRole("alert").getByText('the server "old" could not be reached').waitFor();
 		await page.getByRole("listitem").filter({ hasText: "shop__drop" }).getByText("The Spec does not allow it.").waitFor();
 		await page.getByText("1 tool offered").waitFor();
 	`, nil, nil)

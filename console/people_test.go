@@ -28,6 +28,15 @@ func TestUser_ChatsFromStartToFinish(t *testing.T) {
 	scenario(t, page, "people.js", "renameAndDelete", given, nil)
 }
 
+func TestUser_KeepsWhatTheyWrote(t *testing.T) {
+	s := newFixture(t)
+	page := s.signIn("ann", drive.Look{})
+	scenario(t, page, "people.js", "keepUnsentText", nil, nil)
+	scenario(t, page, "people.js", "steer", nil, nil)
+	close(s.resumeModel)
+	scenario(t, page, "people.js", "regenerateSteered", nil, nil)
+}
+
 // The model must learn of a write even if the user edits the conversation's first message.
 func TestUser_EditOfFirstMessageKeepsItsWrites(t *testing.T) {
 	s := newFixture(t)

@@ -129,6 +129,42 @@ export async function editFirstMessage(page) {
 }
 
 /** @type {Scenario} */
+export async function keepUnsentText(page) {
+  await visit(page, "chat?agent=nope");
+  await see(page, "This agent is not available to you.");
+  await say(page, "hello");
+  await page.getByRole("alert").getByText("nope").waitFor();
+  assert.equal(await messageBox(page).inputValue(), "hello");
+  await page.getByRole("combobox", { name: "Agent" }).selectOption("support");
+  await page.waitForURL(/agent=support/);
+  await say(page, "hello");
+  await idle(page);
+  await messageBox(page).fill("half a thought");
+  await follow(page, "Trace");
+  await follow(page, "Continue in Chat");
+  await page.reload();
+  assert.equal(await messageBox(page).inputValue(), "half a thought");
+}
+
+/** @type {Scenario} */
+export async function steer(page) {
+  await say(page, "ponder this");
+  await page.locator("details.reasoning").waitFor();
+  await page.getByLabel("Delivery").selectOption("steer");
+  const sent = page.waitForResponse((response) => response.request().method() === "POST" && response.url().endsWith("/messages"));
+  await say(page, "and be brief");
+  await sent;
+}
+
+/** @type {Scenario} */
+export async function regenerateSteered(page) {
+  await see(page, "I read: and be brief");
+  await press(page, "Regenerate");
+  await see(page, "2 of 2");
+  await see(page, /I read: ponder this\s*and be brief/);
+}
+
+/** @type {Scenario} */
 export async function writeAgent(page, given) {
   const library = () => page.evaluate(() => performance.getEntriesByType("resource").some(({ name }) => name.endsWith("lib/codemirror.js")));
   await follow(page, "Agents");
