@@ -11,7 +11,7 @@ type Report struct {
 	// SeparatesReasoning means that the host sends reasoning apart from the text. A closing tag without an opening tag
 	// is then part of the answer. It is set before any text is delivered.
 	SeparatesReasoning bool
-	// EndedTurn means that the response has the stop reason end_turn of Anthropic's API.
+	// EndedTurn means that the response has the stop reason end_turn, and comes from a host of Anthropic's API.
 	EndedTurn bool
 	// Blocked means that a content filter rejected the request itself, as opposed to stopping its response.
 	Blocked bool

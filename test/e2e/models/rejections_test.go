@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -79,14 +78,6 @@ func TestConversation_KeepsMessageIfFilterRejectsLaterRequest(t *testing.T) {
 	c.last = retry.ID()
 	_, bodies := c.say("Say hi.")
 	contains(t, last(bodies), "Look it up.")
-}
-
-func TestRun_DiagnosesEmptyResponseThatFollowsNoResult(t *testing.T) {
-	t.Parallel()
-	c := newWindowedChat(t, dialect{provider: mcptest.Anthropic, api: "anthropic"}, lookingAgent, mcptest.Say(""),
-		func(string) mcptest.ModelAnswer { return mcptest.Say("") })
-	_, bodies := c.say("hi")
-	contains(t, strings.Join(bodies, "\n"), provider.ProbeText)
 }
 
 func TestRun_StopsDiagnosingRejectedEffort(t *testing.T) {

@@ -1,14 +1,18 @@
 package models_test
 
 import (
+	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/model/anthropic"
 )
 
 // eachAPI runs test with one dialect of each API.
@@ -38,9 +42,6 @@ func TestRun_RepeatsRequestAfterEmptyResponse(t *testing.T) {
 			if second == "" && d.reasons {
 				requests = 9 // the probe gets reasoning, so the full request and four simpler ones follow
 			}
-			if d.api == "anthropic" {
-				requests = 3 // Claude often ends its turn silently after a tool's result
-			}
 			rt := newModelRuntime(t, psych.Options{Model: d.model(mock), Tools: lookupTool(func() string { return "found" })})
 			result, err := run(t, rt, modelAcme, "{name: a, tools: [lookup], model: {model: m}}", "hi")
 			if err != nil || result.Text != second || result.Empty != (second == "") || len(accepted(mock)) != requests || len(result.Warnings) != warnings || result.Usage.Tokens() < 20 {
@@ -48,6 +49,50 @@ func TestRun_RepeatsRequestAfterEmptyResponse(t *testing.T) {
 			}
 		}
 	})
+}
+
+// toMock is a transport that sends every request to a mock, whatever its host.
+type toMock struct{ mock *url.URL }
+
+func (to toMock) RoundTrip(request *http.Request) (*http.Response, error) {
+	request = request.Clone(request.Context())
+	request.URL.Scheme = to.mock.Scheme
+	request.URL.Host = to.mock.Host
+	request.Host = ""
+	request.Close = true
+	return http.DefaultTransport.RoundTrip(request)
+}
+
+// silentClaude returns a runtime for a mock of Anthropic's own API, which gives the answers and then only empty ones.
+func silentClaude(t *testing.T, answers ...mcptest.ModelAnswer) (*psych.Runtime, *mcptest.Model) {
+	mock := mcptest.NewModel(t, append(answers, slices.Repeat([]mcptest.ModelAnswer{mcptest.Say("")}, 10)...)...)
+	address, err := url.Parse(mock.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	port, err := anthropic.New(anthropic.Options{BaseURL: "https://api.anthropic.com", Client: &http.Client{Transport: toMock{address}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return newModelRuntime(t, psych.Options{Model: psych.UseModel(port), Tools: lookupTool(func() string { return "found" })}), mock
+}
+
+func TestRun_AcceptsSilenceAfterResultOnAnthropicsAPI(t *testing.T) {
+	t.Parallel()
+	rt, mock := silentClaude(t, mcptest.Ask(modelCall("lookup", "{}")))
+	result, err := run(t, rt, modelAcme, "{name: a, tools: [lookup], model: {model: m}}", "hi")
+	if err != nil || !result.Empty || len(result.Warnings) != 1 || len(mock.Requests()) != 3 {
+		t.Errorf("after %d requests: %+v, %v", len(mock.Requests()), result, err)
+	}
+}
+
+func TestRun_DiagnosesEmptyResponseThatFollowsNoResult(t *testing.T) {
+	t.Parallel()
+	rt, mock := silentClaude(t)
+	if _, err := run(t, rt, modelAcme, "{name: a, tools: [lookup], model: {model: m}}", "hi"); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, string(last(mock.Requests()).Body), provider.ProbeText)
 }
 
 func TestRun_FallsBackAfterRefusal(t *testing.T) {

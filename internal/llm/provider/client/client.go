@@ -112,11 +112,23 @@ type Client struct {
 	verbatim bool
 	// separatesReasoning is set if the endpoint is at one of [vendorHost] and is not configured with inline_reasoning.
 	separatesReasoning bool
+	// atClaudeHost is set if the endpoint is at one of [claudeHost].
+	atClaudeHost bool
 }
 
 // vendorHost matches the URLs of Anthropic's and OpenAI's own APIs, including the regional ones. They serve only their
 // own models, whose reasoning never arrives as text.
 var vendorHost = regexp.MustCompile(`(?i)^https?://(api\.anthropic\.com|([a-z]+\.)?api\.openai\.com)(:\d+)?(/|$)`)
+
+// claudeHost matches the URLs of Anthropic's API: its own, and those at Amazon Web Services, Vertex AI and Microsoft
+// Foundry. Another server on the Messages API may report an overflow as an empty end_turn. The model's ID would not
+// identify such a server, because it often accepts Claude's IDs.
+var claudeHost = regexp.MustCompile(`(?i)^https?://([a-z0-9-]+\.)*(` +
+	`api\.anthropic\.com|` +
+	`(bedrock-runtime|bedrock-mantle|aws-external-anthropic)(-fips)?\.[a-z0-9-]+\.((vpce\.)?amazonaws\.(com|com\.cn|eu)|api\.aws)|` +
+	`([a-z0-9-]+-)?aiplatform(\.[a-z]+\.rep)?\.googleapis\.com|` +
+	`services\.ai\.azure\.com` +
+	`)(:\d+)?(/|$)`)
 
 // New returns a client that sends requests to the primary API. It switches to alternate, which may be nil, for a model
 // that needs the quirk [AlternateAPI].
@@ -134,6 +146,7 @@ func New(options endpoint.Options, primary, alternate *API) *Client {
 		verbatim:     options.InlineReasoning != nil && !*options.InlineReasoning,
 
 		separatesReasoning: options.InlineReasoning == nil && vendorHost.MatchString(address),
+		atClaudeHost:       claudeHost.MatchString(address),
 	}
 }
 
@@ -217,7 +230,7 @@ func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response *mode
 	}
 	err = e.api.Endpoint.Send(ctx, call)
 	report := provider.ReportFrom(ctx)
-	report.EndedTurn = decoder.EndedTurn()
+	report.EndedTurn = e.atClaudeHost && decoder.EndedTurn()
 	report.Blocked = isBlocked(err) && decoder.ContentBytes() == 0
 	switch {
 	case isRefusal(err):

@@ -62,6 +62,28 @@ func TestGenerate_ReportsHostsThatSeparateReasoning(t *testing.T) {
 	}
 }
 
+func TestGenerate_ReportsEndedTurnOnlyFromAnthropicsAPI(t *testing.T) {
+	const answer = `data: {"choices":[{"delta":{"content":"ok"},"finish_reason":"end_turn"}]}` + "\n\n"
+	for address, want := range map[string]bool{
+		"https://api.anthropic.com":                                     true,
+		"https://bedrock-runtime.us-east-1.amazonaws.com":               true,
+		"https://vpce-1.bedrock-runtime.us-east-1.vpce.amazonaws.com":   true,
+		"https://bedrock-mantle.us-east-1.api.aws/anthropic":            true,
+		"https://aiplatform.googleapis.com/v1":                          true,
+		"https://us-east5-aiplatform.googleapis.com/v1":                 true,
+		"https://aiplatform.eu.rep.googleapis.com/v1":                   true,
+		"https://acme.services.ai.azure.com/anthropic":                  true,
+		"https://models.us-east-1.elb.amazonaws.com":                    false,
+		"https://api.anthropic.com.example":                             false,
+		"https://proxy.example/bedrock-runtime.us-east-1.amazonaws.com": false,
+		"http://127.0.0.1:11434":                                        false,
+	} {
+		if got := reportOf(t, modelAt(t, openai.Options{BaseURL: address}, 200, answer)); got.EndedTurn != want {
+			t.Errorf("%s: %+v", address, got)
+		}
+	}
+}
+
 func TestGenerate_ReportsOnlyFilteredRequestAsBlocked(t *testing.T) {
 	const filtered = `{"error":{"code":"content_filter","message":"No."}}`
 	for _, test := range []struct {

@@ -77,6 +77,8 @@ type encoded struct {
 	length     int64
 	newDecoder func() Decoder
 	omitted    []model.OmittedTool
+	// atClaudeHost is copied from the [Client].
+	atClaudeHost bool
 	// omitsState reports that provider state was left out because the endpoint has rejected it.
 	omitsState bool
 	// state holds the fixCache key of each piece of provider state in the body, so that they can be excluded if the
@@ -182,7 +184,7 @@ func (s *session) exclusion(p plan, k key) string {
 }
 
 func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
-	e := &encoded{plan: p, api: s.primary, user: s.userHash(p)}
+	e := &encoded{plan: p, api: s.primary, user: s.userHash(p), atClaudeHost: s.atClaudeHost}
 	if p.quirks.Has(AlternateAPI) {
 		e.api = s.alternate
 	}
