@@ -31,6 +31,9 @@ type ProbeTarget struct {
 	OAuth *spec.OAuth
 	// ListOnly obtains a token only if the server requires one to list its tools.
 	ListOnly bool
+	// LogIn specifies that the user wants to log in. If they already have a grant, Probe refreshes it, and
+	// asks for a new consent if that fails. With ListOnly, it does so only if it cannot list the tools.
+	LogIn bool
 	// Settings, if not nil, supplies the server's other settings, such as headers and a
 	// client certificate. The fields above replace their counterparts in it.
 	Settings *spec.Server
@@ -74,7 +77,6 @@ type ProbeReport struct {
 //
 // Some servers require a token only for calls, so Probe also obtains a missing OAuth grant
 // after a successful listing. If that fails, it reports why in the Grant and returns no error.
-// If a user's grant cannot be refreshed, Probe asks for a new consent.
 func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeTarget) (ProbeReport, error) {
 	if r.isClosed() {
 		return ProbeReport{}, errClosed
@@ -83,19 +85,24 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 	if err != nil {
 		return ProbeReport{}, err
 	}
-	var found *messages.Target
+	var first, found *messages.Target
 	find := func() (*messages.Target, error) {
 		var err error
 		found, err = r.targets.Target(ctx, scope, server, "")
+		first = cmp.Or(first, found)
 		return found, err
 	}
 	list := func(how listOptions) (*messages.Snapshot, error) {
 		snapshot, err := r.catalogueAt(ctx, scope, server, how, find)
-		if err == nil || found.GetGrant() == nil {
+		justLoggedIn := found.GetGrant().GetConsent() != first.GetGrant().GetConsent()
+		if !target.LogIn || found.GetGrant() == nil || justLoggedIn {
 			return snapshot, err
 		}
-		if err := r.logInAfter(ctx, found, err); err != nil {
-			return nil, err
+		if err == nil && !how.authorize {
+			return snapshot, nil
+		}
+		if consented, err := r.logInAgain(ctx, found, err); !consented {
+			return snapshot, err
 		}
 		return r.catalogueAt(ctx, scope, server, how, find)
 	}
@@ -128,11 +135,11 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 	return report, err
 }
 
-// logInAfter is called when a probe has failed with cause. If that is because the target's OAuth grant cannot be refreshed,
-// it asks the user for a new consent, and returns nil once they have given it. Otherwise it returns cause.
-func (r *Runtime) logInAfter(ctx context.Context, target *messages.Target, cause error) error {
+// logInAgain asks the user for a new consent if the target's OAuth grant cannot be refreshed, and reports whether they have
+// given it. If not, it returns cause, which is the error of the listing before it, or nil.
+func (r *Runtime) logInAgain(ctx context.Context, target *messages.Target, cause error) (consented bool, err error) {
 	if ctx.Err() != nil || failure.KindOf(cause) == failure.KindAuthorizationRequired {
-		return cause
+		return false, cause
 	}
 	request := &messages.GetCatalogue{
 		RequestId: newRequestID(),
@@ -149,11 +156,11 @@ func (r *Runtime) logInAfter(ctx context.Context, target *messages.Target, cause
 	}
 	switch {
 	case errors.Is(err, messages.ErrStaleKey): // a consent changes the pool key
-		return nil
-	case failure.KindOf(err) == failure.KindAuthorizationRequired:
-		return failure.New(failure.KindOf(cause), fmt.Sprintf("%v; a new login may help, but %v", cause, err), cause)
+		return true, nil
+	case cause != nil && failure.KindOf(err) == failure.KindAuthorizationRequired:
+		return false, failure.New(failure.KindOf(cause), fmt.Sprintf("%v; a new login may help, but %v", cause, err), cause)
 	}
-	return cause
+	return false, cause
 }
 
 const (

@@ -82,6 +82,7 @@ func (a *API) authorize(r request) (response, error) {
 	// and then resume the Runs that wait for consent. The challenges from these two steps name only the OAuth scopes
 	// that are really needed. A full probe may request more scopes, so it is the last resort.
 	target := probetarget.Of(server)
+	target.LogIn = true
 	target.ListOnly = true
 	page, err := a.probeForPage(ctx, r.caller.Scope, target, serverURL, proof)
 	if err == nil && page == "" {

@@ -2280,7 +2280,7 @@ type NeedToken struct {
 	DeadlineUnixMs int64 `protobuf:"varint,7,opt,name=deadline_unix_ms,json=deadlineUnixMs,proto3" json:"deadline_unix_ms,omitempty"`
 	// An earlier request for the same rejection has shown that only the user's consent helps.
 	NeedsConsent bool `protobuf:"varint,8,opt,name=needs_consent,json=needsConsent,proto3" json:"needs_consent,omitempty"`
-	// The user wants to log in, and a request has just failed. If the cause was a failed refresh, they are asked for
+	// The user wants to log in. Their grant is refreshed, and after a failure of that refresh they are asked for
 	// consent. Otherwise this request fails.
 	AfterFailure  bool `protobuf:"varint,9,opt,name=after_failure,json=afterFailure,proto3" json:"after_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -38,6 +38,7 @@
 //
 // The user is asked for consent only if a caller is waiting, never for background work such as refreshing a tool list.
 // A refresh that fails without an OAuth error may be an outage, so it leads to a consent only if the user logs in explicitly.
+// Such a login refreshes even an unexpired token, to find out whether that works.
 // A new consent changes the pool key, so the waiting callers derive the key again and continue on its connection.
 //
 // # Other owners

@@ -240,12 +240,16 @@ func (m *machine) becomeFailed(finished flight, err error, now time.Time) []effe
 		m.failures++
 		effects = append(effects, backOff{m.flights, m.failures})
 	default:
-		if finished.kind == renew {
-			m.unrenewable = finished.have
-		}
 		effects = m.becomeBackingOff(err)
 	}
+	if finished.kind == renew {
+		m.unrenewable = finished.have
+	}
 	for _, one := range m.takeWaiters(finished.number) {
+		if one.need.afterFailure && finished.kind == renew {
+			effects = append(effects, m.logInAgain(one)...)
+			continue
+		}
 		effects = append(effects, respondFailure{one.asked, err})
 	}
 	return effects

@@ -53,8 +53,7 @@ type machine struct {
 	// that token came from reloading the store, which is tried only once.
 	renewed  uint64
 	reloaded bool
-	// unrenewable is the version of a token that has expired or was rejected, and whose last refresh failed without
-	// ending the grant, or 0.
+	// unrenewable is the version of a token whose last refresh failed without ending the grant, or 0.
 	unrenewable uint64
 	// flight is the running token operation that needs no user interaction, and consent is the one that waits for the
 	// user. Either may be nil. They are separate fields because a user may take minutes to consent to more scopes, and
@@ -93,7 +92,7 @@ type tokenRequest struct {
 	background bool
 	// needsConsent means that a refresh has already failed to help, perhaps in another actor.
 	needsConsent bool
-	// afterFailure marks a user's explicit login that follows a failed request; see [machine.logInAgain].
+	// afterFailure marks a user's explicit login, which prompts them only after a failed refresh; see [machine.logInAgain].
 	afterFailure bool
 }
 
@@ -196,22 +195,44 @@ func (m *machine) needConsent(one waiter, wanted flight, why error) []effect {
 	}
 }
 
-// logInAgain handles a user who wants to log in although their grant has not ended, because it cannot be refreshed. For
-// example, the token endpoint may respond to its refresh token with an HTML error page. That may be an outage, so no call
-// prompts the user. But it may also be permanent, and then only a new consent helps.
+// logInAgain handles a user who wants to log in although they have a grant. It prompts them if the grant cannot be
+// refreshed. For example, the token endpoint may respond to its refresh token with an HTML error page. That may be an
+// outage, so no call prompts the user. But it may also be permanent, and then only a new consent helps.
 //
-// The grant and the state stay as they are until the user has consented, so refreshes continue if the user does not.
+// An unexpired token may have been rejected on another connection, of which this actor knows nothing. So unless a
+// refresh has already failed here, logInAgain tries one. The request then returns with need.have set.
 func (m *machine) logInAgain(one waiter) []effect {
-	if !m.cannotRenew() || !m.rules.interactive || !m.rules.reachable {
-		return []effect{respondFailure{one.asked, failure.New(failure.KindMcpServerUnreachable,
-			fmt.Sprintf("a new login at server %q would not help", m.rules.server), nil)}}
+	canPrompt := m.rules.interactive && m.rules.reachable
+	triedRefresh := one.need.have != 0
+	switch {
+	case !canPrompt:
+	case m.cannotRenew():
+		return m.replaceConsent(one)
+	case m.flight != nil:
+		if m.flight.kind == renew {
+			one.need.have = m.flight.have
+		}
+		m.join(one, m.flight)
+		return nil
+	case triedRefresh && m.token.Version == 0: // the refresh has ended the grant
+		return m.obtainNew(one, nil)
+	case !triedRefresh && m.state == Valid && m.token.Renewable:
+		one.need.have = m.token.Version
+		return m.beginFlight(&one, flight{kind: renew, have: m.token.Version, scopes: m.token.Scopes})
 	}
+	return []effect{respondFailure{one.asked, failure.New(failure.KindMcpServerUnreachable,
+		fmt.Sprintf("a new login at server %q would not help", m.rules.server), nil)}}
+}
+
+// replaceConsent starts or joins the consent flow for a grant that cannot be refreshed. The grant and the state stay as
+// they are until the user has consented, so refreshes continue if the user does not.
+func (m *machine) replaceConsent(one waiter) []effect {
 	if m.consent != nil {
 		m.join(one, m.consent)
 		return nil
 	}
 	effects := m.beginFlight(&one, flight{kind: requestConsent, scopes: m.token.Scopes})
-	if m.state == BackingOff { // the new flight has invalidated the timer of the backoff
+	if m.flight == nil { // the new flight has invalidated the timer of the failed refresh's backoff
 		effects = append(effects, backOff{m.flights, m.failures})
 	}
 	return effects

@@ -138,6 +138,7 @@ func (p *program) probe(ctx context.Context, target psych.ProbeTarget) (psych.Pr
 		return psych.ProbeReport{}, err
 	}
 	defer rt.Shutdown()
+	target.LogIn = p.interactive
 	return p.probeWith(ctx, rt, scope, target)
 }
 

@@ -143,6 +143,50 @@ func TestAuthorize_ProceedsIfGrantCannotBeRefreshed(t *testing.T) {
 	}
 }
 
+// openServer returns a server that requires a token only for calls.
+func openServer(t *testing.T) (*mcptest.AuthorizationServer, *mcptest.Server) {
+	issuer := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
+	open := []string{"server/discover", "initialize", "notifications/initialized", "subscriptions/listen", "tools/list"}
+	return issuer, mcptest.NewServer(t, mcptest.Tools(findTool), mcptest.Protected(issuer, mcptest.Protection{Open: open}))
+}
+
+func TestAuthorize_ProceedsIfOnlyCallsRejectTheToken(t *testing.T) {
+	t.Parallel()
+	for name, breakRefresh := range map[string]func(*mcptest.AuthorizationServer){
+		"error page": func(as *mcptest.AuthorizationServer) {
+			as.On("refresh_token", mcptest.Status(http.StatusBadGateway, "text/html", "<html>Error"))
+		},
+		"ended grant": (*mcptest.AuthorizationServer).RevokeGrants,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			as, server := openServer(t)
+			f := newSecurityFixture(t, server, userGrant, nil)
+			f.authorize()
+			breakRefresh(as)
+			as.RevokeTokens()
+			if _, body := f.request("acme/ann", "POST /v1/specs/agent/servers/x/probe", "{}"); body.Get("grant.state").Str != "valid" {
+				t.Fatalf("a probe without a login noticed the fault: %s", body)
+			}
+			f.authorize()
+			must(t, f.run())
+			f.grants("acme/ann", 1)
+		})
+	}
+}
+
+func TestAuthorize_StartsNoLoginIfRefreshWorks(t *testing.T) {
+	t.Parallel()
+	_, server := openServer(t)
+	f := newSecurityFixture(t, server, userGrant, nil)
+	f.authorize()
+	status, body := f.request("acme/ann", "POST /v1/specs/agent/servers/x/authorize", "{}")
+	if status != http.StatusOK || body.Get("page").Str != "" {
+		t.Errorf("authorize = %d %s", status, body)
+	}
+	must(t, f.run())
+}
+
 func TestAuthorize_KeepsGrantIfUserDeclinesNewLogin(t *testing.T) {
 	t.Parallel()
 	as, server := protectedServer(t)
