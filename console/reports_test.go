@@ -49,4 +49,11 @@ func TestReports_ShowBudgetSharedFailuresAndShortenedWaits(t *testing.T) {
 		scenario(t, page, "reports.js", step, given, nil)
 	}
 	checkAccessible(t, page)
+
+	budget = model.Budget{PerUser: model.UserBudget{Daily: model.Allowance{MaxCost: new(0.5)}}}
+	if err := s.runtime.Reload(map[string]psych.Tenant{"*": {Budget: budget}}, approval.Rules{}, loopback); err != nil {
+		t.Fatal(err)
+	}
+	scenario(t, page, "reports.js", "viewBudgetPerUser", given, nil)
+	checkAccessible(t, page)
 }

@@ -93,7 +93,8 @@ interface UsageRow {
 }
 
 interface Allowance { max_tokens?: number; max_cost?: number }
-interface UsageReport { usage: UsageRow[]; total: UsageRow; budgets?: Record<string, { daily?: Allowance; monthly?: Allowance }> }
+interface Allowances { daily?: Allowance; monthly?: Allowance }
+interface UsageReport { usage: UsageRow[]; total: UsageRow; budgets?: Record<string, Allowances & { per_user?: Allowances }> }
 
 // Events. Arguments and output are JSON text; see exact.js.
 

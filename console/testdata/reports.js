@@ -39,6 +39,14 @@ export async function viewUsage(page, given) {
 }
 
 /** @type {Scenario} */
+export async function viewBudgetPerUser(page, given) {
+  await visit(page, "usage?tenant=acme");
+  await see(page, "€0.50 for each user");
+  assert.equal(await page.getByText("No budget limits this usage").count(), 0);
+  await capture(page, given, "budget-per-user");
+}
+
+/** @type {Scenario} */
 export async function viewOlderRequest(page, given) {
   await visit(page, "turn/run_older?n=2");
   await see(page, "The descriptions and schemas of the tools were not recorded.");

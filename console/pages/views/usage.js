@@ -156,14 +156,36 @@ function budgets({ usage, budgets: all = {} }, today) {
     const rows = byTenant.get(tenant) ?? [];
     return [...allowance(tenant, "today", daily, rows.filter((row) => row.day === today)), ...allowance(tenant, "this month", monthly, rows)];
   }).toSorted((a, b) => b.share - a.share);
-  if (limits.length === 0) return h("p", { class: "muted" }, "No budget limits this usage. A tenant's policy can set one.");
+  const perUser = Object.entries(all).flatMap(([tenant, { per_user: user }]) => [
+    ...allowance(tenant, "per day", user?.daily, []), ...allowance(tenant, "per month", user?.monthly, []),
+  ]);
+  if (limits.length + perUser.length === 0) return h("p", { class: "muted" }, "No budget limits this usage. A tenant's policy can set one.");
+  return [limits.length > 0 && tenantBudgets(limits), perUser.length > 0 && userBudgets(perUser)];
+}
+
+/** @typedef {ReturnType<typeof allowance>[number]} Limit */
+
+/**
+ * Lists the limits that apply to each user separately. The report has no usage per user, so none is shown.
+ * @param {Limit[]} limits
+ */
+function userBudgets(limits) {
+  return h(Panel, { title: "Budget per user" }, table("Budget per user", limits, ({ tenant, name }) => `${tenant} ${name}`, [
+    ["Tenant", ({ tenant }) => text(tenant)],
+    ["Limit", ({ name }) => name, "main"],
+    ["Amount", ({ maximum }) => `${maximum} for each user`, "number"],
+  ]));
+}
+
+/** @param {Limit[]} limits */
+function tenantBudgets(limits) {
   return h(Panel, { title: "Budget" }, h("div", { class: "budgets" }, table("Budget", limits, ({ tenant, name }) => `${tenant} ${name}`, [
     ["Tenant", ({ tenant }) => text(tenant)],
     ["Limit", ({ name }) => name],
     ["Used", ({ tenant, name, share }) => h("div", { class: "row" },
       h("meter", { class: "grow", value: share, low: 0.8, high: 0.999, optimum: 0, "aria-label": plain(`${name}, ${tenant}`) }),
       h("span", { class: "share number" }, share < 1 ? `${Math.floor(100 * share)}%` : badge("used up", "bad"))), "main"],
-    ["Amount", ({ amount }) => amount, "number"],
+    ["Amount", ({ used, maximum }) => `${used} of ${maximum}`, "number"],
   ])));
 }
 
@@ -171,8 +193,9 @@ function budgets({ usage, budgets: all = {} }, today) {
 function allowance(tenant, period, limits, rows) {
   return /** @type {const} */ ([["Cost", "cost", money], ["Tokens", "tokens", number]]).flatMap(([title, metric, format]) => {
     const limit = limits?.[`max_${metric}`];
+    if (limit === undefined) return [];
     const used = sum(rows, (row) => row[metric]);
-    // A limit of 0 permits no request.
-    return limit === undefined ? [] : [{ tenant, name: `${title} ${period}`, share: limit ? used / limit : 1, amount: `${format(used)} of ${format(limit)}` }];
+    const share = limit ? used / limit : 1; // a limit of 0 permits no request
+    return [{ tenant, name: `${title} ${period}`, share, used: format(used), maximum: format(limit) }];
   });
 }
