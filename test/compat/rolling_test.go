@@ -58,6 +58,14 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 		runs["tagged_spec"] = []journal.Entry{tuned}
 		runs["tagged_spec_finished"] = []journal.Entry{tuned, turn, journal.ModelCallFinished{Turn: 1, Text: "hello"}, done}
 	}
+	if r == sixthRelease {
+		limited := plain
+		limited.Requires = "limits"
+		runs["tagged_limits"] = []journal.Entry{limited}
+		inheriting := plain
+		inheriting.Unknown = []journal.UnknownWrite{{Name: "shop__refund"}}
+		runs["inherits_unknown"] = []journal.Entry{inheriting}
+	}
 	for i := range 8 {
 		runs[fmt.Sprint("admitted", i)] = []journal.Entry{plain}
 	}
@@ -122,6 +130,9 @@ func testRollingUpgrade(t *testing.T, r release) {
 		delete(newer, "tagged_kind")
 		for id := range newer {
 			current.await(id, "completed")
+		}
+		if r == sixthRelease { // every Run records its unknown outcomes, even if no rule reads them
+			old.await("inherits_unknown", "completed")
 		}
 		// The released binary can still show and approve a Run of this build that uses no new feature.
 		plain := current.start("refund")
