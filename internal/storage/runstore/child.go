@@ -162,10 +162,11 @@ type ChildReport struct {
 func (d Delegation) Poll(ctx context.Context, store journal.Store) (ChildReport, error) {
 	if d.LikelyRests && !d.PassesFiles() { // passed files may add labels that d.Labels lacks
 		// The child has probably finished. Its first record is large, because it includes the Spec, and the outcome
-		// needs only the labels from it. d.Labels has those, so use a made-up first record and read from the second. If
-		// the child turns out to be unfinished, start over below.
+		// needs only the labels and the unknown outcomes from it. d has those, so use a made-up first record and read from
+		// the second. If the child turns out to be unfinished, start over below.
 		var child runlog.Summary
-		_ = child.Add(journal.Record{RunID: d.ID(), Seq: 1, Entry: journal.RunStarted{Labels: d.Labels}}) // a start is always valid
+		first := journal.RunStarted{Labels: d.Labels, Unknown: d.Unknown}
+		_ = child.Add(journal.Record{RunID: d.ID(), Seq: 1, Entry: first}) // a start is always valid
 		if report, err := d.read(ctx, store, child); report.Outcome != nil || err != nil {
 			return report, err
 		}

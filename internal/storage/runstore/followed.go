@@ -59,6 +59,9 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	runs = runs[slices.Index(runs, queued)+1:] // the next Run reads those that are newer than the queued one
 
 	u := writeUpdate{store: store, scope: f.Started.Scope, next: next}
+	if err := u.addUnreported(ctx, f.State); err != nil {
+		return err
+	}
 	var since time.Time
 	if f.Started.Thread == thread.Name && f.Started.Spec == thread.Spec { // the history lists the thread's older writes
 		since = f.StartedAt
@@ -141,6 +144,34 @@ type writeUpdate struct {
 	next  *journal.HistoryJoined
 	// related holds the IDs of the Runs in the thread's other conversations that the history may not list yet.
 	related []string
+}
+
+// addUnreported handles a followed Run that ended before one of its sub-agents, as when the sub-agent's node was down. The
+// Run then has an unknown outcome for the sub-agent's call, but does not know which tools the sub-agent has called. So
+// addUnreported reads the sub-agent's unknown outcomes, and adds them to u.next. No later Run reads the sub-agent again, so
+// its calls in flight count as unknown too.
+func (u writeUpdate) addUnreported(ctx context.Context, followed *journal.State) error {
+	for _, call := range followed.All() {
+		isUnknown := call.Finished != nil && call.Finished.Outcome == journal.OutcomeUnknown
+		if !isUnknown || call.Started.Child == "" {
+			continue
+		}
+		child, err := readWrites(ctx, u.store, u.scope, call.Started.Child)
+		if err != nil {
+			return err
+		}
+		if child == nil {
+			continue
+		}
+		u.next.Unknown = journal.MergeUnknown(u.next.Unknown, child.unknown...)
+		for _, sent := range child.calls {
+			if sent.inFlight {
+				entry := journal.UnknownWrite{Name: sent.write.Tool, RunID: call.Started.Child, Arguments: sent.write.Arguments, At: call.FinishedAt.UTC()}
+				u.next.Unknown = journal.MergeUnknown(u.next.Unknown, entry)
+			}
+		}
+	}
+	return nil
 }
 
 // removeDeleted removes from the history the writes (tool calls that may have changed something) of Runs that no longer

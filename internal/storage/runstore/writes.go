@@ -31,6 +31,8 @@ type sentWrite struct {
 	write model.Write
 	// sent is false if the call turned out not to have reached its tool.
 	sent bool
+	// inFlight is set if the call has no outcome yet.
+	inFlight bool
 	// modelCallID is the ID of the call that appears in the Run's history: this call, or the call of the program or
 	// sub-agent that made it.
 	modelCallID string
@@ -133,6 +135,7 @@ func (r *writeReader) add(record journal.Record) error {
 		if i, found := r.open[entry.CallID]; found {
 			delete(r.open, entry.CallID)
 			_, r.calls[i].sent = r.log.Call(entry.CallID).Write()
+			r.calls[i].inFlight = false
 			r.calls[i].write.Outcome = string(entry.Outcome)
 		}
 	}
@@ -154,6 +157,7 @@ func (r *writeReader) start(entry journal.ToolCallStarted) {
 	r.calls = append(r.calls, sentWrite{
 		write:       write,
 		sent:        isWrite,
+		inFlight:    true,
 		modelCallID: cmp.Or(entry.ParentCallID, entry.CallID),
 		labels:      r.log.LabelsFor(entry.ParentCallID),
 		onlyFiles:   entry.Atomic && filename.RootOf(gjson.GetBytes(entry.Arguments, "path").Str) != filename.Memory,

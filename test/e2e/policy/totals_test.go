@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -196,5 +197,26 @@ func TestTotal_DoesNotCheckAResentCallAgain(t *testing.T) {
 		n := s.start(psych.Options{Store: harness.NewStore(t)}, dailyRefunds(250, "user", journal.VerdictDeny))
 		wantContains(t, s.runAs(n, "ann", inTurns(refundOf(200), refundOf(50), refundOf(1))), "of which 250 is used")
 		s.wantRefunds(200, 50)
+	})
+}
+
+func TestTotal_CountsTheRunsOfSchedules(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		n := s.start(psych.Options{Store: harness.NewStore(t)}, dailyRefunds(250, "user", journal.VerdictDeny))
+		n.runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": s.version} }})
+		n.run(s.version, inTurns(refundOf(40)))
+		schedules := n.runtime.Schedules(harness.Acme)
+		id := must(schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: inTurns(refundOf(100)), Cron: "*/15 * * * *"}))(t).ID
+		var serving sync.WaitGroup
+		serving.Go(func() { _ = n.runtime.Serve(t.Context()) })
+		t.Cleanup(serving.Wait)
+		time.Sleep(46 * time.Minute)
+
+		if recent := must(schedules.Get(t.Context(), id))(t).Recent; len(recent) != 3 {
+			t.Errorf("the schedule has started %+v, want 3 Runs", recent)
+		}
+		wantContains(t, s.runAs(n, "ann", inTurns(refundOf(11))), "of which 240 is used")
+		s.wantRefunds(40, 100, 100)
 	})
 }
