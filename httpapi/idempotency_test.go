@@ -270,6 +270,8 @@ func repeatCases() map[string]repeatCase {
 		"followUp":           {prepare: start("hello"), body: hello, other: bye},
 		"sendMessage":        {prepare: start("hello"), body: hello, other: bye},
 		"startDraft":         {prepare: set("{spec}", "own"), body: `{"definition":"{name: own, model: m}","input":"a","wait":true}`, other: `{"definition":"{name: own, model: m}","input":"b"}`},
+		"checkSpec":          {prepare: set("{spec}", "own"), body: fmt.Sprintf(named, "a"), other: fmt.Sprintf(named, "b")},
+		"checkTenant":        {body: `{"specs":[]}`, other: `{"specs":["support"]}`},
 		"retry":              {prepare: set("", "", start("refund"), do("POST /v1/runs/{run}/cancel", "{}")), body: `{"wait":true}`},
 		"approve":            {prepare: start("refund"), body: `{"wait":true}`, other: `{"arguments":{"a":1}}`},
 		"deny":               {prepare: start("refund"), body: `{"wait":true}`, other: `{"why":"no"}`},
