@@ -38,6 +38,9 @@ type OIDCOptions struct {
 	AdminIs string
 	// DelegateIs is the provider's name for the delegate role. It has no default either.
 	DelegateIs string
+	// Transport sends the requests for the provider's metadata and keys. If it is nil, they use no proxy and trust the
+	// system's certificate authorities.
+	Transport http.RoundTripper
 }
 
 // OIDC verifies a provider's signed tokens (OpenID Connect Core 1.0, section 3.1.3.7),
@@ -71,10 +74,13 @@ func NewOIDC(options OIDCOptions) *OIDC {
 	options.Roles = cmp.Or(options.Roles, "roles")
 	options.OperatorIs = cmp.Or(options.OperatorIs, string(Operator))
 	options.ApproverIs = cmp.Or(options.ApproverIs, string(Approver))
+	if options.Transport == nil {
+		options.Transport = &http.Transport{IdleConnTimeout: requestTimeout}
+	}
 	return &OIDC{options: options, discoveryLock: make(chan struct{}, 1), client: &http.Client{
 		Timeout: requestTimeout,
 		Transport: &limitedTransport{
-			RoundTripper: &http.Transport{IdleConnTimeout: requestTimeout}, // no proxy: the provider belongs to the deployment
+			RoundTripper: options.Transport,
 			limiter:      rate.NewLimiter(rate.Every(retryInterval), requestBurst),
 		},
 	}}

@@ -51,6 +51,19 @@ func (e writtenEgress) proxy(found *document.Problems) *egress.Proxy {
 	return proxy
 }
 
+// validateProxyUsers checks that there is a proxy if a setting opts in to it.
+func (w written) validateProxyUsers(found *document.Problems) {
+	if w.Egress.Proxy != "" {
+		return
+	}
+	if w.Telemetry.UseProxy {
+		found.Add("$.telemetry.use_proxy", "telemetry.use_proxy requires egress.proxy")
+	}
+	if w.HTTP != nil && w.HTTP.OIDC != nil && w.HTTP.OIDC.UseProxy {
+		found.Add("$.http.oidc.use_proxy", "http.oidc.use_proxy requires egress.proxy")
+	}
+}
+
 func (e writtenEgress) read(found *document.Problems) Egress {
 	read := Egress{AllowHTTP: e.AllowHTTP, AllowHosts: e.AllowHosts, DenyHosts: e.DenyHosts}
 	for i, written := range e.AllowCIDRs {

@@ -212,6 +212,7 @@ func (w written) validate(found *document.Problems) {
 	w.Sandbox.validate(found)
 	w.Serve.validate(found)
 	w.Telemetry.validate(found)
+	w.validateProxyUsers(found)
 	if w.HTTP != nil {
 		w.HTTP.validate(found)
 	}

@@ -70,6 +70,8 @@ type OIDC struct {
 	Admin string `yaml:"admin"`
 	// Delegate is the provider's name for the delegate role. If it is omitted, no OIDC token has that role.
 	Delegate string `yaml:"delegate"`
+	// UseProxy fetches the provider's metadata and keys through egress.proxy. By default the provider is reached directly.
+	UseProxy bool `yaml:"use_proxy"`
 }
 
 var (

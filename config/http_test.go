@@ -16,3 +16,17 @@ func TestHTTP_ValidatesPrincipalHeader(t *testing.T) {
 		}
 	}
 }
+
+func TestUseProxy_RequiresAProxy(t *testing.T) {
+	for field, text := range map[string]string{
+		"telemetry.use_proxy": "telemetry: {otlp: 'https://traces.example.com', use_proxy: true}",
+		"http.oidc.use_proxy": "http: {listen: '127.0.0.1:80', oidc: {issuer: 'https://id.example.com', audiences: [a], use_proxy: true}}",
+	} {
+		if _, err := config.Parse("runtime.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), field+" requires egress.proxy") {
+			t.Errorf("%s without a proxy: %v", field, err)
+		}
+		if _, err := config.Parse("runtime.yaml", []byte(text+"\negress: {proxy: 'http://proxy.example.com'}")); err != nil {
+			t.Errorf("%s with a proxy: %v", field, err)
+		}
+	}
+}

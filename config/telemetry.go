@@ -10,6 +10,8 @@ import (
 type Telemetry struct {
 	// OTLP is the URL of an optional OTLP/HTTP collector.
 	OTLP string `yaml:"otlp"`
+	// UseProxy sends the traces through egress.proxy. By default the collector is reached directly.
+	UseProxy bool `yaml:"use_proxy"`
 	// Sample is the share of all Runs that is traced, more than 0 and at most 1.
 	Sample float64 `yaml:"sample"`
 	// Content adds prompts, responses, tool arguments and results to some tenants' traces.

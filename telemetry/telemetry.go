@@ -3,6 +3,7 @@ package telemetry
 import (
 	"cmp"
 	"maps"
+	"net/http"
 	"os"
 	"strings"
 
@@ -19,6 +20,9 @@ type Options struct {
 	// OTLP is the base URL of a collector; traces are sent to its /v1/traces. Tracing is
 	// disabled unless OTLP or Exporter is set.
 	OTLP string
+	// Transport sends the requests to that collector. If it is nil, they use no proxy and trust the system's certificate
+	// authorities.
+	Transport http.RoundTripper
 	// Exporter receives the spans instead of a collector. It is called from one goroutine, and the program shuts it
 	// down after closing the Store of [Telemetry.Around]. Set Sample too, because its default is to trace no Run
 	// and log a warning.

@@ -84,6 +84,9 @@ type segment struct {
 }
 
 func newTraces(options Options, providers providerNames, lost prometheus.Counter) (*traces, error) {
+	if options.Transport == nil {
+		options.Transport = &http.Transport{TLSHandshakeTimeout: flushTimeout, IdleConnTimeout: exportTimeout}
+	}
 	t := &traces{
 		Options:   options,
 		providers: providers,
@@ -93,7 +96,7 @@ func newTraces(options Options, providers providerNames, lost prometheus.Counter
 		closing:   make(chan struct{}),
 		done:      make(chan struct{}),
 		http: &http.Client{
-			Transport: &http.Transport{TLSHandshakeTimeout: flushTimeout, IdleConnTimeout: exportTimeout},
+			Transport: options.Transport,
 			Timeout:   exportTimeout / 3,
 			// The headers may hold a key, which must not be sent to another address.
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

@@ -30,7 +30,7 @@ type HTTPServer struct {
 func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs) (*HTTPServer, error) {
 	settings := d.Config.HTTP
 	logger := runtime.logger
-	callers, err := authenticators(*settings, logger)
+	callers, err := d.authenticators(*settings, logger)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 	return &HTTPServer{server, clients, api}, nil
 }
 
-func authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, error) {
+func (d *Deployment) authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, error) {
 	var callers access.Chain
 	if settings.Tokens != "" {
 		tokens := access.NewTokens(settings.Tokens)
@@ -104,6 +104,10 @@ func authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, err
 		callers = append(callers, tokens)
 	}
 	if o := settings.OIDC; o != nil {
+		transport, err := d.serviceTransport(o.UseProxy)
+		if err != nil {
+			return nil, err
+		}
 		callers = append(callers, access.NewOIDC(access.OIDCOptions{
 			Issuer:      o.Issuer,
 			Audiences:   o.Audiences,
@@ -116,6 +120,7 @@ func authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, err
 			ApproverIs:  o.Approver,
 			AdminIs:     o.Admin,
 			DelegateIs:  o.Delegate,
+			Transport:   transport,
 		}))
 	}
 	return callers, nil

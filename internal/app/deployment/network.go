@@ -6,9 +6,13 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net/http"
+	"net/netip"
 	"os"
+	"time"
 
 	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/egress"
 )
 
 // loadRoots adds the certificates in egress.ca_file to the system's.
@@ -27,6 +31,45 @@ func (d *Deployment) loadRoots() error {
 		return d.Errorf("egress.ca_file %s contains no PEM certificate", d.Config.CAFile)
 	}
 	return nil
+}
+
+// Timeouts of direct connections to the identity provider and the trace collector.
+const (
+	serviceHandshakeTimeout = 10 * time.Second
+	serviceIdleTimeout      = 30 * time.Second
+)
+
+// serviceTransport returns the transport for the identity provider or the trace collector, or nil if the default one
+// will do. The operator chooses these services, and they often have private addresses, so the egress policy for tenants'
+// servers does not apply to them.
+func (d *Deployment) serviceTransport(useProxy bool) (http.RoundTripper, error) {
+	if useProxy {
+		return d.proxyTransport()
+	}
+	if d.roots == nil {
+		return nil, nil //nolint:nilnil // nil selects the default
+	}
+	return &http.Transport{
+		TLSClientConfig:     &tls.Config{RootCAs: d.roots, MinVersion: tls.VersionTLS12},
+		TLSHandshakeTimeout: serviceHandshakeTimeout,
+		IdleConnTimeout:     serviceIdleTimeout,
+		ForceAttemptHTTP2:   true,
+	}, nil
+}
+
+// proxyTransport returns a transport that follows the proxy settings and may reach any address. It needs no closing,
+// because its idle connections expire.
+func (d *Deployment) proxyTransport() (http.RoundTripper, error) {
+	everywhere := []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
+	clients, err := egress.New(egress.Options{
+		Policy:  egress.Policy{AllowCIDRs: everywhere, AllowHTTP: true},
+		Proxy:   d.Config.Proxy,
+		RootCAs: d.roots,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return clients.Client("").Transport, nil
 }
 
 // modelCertificate returns the function that reads an endpoint's client certificate.

@@ -13,7 +13,11 @@ import (
 
 // Telemetry returns the configured metrics and tracing.
 func (d *Deployment) Telemetry(logger *zap.Logger) (*telemetry.Telemetry, error) {
-	options := telemetry.Options{OTLP: d.Config.Telemetry.OTLP, Sample: d.Config.Telemetry.Sample, Logger: logger}
+	transport, err := d.serviceTransport(d.Config.Telemetry.UseProxy)
+	if err != nil {
+		return nil, err
+	}
+	options := telemetry.Options{OTLP: d.Config.Telemetry.OTLP, Transport: transport, Sample: d.Config.Telemetry.Sample, Logger: logger}
 	if d.Config.Model != nil {
 		options.Provider = providerName(*d.Config.Model)
 	}
