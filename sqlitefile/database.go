@@ -116,6 +116,9 @@ func connect(path string, options Options) (*File, error) {
 	if options.Forget {
 		pragmas.Add("_pragma", "secure_delete(1)")
 	}
+	if pragma := sqliteconn.TemporaryDirectoryPragma(absolute); pragma != "" {
+		pragmas.Add("_pragma", pragma)
+	}
 	source := (&url.URL{Scheme: "file", Path: filepath.ToSlash(absolute), RawQuery: pragmas.Encode()}).String()
 	opened := &File{name: storeName(options.What), path: absolute, known: options.Known}
 	plain, err := sql.Open("sqlite", source)

@@ -13,6 +13,11 @@ func Vacuum(ctx context.Context, path string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+	if pragma := TemporaryDirectoryPragma(path); pragma != "" {
+		if _, err := db.ExecContext(ctx, "PRAGMA "+pragma); err != nil {
+			return err
+		}
+	}
 	if _, err := db.ExecContext(ctx, Rebuild); err != nil {
 		return err
 	}
