@@ -17,10 +17,11 @@ import (
 // if, for example, the message is a repeat or another message was stored first.
 func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error) {
 	var (
-		state  *runstore.Followed
-		next   string
-		noted  string
-		refund = memory.Mark(ctx)
+		state   *runstore.Followed
+		related *runstore.Related
+		next    string
+		noted   string
+		refund  = memory.Mark(ctx)
 	)
 	err := parallel.Do(
 		func() (err error) {
@@ -28,6 +29,11 @@ func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error
 			if errors.Is(err, runlog.ErrUnknownRun) || errors.Is(err, runlog.ErrTooLarge) {
 				return nil // the message may belong elsewhere; if it does not, deliver reports the error
 			}
+			return err
+		},
+		func() (err error) {
+			thread := runlog.Thread{Scope: d.Scope, Spec: d.Version.Name(), Name: d.threadName()}
+			related, err = runstore.SearchRelated(ctx, d.Store, thread, d.Conversation, d.newestStart)
 			return err
 		},
 		func() (err error) {
@@ -44,6 +50,7 @@ func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error
 	if noted == last && state != nil && state.Finished != nil && !state.Queued && !d.isIn(state.State) {
 		// There is no need to check that the ID in next is unused. If another message has taken it, the append below
 		// conflicts.
+		state.Related = related
 		d.Followed = state
 		delivered, err := d.create(ctx, admission.Position{ID: next, Conversation: d.Conversation}, state.RunID)
 		d.Followed = nil

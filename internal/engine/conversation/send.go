@@ -121,7 +121,12 @@ type delivery struct {
 	isNew bool
 	// isIdle means that the conversation's newest Run has finished, and that the message can follow it directly.
 	isIdle bool
+	// newestStart is the start time of the conversation's newest Run.
+	newestStart time.Time
 }
+
+// threadName returns the client's name for the message's thread, or "" if the message does not name one.
+func (d *delivery) threadName() string { return cmp.Or(d.ThreadName, d.Thread) }
 
 // origin returns the ID of the Run from which [Service.Send] walks forward: the conversation's newest Run that is not
 // queued. For a new thread, it returns the ID that the first Run will get. The caller may have named the conversation
@@ -139,6 +144,7 @@ func (d *delivery) origin(ctx context.Context) (string, error) {
 		return d.Conversation, nil
 	}
 	d.Conversation = head.Conversation
+	d.newestStart = head.StartedAt
 	id := head.RunID
 	for earlier := id; head.Status != journal.StatusSuspended && head.Status != journal.Status(journal.StateCompleted); {
 		summary, err := runstore.Find(ctx, d.Store, earlier)
@@ -378,7 +384,7 @@ func (d *delivery) create(ctx context.Context, at admission.Position, follows st
 	request := d.Request
 	request.Position = at
 	request.Follows = follows
-	request.ClientThread = cmp.Or(d.ThreadName, d.Thread)
+	request.ClientThread = d.threadName()
 	if follows != "" {
 		request.Imported = nil // only a conversation's first Run imports messages; this one inherits them
 		request.UnimportedFiles = 0

@@ -27,7 +27,9 @@ import (
 // the store could read them in the same round trip.
 type Followed struct {
 	*journal.State
-	roster runlog.Roster
+	// Related may be set to the result of [SearchRelated].
+	Related *Related
+	roster  runlog.Roster
 }
 
 // LoadFollowed reads the state of the Run roster.Of, which a new Run will follow or retry, including its history. It
@@ -66,7 +68,7 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	if f.Started.Thread == thread.Name && f.Started.Spec == thread.Spec { // the history lists the thread's older writes
 		since = f.StartedAt
 	}
-	u.related, err = searchThread(ctx, store, thread, cmp.Or(f.Started.Conversation, f.RunID), since)
+	u.related, err = f.searchRelated(ctx, store, thread, cmp.Or(f.Started.Conversation, f.RunID), since)
 	if err != nil {
 		return err
 	}

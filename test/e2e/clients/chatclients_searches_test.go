@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
@@ -16,6 +17,8 @@ type watchedSearch struct {
 	journal.Store
 	journal.Searcher
 	count atomic.Int64
+	// byThread counts the searches for the other conversations of a thread.
+	byThread atomic.Int64
 	// misses makes the next search by metadata find nothing, as if it had preceded a concurrent request.
 	misses atomic.Bool
 }
@@ -25,6 +28,9 @@ func (s *watchedSearch) Unwrap() journal.Store { return s.Store }
 func (s *watchedSearch) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
 	if filter.Conversation != "" {
 		s.count.Add(1)
+	}
+	if filter.Metadata[runlog.ThreadLabel] != "" {
+		s.byThread.Add(1)
 	}
 	if len(filter.Metadata) > 0 && s.misses.Swap(false) {
 		return nil, nil
@@ -40,9 +46,13 @@ func TestThread_IsSearchedTwicePerMessage(t *testing.T) {
 	f := newChatFixture(t)
 	f.complete(dialog("a"), "I read: a", inThread)
 	store.count.Store(0)
+	store.byThread.Store(0)
 	second := f.complete(dialog("a", "I read: a", "b"), "I read: b", inThread)
 	if got := store.count.Load(); got != 2 {
 		t.Errorf("a further message took %d searches, want one for the newest Run and one for earlier attempts", got)
+	}
+	if got := store.byThread.Load(); got != 1 {
+		t.Errorf("a further message searched %d times for its thread's conversations, want once", got)
 	}
 
 	store.misses.Store(true)
