@@ -22,6 +22,9 @@ import (
 // form is the same in the HTTP API and in every protocol.
 type Wait struct {
 	journal.Suspended
+	// A Suspended record may carry losses. Those belong to the Run, so a Wait has none: [NewWait] removes them, and these
+	// fields hide the record's.
+	WarningDetails, UnknownCalls struct{} `json:"-"`
 
 	Kind waitkind.Kind `json:"kind"`
 	// Seq is the sequence number of the record with which the wait started.
@@ -34,6 +37,8 @@ type Wait struct {
 // NewWait returns the [Wait] that a [journal.Suspended] entry of the Run runID describes. Unlike [Waits], it does not
 // set Seq.
 func NewWait(runID string, record journal.Suspended) Wait {
+	record.WarningDetails = nil
+	record.UnknownCalls = nil
 	return Wait{Suspended: record, Kind: waitkind.Of(record).Kind, runID: runID}
 }
 
