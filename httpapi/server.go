@@ -54,7 +54,9 @@ func (a *API) Listen(ctx context.Context, at Listening) (*Server, error) {
 		load := func() (tls.Certificate, error) { return tls.LoadX509KeyPair(at.Certificate, at.Key) }
 		pair, err := livefile.NewLastGood(load, func(err error) {
 			a.Logger.Error("cannot reload the HTTP server's certificate; the previous one stays in use", zap.Error(err))
-			agentrun.EngineOf(a.Runtime).Warnings.Report(warning.ReloadFailed, zap.String("file", at.Certificate))
+			if a.Runtime != nil {
+				agentrun.EngineOf(a.Runtime).Warnings.Report(warning.ReloadFailed, zap.String("file", at.Certificate))
+			}
 		}, at.Certificate, at.Key)
 		if err != nil {
 			return nil, failure.New(failure.KindSpecInvalid, "cannot load the HTTP server's certificate: "+err.Error(), err)
