@@ -313,7 +313,7 @@ type Suspended struct {
 	// Reported is the [WebhookRun.Seq] of the only event that lists this wait. It is set if the Run has unfinished
 	// sub-agents, each of which may make it record its waits again.
 	Reported int64 `json:"reported,omitempty"`
-	// WarningDetails and UnknownCalls bring the losses of a waiting sub-agent to this Run, so that an approver sees them.
+	// WarningDetails and UnknownCalls hold the losses of the call or of a waiting sub-agent, so that an approver sees them.
 	// Only the record has them, and not the waits of a [State].
 	WarningDetails []model.Warning `json:"warning_details,omitempty"`
 	UnknownCalls   []UnknownCall   `json:"unknown_calls,omitempty"`

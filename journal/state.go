@@ -221,7 +221,7 @@ func (s *State) apply(record Record) string {
 	}
 	switch entry := record.Entry.(type) {
 	case Suspended:
-		// A sub-agent's losses belong to the Run, and not to the wait that brought them.
+		// Losses belong to the Run, and not to the wait that brought them.
 		entry.WarningDetails = nil
 		entry.UnknownCalls = nil
 		return s.suspend(record, entry)

@@ -50,8 +50,8 @@ func (c *WarningCodes) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// WarningsOf returns the warnings that an entry carries. Those of a [ChildFinished] or a [Suspended] entry arose in a
-// sub-agent's Run. A Run records each of its warnings once, in the first entry to which it applies.
+// WarningsOf returns the warnings that an entry carries. Those of a [ChildFinished] entry, or of a [Suspended] entry with
+// an Origin, arose in a sub-agent's Run. A Run records each warning once, in the first entry to which it applies.
 func WarningsOf(entry Entry) []model.Warning {
 	switch entry := entry.(type) {
 	case RunStarted:
@@ -144,7 +144,8 @@ func (s *State) PrepareWarnings(entries []Entry, admit func(model.Warning) bool)
 		if len(all) == 0 {
 			continue
 		}
-		isInherited := entry.Type() == TypeChildFinished || entry.Type() == TypeSuspended
+		wait, _ := entry.(Suspended)
+		isInherited := entry.Type() == TypeChildFinished || wait.Origin != Origin{}
 		var kept []model.Warning
 		for _, one := range all {
 			isNew := s.acceptsWarning(one) && !warning.Contains(earlier, one)

@@ -184,6 +184,9 @@ func (c *callRunner) newApproval(call *toolCall, now time.Time) journal.Suspende
 	if schema := call.route.Tool.InputSchema; len(schema) <= maxRecordedSchema && c.client == nil {
 		wait.InputSchema = schema
 	}
+	if call.checked.Unvalidated {
+		wait = journal.WithWarnings(wait, unvalidatedArguments(wait.Name))
+	}
 	return wait
 }
 

@@ -35,6 +35,10 @@ func withValidationWarning(call *toolCall, finished journal.ToolCallFinished) jo
 	if !call.checked.Unvalidated || finished.Outcome == journal.OutcomeRefused {
 		return finished
 	}
-	return journal.WithWarnings(finished, warning.ArgumentsUnvalidated.New(finished.Name,
-		"the input schema of %s is malformed or too large, so some or all of its arguments were not validated", finished.Name))
+	return journal.WithWarnings(finished, unvalidatedArguments(finished.Name))
+}
+
+func unvalidatedArguments(tool string) model.Warning {
+	return warning.ArgumentsUnvalidated.New(tool,
+		"the input schema of %s is malformed or too large, so some or all of its arguments were not validated", tool)
 }

@@ -32,16 +32,24 @@ func (r *Reporting) Append(ctx context.Context, runID string, expected int64, re
 	}
 	for _, record := range records {
 		switch entry := record.Entry.(type) {
-		case journal.ChildFinished, journal.Suspended: // the sub-agent's own Run has reported their warnings
+		case journal.ChildFinished: // the sub-agent's own Run has reported its warnings
+		case journal.Suspended:
+			if isOwn := entry.Origin == (journal.Origin{}); isOwn {
+				r.report(runID, entry)
+			}
 		case journal.RetryScheduled:
 			r.logOutage(runID, entry)
 		default:
-			for _, one := range journal.WarningsOf(entry) {
-				r.To.Report(warning.Code(one.Code), zap.String("run", runID))
-			}
+			r.report(runID, entry)
 		}
 	}
 	return nil
+}
+
+func (r *Reporting) report(runID string, entry journal.Entry) {
+	for _, one := range journal.WarningsOf(entry) {
+		r.To.Report(warning.Code(one.Code), zap.String("run", runID))
+	}
 }
 
 func (r *Reporting) logOutage(runID string, retry journal.RetryScheduled) {

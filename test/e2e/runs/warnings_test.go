@@ -175,6 +175,35 @@ func TestWarnings_ReportWhatServersLose(t *testing.T) {
 	})
 }
 
+func TestWarnings_OfUnvalidatedArgumentsReachTheApproverOfThatCall(t *testing.T) {
+	t.Parallel()
+	loose := harness.Tool("loose", nil)
+	loose.InputSchema = `{"type":"object","properties":{"a":{"type":"string","required":true}}}`
+	server := mcptest.NewServer(t, mcptest.Tools(loose))
+	approvals := approval.Rules{Always: []string{"crm__loose"}}
+	runtime := harness.Start(t, psych.Options{Model: followsScript, MCP: &psych.MCP{}, Store: harness.NewStore(t), Approvals: approvals})
+	go runtime.Serve(t.Context())
+	agent := harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL()})
+	id, result := runScript(t, runtime, agent, []string{"crm__loose {}"})
+	if result.State != psych.StateSuspended {
+		t.Fatalf("got %+v", result)
+	}
+	wantWarnings(t, result, "arguments_unvalidated crm__loose")
+	wantCount(t, runtime, warning.ArgumentsUnvalidated, 1)
+
+	check(t, runtime.Runs().Approve(t.Context(), id, result.Waits[0].CallID, "cho"))
+	harness.Eventually(t, "the Run completes", func() bool {
+		result, _ = runtime.Runs().Get(t.Context(), id)
+		return result.State == journal.StateCompleted
+	})
+	wantWarnings(t, result, "arguments_unvalidated crm__loose")
+	wantCount(t, runtime, warning.ArgumentsUnvalidated, 1)
+
+	// A schema is a lasting property, so the next Run of the day does not warn.
+	_, result = runScript(t, runtime, agent, []string{"crm__loose {}"})
+	wantWarnings(t, result)
+}
+
 func TestWarnings_ReportALostPrivateSession(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Legacy(mcptest.Version20251125), mcptest.Tools(harness.Tool("find", nil)))
