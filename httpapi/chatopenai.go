@@ -78,7 +78,8 @@ func (a *API) createCompletion(r request) (response, error) {
 		events:  encoder.Events,
 		respond: func(w http.ResponseWriter, end chat.End) {
 			if end.Error != nil {
-				writeOpenAIError(w, openaichat.Status(end), openaichat.Problem(end))
+				status := openaichat.Status(end)
+				writeJSON(w, status, openaichat.Error(status, openaichat.Problem(end), end.WarningCodes...))
 				return
 			}
 			writeJSON(w, http.StatusOK, encoder.Completion())

@@ -161,3 +161,24 @@ func TestWarnings_ReportWhatAChatLoses(t *testing.T) {
 		}
 	}
 }
+
+func TestWarnings_AppearInTheErrorOfAChatCompletion(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, withSpec(t, "accept_history: true"))
+	s.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer {
+		return mcptest.ModelFailure(http.StatusUnauthorized, "Incorrect API key")
+	})
+	image := object{"type": "image_url", "image_url": object{"url": "data:image/gif;base64,R0lGODlhAQABAAAAADs="}}
+	for i, stream := range []bool{false, true} {
+		messages := []object{
+			{"role": "user", "content": []object{{"type": "text", "text": "Look."}, image}},
+			{"role": "assistant", "content": strings.Repeat("Yes. ", i+1)},
+			{"role": "user", "content": "And?"},
+		}
+		got := s.rawResponse("ann", "POST", s.url+"/v1/chat/completions", object{"model": "extra", "stream": stream, "messages": messages})
+		_, problem, _ := strings.Cut(got, `{"error":`)
+		if gjson.Get(problem, "psych.warning_codes").Raw != `["import_incomplete"]` {
+			t.Errorf("stream %t: got %s", stream, got)
+		}
+	}
+}

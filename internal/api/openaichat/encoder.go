@@ -136,7 +136,7 @@ func (*Encoder) Decided(chat.ID, journal.Resumed) {}
 func (e *Encoder) End(end chat.End) {
 	if end.Error != nil {
 		if e.Events != nil {
-			e.Events.Add(Error(Status(end), *end.Error))
+			e.Events.Add(Error(Status(end), *end.Error, end.WarningCodes...))
 		}
 		return
 	}
@@ -262,8 +262,9 @@ func Status(end chat.End) int {
 	return cmp.Or(kindStatuses[end.Error.Kind], http.StatusBadGateway)
 }
 
-// Error returns the protocol's form of an error. Its code is the error's kind.
-func Error(status int, problem journal.Error) any {
+// Error returns the protocol's form of an error. Its code is the error's kind. warningCodes are those of the Run that
+// failed. They are inside the error object, because OpenAI's SDKs give their caller only that.
+func Error(status int, problem journal.Error, warningCodes ...string) any {
 	class := "invalid_request_error"
 	switch {
 	case status == http.StatusUnauthorized:
@@ -275,12 +276,16 @@ func Error(status int, problem journal.Error) any {
 	case status >= http.StatusInternalServerError:
 		class = "server_error"
 	}
-	return chat.Object{"error": chat.Object{
+	body := chat.Object{
 		"message": problem.Message,
 		"type":    class,
 		"code":    problem.Kind,
 		"param":   nil,
-	}}
+	}
+	if len(warningCodes) > 0 {
+		body["psych"] = chat.Object{"warning_codes": warningCodes}
+	}
+	return chat.Object{"error": body}
 }
 
 // Model describes a Spec as a model.
