@@ -5,11 +5,14 @@ import (
 	"context"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -104,6 +107,7 @@ func (r *Runtime) join(c Cluster, secrets secret.Resolver) (*clusternode.Node, e
 		Lease:          cmp.Or(c.Lease, cluster.DefaultLease),
 		Logger:         r.options.Logger,
 		KeyFingerprint: keyFingerprint(secrets),
+		ReloadFailed:   func(err error) { r.warnings.Report(warning.ReloadFailed, zap.Error(err)) },
 	})
 	if err == nil {
 		node.Review = r.targets.Pins.Review

@@ -63,6 +63,10 @@ func (t *Tokens) Check() error {
 // SetLogger logs what is wrong with the file: now, and once after each change.
 func (t *Tokens) SetLogger(logger *zap.Logger) { t.source.SetLogger(logger) }
 
+// OnFailedReload sets a function that is called once for each change that leaves the file unusable or with an invalid
+// entry. The function must not be nil and must not block.
+func (t *Tokens) OnFailedReload(report func(error)) { t.source.OnFailedReload(report) }
+
 func unavailable(err error) error {
 	return failure.New(failure.KindSpecInvalid, err.Error(), errors.Join(secret.ErrUnavailable, err))
 }

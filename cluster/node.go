@@ -53,6 +53,8 @@ type Options struct {
 	MembersChanged func(members []membership.Member)
 	// Moved is called for each item that the node no longer owns.
 	Moved func(kind, identity string)
+	// ReloadFailed, if not nil, is called once for each change after which the TLS files cannot be loaded.
+	ReloadFailed func(error)
 	// Unreachable is called with a peer's address when the link to it breaks.
 	Unreachable func(address string)
 	Logger      *zap.Logger

@@ -52,6 +52,10 @@ func NewFile(path string, identities Identities) *File {
 // SetLogger logs the file's problems now, and once after each change.
 func (f *File) SetLogger(logger *zap.Logger) { f.source.SetLogger(logger) }
 
+// OnFailedReload sets a function that is called once for each change that leaves the file unusable or with an invalid
+// entry. The function must not be nil and must not block.
+func (f *File) OnFailedReload(report func(error)) { f.source.OnFailedReload(report) }
+
 // Identities returns the Identities that the resolver was created with; see [Resolver].
 func (f *File) Identities() Identities { return f.identities }
 

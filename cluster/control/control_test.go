@@ -34,7 +34,11 @@ type fakeNode struct {
 	cluster func(context.Context) (control.Cluster, error)
 	drain   func(context.Context) error
 	drains  atomic.Int64
+
+	failedReloads atomic.Int64
 }
+
+func (d *fakeNode) ReloadFailed(error) { d.failedReloads.Add(1) }
 
 func (d *fakeNode) Ready() control.Readiness { return *d.ready.Load() }
 
@@ -51,6 +55,7 @@ type endpoint struct {
 	node      *fakeNode
 	authority *linktest.CA
 	logged    *observer.ObservedLogs
+	keyFile   string
 }
 
 func serve(t *testing.T) *endpoint {
@@ -60,6 +65,7 @@ func serve(t *testing.T) *endpoint {
 	core, logged := observer.New(zap.InfoLevel)
 	e.logged = logged
 	ca, cert, key := e.authority.Files(t, "a", "127.0.0.1")
+	e.keyFile = key
 	server, err := control.Serve(t.Context(), control.Options{
 		Listen: "127.0.0.1:0", TLS: control.TLS{CA: ca, Certificate: cert, Key: key}, Node: e.node, Logger: zap.New(core),
 	})
@@ -90,6 +96,21 @@ func (e *endpoint) tlsConfig(certificates ...tls.Certificate) *tls.Config {
 
 func (e *endpoint) operator() tls.Certificate {
 	return e.authority.Issue(linktest.Certificate{Node: "operator"})
+}
+
+func TestServe_ReportsAFailedReloadOnce(t *testing.T) {
+	e := serve(t)
+	if err := os.WriteFile(e.keyFile, []byte("no key"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if _, err := e.client(t, e.authority).Ready(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := e.node.failedReloads.Load(); got != 1 {
+		t.Errorf("%d failed reloads were reported, want 1", got)
+	}
 }
 
 func TestClient_Ready(t *testing.T) {

@@ -39,7 +39,8 @@ type Options struct {
 	Listen string
 	// TLS names the node's certificate and key, and the cluster's CA.
 	TLS TLS
-	// Node handles the requests. It is required.
+	// Node handles the requests. It is required. If it has a method ReloadFailed(error), that is called once for each
+	// change after which the TLS files cannot be loaded.
 	Node Node
 	// Logger receives errors, and rejected connections at debug level; nil disables logging.
 	Logger *zap.Logger
@@ -66,6 +67,9 @@ func Serve(ctx context.Context, o Options) (*Server, error) {
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	keeper, err := mutualtls.Open(o.TLS, func(err error) {
 		o.Logger.Error("cannot reload the certificate; keeping the current one", zap.Error(err))
+		if node, ok := o.Node.(interface{ ReloadFailed(error) }); ok {
+			node.ReloadFailed(err)
+		}
 	})
 	if err != nil {
 		return nil, err

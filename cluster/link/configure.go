@@ -42,6 +42,9 @@ func Configure(o Options) (*remote.Config, error) {
 	}
 	keeper, err := mutualtls.Open(options.TLS, func(err error) {
 		options.Logger.Error("cannot reload the certificate; keeping the current one", zap.Error(err))
+		if options.ReloadFailed != nil {
+			options.ReloadFailed(err)
+		}
 	})
 	if err != nil {
 		return nil, err

@@ -50,6 +50,8 @@ type Options struct {
 	Valid func() bool
 	// Refusals, if not nil, counts rejected messages and connections.
 	Refusals *Refusals
+	// ReloadFailed, if not nil, is called once for each change after which the TLS files cannot be loaded.
+	ReloadFailed func(error)
 	// Logger receives a few rejections per minute; nil disables logging.
 	Logger *zap.Logger
 }

@@ -66,14 +66,15 @@ func Join(ctx context.Context, system *actor.ActorSystem, options cluster.Option
 	})
 	// The link stays open while the node's membership is invalid, so that results still arrive.
 	configured, err := link.Configure(link.Options{
-		Listen:    options.Listen,
-		Advertise: options.Advertise,
-		TLS:       options.TLS,
-		Targets:   options.Targets,
-		Types:     options.Types,
-		Kinds:     []string{cluster.KindConnection, cluster.KindRun},
-		Valid:     n.member.Running,
-		Logger:    options.Logger,
+		Listen:       options.Listen,
+		Advertise:    options.Advertise,
+		TLS:          options.TLS,
+		Targets:      options.Targets,
+		Types:        options.Types,
+		Kinds:        []string{cluster.KindConnection, cluster.KindRun},
+		Valid:        n.member.Running,
+		ReloadFailed: options.ReloadFailed,
+		Logger:       options.Logger,
 	})
 	if err != nil {
 		return nil, err

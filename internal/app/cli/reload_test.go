@@ -92,6 +92,23 @@ func TestServe_WritesOnlyJSONWithLogJSON(t *testing.T) {
 	}
 }
 
+func TestServe_ReportsAnUnusableTokensFile(t *testing.T) {
+	dir := directoryOf(t, map[string]string{
+		"runtime.yaml": "store: 'sqlite:runs.db'\nmodel: {api: scripted, script: script.yaml}\nhttp: {listen: '127.0.0.1:0', tokens: tokens.yaml}",
+		"script.yaml":  "turns: [{text: done}]",
+		"tokens.yaml":  opensesame,
+	})
+	s := startServe(t, dir)
+	if err := os.WriteFile(filepath.Join(dir, "tokens.yaml"), []byte("- ["), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.request("GET", "/v1/runs", "")
+	s.awaitLine("reload_failed")
+	if err := cmp.Or(s.Process.Signal(syscall.SIGTERM), s.Wait()); err != nil {
+		t.Error(err)
+	}
+}
+
 func (s *serveProcess) awaitLine(what string) string {
 	s.t.Helper()
 	for late := time.After(60 * time.Second); ; {

@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"time"
 
-	"go.uber.org/zap"
-
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/console"
@@ -30,7 +28,7 @@ type HTTPServer struct {
 func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs) (*HTTPServer, error) {
 	settings := d.Config.HTTP
 	logger := runtime.logger
-	callers, err := d.authenticators(*settings, logger)
+	callers, err := d.authenticators(*settings, runtime)
 	if err != nil {
 		return nil, err
 	}
@@ -93,14 +91,15 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 	return &HTTPServer{server, clients, api}, nil
 }
 
-func (d *Deployment) authenticators(settings config.HTTP, logger *zap.Logger) (access.Chain, error) {
+func (d *Deployment) authenticators(settings config.HTTP, runtime *Runtime) (access.Chain, error) {
 	var callers access.Chain
 	if settings.Tokens != "" {
 		tokens := access.NewTokens(settings.Tokens)
 		if err := tokens.Check(); errors.Is(err, secret.ErrUnavailable) {
 			return nil, err
 		}
-		tokens.SetLogger(logger)
+		tokens.SetLogger(runtime.logger)
+		tokens.OnFailedReload(runtime.ReportFailedReload)
 		callers = append(callers, tokens)
 	}
 	if o := settings.OIDC; o != nil {

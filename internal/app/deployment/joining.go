@@ -10,6 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 )
 
 // Joining serves a node's control endpoint while the node joins its cluster. Joining may have to wait until
@@ -55,6 +57,13 @@ func (j *Joining) Drain(ctx context.Context) error {
 		return runtime.Drain(ctx)
 	}
 	return notJoinedError()
+}
+
+// ReloadFailed counts a failed reload of the control endpoint's certificate; see [control.Options.Node].
+func (j *Joining) ReloadFailed(err error) {
+	if runtime := j.runtime.Load(); runtime != nil {
+		agentrun.EngineOf(runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
+	}
 }
 
 func notJoinedError() error { return failure.New(failure.KindInternal, notJoinedMessage, nil) }

@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// ReportFailedReload counts and logs a change of the configuration or of a Spec that was not applied.
+// ReportFailedReload counts and logs a change of a file, such as the configuration or a Spec, that was not applied.
 func (r *Runtime) ReportFailedReload(err error) {
 	agentrun.EngineOf(r.Runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
 }

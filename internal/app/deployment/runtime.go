@@ -134,6 +134,9 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (_ *Runtime, 
 		}
 		return nil, errors.Join(err, tokens.Close(), made.records.Close())
 	}
+	if d.secretsFile != nil {
+		d.secretsFile.OnFailedReload(made.ReportFailedReload)
+	}
 	return made, nil
 }
 

@@ -1,6 +1,7 @@
 package livefile
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -38,6 +39,8 @@ type File[T any] struct {
 	source *document.File[content[T]]
 	logger atomic.Pointer[zap.Logger]
 	last   atomic.Pointer[version]
+	// onFailure is set by [File.OnFailedReload].
+	onFailure atomic.Pointer[func(error)]
 }
 
 type content[T any] struct {
@@ -71,6 +74,10 @@ func (f *File[T]) SetLogger(logger *zap.Logger) {
 	_, _, _ = f.Read()
 }
 
+// OnFailedReload sets a function that is called once for each changed version of the file that is unusable or has an
+// invalid entry. It gets the first problem.
+func (f *File[T]) OnFailedReload(report func(error)) { f.onFailure.Store(&report) }
+
 // Read returns the parsed current content, never an earlier version. A file that has changed may be
 // incomplete, so it is read again once its writer has finished.
 func (f *File[T]) Read() (value T, problems []error, err error) {
@@ -85,8 +92,17 @@ func (f *File[T]) Read() (value T, problems []error, err error) {
 	}
 	if (last == nil || *last != now.version) && f.last.CompareAndSwap(last, new(now.version)) {
 		f.log(last, now)
+		if last != nil {
+			f.reportFailure(cmp.Or(err, cmp.Or(now.problems...)))
+		}
 	}
 	return now.value, now.problems, err
+}
+
+func (f *File[T]) reportFailure(problem error) {
+	if report := f.onFailure.Load(); report != nil && problem != nil {
+		(*report)(problem)
+	}
 }
 
 // awaitWriter waits while the file is known to be open for writing. Not every writer can be

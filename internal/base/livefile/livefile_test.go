@@ -48,6 +48,24 @@ func TestFile_LogsEachVersionOnce(t *testing.T) {
 	}
 }
 
+func TestFile_ReportsEachFailedReloadOnce(t *testing.T) {
+	path, write := newPath(t)
+	file := New(path, "the file", parseText)
+	failures := 0
+	file.OnFailedReload(func(error) { failures++ })
+	for _, step := range []struct {
+		text string
+		want int
+	}{{"bad entry", 0}, {"valid", 0}, {"unparsable", 1}, {"bad entry", 2}, {"valid again", 2}} {
+		write(step.text)
+		file.Read()
+		file.Read()
+		if failures != step.want {
+			t.Fatalf("after %q: %d failures, want %d", step.text, failures, step.want)
+		}
+	}
+}
+
 func TestFile_WaitsForRewrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path, write := newPath(t)

@@ -258,7 +258,7 @@ var Table = []Row{
 	},
 	{
 		Code:    ReloadFailed,
-		Cause:   "A changed file could not be applied, so the process keeps its earlier content",
+		Cause:   "A changed file could not be applied. An earlier configuration, Spec or certificate stays in use, but earlier secrets and tokens do not",
 		Remedy:  "Correct the file, and verify it with `runtime check`",
 		Serious: true,
 		Outside: true,
