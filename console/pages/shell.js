@@ -94,7 +94,8 @@ export function Shell({ caller, signOut }) {
   useEvent("keydown", focusSearchOnSlash);
   useLayoutEffect(() => {
     setOpen(false);
-    if (!isChat) focusTitle();
+    // A search returns to the first page while the user is still typing, so its box keeps the focus.
+    if (!isChat && !document.activeElement?.matches("main [type=search]")) focusTitle();
     scrollTo(0, 0);
   }, [view, id, params.before]);
   const suspended = useQuery((signal) => listWaiting({ tenant: params.tenant }, maxCounted, signal), [params.tenant], 5000);

@@ -34,7 +34,9 @@ export async function findBySearch(page, { id }) {
   await page.getByRole("link", { name: "Next page" }).click();
   await see(page, "First page");
   await page.keyboard.press("/");
-  await page.keyboard.type("100% Porcelain &");
+  await page.keyboard.type("100%");
+  await run.waitFor();
+  await page.keyboard.type(" Porcelain &");
   await page.waitForURL(/q=100%25\+Porcelain\+%26$/);
   await page.getByLabel("Status").selectOption("completed");
   await page.waitForURL(/status=completed/);
