@@ -140,7 +140,7 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 	case c.parentOf(callID) != "":
 		return c.programs.requireApproval(call, now)
 	case !c.waits.canWait(journal.ReasonApproval):
-		result.Err = c.cannotWaitForApproval(tool, result.Because)
+		result.Err = c.cannotWaitForApproval(tool, result.Decision)
 		return c.stop(call, tool.Public, result.Decision)
 	default:
 		c.waits.hold(c.newApproval(call, now))
@@ -207,7 +207,7 @@ func (c *callRunner) stop(call *toolCall, name string, decision gate.Decision) [
 	return c.finish(call, name, finished)
 }
 
-func (c *callRunner) cannotWaitForApproval(tool offer.Tool, because string) error {
+func (c *callRunner) cannotWaitForApproval(tool offer.Tool, decision gate.Decision) error {
 	reason := "which an in-memory run cannot wait for; configure a durable store, or set approvals.selectors: []"
 	plain := "which nobody can give in this run; it was not called, so tell the user"
 	if c.client != nil && c.rules.durable {
@@ -215,8 +215,8 @@ func (c *callRunner) cannotWaitForApproval(tool offer.Tool, because string) erro
 		plain = reason
 	}
 	err := failure.New(failure.KindApprovalDenied, fmt.Sprintf(
-		"%s is %s and %s requires approval, %s", tool.Public, tool.Class, because, reason), nil)
-	return modeltext.With(err, tool.Public+" requires approval, "+plain)
+		"%s is %s and %s requires approval, %s", tool.Public, tool.Class, decision.Because, reason), nil)
+	return modeltext.With(err, tool.Public+" requires approval, "+plain+decision.ExplainToModel())
 }
 
 // checkGuards returns an error if the Run blocks this call because the same call, or its tool, has failed repeatedly;

@@ -240,7 +240,7 @@ func (r *programRunner) requireApproval(call *toolCall, now time.Time) []effect 
 	decision := call.checked.Decision
 	const advice = "requires approval, which a program cannot wait for; it was not called: call it yourself, outside of a program"
 	err := failure.New(failure.KindApprovalRequiredInProgram, fmt.Sprintf("%s is %s and %s %s", tool.Public, tool.Class, decision.Because, advice), nil)
-	decision.Err = modeltext.With(err, tool.Public+" "+advice)
+	decision.Err = modeltext.With(err, tool.Public+" "+advice+decision.ExplainToModel())
 	return r.calls.stop(call, tool.Public, decision)
 }
 

@@ -114,6 +114,16 @@ type Decision struct {
 	Charges []Charge
 }
 
+// ExplainToModel returns a sentence to append to the refusal of a call that cannot wait for its approval. A rule or the
+// policy may explain something that the caller can act on, such as a limit or an earlier call with an unknown outcome. The
+// approval settings do not, so the result is "" for them.
+func (d Decision) ExplainToModel() string {
+	if d.Rule == BySelectors || d.Rule == ByAlways {
+		return ""
+	}
+	return ". Approval is required by " + d.Because
+}
+
 // Decide returns whether a call is allowed, denied or held for an approver. It validates the arguments, and then checks
 // the custom rules, the application's policy and the approval settings, in the order that docs/guides/policy.md lists.
 // The first check that has a verdict decides. Decide itself does no I/O, so it does not check totals; see [Tally].

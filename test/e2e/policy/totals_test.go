@@ -220,3 +220,12 @@ func TestTotal_CountsTheRunsOfSchedules(t *testing.T) {
 		s.wantRefunds(40, 100, 100)
 	})
 }
+
+func TestTotal_ShowsItsLimitIfTheCallCannotWait(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		n := s.start(psych.Options{}, dailyRefunds(250, "user", journal.VerdictAsk))
+		wantContains(t, s.runAs(n, "ann", inTurns(refundOf(200), refundOf(100))), "requires approval", "limit of 250", "of which 200 is used")
+		s.wantRefunds(200)
+	})
+}
