@@ -76,10 +76,14 @@ func (p Paths[D]) Mutations(t *testing.T, seeds []string) {
 
 // Recordings compares the paths on an API's recorded streams in $PSYCH_TESTDATA.
 func (p Paths[D]) Recordings(t *testing.T, api string) {
-	recorded := os.DirFS(filepath.Join(os.Getenv("PSYCH_TESTDATA"), "recorded"))
+	root := os.Getenv("PSYCH_TESTDATA")
+	if root == "" {
+		t.Skip("PSYCH_TESTDATA is not set")
+	}
+	recorded := os.DirFS(filepath.Join(root, "recorded"))
 	files, _ := fs.Glob(recorded, api+"-*.sse")
 	if len(files) == 0 {
-		t.Skip("set PSYCH_TESTDATA to a directory with recorded streams")
+		t.Fatalf("PSYCH_TESTDATA is set, but %s has no recorded/%s-*.sse", root, api)
 	}
 	events := 0
 	fast := 0
