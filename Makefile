@@ -39,7 +39,7 @@ demo: build ## run two tenants' agents against a local MCP server
 dist: ## build release archives and checksums in dist/ (VERSION=v1.2.3, PLATFORMS=linux/amd64)
 	@go run ./tools/dist -version '$(VERSION)' -out '$(or $(DIST),dist)' $(PLATFORMS)
 
-docs: ## build the manual as a site in .cache/site/html, and check its links (SITE_URL=https://docs.example.com/)
+docs: python-tools ## build the manual as a site in .cache/site/html, and check its links (SITE_URL=https://docs.example.com/)
 	@tools/need npm npm
 	@tools/site/build
 
@@ -124,7 +124,7 @@ lint: ## run vet and the linters
 lint-js: js-tools ## lint and type-check the JavaScript
 	tools/js/lint
 
-lint-clients: js-tools ## lint and type-check the Python and TypeScript clients, and check that their types are current
+lint-clients: js-tools python-tools ## lint and type-check the Python and TypeScript clients, and check that their types are current
 	clients/check
 
 lint-workflows: ## check the GitHub Actions workflows
@@ -138,6 +138,10 @@ api-check: ## compare the exported Go API with each release
 
 vulncheck: ## look for known vulnerabilities in the code that we call; needs the internet
 	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
+
+python-tools:
+	@tools/need python3 python3
+	@python3 -c 'import ensurepip' 2>/dev/null || tools/need '/usr/lib/python3*/ensurepip' python3-venv
 
 js-tools:
 	@tools/need npm npm

@@ -31,6 +31,7 @@ jobs:
           fetch-depth: 0 # the compatibility tests build the last release
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - uses: ./.github/actions/memory-cgroup
       - run: make ${{ matrix.target }}
   vulncheck:
     runs-on: ubuntu-24.04

@@ -23,4 +23,5 @@ jobs:
           fetch-depth: 0 # the compatibility tests build every release
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - uses: ./.github/actions/memory-cgroup
       - run: make ${{ matrix.target }} SEED="$GITHUB_RUN_ID"

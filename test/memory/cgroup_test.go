@@ -3,6 +3,7 @@
 package memory_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -23,7 +24,8 @@ type cgroup struct {
 	events string
 }
 
-// newCgroup creates a child of the test's own cgroup, whose limits therefore still apply.
+// newCgroup creates a child of the test's own cgroup, whose limits therefore still apply. In cgroup v2, the children of
+// a cgroup that has processes cannot have a memory cap, so PSYCH_MEMORY_CGROUP may name the directory of another parent.
 func newCgroup(t *testing.T, limit int) cgroup {
 	t.Helper()
 	testenv.Heavy(t, "moves gigabytes through a process under a memory cap")
@@ -35,16 +37,17 @@ func newCgroup(t *testing.T, limit int) cgroup {
 		parent, limitFile, events = "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.oom_control"
 		swapFile, swapLimit = "memory.memsw.limit_in_bytes", limit
 	} else if path = regexp.MustCompile(`(?m)^0::(.*)$`).FindStringSubmatch(own); path == nil {
-		t.Skip("NOT TESTED: this process has no memory cgroup")
+		testenv.Unavailable(t, "this process has no memory cgroup")
 	}
-	directory, err := os.MkdirTemp(filepath.Join(parent, path[1]), "psych-test-")
+	parent = cmp.Or(os.Getenv("PSYCH_MEMORY_CGROUP"), filepath.Join(parent, path[1]))
+	directory, err := os.MkdirTemp(parent, "psych-test-")
 	if err != nil {
-		t.Skip("NOT TESTED: cannot create a cgroup: ", err)
+		testenv.Unavailable(t, "cannot create a cgroup: "+err.Error())
 	}
 	t.Cleanup(func() { check(t, os.Remove(directory)) })
 	group := cgroup{directory, filepath.Join(directory, events)}
 	if err := group.set(limitFile, limit); err != nil {
-		t.Skip("NOT TESTED: cannot set a memory cap: ", err)
+		testenv.Unavailable(t, "cannot set a memory cap; on cgroup v2, set PSYCH_MEMORY_CGROUP: "+err.Error())
 	}
 	// The file is missing if the kernel does not account for swap.
 	if err := group.set(swapFile, swapLimit); !errors.Is(err, os.ErrNotExist) {

@@ -2,8 +2,8 @@
 // memory cap.
 //
 // Each process runs in a new child of the test's memory cgroup, so the kernel kills it at the
-// cap. Its peak is the resident set size that the kernel reports. The tests are skipped where
-// they cannot create that cgroup, and are not built with the race detector.
+// cap. Its peak is the resident set size that the kernel reports. Where the tests cannot create
+// that cgroup, they skip, or fail with CI=true. They are not built with the race detector.
 //
 // Run them with "make test-memory", which prints each measured figure.
 package memory
