@@ -3,7 +3,11 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "-s -w" -o /runtime ./cmd/runtime
+# Set the version with --build-arg VERSION=v1.2.3. Without it, the binary reports the version in its source.
+ARG VERSION=""
+RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -tags grpcnotrace \
+    -ldflags "-s -w -X github.com/psych-systems/psych-go/internal/base/release.linkedVersion=${VERSION}" \
+    -o /runtime ./cmd/runtime
 
 FROM debian:bookworm-slim
 # bubblewrap and Python are needed for run_code.
