@@ -88,7 +88,7 @@ func (n companyNetwork) signIn(t *testing.T) error {
 	testfail.On(t, err)
 
 	d := n.load(t, issuer, fmt.Sprintf("http: {listen: '127.0.0.1:8080', oidc: {issuer: %q, audiences: [psych], use_proxy: %t}}", issuer.URL, n.useProxy))
-	callers, err := d.authenticators(*d.Config.HTTP, zap.NewNop())
+	callers, err := d.authenticators(*d.Config.HTTP, &Runtime{logger: zap.NewNop()})
 	testfail.On(t, err)
 	_, err = callers.Authenticate(t.Context(), token)
 	return err
