@@ -27,7 +27,7 @@ func followManual(t *testing.T, directory, binary, block string, env ...string) 
 	t.Helper()
 	bin := t.TempDir()
 	check(t, os.Symlink(binary, filepath.Join(bin, "runtime")))
-	command := exec.CommandContext(t.Context(), "bash", "-ec", harness.Fenced(harness.ReadFile(t, "docs/guides/data.md"), "sh "+block)[0])
+	command := exec.CommandContext(t.Context(), "bash", "-ec", harness.Fenced(harness.ReadFile(t, "docs/guides/backup.md"), "sh "+block)[0])
 	command.Dir, command.Env = directory, append(append(os.Environ(), env...), "PATH="+bin+":"+os.Getenv("PATH"))
 	output, err := command.CombinedOutput()
 	if err != nil {

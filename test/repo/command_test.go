@@ -14,7 +14,7 @@ import (
 // The guide shows the files of examples/command. They build as a separate module, and print what the guide says.
 func TestDocs_ExtendedCommandRuns(t *testing.T) {
 	t.Parallel()
-	guide, source := harness.ReadFile(t, "docs/guides/embedding.md"), harness.ReadFile(t, "examples/command/main.go")
+	guide, source := harness.ReadFile(t, "docs/guides/go-tools.md"), harness.ReadFile(t, "examples/command/main.go")
 	if !strings.HasSuffix(source, "\n"+harness.Fenced(guide, "go")[0]) {
 		t.Error("the guide's first program differs from examples/command/main.go")
 	}

@@ -53,7 +53,7 @@ func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 	}))
 	defer collector.Close()
 
-	source := harness.Fenced(guide, "go")[1]
+	source := harness.Fenced(guide, "go")[0]
 	source = mustReplace(t, source, "https://api.openai.com/v1", model.URL())
 	source = mustReplace(t, source, "https://shop.example.com/mcp", shop.URL())
 	source = mustReplace(t, source, "psych.Options{", "psych.Options{\nEgress: loopback,")
@@ -63,7 +63,7 @@ func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 	run(t, dir, "go mod tidy && go build -ldflags=-s -o worker .")
 
 	worker := "OPENAI_API_KEY=test PSYCH_SECRET__acme__ann__shop=anns-token OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.URL + " ./worker 2>log"
-	if out, want := run(t, dir, worker), harness.Fenced(guide, "text")[1]; out != want {
+	if out, want := run(t, dir, worker), harness.Fenced(guide, "text")[0]; out != want {
 		t.Errorf("printed:\n%s\nwant:\n%s\nlog:\n%s", out, want, run(t, dir, "cat log"))
 	}
 	if calls := shop.Requests("tools/call"); len(calls) != 1 || calls[0].Header.Get("Authorization") != "Bearer anns-token" {

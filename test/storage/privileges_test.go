@@ -21,7 +21,7 @@ func TestPostgres_DocumentedPrivilegesSuffice(t *testing.T) {
 	t.Parallel()
 	server, ctx := postgrestest.Start(t), t.Context()
 	address := must(url.Parse(server.Database()))
-	grants := regexp.MustCompile("(?s)```sql\n(.*?)```").FindSubmatch(must(os.ReadFile(testenv.Path("docs", "guides", "data.md"))))[1]
+	grants := regexp.MustCompile("(?s)```sql\n(.*?)```").FindSubmatch(must(os.ReadFile(testenv.Path("docs", "guides", "postgresql.md"))))[1]
 	server.Do(address.Path[1:], string(grants)+`ALTER ROLE psych_owner PASSWORD 'test'; ALTER ROLE psych PASSWORD 'test'`)
 
 	for _, role := range []string{"psych_owner", "psych"} {

@@ -79,8 +79,12 @@ tenants:
 // without a mock of their own use the generic one.
 func TestDocs_ModelConfigurationsWork(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/guides/models.md")
-	check(t, err)
+	var page []byte
+	for _, name := range []string{"guides/models.md", "guides/local-models.md", "guides/cloud-models.md", "reference/models.md"} {
+		text, err := os.ReadFile("../../../docs/" + name)
+		check(t, err)
+		page = append(page, text...)
+	}
 	remaining := map[string]mcptest.Provider{
 		"openai": mcptest.OpenAIResponses, "azure": mcptest.Azure, "anthropic": mcptest.Anthropic, "gemini": mcptest.Gemini,
 		"deepseek": mcptest.DeepSeek, "openrouter": mcptest.OpenRouter, "mistral": mcptest.Mistral, "xai": mcptest.XAI,

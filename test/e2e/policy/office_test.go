@@ -24,7 +24,7 @@ const (
 	leak         = `{"q":"` + customerData + `"}`
 )
 
-// noLeaks is the second recipe of docs/guides/policy.md, extended to host tools. Nothing else requires approval.
+// noLeaks is the first recipe of docs/guides/labels.md, extended to host tools. Nothing else requires approval.
 var noLeaks = approval.Rules{
 	Selectors: []string{},
 	Labels:    map[string][]string{"untrusted": {"web__*", "web_fetch"}, "private": {"crm__*", "crm_lookup"}},

@@ -193,9 +193,9 @@ func playOfficeTasks(t testing.TB, rules approval.Rules) (unattended, leaks int)
 // The policy is the guide's, and docs/internals/reliability.md reports this test's figures.
 func TestTrusted_OfficeTasks(t *testing.T) {
 	t.Parallel()
-	guide := harness.ReadSection(t, "docs/guides/policy.md", "Trusted values")
+	guide := harness.ReadSection(t, "docs/guides/labels.md", "Trusted values")
 	figures := harness.ReadSection(t, "docs/internals/reliability.md", "Trusted values")
-	parsed, err := config.Parse("policy.md", []byte(harness.Fenced(guide, "yaml")[0]))
+	parsed, err := config.Parse("labels.md", []byte(harness.Fenced(guide, "yaml")[0]))
 	check(t, err)
 	trusting := parsed.ApprovalRules()
 	labelsAlone, none := trusting, trusting

@@ -20,7 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// realServer runs a launcher from the first stdio example in docs/guides/servers.md, in a new directory.
+// realServer runs a launcher from the first stdio example in docs/guides/stdio.md, in a new directory.
 func realServer(t *testing.T, name string) (f *stdioFixture, dir string) {
 	t.Helper()
 	testenv.Program(t, "bwrap")
@@ -28,7 +28,7 @@ func realServer(t *testing.T, name string) (f *stdioFixture, dir string) {
 	if err := os.Symlink(npm.Install(t, "stdio-servers", os.DirFS("testdata/servers")), filepath.Join(dir, "servers")); err != nil {
 		t.Fatal(err)
 	}
-	example := harness.Fenced(harness.ReadSection(t, "docs/guides/servers.md", "stdio servers"), "yaml")[0]
+	example := harness.Fenced(harness.ReadSection(t, "docs/guides/stdio.md", "Define a launcher"), "yaml")[0]
 	parsed, err := config.Parse(filepath.Join(dir, "runtime.yaml"), []byte(example))
 	if err != nil {
 		t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 const journalFile, tokenFile = "sqlite:psych.db", "sqlite:tokens.db"
 
 func documented(t *testing.T, language string) []string {
-	return harness.Fenced(harness.ReadFile(t, "docs/guides/data.md"), language)
+	return harness.Fenced(harness.ReadFile(t, "docs/guides/data.md")+harness.ReadFile(t, "docs/guides/backup.md"), language)
 }
 
 func TestBackup_DocumentedCommandsRestoreData(t *testing.T) {
