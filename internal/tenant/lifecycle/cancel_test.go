@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -84,10 +86,21 @@ func (s *orderedStore) fill(prefix string, others int) {
 	}
 }
 
+// noFiles is a [registry.Files] without Specs or tokens.
+type noFiles struct{}
+
+func (noFiles) HasSpec(string, string) bool { return false }
+
+func (noFiles) Operators() []messages.Scope { return nil }
+
 func testCancellationOrder(t *testing.T, store journal.Store, others int) {
 	acme := messages.Scope{Tenant: "acme"}
 	s := &orderedStore{Store: store, t: t, dependents: map[string][]string{}, cancelled: map[string]bool{}}
-	p := pass{Manager: &Manager{Store: s, Features: storeext.Resolve(store)}, Erasure: registry.Erasure{Scope: acme}}
+	features := storeext.Resolve(store)
+	replica, err := registry.Load(t.Context(), features, nil, zap.NewNop())
+	testfail.On(t, err)
+	authors := registry.Authors{Registry: replica, Files: noFiles{}}
+	p := pass{Manager: &Manager{Store: s, Features: features, Registry: replica, Authors: authors}, Erasure: registry.Erasure{Scope: acme}}
 	expectAllCancelled := func(what string) {
 		for id, cancelled := range s.cancelled {
 			if !cancelled {
@@ -105,7 +118,7 @@ func testCancellationOrder(t *testing.T, store journal.Store, others int) {
 	s.first.Scope = messages.Scope{Tenant: "platform", Principal: "op"}
 	s.first.Draft, s.first.Metadata = true, map[string]string{runstore.DraftOwnerLabel: "acme"}
 	s.fill("run_draft", journal.DefaultLimit)
-	_, err := p.eraseForeignDrafts(t.Context())
+	_, err = p.eraseForeignDrafts(t.Context())
 	testfail.On(t, err)
 	expectAllCancelled("drafts")
 	if empty, err := p.eraseForeignDrafts(t.Context()); !empty || err != nil {

@@ -24,6 +24,9 @@ const firstLabellingGuard = 2
 // the tenant's if an operator from another tenant wrote it, and it has the name of a Spec that the tenant has published.
 // If another owner also has a Spec of that name, the draft must contain something that only the tenant's Spec has.
 func (p pass) findOldDrafts(ctx context.Context) (drafts []journal.RunInfo, _ error) {
+	if !p.Features.Has.Admin { // no Spec can have been published
+		return nil, nil
+	}
 	names, operators, err := p.specsAndOperators(ctx)
 	if err != nil || len(names) == 0 {
 		return nil, err
