@@ -16,7 +16,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/httpapi"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -158,7 +157,10 @@ func TestOpenAPI_DescribesEveryRecordType(t *testing.T) {
 		}
 		served := reflect.TypeOf(record.Entry)
 		if record.Entry.Type() == journal.TypeSuspended { // the API adds the kind
-			served = reflect.TypeFor[agentrun.Wait]()
+			served = reflect.TypeFor[struct {
+				journal.Suspended
+				Kind waitkind.Kind `json:"kind"`
+			}]()
 		}
 		c.compareObject(name, variant, served, "run_id", "seq", "at", "type")
 	}

@@ -315,15 +315,21 @@ func TestWithoutTools_KeepsAllOtherFields(t *testing.T) {
 	snapshot := &messages.Snapshot{}
 	fields := snapshot.ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
-		switch field := fields.Get(i); field.Kind() {
+		field := fields.Get(i)
+		if field.IsList() {
+			list := snapshot.ProtoReflect().Mutable(field).List()
+			list.Append(list.NewElement())
+			continue
+		}
+		switch field.Kind() {
+		case protoreflect.BoolKind:
+			snapshot.ProtoReflect().Set(field, protoreflect.ValueOfBool(true))
 		case protoreflect.StringKind:
 			snapshot.ProtoReflect().Set(field, protoreflect.ValueOfString("x"))
 		case protoreflect.Int64Kind:
 			snapshot.ProtoReflect().Set(field, protoreflect.ValueOfInt64(1))
 		case protoreflect.Uint64Kind:
 			snapshot.ProtoReflect().Set(field, protoreflect.ValueOfUint64(1))
-		case protoreflect.MessageKind:
-			snapshot.Tools = []*messages.Tool{{Name: "x"}}
 		default:
 			t.Fatalf("no test value for the field %s", field.Name())
 		}
