@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Verdict is the result of the checks that every tool call passes. docs/guides/policy.md lists them.
+// Verdict is the result of the checks that every tool call passes. docs/reference/rules.md lists them.
 type Verdict string
 
 // The verdicts. A call that starts with VerdictAsk was approved.

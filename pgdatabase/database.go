@@ -47,7 +47,7 @@ const (
 
 const privilegeAdvice = "; the role needs CONNECT on the database, USAGE on the runtime's schemas and sequences, and SELECT, INSERT, UPDATE and DELETE " +
 	"on their tables. To create or change tables, as runtime migrate and runtime copy do, it must own the schemas or have CREATE on the database. " +
-	`See "Schemas and privileges" in docs/guides/data.md`
+	`See "Schemas and privileges" in docs/guides/postgresql.md`
 
 // Database is a connection pool that retries while the server is unavailable. It is safe for concurrent use.
 type Database struct {

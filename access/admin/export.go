@@ -17,7 +17,7 @@ import (
 
 // Export writes a principal's data, or a whole tenant's if the principal is empty, as JSON Lines.
 // It omits the values of secrets and tokens. It needs the admin role and writes audit records.
-// A complete export ends with a line of type "end"; docs/guides/data.md describes the format.
+// A complete export ends with a line of type "end"; docs/reference/tenants.md describes the format.
 func (c Client) Export(ctx context.Context, scope messages.Scope, out io.Writer) error {
 	if err := c.checkScope(scope); err != nil {
 		return err

@@ -4,7 +4,7 @@
 //	import _ "github.com/psych-systems/psych-go/approval/cel"
 //
 // Without the import, a program does not link CEL. It then rejects rules with conditions, and makes no call for
-// a tenant whose stored policy has them. docs/guides/policy.md lists the variables.
+// a tenant whose stored policy has them. docs/reference/rules.md lists the variables.
 package cel
 
 import (

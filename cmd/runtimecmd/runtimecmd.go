@@ -7,7 +7,7 @@
 //		})
 //	}
 //
-// A Spec then selects the tool with "tools: [refund]". See docs/guides/embedding.md and examples/command. To run agents
+// A Spec then selects the tool with "tools: [refund]". See docs/guides/go-tools.md and examples/command. To run agents
 // inside a program that has its own command line, use the root package instead.
 package runtimecmd
 

@@ -30,7 +30,7 @@ Stop every process first. The SQLite files are only read. No process can start o
 target until the copy is verified. If the command is interrupted, run it again to resume.
 
 Other users of this machine can see a password in the URL, so prefer PGPASSWORD or a
-PGPASSFILE. See docs/guides/data.md.`,
+PGPASSFILE. See docs/guides/postgresql.md.`,
 		Example: "  runtime copy --to postgres://psych@db.example.com/psych --config runtime.yaml",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 { // the usual error would quote the argument, which may be a URL with a password

@@ -31,7 +31,7 @@ With --discard, cancel those Runs and messages, skip those times and drop those 
 The schedules continue with their next time. This fails while a process uses the store.
 
 The store is never migrated, and the release that made the backup can still use it, so
-the command also serves a rollback. See docs/guides/data.md.`,
+the command also serves a rollback. See docs/guides/backup.md.`,
 		Example: "  runtime restored --config runtime.yaml\n  runtime restored --discard --config runtime.yaml",
 		Args:    cobra.NoArgs,
 		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {

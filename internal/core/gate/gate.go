@@ -1,5 +1,5 @@
 // Package gate decides whether a tool call may be made. Every entry point uses [Rules.Decide]: the model,
-// call_tool, programs, the gateway and host tools. docs/guides/policy.md describes the checks.
+// call_tool, programs, the gateway and host tools. docs/reference/rules.md describes the checks.
 package gate
 
 import (
@@ -125,7 +125,7 @@ func (d Decision) ExplainToModel() string {
 }
 
 // Decide returns whether a call is allowed, denied or held for an approver. It validates the arguments, and then checks
-// the custom rules, the application's policy and the approval settings, in the order that docs/guides/policy.md lists.
+// the custom rules, the application's policy and the approval settings, in the order that docs/reference/rules.md lists.
 // The first check that has a verdict decides. Decide itself does no I/O, so it does not check totals; see [Tally].
 func (r Rules) Decide(call Call) Decision {
 	if r.Denied != nil {

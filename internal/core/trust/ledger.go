@@ -1,5 +1,5 @@
 // Package trust implements trusted(x): it finds out whether a value appears in a trusted source of a conversation.
-// docs/guides/policy.md defines the sources, and what counts as a whole value.
+// docs/reference/rules.md defines the sources, and what counts as a whole value.
 //
 // The answer is computed from the journal alone, so a Run, an edit and "runtime policy test" agree. A [Reader] replays the
 // records of a conversation into an index when a condition first needs it, caches that, and later reads only new records.

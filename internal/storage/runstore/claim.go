@@ -77,7 +77,7 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 			decision = decision.Recheck(wait.Name)
 			if decision.Err != nil {
 				ended = fmt.Errorf("call %s is refused: %w", call.CallID, decision.Err)
-				return []journal.Entry{deniedResult(call.CallID, decision)}, nil
+				return []journal.Entry{deniedResult(call.CallID, decision)}, nil //nolint:nilerr // the denial is recorded first, and ended reports it
 			}
 		}
 		if call.Claims >= maxClaims {

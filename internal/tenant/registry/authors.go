@@ -48,7 +48,7 @@ type publication struct {
 // operator. It returns false for a Version from a file or from Go code.
 func (a Authors) IsByTenantAdmin(ctx context.Context, tenant, name, hash string) (bool, error) {
 	if a.Registry.unsupported != nil || a.Files.HasSpec(name, hash) {
-		return false, nil
+		return false, nil //nolint:nilerr // no admin can publish in a store without administration
 	}
 	if current, owner := a.Registry.Spec(tenant, name); owner == All && current.Hash() == hash {
 		return false, nil

@@ -28,7 +28,7 @@ const (
 // tenants do not wait. tenant is "" for a caller that is not authenticated.
 func (r *Registry) CatchUp(ctx context.Context, tenant string) error {
 	if r.unsupported != nil {
-		return nil
+		return nil //nolint:nilerr // a store without administration has nothing to load
 	}
 	arrival := r.started.Load()
 	if !r.catchUps.of(tenant).limiter.Allow() {

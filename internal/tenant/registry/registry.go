@@ -134,7 +134,7 @@ func (r *Registry) Fresh(ctx context.Context) error {
 // Concurrent callers share a query.
 func (r *Registry) Sync(ctx context.Context) error {
 	if r.unsupported != nil {
-		return nil
+		return nil //nolint:nilerr // a store without administration has nothing to load
 	}
 	return r.syncAfter(ctx, r.started.Load())
 }

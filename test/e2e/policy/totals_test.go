@@ -133,13 +133,13 @@ func TestTotal_StartsAgainInTheNextPeriod(t *testing.T) {
 		options := psych.Options{Store: harness.NewStore(t)}
 		monthly := dailyRefunds(400, "tenant", journal.VerdictDeny)
 		monthly.Total.Period = "month"
-		for _, days := range []time.Duration{1, 30, 0} {
+		for _, days := range []int{1, 30, 0} {
 			n := s.start(options, dailyRefunds(250, "user", journal.VerdictDeny), monthly)
 			_, err := n.runtime.Sweep(t.Context())
 			check(t, err)
 			s.runAs(n, "ann", inTurns(refundOf(250), refundOf(150)))
 			check(t, n.runtime.Close(t.Context()))
-			time.Sleep(days * 24 * time.Hour)
+			time.Sleep(time.Duration(days) * 24 * time.Hour)
 		}
 		s.wantRefunds(250, 150, 250)
 	})

@@ -86,7 +86,7 @@ func (s *session) omitSuspects(ctx context.Context, rejected *encoded) (omitted 
 	s.suspects = nil
 	b := s.newBisection(rejected)
 	if b.probe(ctx, []model.Tool{plainTool}) != nil {
-		return false, nil
+		return false, nil //nolint:nilerr // an endpoint that rejects every tool proves nothing about the suspects
 	}
 	for _, tool := range suspects {
 		if rejection := b.probe(ctx, []model.Tool{tool}); rejection != nil {
