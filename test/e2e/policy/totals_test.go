@@ -174,7 +174,7 @@ func TestTotal_HoldsTheCallWhileItsStoreIsUnavailable(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "psych.db")
 		store := must(sqlite.Open(t.Context(), path))(t)
 		t.Cleanup(func() { _ = store.Close() })
-		db := must(sql.Open("sqlite", path))(t)
+		db := must(sql.Open("sqlite", path+"?_pragma=busy_timeout(20000)"))(t)
 		defer db.Close()
 		s := newTill(t, false)
 		n := s.start(psych.Options{Store: store})

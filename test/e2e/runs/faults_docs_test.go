@@ -55,7 +55,7 @@ func TestMyAgentSurvives(t *testing.T) {
 	myStory(t, runtime)
 }
 
-// The example in docs/guides/testing-agents.md must be the test above, and its plans must parse.
+// The example in docs/guides/testing-agents.md must be the test above, and the reference's plan must parse.
 func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	t.Parallel()
 	page, source := harness.ReadSection(t, "docs/guides/testing-agents.md", "Inject faults"), harness.ReadFile(t, "test/e2e/runs/faults_docs_test.go")
@@ -64,7 +64,7 @@ func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 			t.Errorf("no test contains\n%s", block)
 		}
 	}
-	plans := harness.Fenced(page, "text")
+	plans := harness.Fenced(harness.ReadSection(t, "docs/reference/go.md", "Faults"), "text")
 	for _, text := range plans {
 		if plan := faults.New(t, faults.Replay(text)); plan.String() != strings.TrimSpace(text) {
 			t.Errorf("the plan\n%s\nis read as\n%s", text, plan)
