@@ -87,6 +87,10 @@ linters:
       - path: ^internal/testutil/venv/
         text: "G703"
         linters: [gosec]
+      # The operator chooses a database's path, also through the environment.
+      - path: ^sqlitefile/
+        text: "G703"
+        linters: [gosec]
       # A response goes from function to function there, which the linter cannot
       # follow; the tests count what stays open.
       - path: ^mcpwire/
