@@ -9,6 +9,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/eval"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -94,12 +95,28 @@ func TestFunctions_ExecutingRunWaitsForACancelledWrite(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			checkCancelledWrite(t, test.want, test.lease, test.restart)
+			checkCancelledWrite(t, test.want, test.lease, test.restart, faults.New(t))
 		})
 	}
 }
 
-func checkCancelledWrite(t *testing.T, want journal.Outcome, lease time.Duration, restart bool) {
+func TestFunctions_CancelledRunSurvivesAPanicWhileItWaits(t *testing.T) {
+	t.Parallel()
+	for _, what := range []faults.What{faults.PanicBefore, faults.PanicAfter} {
+		fault := faults.Fault{What: what, Where: "run", On: "resultPollDue", When: faults.Nth(1)}
+		t.Run(fault.String(), func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				plan := faults.New(t, fault)
+				checkCancelledWrite(t, journal.OutcomeUnknown, time.Minute, false, plan)
+				if len(plan.Hits()) != 1 {
+					t.Error("the fault did not trigger")
+				}
+			})
+		})
+	}
+}
+
+func checkCancelledWrite(t testing.TB, want journal.Outcome, lease time.Duration, restart bool, plan *faults.Plan) {
 	ctx := t.Context()
 	store := harness.NewStore(t)
 	started := make(chan struct{})
@@ -114,6 +131,7 @@ func checkCancelledWrite(t *testing.T, want journal.Outcome, lease time.Duration
 		Model:     psych.UseModel(harness.Play(harness.Ask(harness.Call("pay", "client__pay", `{}`), harness.Call("hang", "hang", `{}`)))),
 		Store:     store,
 		Tools:     []psych.HostTool{hang},
+		Faults:    plan,
 		Approvals: approval.Rules{Never: []string{"client__pay"}},
 	}
 	runtime := harness.Start(t, options)

@@ -91,6 +91,8 @@ var testedElsewhere = map[string]string{
 	"run childPolled":     "agents_*_test.go",
 	"run childrenStopped": "agents_*_test.go",
 	"run pauseDue":        "agents_*_test.go",
+	// This message occurs only while a client executes a function.
+	"run resultPollDue": "test/e2e/policy/functions_test.go",
 	// A scenario in real time produces this message only by chance.
 	"run flushDue": "agents_*_test.go",
 	// These messages occur only in a cluster, when a connection moves to another node.

@@ -86,7 +86,7 @@ var programs = map[string]func(toolArgs) string{
 // inProgram returns the arguments of a run_code call. The code argument is a format string that receives c.Who
 // and c.N.
 func (c toolArgs) inProgram(code string) string {
-	text, _ := json.Marshal(map[string]any{"who": c.Who, "n": c.N, "code": fmt.Sprintf(code, c.Who, c.N)})
+	text, _ := json.Marshal(map[string]any{"code": fmt.Sprintf(code, c.Who, c.N)})
 	return string(text)
 }
 
