@@ -81,7 +81,8 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 	if err != nil {
 		return &unsupportedError{err}
 	}
-	if found.idle = awaitClaimedWrites(summary); !found.idle.until.IsZero() {
+	found.idle = awaitClaimedWrites(summary)
+	if !found.idle.until.IsZero() {
 		return nil
 	}
 	if found.ownership == ownerExpired {
