@@ -122,7 +122,7 @@ type ClientNotes interface {
 }
 
 // ClientUnknown stores the unknown outcomes of a gateway client's calls. Each call is a separate Run, and no conversation
-// ends the entries, so each is a note that lasts an hour. Clients are told apart as in [ClientLabels].
+// ends the entries, so each is a note that lasts an hour. Clients are identified as in [ClientLabels].
 //
 // Notes are never replaced. Clearing an entry adds another note, and [journal.MergeUnknown] finds the newest, so concurrent
 // calls cannot lose each other's entries.

@@ -30,7 +30,7 @@ const (
 	// These messages have the form of any other version, so every reader of a conversation treats them as one.
 	deletedText = ShownPrefix + shownSuffix + "\n[This file has been deleted. Do not rely on what it contained earlier.]"
 	emptiedText = ShownPrefix + shownSuffix + "\n[This file is now empty. Do not rely on what it contained earlier.]"
-	// A conversation that has not seen the index is told that it has no text, so that the model does not look for it.
+	// A conversation that has not seen the index gets a notice that it is empty, so that the model does not look for it.
 	emptyMemoryText = ShownPrefix + shownSuffix + "\n[Memory is empty.]"
 	emptyIndexText  = ShownPrefix + shownSuffix + "\n[This file is empty, but " + filename.Memory + " has other files.]"
 

@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// This file words what a model is told about the tool results that it does not get whole. These texts are not recorded,
+// This file has the notices about tool results that a model does not get whole. These texts are not recorded,
 // and past requests are rebuilt with this code. A change to them therefore needs a new tooldefs.Wording, and must keep
 // the earlier texts, as [History.FirstWording] does.
 

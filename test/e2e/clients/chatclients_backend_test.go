@@ -197,7 +197,7 @@ func TestBackendFunction_IsOnlyForDelegates(t *testing.T) {
 	equal(t, "another delegate's result", function.returnResult("worker").status, http.StatusOK)
 	equal(t, "the result", function.outcome().Get("result").Str, "the real result")
 
-	// A retry keeps the rule, whoever starts it.
+	// A retry keeps the rule, regardless of which caller starts it.
 	function = f.startFunction("backend", "b", "locate")
 	f.do("ann", "POST /v1/runs/"+function.run+"/cancel", "{}")
 	function.outcome()
