@@ -2,7 +2,6 @@ package grant
 
 import (
 	"context"
-	"time"
 
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -16,24 +15,10 @@ func (k *Keeper) Confirm(ctx context.Context) error {
 	if err := k.awaitRestore(ctx); err != nil {
 		return err
 	}
-	start := time.Now()
-	confirm := k.confirmToken
 	if k.interactive() {
-		confirm = k.confirmConsent
+		return k.confirmConsent(ctx)
 	}
-	if err := confirm(ctx); err != nil {
-		return err
-	}
-	k.confirmed.Store(&start)
-	return nil
-}
-
-// ConfirmRecent is like [Keeper.Confirm], but does nothing for two seconds after a confirmation.
-func (k *Keeper) ConfirmRecent(ctx context.Context) error {
-	if last := k.confirmed.Load(); last != nil && time.Since(*last) < maxReadLag {
-		return nil
-	}
-	return k.Confirm(ctx)
+	return k.confirmToken(ctx)
 }
 
 func (k *Keeper) confirmConsent(ctx context.Context) error {

@@ -71,8 +71,6 @@ type Keeper struct {
 	unread atomic.Bool
 	// foundConsent reports that the store has a consent of the user to this server, with any settings.
 	foundConsent atomic.Bool
-	// confirmed is when the last successful [Keeper.Confirm] started, or nil.
-	confirmed atomic.Pointer[time.Time]
 	// restored is closed when the first call to Restore returns.
 	restored chan struct{}
 	once     sync.Once

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -116,6 +117,8 @@ type keyDialer struct {
 
 	once   sync.Once
 	keeper *grant.Keeper
+	// confirmed is when the last successful check of the grant against the token store started, or nil.
+	confirmed atomic.Pointer[time.Time]
 }
 
 // keeperFor returns the token manager of the key's OAuth grant. The first call creates it from config and server, and

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"sync/atomic"
+	"time"
 
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/failure"
@@ -19,6 +21,8 @@ import (
 type oauthSession struct {
 	connection.Session
 	keeper *grant.Keeper
+	// confirmed is shared by all sessions of keeper; see [keyDialer.confirmed].
+	confirmed *atomic.Pointer[time.Time]
 	// forgetful means that the token store is lost when the process exits.
 	forgetful bool
 }
@@ -39,9 +43,25 @@ func (s oauthSession) Watch(ctx context.Context, credential string, opened, chan
 	return s.Session.Watch(ctx, credential, opened, changed)
 }
 
-// confirmRead checks the grant against the token store, unless that was done within the last two seconds.
+// confirmInterval is how long reads may keep using a grant that another process has replaced or deleted.
+const confirmInterval = 2 * time.Second
+
+// confirmRead checks the grant against the token store, unless that was done within confirmInterval.
 func (s oauthSession) confirmRead(ctx context.Context) error {
-	return asRefusal(s.keeper.ConfirmRecent(ctx))
+	if last := s.confirmed.Load(); last != nil && time.Since(*last) < confirmInterval {
+		return nil
+	}
+	return s.confirm(ctx)
+}
+
+// confirm checks the grant against the token store.
+func (s oauthSession) confirm(ctx context.Context) error {
+	start := time.Now()
+	if err := s.keeper.Confirm(ctx); err != nil {
+		return asRefusal(err)
+	}
+	s.confirmed.Store(&start)
+	return nil
 }
 
 // asRefusal converts the error for a token that is no longer current, so that the connection requests another one.
@@ -66,7 +86,7 @@ func (s oauthSession) CallTool(ctx context.Context, call *messages.CallTool) (*m
 	case call.GetCancelTask():
 		err = nil // a disconnection deletes the grant first, and then cancels its tasks
 	case isWrite, anonymous:
-		err = asRefusal(s.keeper.Confirm(ctx))
+		err = s.confirm(ctx)
 	default:
 		err = s.confirmRead(ctx)
 	}

@@ -40,6 +40,7 @@ func (k *keyDialer) Dial(ctx context.Context, target *messages.Target) (connecti
 		counted.Session = oauthSession{
 			Session:   session,
 			keeper:    k.keeperFor(config, target.GetServer()),
+			confirmed: &k.confirmed,
 			forgetful: isInMemory(k.grants.store),
 		}
 	}
