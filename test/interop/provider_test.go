@@ -40,6 +40,8 @@ type oauthFixture struct {
 	versions []spec.Version
 	// grantsLost is set if users are expected to consent again.
 	grantsLost bool
+	// consentTimes holds how long a user takes to consent, by name. Other users consent immediately.
+	consentTimes map[string]time.Duration
 	// calls counts successful calls, and failed counts the others by error message.
 	calls  atomic.Int64
 	mu     sync.Mutex
@@ -56,17 +58,20 @@ func (b *oauthFixture) Resolve(_ context.Context, scope messages.Scope, _ string
 // Begin implements [psych.AuthorizationRedirect]. The user has the tenant's name.
 func (b *oauthFixture) Begin(_ context.Context, about psych.Authorization) (psych.Redirection, error) {
 	b.consents.Add(1)
-	return &login{user: about.Scope.Tenant, back: make(chan url.Values, 1)}, nil
+	user := about.Scope.Tenant
+	return &login{user: user, delay: b.consentTimes[user], back: make(chan url.Values, 1)}, nil
 }
 
 type login struct {
-	user string
-	back chan url.Values
+	user  string
+	delay time.Duration
+	back  chan url.Values
 }
 
 func (*login) RedirectURI() string { return "http://127.0.0.1:7777/callback" }
 
 func (l *login) Visit(ctx context.Context, page string) error {
+	time.Sleep(l.delay)
 	callback, err := oidcprovider.Visit(ctx, l.user, page)
 	if err == nil {
 		l.back <- callback
@@ -250,6 +255,10 @@ func (b *oauthFixture) checkTokenOwners() (shown map[string]int) {
 // checkRefreshRate checks that each refresh token was sent once, and that no client replaced a token in the
 // first half of its lifetime. The first token is exempt: it may be refreshed at any time, to spread out tokens
 // that were issued together.
+//
+// A token that has been used is refreshed in the background, before anything needs its successor. If the client then
+// makes no call, the successor is never presented. That is correct only for the last token, and for one that is not
+// replaced until it has expired.
 func (b *oauthFixture) checkRefreshRate(shown map[string]int) {
 	b.Helper()
 	requests := b.provider.TokenRequests()
@@ -259,14 +268,18 @@ func (b *oauthFixture) checkRefreshRate(shown map[string]int) {
 	total := 0
 	for client, each := range requests {
 		total += len(each)
-		// The last token may be unused.
-		if unused := len(each) - shown[client]; unused < 0 || unused > 1 {
-			b.Errorf("%s asked for %d tokens and presented %d", client, len(each), shown[client])
-		}
-		for i, request := range each {
-			if i > 1 && request.At.Sub(each[i-1].At) < lifetime/2 {
-				b.Errorf("%s asked for a token %s after the one before", client, request.At.Sub(each[i-1].At))
+		expired := 0
+		for i := 1; i < len(each); i++ {
+			age := each[i].At.Sub(each[i-1].At)
+			if age >= lifetime {
+				expired++
 			}
+			if i > 1 && age < lifetime/2 {
+				b.Errorf("%s asked for a token %s after the one before", client, age)
+			}
+		}
+		if unused := len(each) - shown[client]; unused < 0 || unused > expired+1 {
+			b.Errorf("%s asked for %d tokens, presented %d and let %d expire", client, len(each), shown[client], expired)
 		}
 	}
 	for token, times := range b.refreshTokens() {
@@ -307,7 +320,11 @@ func (b *oauthFixture) refreshTokens() map[string]int {
 func TestOIDCProvider_IssuesOneTokenPerExpiry(t *testing.T) {
 	t.Parallel()
 	b := newOAuthFixture(t, tenants)
-	b.busy(60*time.Second, func() {})
+	// While this user hesitates, their first Run waits, and a refreshed token of the tenant's own client expires unused.
+	b.consentTimes = map[string]time.Duration{tenantName(0): 2 * lifetime}
+	b.busy(11*lifetime, func() {})
+	// The last token that was used is now refreshed, and its successor stays unused.
+	time.Sleep(lifetime)
 	for why, times := range b.failed {
 		t.Errorf("%d calls failed: %s", times, why)
 	}
