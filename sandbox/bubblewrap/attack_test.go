@@ -210,7 +210,10 @@ time.sleep(60)`, limit: sandbox.LimitMemory},
 	{name: "locks", code: `
 with open("x", "wb") as file:
     for i in range(1000): fcntl.lockf(file, fcntl.LOCK_EX, 1, 2 * i)
-    return open("/proc/locks").read()`, foiled: `""`},
+    # /proc/locks also lists the open file description locks of the whole machine.
+    own = os.fstat(file.fileno())
+    name = f" {os.major(own.st_dev):02x}:{os.minor(own.st_dev):02x}:{own.st_ino} "
+    return "".join(line for line in open("/proc/locks") if name in line)`, foiled: `""`},
 	{name: "per-user kernel resources", code: `
 [attempt(select.epoll), attempt(lambda: call(253)), attempt(lambda: call(206, 1, ctypes.byref(ctypes.c_long())))]`, foiled: refusals(3)},
 	{name: "the disk", code: `
