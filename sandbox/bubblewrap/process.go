@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/psych-systems/psych-go/internal/base/procgroup"
 	"github.com/psych-systems/psych-go/internal/base/syscallfilter"
 	"github.com/psych-systems/psych-go/sandbox"
 )
@@ -100,7 +101,8 @@ func (p *process) launch(infoReader, infoWriter *os.File) error {
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		if err := p.command.Start(); err != nil {
+		killRest, err := startWatched(p.command)
+		if err != nil {
 			started <- err
 			return
 		}
@@ -109,11 +111,32 @@ func (p *process) launch(infoReader, infoWriter *os.File) error {
 		p.initPID, descriptor = openInit(infoReader)
 		started <- nil
 		p.err = p.command.Wait()
+		killRest()
 		killInit(descriptor)
 		p.group.remove()
 		close(p.exited)
 	}()
 	return <-started
+}
+
+// startWatched starts bwrap in a process group that is killed when this process exits, or when killRest is called.
+//
+// The sandbox's init process first waits for bwrap to let it continue, and applies --die-with-parent only much later. If
+// bwrap dies in between, alone or because this process has died, init waits forever. At that time it is still in bwrap's
+// process group.
+func startWatched(command *exec.Cmd) (killRest func(), err error) {
+	watched, err := procgroup.Start(command)
+	if errors.Is(err, procgroup.ErrNoShell) {
+		// A minimal image may have Python but no shell. An idle leftover process is no reason to reject its programs.
+		return func() {}, command.Start()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return func() {
+		watched.Kill()
+		watched.Close()
+	}, nil
 }
 
 // startTimeout limits the time for bwrap to create a sandbox.

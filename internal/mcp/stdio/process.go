@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/procgroup"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -34,7 +35,7 @@ type Process struct {
 	key           messages.PoolKey
 	config        launcher.Config
 	cmd           *exec.Cmd
-	group         *group
+	group         *procgroup.Group
 	stdin, stdout *os.File
 	stderr        *tail
 	// sandboxInfo is the pipe on which bwrap reports the sandbox's process ID. It is nil if there is no
@@ -127,13 +128,13 @@ func (p *Process) run(started chan<- error) {
 	defer runtime.UnlockOSThread()
 	defer close(p.exited)
 	var err error
-	p.group, err = startGroup(p.cmd)
+	p.group, err = procgroup.Start(p.cmd)
 	started <- err
 	if err != nil {
 		return
 	}
 	_ = p.cmd.Wait() // Stop reports ProcessState
-	p.group.kill()
+	p.group.Kill()
 	_ = p.stdout.SetReadDeadline(time.Now().Add(drainTimeout))
 }
 
@@ -168,7 +169,7 @@ func (p *Process) Stop(failed bool) string {
 		}
 		<-p.exited
 		p.manager.freeSlot(p)
-		p.group.close()
+		p.group.Close()
 		p.cleanUp()
 		level := zap.InfoLevel
 		if failed {
@@ -190,7 +191,7 @@ func (p *Process) terminate() {
 	if p.sandboxInfo != nil {
 		terminateSandbox(p.sandboxInfo)
 	} else {
-		p.group.terminate()
+		p.group.Terminate()
 	}
 }
 

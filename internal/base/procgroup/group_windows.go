@@ -1,25 +1,24 @@
-package stdio
+package procgroup
 
 import (
-	"os"
 	"os/exec"
 	"unsafe"
 
 	"golang.org/x/sys/windows"
 )
 
-// group is a job object. Windows kills its processes when the runtime's handle closes.
-type group struct{ job windows.Handle }
+// Group is a job object. Windows kills its processes when the runtime's handle closes.
+type Group struct{ job windows.Handle }
 
-// startGroup starts cmd in a new group.
-func startGroup(cmd *exec.Cmd) (*group, error) {
+// Start starts cmd in a new group.
+func Start(cmd *exec.Cmd) (*Group, error) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return nil, err
 	}
-	g := &group{job}
+	g := &Group{job}
 	if err := g.start(cmd); err != nil {
-		g.close()
+		g.Close()
 		return nil, err
 	}
 	return g, nil
@@ -30,7 +29,7 @@ var jobLimits = windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{
 	BasicLimitInformation: windows.JOBOBJECT_BASIC_LIMIT_INFORMATION{LimitFlags: windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE},
 }
 
-func (g *group) start(cmd *exec.Cmd) error {
+func (g *Group) start(cmd *exec.Cmd) error {
 	if _, err := windows.SetInformationJobObject(g.job, windows.JobObjectExtendedLimitInformation,
 		uintptr(unsafe.Pointer(&jobLimits)), uint32(unsafe.Sizeof(jobLimits))); err != nil {
 		return err
@@ -50,18 +49,11 @@ func (g *group) start(cmd *exec.Cmd) error {
 	return err
 }
 
-func (g *group) terminate() { g.kill() }
+// Terminate is the same as [Group.Kill], because Windows has no SIGTERM.
+func (g *Group) Terminate() { g.Kill() }
 
-func (g *group) kill() { _ = windows.TerminateJobObject(g.job, 1) }
+// Kill kills the processes of the group.
+func (g *Group) Kill() { _ = windows.TerminateJobObject(g.job, 1) }
 
-func (g *group) close() { _ = windows.CloseHandle(g.job) }
-
-// addPlatformVariables adds the variables that Windows programs need to start.
-func addPlatformVariables(variables map[string]string, home string) {
-	for _, name := range []string{"SYSTEMROOT", "SYSTEMDRIVE", "COMSPEC", "PATHEXT", "PROGRAMFILES"} {
-		variables[name] = os.Getenv(name)
-	}
-	for _, name := range []string{"USERPROFILE", "APPDATA", "LOCALAPPDATA", "TEMP", "TMP"} {
-		variables[name] = home
-	}
-}
+// Close kills the remaining processes of the group, and releases it.
+func (g *Group) Close() { _ = windows.CloseHandle(g.job) }
