@@ -62,7 +62,8 @@ type Options struct {
 	RootCAs *x509.CertPool
 	// Approvals selects the calls that need approval. The zero value selects all write and
 	// destructive tools. Such a call suspends its Run until a user decides. Without a durable
-	// store, the call is rejected. Approvals also holds the custom rules and labels; see docs/guides/policy.md.
+	// store, the call is rejected. Approvals also holds the custom rules and labels; see docs/guides/policy.md
+	// and docs/guides/labels.md.
 	Approvals approval.Rules
 	// Pins limits each pinned server to the tool definitions and instructions that were reviewed; see [ParsePins]
 	// and docs/guides/servers.md. [Runtime.SetPins] replaces them.

@@ -2,7 +2,7 @@
 //
 // Attach a [Plan] with psych.Options.Faults. It can panic or restart actors, delay, drop
 // or duplicate messages, slow down or disable dependencies, shift the clock, and break
-// connections. A failing test prints its plan for [Replay]. docs/guides/testing-agents.md lists all
+// connections. A failing test prints its plan for [Replay]. docs/reference/go.md lists all
 // faults and their effects.
 //
 // # Determinism
