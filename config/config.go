@@ -96,7 +96,8 @@ type Secrets struct {
 	IdentityKey string `yaml:"identity_key"`
 	// TokenKey names the secret that encrypts the token store. A durable store requires it.
 	TokenKey string `yaml:"token_key"`
-	// FormerTokenKeys names earlier token keys, which are still used for decryption.
+	// FormerTokenKeys names further token keys, which only decrypt. A rotation lists the new key here
+	// before it is used, and the old key afterwards.
 	FormerTokenKeys []string `yaml:"former_token_keys"`
 }
 

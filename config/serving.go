@@ -8,22 +8,24 @@ import (
 
 // Serving holds the limits of runtime serve. A zero field selects the default.
 type Serving struct {
-	// Runs and RunsPerTenant limit concurrently executing Runs.
-	Runs          int `yaml:"runs"`
+	// Runs limits the Runs that the process executes concurrently. Further Runs wait in the store. The default is 4,000.
+	Runs int `yaml:"runs"`
+	// RunsPerTenant limits how many of those Runs belong to one tenant. The default is half.
 	RunsPerTenant int `yaml:"runs_per_tenant"`
-	// Connections and ConnectionsPerTenant limit open MCP connections.
-	Connections          int `yaml:"connections"`
+	// Connections limits the open MCP connections. The default is 10,000.
+	Connections int `yaml:"connections"`
+	// ConnectionsPerTenant limits how many of those connections belong to one tenant. The default is 90%, rounded down.
 	ConnectionsPerTenant int `yaml:"connections_per_tenant"`
 	// Processes limits the stdio processes of all tenants together. The default is 512, or twice the highest
 	// max_processes in use if that is more.
 	Processes int `yaml:"processes"`
 	// MemoryBytes limits the results, model requests, uploads and histories that the process holds.
-	// Each tenant may use half. The default is a quarter of the process's memory limit.
+	// Each tenant may use half. The default is a quarter of Go's memory limit, or else of the cgroup's, or else 1 GiB.
 	MemoryBytes int64 `yaml:"memory_bytes"`
 	// ScheduleExpiry is how long a schedule lasts without renewal if its token cannot be checked later, as with OIDC.
 	// The default is 720h.
 	ScheduleExpiry time.Duration `yaml:"schedule_expiry"`
-	// Drain is how long shutdown waits for work in flight.
+	// Drain is how long shutdown waits for work in flight, from 1s to 1h. The default is 30s.
 	Drain time.Duration `yaml:"drain"`
 }
 

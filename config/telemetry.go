@@ -12,7 +12,7 @@ type Telemetry struct {
 	OTLP string `yaml:"otlp"`
 	// UseProxy sends the traces through egress.proxy. By default the collector is reached directly.
 	UseProxy bool `yaml:"use_proxy"`
-	// Sample is the share of all Runs that is traced, more than 0 and at most 1.
+	// Sample is the share of all Runs that is traced, more than 0 and at most 1. The default is 1.
 	Sample float64 `yaml:"sample"`
 	// Content adds prompts, responses, tool arguments and results to some tenants' traces.
 	Content *TraceContent `yaml:"content"`

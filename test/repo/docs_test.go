@@ -125,12 +125,13 @@ func TestReadme_CodeBuildsInSeparateModule(t *testing.T) {
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/psych-systems/psych-go"
 )
 
 func embed(ctx context.Context) {
-%s	_, _ = result, err
+%s	_ = err
 }
 
 func main() { embed(context.Background()) }

@@ -104,3 +104,24 @@ go list -f '{{.Name}} {{.Module.Version}}' github.com/psych-systems/psych-go`, s
 		t.Errorf("printed:\n%s", out)
 	}
 }
+
+func TestDocs_SmallestEmbeddingRuns(t *testing.T) {
+	t.Parallel()
+	guide := harness.ReadFile(t, "docs/guides/embedding.md")
+	shop := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+	const answer = "Order 7 has shipped."
+	model := mcptest.NewModel(t, mcptest.Ask(mcptest.ModelCall{Name: "shop__find", Arguments: `{}`}), mcptest.Say(answer))
+
+	source := harness.Fenced(guide, "go smallest")[0]
+	source = mustReplace(t, source, "https://api.openai.com/v1", model.URL())
+	source = mustReplace(t, source, "https://shop.example.com/mcp", shop.URL())
+	source = mustReplace(t, source, "psych.Options{", "psych.Options{\nEgress: loopback,")
+	dir := newModule(t, source)
+	testfail.On(t, os.WriteFile(filepath.Join(dir, "egress.go"), []byte(loopbackEgress), 0o600))
+	if out := run(t, dir, "OPENAI_API_KEY=test go run -ldflags=-s ."); out != answer+"\n" {
+		t.Errorf("printed %q, want %q", out, answer)
+	}
+	if calls := shop.Requests("tools/call"); len(calls) != 1 {
+		t.Errorf("the shop received %d calls, want 1", len(calls))
+	}
+}
