@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -95,7 +96,7 @@ func noteEdits(result *model.Message, call Call) {
 		if len(arguments) > maxEditNote {
 			arguments = truncate.Bytes(arguments, maxEditNote) + "…"
 		}
-		appendNote(result, fmt.Sprintf("\n\n[%s approved %s with edited arguments, which replaced yours: %s]", call.Edit.By, call.Finished.Name, arguments))
+		appendNote(result, fmt.Sprintf("\n\n[%s approved %s %s %s]", call.Edit.By, call.Finished.Name, excerpt.EditPhrase, arguments))
 	}
 	for _, nested := range call.Nested {
 		noteEdits(result, nested)

@@ -8,6 +8,10 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
+// EditPhrase is part of the note that follows a result if an approver has replaced the arguments of its call. The call in
+// the conversation still has the model's arguments, so a [Mark] cannot be derived from those.
+const EditPhrase = "with edited arguments, which replaced yours:"
+
 // Mark determines the line that stands for the omitted part of a result, and tells the model how to read that part.
 type Mark struct {
 	// Handle identifies the result for read_tool_output.

@@ -34,6 +34,11 @@ func (h History) mark(i int) excerpt.Mark {
 	if call.Name != narrow.ReadToolOutput {
 		return own
 	}
+	// An approver may have replaced the handle that the model wrote. The result's own handle is always correct, also if
+	// the text merely quotes the phrase.
+	if strings.Contains(result.Text, excerpt.EditPhrase) {
+		return own
+	}
 	source := excerpt.Mark{Handle: gjson.Get(call.Arguments, "handle").Str}
 	if source.Handle == "" {
 		return own

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/output"
@@ -57,6 +58,18 @@ func TestRender_MarkOfAReadNamesTheOriginalResult(t *testing.T) {
 	}
 	if !strings.Contains(rendered[6].Text, `handle "big" finds them again with grep]`) {
 		t.Errorf("the search is shown as %q", rendered[6].Text)
+	}
+}
+
+// The approver may have replaced the handle that the model wrote.
+func TestRender_MarkOfAnEditedReadNamesItsOwnResult(t *testing.T) {
+	whole, h := readingHistory(t)
+	h.Messages[3].ToolCalls[0].Arguments = `{"handle":"other"}`
+	h.Messages[4].Text += "\n\n[ann approved read_tool_output " + excerpt.EditPhrase + ` {"handle":"big","offset":20000}]`
+	h.Compaction.Old = journal.Truncation{Messages: 7, Bytes: 300}
+	shown := h.Render()[4].Text
+	if !strings.Contains(shown, whole[20000:20020]) || !strings.Contains(shown, `handle "range" reads them, from offset 200 on`) {
+		t.Errorf("the range is shown as %q", shown)
 	}
 }
 
