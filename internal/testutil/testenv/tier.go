@@ -53,10 +53,11 @@ func Program(tb testing.TB, name string) string {
 }
 
 // Unavailable skips a test whose prerequisite is missing. With CI=true it fails the test
-// instead, so that CI cannot lose coverage silently.
+// instead, so that CI cannot lose coverage silently. The quick tier must pass with only Go
+// installed, so it always skips; the full tier runs the same test again.
 func Unavailable(tb testing.TB, reason string) {
 	tb.Helper()
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("CI") == "true" && !testing.Short() {
 		tb.Fatal("NOT TESTED: " + reason)
 	}
 	tb.Skip("NOT TESTED: " + reason)
