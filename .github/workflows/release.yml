@@ -1,4 +1,4 @@
-# Builds the archives of a tag, and attaches them to a draft release.
+# Builds the archives, the Helm chart and the client packages of a tag, and attaches them to a draft release.
 name: Release
 on:
   push:
@@ -18,7 +18,8 @@ jobs:
           go-version: 1.26.x
           check-latest: true
           cache: false
-      - run: make dist VERSION="$GITHUB_REF_NAME"
+      # The runner has helm, pip and npm.
+      - run: make release VERSION="$GITHUB_REF_NAME"
       - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --notes "See CHANGELOG.md."
         env:
           GH_TOKEN: ${{ github.token }}
