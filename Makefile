@@ -39,6 +39,13 @@ demo: build ## run two tenants' agents against a local MCP server
 dist: ## build release archives and checksums in dist/ (VERSION=v1.2.3, PLATFORMS=linux/amd64)
 	@go run ./tools/dist -version '$(VERSION)' -out '$(or $(DIST),dist)' $(PLATFORMS)
 
+release: python-tools ## build the archives, the Helm chart and the client packages in dist/ (VERSION=v1.2.3)
+	@tools/need npm npm
+	@python3 -m pip --version >/dev/null 2>&1 || tools/need /usr/lib/python3/dist-packages/pip python3-pip
+	@tools/need-helm
+	@$(MAKE) dist
+	@tools/release/packages '$(VERSION)' '$(or $(DIST),dist)'
+
 docs: python-tools ## build the manual as a site in .cache/site/html, and check its links (SITE_URL=https://docs.example.com/)
 	@tools/need npm npm
 	@tools/site/build
@@ -94,8 +101,8 @@ peers:
 
 # Testing against large outside programs
 
-test-peers: ## run the tests against large outside programs: model servers, Kubernetes, large Python peers and old releases
-	@tools/stages peers test-releases test-python test-kubernetes test-models
+test-peers: ## run the tests against large outside programs: Docker, Kubernetes, model servers, large Python peers and old releases
+	@tools/stages peers test-releases test-python test-packages test-container test-kubernetes test-models
 
 test-releases: peers ## run rolling upgrades from every release, each built from git history
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -parallel 4 -timeout 30m ./test/compat
@@ -108,6 +115,14 @@ test-python: peers ## run LiteLLM, Open WebUI, markitdown and schemathesis, inst
 test-models: ## run agents on Ollama and llama.cpp, also with a trained model; installs them and downloads 6.2 GB
 	@tools/need-model-servers
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -v -timeout 60m ./test/modelservers
+
+test-packages: peers ## build the Helm chart and the client packages of a release, and install them
+	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -timeout 20m -run '^TestRelease_PackagesInstall$$' ./tools/dist
+
+test-container: peers ## build the image, and follow the Docker guide on an engine of its own; needs root
+	@tools/container/need
+	$(GOTEST) -count=1 -v -timeout 40m -exec '$(CURDIR)/tools/container/engine --online' -run '^TestImage_' ./test/e2e/commands
+	$(GOTEST) -count=1 -v -timeout 20m -exec '$(CURDIR)/tools/container/engine' -run '^TestContainer_' ./test/e2e/commands
 
 test-kubernetes: peers ## install the Helm chart on a real control plane; installs that with micromamba
 	@tools/need-kubernetes

@@ -19,6 +19,7 @@ var readme []byte
 var included = []string{
 	"LICENSE", "docs", "deploy/psych.service", "deploy/grafana.json",
 	"deploy/example/*.yaml", "deploy/example/specs", "deploy/helm",
+	"deploy/compose/config/runtime.yaml", "deploy/compose/config/secrets.yaml", "deploy/compose/config/specs",
 }
 
 // codeBlock matches a fenced code block. Code such as Output[T](result) looks like a link, but is none.

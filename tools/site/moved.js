@@ -104,6 +104,7 @@ const movedSections = {
   "guides/programs#limits": "docs/reference/programs.md#limits",
   "guides/programs#replays": "docs/reference/programs.md#replays",
   "guides/schedules#limits": "docs/reference/limits.md#schedules",
+  "guides/recipes#run-in-docker": "docs/guides/docker.md",
   "guides/servers#argument-validation": "docs/reference/tools.md#argument-validation",
   "guides/servers#catalogue-freshness": "docs/reference/tools.md#catalogue-freshness",
   "guides/servers#deferred-tools-and-search": "docs/reference/tools.md#deferred-tools-and-search",

@@ -1,0 +1,3 @@
+name: assistant
+model: gpt-6.2-sol
+instructions: Answer briefly.

@@ -1,0 +1,57 @@
+package commands_test
+
+import (
+	"fmt"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// This test leaves the image "psych" in the engine's cache, for the tests that run it.
+func TestImage_BuildsAndIsPushedForBothArchitectures(t *testing.T) {
+	needEngine(t, "online")
+	root := testenv.Path()
+	runShell(t, root, "tools/container/bases")
+	runShell(t, root, replaceOnce(t, dockerGuide(t, "sh build"), "docker build", "docker build --network host"))
+	version := runShell(t, root, "git describe --tags --always")
+	contains(t, runShell(t, root, "docker run --rm psych --version"), version)
+
+	repository := startRegistry(t) + "/team/psych"
+	script := fmt.Sprintf("IMAGE_REPOSITORY=%s tools/release/image", repository)
+	runShell(t, root, script+" push "+version+" --network host")
+	contains(t, runShell(t, root, "! "+script+" join "+version+" --insecure 2>&1"), "no such manifest")
+
+	// This machine cannot build the other architecture, so an empty image takes its place.
+	other := map[string]string{"amd64": "arm64", "arm64": "amd64"}[runtime.GOARCH]
+	tag := repository + ":" + version
+	runShell(t, root, fmt.Sprintf("tar -cT /dev/null | docker import --platform linux/%s - %s-%[1]s; docker push %[2]s-%[1]s", other, tag))
+	runShell(t, root, script+" join "+version+" --insecure")
+	manifest := runShell(t, root, "docker manifest inspect --insecure "+tag)
+	if got := gjson.Get(manifest, "manifests.#.platform.architecture").Raw; got != `["amd64","arm64"]` {
+		t.Errorf("the tag has the architectures %s", got)
+	}
+	contains(t, runShell(t, root, "docker run --rm "+tag+" --version"), version)
+	runShell(t, root, fmt.Sprintf("docker rmi %s %[1]s-amd64 %[1]s-arm64; docker image prune --force", tag))
+}
+
+// startRegistry returns the address of an empty image registry on loopback.
+func startRegistry(t *testing.T) string {
+	address := testenv.LoopbackAddress(t)
+	p := newProject(t, nil)
+	p.write("registry.yaml", fmt.Sprintf("version: 0.1\nhttp: {addr: %q}\nstorage: {filesystem: {rootdirectory: %q}}\n", address, p.dir))
+	registry := exec.CommandContext(t.Context(), testenv.Program(t, "docker-registry"), "serve", filepath.Join(p.dir, "registry.yaml"))
+	must(t, registry.Start())
+	t.Cleanup(func() { _ = registry.Wait() })
+	harness.Eventually(t, "the registry listens", func() bool {
+		connection, err := net.Dial("tcp", address)
+		return err == nil && connection.Close() == nil
+	})
+	return address
+}
