@@ -9,7 +9,7 @@ services:
       TOKEN_KEY: ${TOKEN_KEY:?set it in .env}
       PGPASSWORD: ${DATABASE_PASSWORD:?set it in .env}
     volumes:
-      - ./config:/etc/psych:ro
+      - ./config:/etc/psych:ro,z
       - data:/var/lib/psych
     depends_on:
       db: {condition: service_healthy}

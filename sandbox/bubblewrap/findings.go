@@ -142,8 +142,8 @@ func setupHint(err error) string {
 			"in Docker pass --security-opt systempaths=unconfined, and in systemd turn off ProtectKernelTunables, ProtectKernelLogs and ProtectHostname"
 	case strings.Contains(message, "namespace"), strings.Contains(message, "uid map"), strings.Contains(message, "Operation not permitted"):
 		return "; user namespaces must be enabled for this user (user.max_user_namespaces, kernel.unprivileged_userns_clone, " +
-			"kernel.apparmor_restrict_unprivileged_userns), and a container's seccomp and AppArmor profiles must allow them, " +
-			"as deploy/seccomp.json does"
+			"kernel.apparmor_restrict_unprivileged_userns), and a container's AppArmor and seccomp profiles must allow them " +
+			"(for seccomp, use deploy/seccomp.json)"
 	}
 	return ""
 }

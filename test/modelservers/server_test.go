@@ -74,7 +74,7 @@ func findServer(t *testing.T, name string) string {
 	program, err := exec.LookPath(testenv.Path(".cache", "model-servers", name, "bin", name))
 	if err != nil {
 		if program, err = exec.LookPath(name); err != nil {
-			t.Skip("NOT TESTED: " + name + " is not installed; run make test-models")
+			testenv.Unavailable(t, name+" is not installed; run make test-models")
 		}
 	}
 	return program

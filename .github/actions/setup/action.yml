@@ -13,6 +13,11 @@ runs:
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    # Ubuntu denies user namespaces to the sandbox's unprivileged user. A privileged container can change that for its runner.
+    - run: |
+        setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+        [[ ! -w $setting ]] || echo 0 >$setting
+      shell: bash
     # In a container, the checkout belongs to another user.
     - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       shell: bash

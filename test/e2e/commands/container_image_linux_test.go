@@ -19,13 +19,13 @@ func TestImage_BuildsAndIsPushedForBothArchitectures(t *testing.T) {
 	needEngine(t, "online")
 	root := testenv.Path()
 	runShell(t, root, "tools/container/bases")
-	runShell(t, root, replaceOnce(t, dockerGuide(t, "sh build"), "docker build", "docker build --network host"))
+	runShell(t, root, dockerGuide(t, "sh build"))
 	version := runShell(t, root, "git describe --tags --always")
 	contains(t, runShell(t, root, "docker run --rm psych --version"), version)
 
 	repository := startRegistry(t) + "/team/psych"
 	script := fmt.Sprintf("IMAGE_REPOSITORY=%s tools/release/image", repository)
-	runShell(t, root, script+" push "+version+" --network host")
+	runShell(t, root, script+" push "+version)
 	contains(t, runShell(t, root, "! "+script+" join "+version+" --insecure 2>&1"), "no such manifest")
 
 	// This machine cannot build the other architecture, so an empty image takes its place.

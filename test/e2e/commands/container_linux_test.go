@@ -179,22 +179,22 @@ func TestContainer_DoctorNamesTheMissingOption(t *testing.T) {
 	}
 }
 
-// The profile's first rule has the system calls that Docker's default profile denies.
+// The profile's first rule has the system calls that Docker's default profile denies. The sandbox of a stdio server needs them all.
 func TestContainer_ProfileAddsOnlyWhatTheSandboxNeeds(t *testing.T) {
 	d := newContainer(t, sandboxSettings)
 	d.writeSandboxSpec("config")
+	probe := `docker run --rm -e OPENAI_API_KEY --env-file psych.env -v "$PWD/config:/etc/psych:ro" ` + strings.TrimSpace(dockerGuide(t, "sh sandbox")) +
+		" psych probe stdio:host --scope acme --config /etc/psych/runtime.yaml --log-level info 2>&1"
+
+	// Threads need clone too, so the test always allows it without a namespace flag, as Docker does.
+	const cloneThreads = `{"action": "SCMP_ACT_ALLOW", "names": ["clone"], "args": [{"index": 0, "op": "SCMP_CMP_MASKED_EQ", "value": 2114060288}]},`
 	profile := harness.ReadFile(t, "deploy/seccomp.json")
-	run := `docker run --rm -e OPENAI_API_KEY --env-file psych.env -v "$PWD/config:/etc/psych:ro" ` + strings.TrimSpace(dockerGuide(t, "sh sandbox"))
-	check := fmt.Sprintf("if %s psych doctor >&2 && %[1]s psych probe stdio:host --scope acme --config /etc/psych/runtime.yaml >&2; then echo works; fi", run)
 	d.write("seccomp.json", profile)
-	if d.shell(check) != "works" {
-		t.Fatal("the sandbox does not work with the whole profile")
-	}
+	contains(t, d.shell(probe), "lists 1 tool")
 	for _, name := range gjson.Get(profile, "syscalls.0.names").Array() {
-		d.write("seccomp.json", replaceOnce(t, profile, name.Raw, `"getpid"`))
-		if d.shell(check) == "works" {
-			t.Errorf("the sandbox works without %s", name)
-		}
+		without := replaceOnce(t, profile, name.Raw, `"getpid"`)
+		d.write("seccomp.json", replaceOnce(t, without, `"syscalls": [`, `"syscalls": [`+cloneThreads))
+		contains(t, d.shell("! "+probe), "bwrap: ")
 	}
 }
 

@@ -43,7 +43,7 @@ func runIsolated(t *testing.T) {
 	}
 	for _, name := range []string{"kube-apiserver", "kube-controller-manager"} {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skip("NOT TESTED: " + name + " is not installed; install it, or micromamba, and run make test-kubernetes")
+			testenv.Unavailable(t, name+" is not installed; install it, or micromamba, and run make test-kubernetes")
 		}
 	}
 	for _, name := range []string{"etcd", "helm", "ip"} {
