@@ -257,8 +257,8 @@ func (b *oauthFixture) checkTokenOwners() (shown map[string]int) {
 // that were issued together.
 //
 // A token that has been used is refreshed in the background, before anything needs its successor. If the client then
-// makes no call, the successor is never presented. That is correct only for the last token, and for one that is not
-// replaced until it has expired.
+// makes no call, the successor is never presented. That is correct for the last token. It also happens once to a
+// tenant's own client, if its token expires while the tenant's first Run waits for the user's consent.
 func (b *oauthFixture) checkRefreshRate(shown map[string]int) {
 	b.Helper()
 	requests := b.provider.TokenRequests()
@@ -268,18 +268,18 @@ func (b *oauthFixture) checkRefreshRate(shown map[string]int) {
 	total := 0
 	for client, each := range requests {
 		total += len(each)
-		expired := 0
+		mayBeUnused := 1
 		for i := 1; i < len(each); i++ {
 			age := each[i].At.Sub(each[i-1].At)
-			if age >= lifetime {
-				expired++
+			if age >= lifetime && strings.HasPrefix(client, "tenant") {
+				mayBeUnused = 2
 			}
 			if i > 1 && age < lifetime/2 {
 				b.Errorf("%s asked for a token %s after the one before", client, age)
 			}
 		}
-		if unused := len(each) - shown[client]; unused < 0 || unused > expired+1 {
-			b.Errorf("%s asked for %d tokens, presented %d and let %d expire", client, len(each), shown[client], expired)
+		if unused := len(each) - shown[client]; unused < 0 || unused > mayBeUnused {
+			b.Errorf("%s asked for %d tokens and presented %d", client, len(each), shown[client])
 		}
 	}
 	for token, times := range b.refreshTokens() {
