@@ -1320,7 +1320,7 @@ paths:
     parameters: [{$ref: "#/components/parameters/TenantName"}, {$ref: "#/components/parameters/DataPrincipal"}, {$ref: "#/components/parameters/Principal"}, {$ref: "#/components/parameters/PrincipalEncoded"}]
     post:
       operationId: eraseData
-      summary: Erase a tenant or principal. Needs the admin role
+      summary: Erase a principal, or a whole tenant. Needs the admin role, and for a tenant also the operator role
       description: Erasing a whole tenant also needs the operator role, and denies the tenant permanently.
       parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:

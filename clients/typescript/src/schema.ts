@@ -1494,7 +1494,7 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Erase a tenant or principal. Needs the admin role
+         * Erase a principal, or a whole tenant. Needs the admin role, and for a tenant also the operator role
          * @description Erasing a whole tenant also needs the operator role, and denies the tenant permanently.
          */
         post: operations["eraseData"];

@@ -392,7 +392,7 @@ class AsyncOperations:
         return response.content
 
     async def erase_data(self, tenant: str, *, principal: str | None = None, idempotency_key: str | None = None) -> types.ErasureStatus:
-        """Erase a tenant or principal. Needs the admin role."""
+        """Erase a principal, or a whole tenant. Needs the admin role, and for a tenant also the operator role."""
         response = await self._send("POST", "/v1/tenants/{tenant}/erase", path={"tenant": tenant}, query={"principal": principal}, header={"Idempotency-Key": idempotency_key})
         return cast(types.ErasureStatus, response.json())
 
@@ -914,7 +914,7 @@ class Operations:
         return response.content
 
     def erase_data(self, tenant: str, *, principal: str | None = None, idempotency_key: str | None = None) -> types.ErasureStatus:
-        """Erase a tenant or principal. Needs the admin role."""
+        """Erase a principal, or a whole tenant. Needs the admin role, and for a tenant also the operator role."""
         response = self._send("POST", "/v1/tenants/{tenant}/erase", path={"tenant": tenant}, query={"principal": principal}, header={"Idempotency-Key": idempotency_key})
         return cast(types.ErasureStatus, response.json())
 
