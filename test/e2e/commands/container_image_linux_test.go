@@ -1,6 +1,7 @@
 package commands_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net"
 	"os/exec"
@@ -31,7 +32,7 @@ func TestImage_BuildsAndIsPushedForBothArchitectures(t *testing.T) {
 	// This machine cannot build the other architecture, so an empty image takes its place.
 	other := map[string]string{"amd64": "arm64", "arm64": "amd64"}[runtime.GOARCH]
 	tag := repository + ":" + version
-	runShell(t, root, fmt.Sprintf("tar -cT /dev/null | docker import --platform linux/%s - %s-%[1]s; docker push %[2]s-%[1]s", other, tag))
+	pushEmptyImage(t, tag+"-"+other, other)
 	runShell(t, root, script+" join "+version+" --insecure")
 	manifest := runShell(t, root, "docker manifest inspect --insecure "+tag)
 	if got := gjson.Get(manifest, "manifests.#.platform.architecture").Raw; got != `["amd64","arm64"]` {
@@ -39,6 +40,16 @@ func TestImage_BuildsAndIsPushedForBothArchitectures(t *testing.T) {
 	}
 	contains(t, runShell(t, root, "docker run --rm "+tag+" --version"), version)
 	runShell(t, root, fmt.Sprintf("docker rmi %s %[1]s-amd64 %[1]s-arm64; docker image prune --force", tag))
+}
+
+func pushEmptyImage(t *testing.T, tag, architecture string) {
+	layer := make([]byte, 1024) // an empty tar archive
+	p := newProject(t, map[string]string{
+		"layer.tar":     string(layer),
+		"config.json":   fmt.Sprintf(`{"architecture": %q, "os": "linux", "rootfs": {"type": "layers", "diff_ids": ["sha256:%x"]}}`, architecture, sha256.Sum256(layer)),
+		"manifest.json": fmt.Sprintf(`[{"Config": "config.json", "RepoTags": [%q], "Layers": ["layer.tar"]}]`, tag),
+	})
+	runShell(t, p.dir, "tar -c * | docker load; docker push "+tag)
 }
 
 // startRegistry returns the address of an empty image registry on loopback.
