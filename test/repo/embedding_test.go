@@ -97,6 +97,7 @@ func TestDocs_GoGetFromGitURL(t *testing.T) {
 	script := fmt.Sprintf(`set -e
 export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)" GOSUMDB=off
 export GOMODCACHE=$PWD/cache GOFLAGS=-modcacherw GIT_CONFIG_GLOBAL=$PWD/gitconfig GIT_ALLOW_PROTOCOL=file
+git config --global safe.directory '*' # in a container, the checkout may belong to another user
 mkdir shop && cd shop && go mod init example.com/shop
 %s
 go list -f '{{.Name}} {{.Module.Version}}' github.com/psych-systems/psych-go`, steps)
@@ -118,6 +119,9 @@ func TestDocs_SmallestEmbeddingRuns(t *testing.T) {
 	source = mustReplace(t, source, "psych.Options{", "psych.Options{\nEgress: loopback,")
 	dir := newModule(t, source)
 	testfail.On(t, os.WriteFile(filepath.Join(dir, "egress.go"), []byte(loopbackEgress), 0o600))
+	// The guide's check of a Run's owner must compile too.
+	const imports = `package main; import ("context"; psych "github.com/psych-systems/psych-go"; "github.com/psych-systems/psych-go/journal");`
+	testfail.On(t, os.WriteFile(filepath.Join(dir, "owner.go"), []byte(imports+harness.Fenced(guide, "go owner")[0]), 0o600))
 	if out := run(t, dir, "OPENAI_API_KEY=test go run -ldflags=-s ."); out != answer+"\n" {
 		t.Errorf("printed %q, want %q", out, answer)
 	}
