@@ -140,6 +140,10 @@ func setupHint(err error) string {
 		// Linux denies a new /proc if it would reveal paths that are covered in the current one.
 		return "; the sandbox needs an unmasked /proc: in Kubernetes set hostUsers: false and procMount: Unmasked, " +
 			"in Docker pass --security-opt systempaths=unconfined, and in systemd turn off ProtectKernelTunables, ProtectKernelLogs and ProtectHostname"
+	case strings.Contains(message, "make / slave: Permission denied"):
+		// This is bwrap's first mount, so it could create the namespaces but may mount nothing in them.
+		return "; the sandbox must be allowed to mount, which a container's default AppArmor profile denies: " +
+			"in Docker pass --security-opt apparmor=unconfined, and in Kubernetes set appArmorProfile to Unconfined"
 	case strings.Contains(message, "namespace"), strings.Contains(message, "uid map"), strings.Contains(message, "Operation not permitted"):
 		return "; user namespaces must be enabled for this user (user.max_user_namespaces, kernel.unprivileged_userns_clone, " +
 			"kernel.apparmor_restrict_unprivileged_userns), and a container's AppArmor and seccomp profiles must allow them " +
