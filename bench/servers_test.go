@@ -84,7 +84,6 @@ func measureJobCPU(t testing.TB, all []contestant) []row {
 	})
 }
 
-// measureJobMemory holds each chat in the middle of its first answer, until all have reached that point.
 func measureJobMemory(t *testing.T, database *databaseServer, all []contestant) []row {
 	chats := sized(3, 200)
 	idle, busy := make([]float64, len(all)), make([]float64, len(all))
@@ -95,30 +94,40 @@ func measureJobMemory(t *testing.T, database *databaseServer, all []contestant) 
 			var err error
 			idle[i], err = s.memory()
 			must(t, err)
-			var waiting atomic.Int64
-			measured := make(chan struct{})
-			s.peers.pace(func(step jobStep, delta int) {
-				if step.turn != jobTurns || delta != 50 {
-					return
-				}
-				if waiting.Add(1) == int64(chats) {
-					time.Sleep(sized(0, time.Second)) // the server reads the deltas that were sent
-					busy[i], err = s.memory()
-					close(measured)
-				}
-				select {
-				case <-measured:
-				case <-t.Context().Done():
-				}
-			})
-			s.load(chats, 2, 0)
-			<-measured
-			must(t, err)
+			busy[i] = memoryWhileWaiting(t, s, chats, 0)
 		})
 	}
 	return againstFloor("Memory at 200 concurrent chats, against a minimal server", 2.9, all, func(side int) (float64, string) {
 		return busy[side], fmt.Sprintf("%.0f MB, and %.0f MB after one chat", busy[side], idle[side])
 	})
+}
+
+// memoryWhileWaiting runs chats concurrently, and holds each in the middle of its first answer until all have reached that point.
+// It returns the server's memory then, in MB. The chats start at random within the period, and continue at random within another.
+func memoryWhileWaiting(t *testing.T, s *jobSide, chats int, period time.Duration) float64 {
+	var megabytes float64
+	var err error
+	var waiting atomic.Int64
+	measured := make(chan struct{})
+	s.peers.pace(func(step jobStep, delta int) {
+		if step.turn != jobTurns || delta != 50 {
+			return
+		}
+		if waiting.Add(1) == int64(chats) {
+			time.Sleep(sized(0, time.Second)) // the server reads the deltas that were sent
+			megabytes, err = s.memory()
+			close(measured)
+		}
+		select {
+		case <-measured:
+			time.Sleep(rand.N(period + 1))
+		case <-t.Context().Done():
+		}
+	})
+	s.load(chats, 2, period)
+	<-measured
+	must(t, err)
+	return megabytes
 }
 
 func measureJobStorage(t *testing.T, database *databaseServer, all []contestant) []row {

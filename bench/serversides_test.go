@@ -2,6 +2,7 @@ package bench_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -40,13 +41,8 @@ const (
 // contestants returns the runtime and the floor, followed by the Python servers unless this is a check on small inputs. The
 // variants are configurations that only save storage.
 func contestants(t testing.TB) (all, variants []contestant) {
-	binary := runtimeBinary(t)
 	floor := floorContestant(t)
-	t.Setenv("GOGC", "") // the server would inherit a setting that is meant for the compiler
-	all = []contestant{{"Psych", func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
-		return startServer(t, binary, fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\napprovals: {selectors: []}", database, peers.model),
-			fmt.Sprintf("instructions: %s\nmcp_servers: [{name: s, url: %q, preload: true}]", jobInstructions, peers.tools)), nil
-	}}, floor}
+	all = []contestant{psychContestant(t), floor}
 	if !*measuring && !*pythonServers {
 		return all, nil
 	}
@@ -55,6 +51,25 @@ func contestants(t testing.TB) (all, variants []contestant) {
 		pythonContestant("LangGraph", langgraph, "langgraph_server.py", "default"),
 		pythonContestant("`psych-runtime`", installPython(t, "psych-runtime"), "psych_runtime_server.py", "web", "worker"))
 	return all, []contestant{pythonContestant("LangGraph with `DeltaChannel`", langgraph, "langgraph_server.py", "delta")}
+}
+
+// jobTokens holds the API tokens of several tenants. Unless a side selects them all, every chat uses the first.
+var jobTokens = []string{"psych_0", "psych_1", "psych_2", "psych_3", "psych_4", "psych_5", "psych_6", "psych_7"}
+
+func psychContestant(t testing.TB) contestant {
+	binary := runtimeBinary(t)
+	t.Setenv("GOGC", "") // the server would inherit a setting that is meant for the compiler
+	var tokens strings.Builder
+	for i, token := range jobTokens {
+		fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: tenant%d, principal: ann, roles: [operator]}\n", sha256.Sum256([]byte(token)), i)
+	}
+	return contestant{"Psych", func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
+		config := fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\napprovals: {selectors: []}", database, peers.model)
+		spec := fmt.Sprintf("instructions: %s\nmcp_servers: [{name: s, url: %q, preload: true}]", jobInstructions, peers.tools)
+		server := startServerFor(t, binary, tokens.String(), config, spec)
+		server.token = jobTokens[0]
+		return server, nil
+	}}
 }
 
 // floorContestant builds the minimal server. It is not a role of the test binary, whose size would count as its memory.
@@ -114,6 +129,8 @@ type jobSide struct {
 	processes []*process
 	// chats is the number of the latest chat.
 	chats atomic.Int64
+	// tokens, if not empty, holds the API tokens that the chats use in turn.
+	tokens []string
 }
 
 func (c contestant) on(t testing.TB, database string, peers *jobPeers) *jobSide {
@@ -141,12 +158,22 @@ func (s *jobSide) chat(ctx context.Context, messages int) (replies []jobReply, e
 	defer cancel()
 	number, reply := int(s.chats.Add(1)), jobReply{}
 	for message := range messages {
-		if reply, err = sendJobMessage(ctx, s.server.Load(), jobStep{chat: number, message: message}, reply.run, false); err != nil {
+		if reply, err = sendJobMessage(ctx, s.serverFor(number), jobStep{chat: number, message: message}, reply.run, false); err != nil {
 			return nil, fmt.Errorf("%s: %w", s.name, err)
 		}
 		replies = append(replies, reply)
 	}
 	return replies, nil
+}
+
+// serverFor returns the server, with the token of a chat.
+func (s *jobSide) serverFor(chat int) *hop {
+	if len(s.tokens) == 0 {
+		return s.server.Load()
+	}
+	server := *s.server.Load()
+	server.token = s.tokens[chat%len(s.tokens)]
+	return &server
 }
 
 // load runs concurrent chats, which start at random within a period. It returns the KB of model requests and the streamed deltas

@@ -21,7 +21,7 @@ var order = []string{
 	// Whether that gets worse as conversations and stores grow.
 	"long", "nodes", "terse", "remember", "store", "queries", "cluster",
 	// What a Run costs the operator.
-	"catalogue", "servers", "durable", "streaming", "agent", "frameworks", "children", "skills", "adapters", "gateway", "rules", "memory",
+	"catalogue", "servers", "capacity", "durable", "streaming", "agent", "frameworks", "children", "skills", "adapters", "gateway", "rules", "memory",
 }
 
 // Update replaces one group's rows in a file. A row is a Markdown table row without the first cell, and with a further
