@@ -2,7 +2,11 @@ package sqliteconn
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
 // Vacuum rebuilds a database without its free pages, and empties its write-ahead log. It blocks other writers meanwhile,
@@ -21,9 +25,23 @@ func Vacuum(ctx context.Context, path string) (err error) {
 	if _, err := db.ExecContext(ctx, Rebuild); err != nil {
 		return err
 	}
-	var blocked bool
-	if err := db.QueryRowContext(ctx, TruncateLog).Scan(&blocked, new(int64), new(int64)); err != nil || !blocked {
-		return err
+	return emptyLog(ctx, db)
+}
+
+// emptyLog truncates the write-ahead log.
+//
+// A rebuild makes the log large, so a process that is serving often starts a checkpoint just then. SQLite waits for readers
+// and writers, but fails immediately during another checkpoint. So retry for as long as it would wait for a reader.
+func emptyLog(ctx context.Context, db *sql.DB) error {
+	const timeout, delay = 10 * time.Second, 50 * time.Millisecond
+	for start := time.Now(); time.Since(start) < timeout; {
+		var blocked bool
+		if err := db.QueryRowContext(ctx, TruncateLog).Scan(&blocked, new(int64), new(int64)); err != nil || !blocked {
+			return err
+		}
+		if err := backoff.Sleep(ctx, delay); err != nil {
+			return err
+		}
 	}
 	return errors.New("a long read, such as a backup, still uses the old pages; try again when it has finished")
 }
