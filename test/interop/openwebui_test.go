@@ -24,6 +24,9 @@ import (
 // screenshots is an environment variable, because the test repeats itself in another process.
 const screenshots = "PSYCH_SCREENSHOTS"
 
+// emptyMemory ends the first message of a conversation whose user has saved no memory.
+const emptyMemory = "[Memory is empty.]"
+
 // Two users chat through Open WebUI in Chromium. Each scenario starts a new chat.
 func TestLargePeer_OpenWebUI(t *testing.T) {
 	testenv.LargePeer(t, "needs Open WebUI")
@@ -60,7 +63,7 @@ func chatWithTitle(u *webUser) {
 	u.send("find 1", "Result: find 1 is done")
 	u.page.Do(`await page.getByRole("heading", { name: "About find 1" }).waitFor()`, nil, nil)
 	u.send("thanks", "You wrote: thanks")
-	u.wantRead("find 1", "One moment.", "find 1 is done", "Result: find 1 is done", "thanks")
+	u.wantRead(emptyMemory, "find 1", "One moment.", "find 1 is done", "Result: find 1 is done", "thanks")
 	u.wantExecuted("find 1")
 }
 
@@ -78,7 +81,7 @@ func approveAndRegenerate(u *webUser) {
 	u.page.Do(`await page.getByRole("button", { name: "Previous message" }).click()`, nil, nil)
 	u.await("Result: refund 2 is done")
 	u.send("yes", "You wrote: yes")
-	u.wantRead("refund 2", "One moment.", "refund 2 is done", "Result: refund 2 is done", "yes")
+	u.wantRead(emptyMemory, "refund 2", "One moment.", "refund 2 is done", "Result: refund 2 is done", "yes")
 	u.awaitStatus(second, "aborted")
 	u.wantExecuted()
 }
@@ -127,7 +130,7 @@ func reloadPage(u *webUser) {
 	u.page.Do(`await page.reload()`, nil, nil)
 	u.await("Result: wait 6 is done")
 	u.send("thanks", "You wrote: thanks")
-	u.wantRead("wait 6", "One moment.", "wait 6 is done", "Result: wait 6 is done", "thanks")
+	u.wantRead(emptyMemory, "wait 6", "One moment.", "wait 6 is done", "Result: wait 6 is done", "thanks")
 	u.wantExecuted()
 }
 
@@ -141,7 +144,7 @@ func attachDocument(u *webUser) {
 	u.approve(noticeRun(u.send("refund 7", "is waiting for approval")))
 	u.regenerate("Result: refund 7 is done")
 	u.screenshot("document")
-	u.wantRead("on teapots", "One moment.", "find 7 is done", "Result: find 7 is done", "on teapots", "One moment.", "refund 7 is done")
+	u.wantRead(emptyMemory, "on teapots", "One moment.", "find 7 is done", "Result: find 7 is done", "on teapots", "One moment.", "refund 7 is done")
 	u.wantExecuted("find 7", "refund 7")
 }
 
@@ -166,7 +169,7 @@ func watchAgentWork(u *webUser) {
 	wantThoughts("Calling desk__refund")
 	u.screenshot("reasoning-continued")
 	u.send("thanks", "You wrote: thanks")
-	u.wantRead("find 9", "One moment.", "find 9 is done", "Result: find 9 is done",
+	u.wantRead(emptyMemory, "find 9", "One moment.", "find 9 is done", "Result: find 9 is done",
 		"refund 9", "One moment.", "refund 9 is done", "Result: refund 9 is done", "thanks")
 	u.wantExecuted("find 9", "refund 9")
 }
@@ -189,7 +192,7 @@ func keepUsersApart(ann, bob *webUser) {
 	since := len(ann.model.Requests())
 	bob.newChat("support")
 	run := noticeRun(bob.send("refund 8", "is waiting for approval"))
-	bob.wantRead("refund 8")
+	bob.wantRead(emptyMemory, "refund 8")
 	bob.awaitStatus(noticeRun(notice), "suspended")
 	ann.approve(noticeRun(notice))
 	bob.regenerate(run)
