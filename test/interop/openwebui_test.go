@@ -169,7 +169,7 @@ func watchAgentWork(u *webUser) {
 	wantThoughts("Calling desk__refund")
 	u.screenshot("reasoning-continued")
 	u.send("thanks", "You wrote: thanks")
-	u.wantRead(emptyMemory, "find 9", "One moment.", "find 9 is done", "Result: find 9 is done",
+	u.wantRead("find 9", "One moment.", "find 9 is done", "Result: find 9 is done",
 		"refund 9", "One moment.", "refund 9 is done", "Result: refund 9 is done", "thanks")
 	u.wantExecuted("find 9", "refund 9")
 }
