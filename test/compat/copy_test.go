@@ -107,9 +107,9 @@ func testFinish(t *testing.T, r release, name string) {
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
 		old := serve(t, released, db, peers)
 		current := serve(t, binary, db, peers)
-		if log := readFile(t, current.log); !strings.Contains(log, "the store is "+db.url[:len("sqlite:")]) {
-			t.Errorf("serve did not name its store: %s", log)
-		}
+		eventually(t, "serve names its store", func() bool {
+			return strings.Contains(readFile(t, current.log), "the store is "+db.url[:len("sqlite:")])
+		})
 		doctor := func() string {
 			command := exec.CommandContext(t.Context(), binary, "doctor", "--config", "runtime.yaml")
 			command.Dir = current.directory
