@@ -69,7 +69,7 @@ func isolated(t *testing.T, name string, test func(program string)) {
 	check(t, err)
 }
 
-// findServer returns the path of a model server, or skips the test.
+// findServer returns the path of a model server. Without one, the test skips, or fails with CI=true.
 func findServer(t *testing.T, name string) string {
 	program, err := exec.LookPath(testenv.Path(".cache", "model-servers", name, "bin", name))
 	if err != nil {
