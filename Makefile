@@ -116,7 +116,9 @@ test-models: ## run agents on Ollama and llama.cpp, also with a trained model; i
 	@tools/need-model-servers
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -v -timeout 60m ./test/modelservers
 
-test-packages: peers ## build the Helm chart and the client packages of a release, and install them
+test-packages: peers ## build the Helm chart and the client packages of a release, and install them; compile for macOS and Windows
+	GOOS=darwin GOARCH=arm64 go build -o /dev/null ./cmd/runtime
+	GOOS=windows GOARCH=amd64 go build -o /dev/null ./cmd/runtime
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -timeout 20m -run '^TestRelease_PackagesInstall$$' ./tools/dist
 
 test-container: peers ## build the image, and follow the Docker guide on an engine of its own; needs root
