@@ -48,6 +48,8 @@ type Server struct {
 	databases      atomic.Int64
 	output         testenv.Output
 	running        *process // nil while it is stopped
+	// needsRecovery means that the data directory is not from a clean shutdown.
+	needsRecovery bool
 }
 
 type process struct {
@@ -120,11 +122,18 @@ func (s *Server) command(program string, arguments ...string) []string {
 	return command
 }
 
-// Resume starts the server at its previous address, and waits until it accepts connections.
+// Resume starts the server at its previous address, and waits until it accepts connections. After [Server.Crash] the
+// server runs without fsync, so measure the speed of writes before a crash.
 func (s *Server) Resume() {
 	s.tb.Helper()
 	server := s.command("postgres", "-D", s.data, "-p", fmt.Sprint(s.port), "-c", "listen_addresses="+s.host,
 		"-c", "unix_socket_directories=", "-c", "max_connections=200", "-c", "log_min_error_statement=panic")
+	if s.needsRecovery {
+		// Before recovery, PostgreSQL syncs each of its more than 1,000 files. On a busy disk that takes longer than
+		// a lease, so a test's brief outage would become a long one. Only processes crash here, never the machine,
+		// so no write is lost without fsync.
+		server = append(server, "-c", "fsync=off")
+	}
 	s.start(superviseScript, server)
 }
 
@@ -165,6 +174,7 @@ func (s *Server) Crash() {
 	_ = s.running.guard.Close()
 	_ = s.running.command.Wait() // reports the signal
 	s.running = nil
+	s.needsRecovery = true
 }
 
 // Database creates an empty database and returns its URL, with user and password.

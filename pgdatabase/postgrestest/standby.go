@@ -30,6 +30,8 @@ func (s *Server) Standby() *Standby {
 		data:     filepath.Join(filepath.Dir(s.data), fmt.Sprint("standby", port)),
 		host:     s.host,
 		port:     port,
+		// The copy is taken from a running server.
+		needsRecovery: true,
 	}
 	if s.host != loopback {
 		s.appendHBA("host replication all all scram-sha-256\n")
