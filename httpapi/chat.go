@@ -221,8 +221,6 @@ func (a *API) followChat(w http.ResponseWriter, r request, turn *chatTurn) (end 
 		defer stop()
 		end, err = turn.Follow(ctx, turn.cursor, turn.encoder, func(bool) {})
 	}
-	if err != nil && r.Context().Err() == nil {
-		a.Logger.Warn("cannot follow a run", zap.String("run", turn.cursor.Run), zap.Error(err))
-	}
+	a.logFollowError(r.Context(), turn.cursor.Run, err)
 	return end
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"go.uber.org/zap"
+
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -41,12 +43,21 @@ func (a *API) readEvents(r request, found journal.Summary) (response, error) {
 	}}, err
 }
 
+// logFollowError logs why a response stops before its Run has finished, unless the client has disconnected. The status has
+// been sent by then, so the client gets a lasting error only when it reconnects.
+func (a *API) logFollowError(ctx context.Context, id string, err error) {
+	if err != nil && ctx.Err() == nil {
+		a.Logger.Warn("cannot follow a run", zap.String("run", id), zap.Error(err))
+	}
+}
+
 func (a *API) streamEvents(w http.ResponseWriter, r request, id string, after int64) {
 	a.serveSSE(r.Context(), w, func(ctx context.Context, stream *sseWriter) {
 		filter := a.specReader(r).Filter(ctx, id)
 		for event, err := range a.Runtime.Watch(ctx, id, after, journal.DetailJSON) {
 			if err != nil {
-				return // the client gets the error when it reconnects
+				a.logFollowError(ctx, id, err)
+				return
 			}
 			data := liveEvent{event.Type, id, event.Turn, event.Text}
 			report := event.Progress

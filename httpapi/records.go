@@ -35,7 +35,8 @@ func (a *API) readRecords(r request, found journal.Summary) (response, error) {
 			filter := a.specReader(r).Filter(ctx, found.RunID)
 			for event, err := range a.Runtime.Watch(ctx, found.RunID, after, journal.DetailJSON) {
 				if err != nil || ctx.Err() != nil {
-					return // the client gets the error when it reconnects
+					a.logFollowError(ctx, found.RunID, err)
+					return
 				}
 				if event.Record.Entry != nil {
 					stream.record(filter(event.Record))
