@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/internal/engine/targets"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -37,7 +38,7 @@ type Engine struct {
 // psych.Runtime.Watch, which documents it.
 func (e *Engine) Events(ctx context.Context, id string, after int64, detail journal.Detail) iter.Seq2[live.Event, error] {
 	read := func(ctx context.Context, after int64, detail journal.Detail) ([]journal.Record, bool, error) {
-		return runstore.Page(ctx, e.Store, id, after, detail)
+		return runstore.Page(connshare.ForWatcher(ctx), e.Store, id, after, detail)
 	}
 	return e.Hub.Events(ctx, read, id, after, detail)
 }

@@ -4,6 +4,8 @@ package connshare
 
 import (
 	"context"
+	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -26,25 +28,44 @@ type Share struct {
 	Interrupt func(context.Context) error
 
 	slots *fair.Semaphore
+	// watchers limits each tenant's watchers that use a connection or are in the queue for one; see [ForWatcher]. It has
+	// no limit on the total, so that one tenant's long queue does not delay the watchers of another.
+	watchers *fair.Semaphore
+	// succeeded counts the calls that have returned no error.
+	succeeded atomic.Int64
 }
 
 // New returns the Share of a pool with the given number of connections.
 func New(connections int) *Share {
 	total := int64(connections)
-	return &Share{slots: fair.New(fair.Limits{Total: total, PerTenant: max(total*3/4, 1)})}
+	perTenant := max(total*3/4, 1)
+	return &Share{
+		slots:    fair.New(fair.Limits{Total: total, PerTenant: perTenant}),
+		watchers: fair.New(fair.Limits{Total: math.MaxInt32, PerTenant: perTenant + maxQueuedWatchers}),
+	}
 }
 
 // Do calls use, which may occupy one connection, when it is the tenant's turn. It fails with [failure.Busy] if that
-// takes 30 seconds.
+// takes 30 seconds, or longer if ctx is from [ForWatcher].
 func (s *Share) Do(ctx context.Context, tenant string, use func() error) error {
 	hold := s.slots.NewHold(tenant)
 	defer hold.Release()
-	if !hold.TryGrow(1) {
+	if waitsAsWatcher(ctx) {
+		place := s.watchers.NewHold(tenant)
+		defer place.Release()
+		if err := s.awaitAsWatcher(ctx, place, hold); err != nil {
+			return err
+		}
+	} else if !hold.TryGrow(1) {
 		if err := s.await(ctx, hold); err != nil {
 			return err
 		}
 	}
-	return use()
+	err := use()
+	if err == nil {
+		s.succeeded.Add(1)
+	}
+	return err
 }
 
 func (s *Share) await(ctx context.Context, hold *fair.Hold) error {
