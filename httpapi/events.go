@@ -2,11 +2,13 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -43,10 +45,11 @@ func (a *API) readEvents(r request, found journal.Summary) (response, error) {
 	}}, err
 }
 
-// logFollowError logs why a response stops before its Run has finished, unless the client has disconnected. The status has
-// been sent by then, so the client gets a lasting error only when it reconnects.
+// logFollowError logs why a response stops before its Run has finished, unless the client has disconnected or the Run
+// was deleted. The status has already been sent, so the response cannot report the error. If the error persists, the
+// client gets it when it reconnects.
 func (a *API) logFollowError(ctx context.Context, id string, err error) {
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, runlog.ErrUnknownRun) {
 		a.Logger.Warn("cannot follow a run", zap.String("run", id), zap.Error(err))
 	}
 }

@@ -22,7 +22,8 @@ const (
 func (d *Database) Size() int { return int(d.pool.Stat().MaxConns()) }
 
 // InTurn calls use, which may occupy one connection, when it is the tenant's turn. One tenant can occupy three quarters
-// of the pool. InTurn fails with failure.Busy after waiting for 30 seconds.
+// of the pool. InTurn fails with failure.Busy after waiting for 30 seconds. An HTTP request that has stored something
+// or started its response may wait longer.
 func (d *Database) InTurn(ctx context.Context, tenant string, use func() error) error {
 	return d.share.Do(ctx, tenant, use)
 }

@@ -122,8 +122,8 @@ func (s *Server) command(program string, arguments ...string) []string {
 	return command
 }
 
-// Resume starts the server at its previous address, and waits until it accepts connections. After [Server.Crash] the
-// server runs without fsync, so measure the speed of writes before a crash.
+// Resume starts the server at its previous address, and waits until it accepts connections. A [Standby], and a server
+// after [Server.Crash], run without fsync, so do not measure the speed of their writes.
 func (s *Server) Resume() {
 	s.tb.Helper()
 	server := s.command("postgres", "-D", s.data, "-p", fmt.Sprint(s.port), "-c", "listen_addresses="+s.host,

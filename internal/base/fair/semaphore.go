@@ -91,6 +91,8 @@ type Hold struct {
 	semaphore *Semaphore
 	tenant    string
 	lasting   bool
+	// urgent means that the hold's requests go before the other requests of its tenant.
+	urgent bool
 	// amount and released are guarded by the semaphore's mutex.
 	amount   int64
 	released bool
@@ -104,6 +106,11 @@ func (s *Semaphore) NewHold(tenant string) *Hold { return &Hold{semaphore: s, te
 // leave as much to other lasting holds as they have: of 800, the first tenant gets 400, the second 200 and the third 100.
 func (s *Semaphore) NewLastingHold(tenant string) *Hold {
 	return &Hold{semaphore: s, tenant: tenant, lasting: true}
+}
+
+// NewUrgentHold returns an empty hold whose requests go to the front of its tenant's queue. The order of tenants is unchanged.
+func (s *Semaphore) NewUrgentHold(tenant string) *Hold {
+	return &Hold{semaphore: s, tenant: tenant, urgent: true}
 }
 
 // Delay is how a hold affects the waiting requests.
@@ -231,7 +238,11 @@ func (h *Hold) enqueue(amount int64) *waiter {
 	if len(a.waiters) == 0 {
 		s.queue = append(s.queue, a)
 	}
-	a.waiters = append(a.waiters, w)
+	if h.urgent {
+		a.waiters = slices.Insert(a.waiters, 0, w)
+	} else {
+		a.waiters = append(a.waiters, w)
+	}
 	s.dispatch()
 	return w
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -97,7 +98,7 @@ func (j *Journal) OwnedUntil() int64 { return j.ownedUntil.Load() }
 // that they must follow.
 func (j *Journal) Append(ctx context.Context, expected int64, records []journal.Record) error {
 	attempts := 0
-	return j.do(ctx, func(ctx context.Context) error {
+	return j.do(connshare.Urgent(ctx), func(ctx context.Context) error {
 		attempts++
 		started := time.Now()
 		until := j.currentLease()
@@ -196,7 +197,7 @@ func (j *Journal) Confirm(ctx context.Context) (err error) {
 		case j.ownedUntil.Load() > now:
 			return nil
 		case j.currentLease() > now:
-			err = j.do(ctx, j.checkOwner)
+			err = j.do(connshare.Urgent(ctx), j.checkOwner)
 		default:
 			err = backoff.Sleep(ctx, retryDelay/4)
 		}
