@@ -16,7 +16,8 @@ import (
 type gather struct {
 	asked   supervision.Asked
 	message messages.Question
-	since   time.Time
+	// since is when the request arrived, and sent is when it was last sent to the pending nodes.
+	since, sent time.Time
 	// pending holds the nodes that have not responded, by the ID of their part of the request.
 	pending     map[string]*peer
 	connections []*messages.ConnectionStatus
@@ -28,7 +29,7 @@ func (m *machine) onGather(asked supervision.Asked, message messages.Question, n
 	if request, ok := message.(*messages.Disconnect); ok { // each node sends one during an erasure
 		m.cache.dropScope(request.GetTenant(), request.GetPrincipal())
 	}
-	made := &gather{asked: asked, message: message, since: now, pending: map[string]*peer{}}
+	made := &gather{asked: asked, message: message, since: now, sent: now, pending: map[string]*peer{}}
 	id := m.nextID()
 	m.gathers[id] = made
 	var effects []effect
@@ -38,19 +39,40 @@ func (m *machine) onGather(asked supervision.Asked, message messages.Question, n
 		}
 		part := id + "/" + to.ID
 		made.pending[part] = to
-		effects = append(effects, sendRequest{to.Peer, &messages.Carry{Id: part, To: to.ID, From: m.deps.Self.ID}})
-		setContent(effects[len(effects)-1].(sendRequest).carry, message)
+		effects = append(effects, m.sendPart(part, to, message))
 	}
 	return append(effects, m.finishGather(id)...)
 }
 
-func setContent(into *messages.Carry, message messages.Question) {
+// sendPart returns the effect that sends one node its part of a gather.
+func (m *machine) sendPart(part string, to *peer, message messages.Question) effect {
+	carry := &messages.Carry{Id: part, To: to.ID, From: m.deps.Self.ID}
 	switch req := message.(type) {
 	case *messages.ListConnections:
-		into.Content = &messages.Carry_ListConnections{ListConnections: proto.CloneOf(req)}
+		carry.Content = &messages.Carry_ListConnections{ListConnections: proto.CloneOf(req)}
 	case *messages.Disconnect:
-		into.Content = &messages.Carry_Disconnect{Disconnect: proto.CloneOf(req)}
+		carry.Content = &messages.Carry_Disconnect{Disconnect: proto.CloneOf(req)}
 	}
+	return sendRequest{to.Peer, carry}
+}
+
+// gatherAgain repeats each gather for the nodes that have not responded. A link drops its queued messages when it fails
+// to connect, as it can while a node joins, so the request or its response may be lost. The ID stays the same, so a node
+// that has the request already only repeats its reply.
+func (m *machine) gatherAgain(now time.Time) []effect {
+	var effects []effect
+	for _, one := range m.gathers {
+		if now.Sub(one.sent) < inquireAfter {
+			continue
+		}
+		one.sent = now
+		for part, to := range one.pending {
+			if to.Address != m.deps.Self.Address {
+				effects = append(effects, m.sendPart(part, to, one.message))
+			}
+		}
+	}
+	return effects
 }
 
 // gatherOf returns the gather that a per-node request ID belongs to, and its ID.

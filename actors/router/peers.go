@@ -191,6 +191,7 @@ func (m *machine) onTick(now time.Time) []effect {
 		effects = append(effects, m.overdue(one, now)...)
 	}
 	effects = append(effects, m.gatherOverdue(now)...)
+	effects = append(effects, m.gatherAgain(now)...)
 	m.sweep(now)
 	return effects
 }

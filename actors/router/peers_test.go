@@ -219,6 +219,40 @@ func TestMachine_MergesResponsesFromAllNodes(t *testing.T) {
 	}
 }
 
+func TestMachine_RepeatsAGatherForTheNodesThatHaveNotResponded(t *testing.T) {
+	d := newFixture(t, nil)
+	carries := func(effects []effect) map[string]*messages.Carry {
+		byNode := map[string]*messages.Carry{}
+		for _, one := range effects {
+			if e, ok := one.(sendRequest); ok {
+				byNode[e.to.ID] = e.carry
+			}
+		}
+		return byNode
+	}
+	first := carries(d.onGather(askedAs("1"), &messages.Disconnect{RequestId: "1", Tenant: "acme"}, begin))
+	answer := func(by Peer) []effect {
+		closed := &messages.Answered_Disconnected{Disconnected: &messages.Disconnected{Closed: 1}}
+		return d.onAnswered(&messages.Answered{Id: first[by.ID].GetId(), By: by.ID, Content: closed}, begin)
+	}
+	answer(peer1)
+	for _, step := range []struct {
+		after   time.Duration
+		repeats int
+	}{{inquireAfter - 1, 0}, {inquireAfter, 1}, {inquireAfter + tickInterval, 0}, {2 * inquireAfter, 1}} {
+		again := carries(d.onTick(begin.Add(step.after)))
+		if len(again) != step.repeats || (step.repeats > 0 && !proto.Equal(again[peer2.ID], first[peer2.ID])) {
+			t.Errorf("after %v, sent %v; want %d repeats of %v", step.after, again, step.repeats, first[peer2.ID])
+		}
+	}
+	answer(selfPeer)
+	d.expect(answer(peer2), "*messages.Settled to n2-1", "answer 1")
+	if again := carries(d.onTick(begin.Add(5 * inquireAfter))); len(again) != 0 {
+		t.Errorf("after the last response, sent %v", again)
+	}
+	d.expectEmpty()
+}
+
 func TestMachine_OneTenantCannotUseAllRequestsToNode(t *testing.T) {
 	d := newFixture(t, func(d *Deps) { d.MaxOpen = 16 })
 	d.carryTo(callOf("first"))
