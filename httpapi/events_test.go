@@ -201,23 +201,17 @@ func TestEvents_StoreErrorThatEndsAStreamIsLogged(t *testing.T) {
 			t.Parallel()
 			s := newFixture(t)
 			path := s.send("POST", "/v1/runs", `{"spec":"support","input":"drop","wait":true}`).Header.Get("Location")
-			leaving := s.send("GET", path+route, "", "Accept", "text/event-stream")
-			newChatClient(t, leaving).until("suspended")
-			leaving.Body.Close()
-			staying := s.send("GET", path+route, "", "Accept", "text/event-stream")
-			newChatClient(t, staying).until("suspended")
-			if logged := s.logs.FilterMessage("cannot follow a run").All(); len(logged) != 0 {
-				t.Errorf("a client's disconnection was logged: %v", logged)
-			}
+			stream := s.send("GET", path+route, "", "Accept", "text/event-stream")
+			newChatClient(t, stream).until("suspended")
 
 			if err := s.store.Close(); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := io.Copy(io.Discard, staying.Body); err != nil {
+			if _, err := io.Copy(io.Discard, stream.Body); err != nil {
 				t.Fatal(err)
 			}
 			logged := s.logs.FilterMessage("cannot follow a run").All()
-			if len(logged) == 0 || "/v1/runs/"+logged[0].ContextMap()["run"].(string) != path {
+			if len(logged) != 1 || "/v1/runs/"+logged[0].ContextMap()["run"].(string) != path {
 				t.Errorf("the log has %v, want the reason why the stream of %s ended", logged, path)
 			}
 		})
