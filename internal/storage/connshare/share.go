@@ -51,8 +51,9 @@ func New(connections int) *Share {
 // Do calls use, which may occupy one connection, when it is the tenant's turn. It fails with [failure.Busy] if that
 // takes 30 seconds.
 //
-// A watcher, or a request that has stored something or started its response, gains nothing from that error: it would
-// join the same queue again. So it waits for five minutes, provided that some call succeeds every 30 seconds.
+// Two kinds of caller would only join the same queue again after that error: an HTTP request that has stored something
+// or started its response, and a watcher outside any request, such as psych.Runtime.Stream. They wait for five minutes,
+// provided that some call succeeds every 30 seconds. A watcher may wait that long twice; see [ForWatcher].
 func (s *Share) Do(ctx context.Context, tenant string, use func() error) error {
 	if takeFirstQuery(ctx) {
 		watcherSlot := s.watchers.NewHold(tenant)
