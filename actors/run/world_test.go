@@ -143,13 +143,20 @@ func (w *world) decide() {
 func (w *world) restart() {
 	w.stopped, w.takenOver = false, false
 	w.machine = newMachine("run_1", w.definition, rules{
-		owner: "p", waitTimeout: waitTimeout, durable: w.durable, trustAnnotations: w.trustAnnotations,
-		tenant:    func(string) narrow.Grant { return narrow.All() },
-		describe:  func(string) string { return "" },
-		checks:    func(tool offer.Tool) bool { return w.checksBuiltIns || !gateTool(tool).ByName() },
-		hosts:     []offer.HostTool{{Name: "host", Class: narrow.ReadOnly}, {Name: "must", Class: narrow.ReadOnly, Uninterruptible: true}},
-		unmatched: func(*offer.Offer) []string { return nil },
-		budget:    1000, jitter: func() float64 { return 1 },
+		owner:            "p",
+		waitTimeout:      waitTimeout,
+		durable:          w.durable,
+		trustAnnotations: w.trustAnnotations,
+		budget:           1000,
+		hosts:            []offer.HostTool{{Name: "host", Class: narrow.ReadOnly}, {Name: "must", Class: narrow.ReadOnly, Uninterruptible: true}},
+
+		tenant:         func(string) narrow.Grant { return narrow.All() },
+		describe:       func(string) string { return "" },
+		checks:         func(tool offer.Tool) bool { return w.checksBuiltIns || !gateTool(tool).ByName() },
+		gate:           func() gate.Rules { return gate.Rules{Process: &gate.Settings{}} },
+		unmatched:      func(*offer.Offer) []string { return nil },
+		checkFileQuota: func() error { return nil },
+		jitter:         func() float64 { return 1 },
 	})
 	w.pending, w.programs = nil, map[string]*fakeProgram{}
 	w.machine.journal.deadOwner, w.machine.client = journal.Owner(w.journal), w.client
