@@ -72,7 +72,7 @@ type Caller struct {
 }
 
 // attemptsBeforeFallback is the number of times that an unavailable endpoint is tried if the Spec has a fallback after
-// it. The last endpoint gets the model client's default number of attempts.
+// it. The last endpoint gets the model client's default number of attempts, as does one that [attempt.awaitLeftModels] retries.
 const attemptsBeforeFallback = 2
 
 // Do asks the Spec's model for a response, and then each fallback until one responds. If a model refuses, Do tries the
