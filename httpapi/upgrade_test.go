@@ -23,7 +23,7 @@ func TestPutTenant_RejectsWhatAnOlderProcessCannotRead(t *testing.T) {
 		return rule("total", object{"of": of, "max": 5, "per": "tenant", "period": "day"})
 	}
 	tenants := 0
-	// The commits of releases 0.6.0 and 0.7.0 name the release before them. The last process is of this release.
+	// The commits of releases 0.6.0 to 0.8.0 name the release before them.
 	for column, owner := range []string{"a_v0.5.0+dev_s", "a_v0.6.0+dev_s", "a_v0.7.0+dev_s"} {
 		if _, err := s.store.Renew(t.Context(), owner, time.Hour); err != nil {
 			t.Fatal(err)

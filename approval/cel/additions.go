@@ -14,7 +14,7 @@ func init() { gate.ExpressionAdditions = additionsIn }
 // unreleased one, that is the development version in which it was added.
 var additions = map[string]string{
 	"unknown": "0.7.0",
-	"sum()":   "0.7.0+dev",
+	"sum()":   "0.8.0",
 }
 
 func additionsIn(expression string) (map[string]string, error) {

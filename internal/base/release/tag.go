@@ -18,7 +18,11 @@ const Untagged = "0.5.0 or earlier"
 var tagPattern = regexp.MustCompile(`_v((\d+)\.(\d+)\.(\d+)(\+dev)?)`)
 
 // releasedAs names the releases whose commit still has a development version in its source.
-var releasedAs = map[string]string{"0.5.0+dev": "0.6.0", "0.6.0+dev": "0.7.0"}
+var releasedAs = map[string]string{
+	"0.5.0+dev": "0.6.0",
+	"0.6.0+dev": "0.7.0",
+	"0.7.0+dev": "0.8.0",
+}
 
 // Of returns the release in a name, or "" if the name has no tag.
 func Of(name string) string {

@@ -193,7 +193,7 @@ var (
 	reasons = since(1, "approval authorization input")
 	// requirements lists the words of [journal.RunStarted.Requires] that the released formats know. Their readers
 	// would ignore any other word and execute the Run.
-	requirements = since(3, "rules conditions").since(7, "limits")
+	requirements = since(3, "rules conditions").since(7, "limits").since(8, "by_other")
 )
 
 // withAgents adds the key "agents" to the allowlist of a Spec. A sub-agent's Spec has the same keys as its parent's.

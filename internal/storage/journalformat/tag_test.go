@@ -110,7 +110,8 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.RunStarted{ClientTools: []journal.ClientTool{{Claimable: true, DelegateOnly: true}}},
 			withSpec(`{"limits":{"wrap_up":true}}`),
 		},
-		"@8": {
+		"@8": {journal.RunStarted{Requires: "by_other"}, journal.RunStarted{Requires: "conditions limits by_other"}},
+		"@9": {
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
@@ -150,7 +151,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@8"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@9"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}

@@ -19,8 +19,8 @@ var addedFields = map[string]string{
 	"identity_urls":      "0.6.0",
 	"budget.per_user":    "0.7.0",
 	"rules.*.total":      "0.7.0",
-	"approvals":          "0.7.0+dev",
-	"approvals.by_other": "0.7.0+dev",
+	"approvals":          "0.8.0",
+	"approvals.by_other": "0.8.0",
 }
 
 // UnreadableByOthers returns the sorted fields, functions and variables of a valid policy that another process on the store
