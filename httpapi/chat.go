@@ -190,6 +190,9 @@ func (t *chatTurn) open(w http.ResponseWriter, r request) (reconnects bool, err 
 	}
 	request := t.request
 	t.request = nil // free the request's memory, because the response may take a long time
+	if err := request.ReadMetadata(r.Header); err != nil {
+		return false, err
+	}
 	request.Key = cmp.Or(r.Header.Get("Idempotency-Key"), request.Key)
 	t.cursor, err = t.Open(r.tracedContext(), request)
 	memory.From(r.Context()).Reset() // release the body's share of the memory budget, which the Run may need

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -69,7 +70,7 @@ func (a *API) listConversations(r request) (response, error) {
 // if that ID is used with several Specs or by several users.
 func (a *API) conversationsOfThread(r request, filter journal.Filter, threads []string) (found []journal.Conversation, _ error) {
 	label := map[string]string{runindex.ThreadLabel: threads[0]}
-	if len(threads) > 1 || threads[0] == "" || runstore.CheckMetadata(label) != nil {
+	if len(threads) > 1 || threads[0] == "" || runmeta.Check(label) != nil {
 		return nil, invalid(`the filter "thread" must be given once, with the ID of a thread`)
 	}
 	runs, err := a.Runtime.Runs().Search(r.Context(), journal.Filter{

@@ -1645,6 +1645,7 @@ paths:
         - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Disconnect"}
         - {$ref: "#/components/parameters/TimeZone"}
+        - {$ref: "#/components/parameters/MetadataHeader"}
       requestBody:
         required: true
         content:
@@ -1671,7 +1672,7 @@ paths:
     post:
       operationId: runAgUi
       summary: Send a message or resume a Run with AG-UI 1.0
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}, {$ref: "#/components/parameters/ContextEnd"}]
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}, {$ref: "#/components/parameters/ContextEnd"}, {$ref: "#/components/parameters/MetadataHeader"}]
       requestBody:
         required: true
         content:
@@ -1690,7 +1691,7 @@ paths:
     post:
       operationId: sendAiSdk
       summary: Send a message or resume a Run with the AI SDK's UI message stream
-      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}, {$ref: "#/components/parameters/ContextEnd"}]
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}, {$ref: "#/components/parameters/Disconnect"}, {$ref: "#/components/parameters/TimeZone"}, {$ref: "#/components/parameters/ContextEnd"}, {$ref: "#/components/parameters/MetadataHeader"}]
       requestBody:
         required: true
         content:
@@ -1867,6 +1868,7 @@ components:
     FilterLimit: {name: limit, in: query, schema: {type: integer, minimum: 0, default: 100}, description: At most 1000}
     Disconnect: {name: Psych-Disconnect, in: header, schema: {enum: [cancel, continue]}, description: "What happens to the Run if the client disconnects. The default is cancel, or continue with an Idempotency-Key"}
     ContextEnd: {name: Psych-Context-End, in: header, schema: {type: string}, description: "The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user"}
+    MetadataHeader: {name: Psych-Metadata, in: header, schema: {type: string}, description: "The metadata of a new Run, encoded like a URL's query, such as workspace=w1&page=%2Ftasks. It replaces any metadata in the body"}
     TimeZone: {name: Psych-Time-Zone, in: header, schema: {type: string}, description: "The IANA zone of the time in the message's context, such as Europe/Berlin"}
     IdempotencyKey:
       name: Idempotency-Key
@@ -2434,6 +2436,7 @@ components:
         tool: {type: string}
         class: {enum: [read-only, write, destructive]}
         arguments: {}
+        metadata: {type: object, additionalProperties: {type: string}, description: "The entries of the Run's metadata that the server will receive if the call is approved. The Run's caller has set them"}
         because: {type: string, description: "What requires the decision, with the rule's reason"}
         reasons: {type: array, items: {$ref: "#/components/schemas/HoldReason"}, description: "Why the call needs approval, as fields"}
         rule: {$ref: "#/components/schemas/Rule"}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/api/chat"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -71,7 +71,7 @@ func writeHistory(out *jsonStream, load historyLoader) error {
 // startInThread queues a message in one of the caller's threads, which it creates if necessary.
 func (a *API) startInThread(r request, to target, thread string, input userInput) (response, error) {
 	label := labels{runindex.ThreadLabel: thread}
-	if thread == "" || len(thread) > maxThread || runstore.CheckMetadata(label) != nil {
+	if thread == "" || len(thread) > maxThread || runmeta.Check(label) != nil {
 		return response{}, invalid("thread must be 1 to %d bytes of UTF-8 without NUL characters; omit it to start a conversation without one", maxThread)
 	}
 	if _, reserved := input.Metadata[runindex.ThreadLabel]; reserved {

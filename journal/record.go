@@ -79,7 +79,7 @@ type RunStarted struct {
 	// Thread is a chat client's name for the conversation, if it has one. Conversations of one Scope and Spec that have
 	// the same name count as branches of each other. It is absent in Runs of older versions.
 	Thread string `json:"thread,omitempty"`
-	// Metadata holds the caller's labels, by which Runs can be searched.
+	// Metadata holds the caller's labels, by which Runs can be searched. A Spec may send some of them to its servers.
 	Metadata map[string]string `json:"metadata,omitempty"`
 	// TraceParent and TraceState are the caller's W3C trace context, if any.
 	TraceParent string `json:"traceparent,omitempty"`
@@ -285,6 +285,9 @@ type Suspended struct {
 	Tool      string          `json:"tool,omitempty"`
 	Class     string          `json:"class,omitempty"`
 	Arguments json.RawMessage `json:"arguments,omitempty"`
+	// Metadata holds the entries of the Run's metadata that the server will receive if the call is approved; see
+	// spec.Server.SendMetadata. The Run's caller has set them.
+	Metadata map[string]string `json:"metadata,omitempty"`
 	// Because is the rule or error that suspended the call.
 	Because string `json:"because,omitempty"`
 	// Reasons holds the parts of Because as fields. It is absent unless the call waits for approval, and if an older

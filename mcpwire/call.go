@@ -67,6 +67,9 @@ func (s *Session) call(ctx context.Context, call *messages.CallTool) (*messages.
 		return nil, s.options.fault(ClassUnsent, failure.KindInvalidArguments,
 			fmt.Sprintf("was not called: the arguments of %q are not a JSON object", excerpt(call.GetTool())), false, nil)
 	}
+	if metadata := call.GetMetadata(); len(metadata) > 0 && !rawjson.IsObject(metadata) {
+		return nil, s.options.fault(ClassUnsent, failure.KindInvalidArguments, "was not called: the call's metadata is not a JSON object", false, nil)
+	}
 	if call.GetInputResponse() != nil && !s.modern {
 		return nil, s.options.fault(ClassUnsent, failure.KindMcpInputRequiredError,
 			"requested input but no longer supports the protocol revision needed to send it", false, nil)
@@ -100,6 +103,7 @@ func (s *Session) callOnce(ctx context.Context, call *messages.CallTool, argumen
 		Call: callParams{
 			meta:      s.callMeta(call),
 			call:      call,
+			metadata:  call.GetMetadata(),
 			arguments: arguments,
 			answer:    answer,
 			sendBy:    call.GetSendByUnixMs(),

@@ -63,6 +63,8 @@ type callParams struct {
 	// that differ between calls; see [callParams.ownMeta]. Either may be nil.
 	meta []byte
 	call *messages.CallTool
+	// metadata is the JSON object for the _meta member psych/metadata, or nil. Only tools/call has it.
+	metadata []byte
 	// arguments is a JSON object, or nil if the message is not a tool call.
 	arguments []byte
 	// bare is true for a request such as resources/read, whose params are the members of arguments themselves:
@@ -105,6 +107,9 @@ func (c *callParams) size(tool string) int {
 	for name, value := range c.ownMeta {
 		size += len(`"":"",`) + len(name) + len(value)
 	}
+	if len(c.metadata) > 0 {
+		size += len(`"":,`) + len(metaRunMetadata) + len(c.metadata)
+	}
 	if c.answer != nil {
 		size += len(`,"inputResponses":,"requestState":`) + len(c.answer.GetResponses()) + len(c.answer.GetRequestState())
 	}
@@ -130,6 +135,9 @@ func (c *callParams) ownMeta(yield func(name, value string) bool) {
 	}
 }
 
+// metaRunMetadata is the _meta member that holds the entries of the Run's metadata which the Spec sends to the server.
+const metaRunMetadata = "psych/metadata"
+
 // appendMeta appends the call's _meta member and a comma to b. It appends nothing if _meta would be empty.
 func (c *callParams) appendMeta(b []byte) []byte {
 	const opening = `"_meta":{`
@@ -140,6 +148,9 @@ func (c *callParams) appendMeta(b []byte) []byte {
 	}
 	for name, value := range c.ownMeta {
 		b = rawjson.AppendQuoted(rawjson.AppendMember(b, name, nil), value)
+	}
+	if len(c.metadata) > 0 {
+		b = rawjson.AppendMember(b, metaRunMetadata, c.metadata)
 	}
 	if len(b) == start+len(opening) {
 		return b[:start]

@@ -1368,7 +1368,10 @@ type CallTool struct {
 	ReadOnly bool `protobuf:"varint,30,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// The user has logged in since an earlier attempt at this call. If a read's result still demands
 	// a login, it is returned without another one.
-	AfterLogin    bool `protobuf:"varint,31,opt,name=after_login,json=afterLogin,proto3" json:"after_login,omitempty"`
+	AfterLogin bool `protobuf:"varint,31,opt,name=after_login,json=afterLogin,proto3" json:"after_login,omitempty"`
+	// The value of _meta["psych/metadata"], a JSON object; empty = none. A node of 0.8.0 or earlier
+	// would ignore it, so the router does not send such a call to one.
+	Metadata      []byte `protobuf:"bytes,32,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1534,6 +1537,13 @@ func (x *CallTool) GetAfterLogin() bool {
 		return x.AfterLogin
 	}
 	return false
+}
+
+func (x *CallTool) GetMetadata() []byte {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
 }
 
 // Task is a call that its server accepted and that has no result yet.
@@ -3582,7 +3592,7 @@ const file_messages_proto_rawDesc = "" +
 	"\tunchanged\x18\x05 \x01(\bR\tunchanged\x12#\n" +
 	"\rskipped_tools\x18\x06 \x03(\tR\fskippedTools\x124\n" +
 	"\tapp_tools\x18\a \x03(\v2\x17.psych.messages.v1.ToolR\bappToolsB\t\n" +
-	"\a_ttl_ms\"\xa7\x05\n" +
+	"\a_ttl_ms\"\xc3\x05\n" +
 	"\bCallTool\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\tR\x06callId\x121\n" +
 	"\x06target\x18\x02 \x01(\v2\x19.psych.messages.v1.TargetR\x06target\x12\x12\n" +
@@ -3609,7 +3619,8 @@ const file_messages_proto_rawDesc = "" +
 	"traceState\x12\x1b\n" +
 	"\tread_only\x18\x1e \x01(\bR\breadOnly\x12\x1f\n" +
 	"\vafter_login\x18\x1f \x01(\bR\n" +
-	"afterLogin\"\xa2\x01\n" +
+	"afterLogin\x12\x1a\n" +
+	"\bmetadata\x18  \x01(\fR\bmetadata\"\xa2\x01\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x10poll_interval_ms\x18\x02 \x01(\x03R\x0epollIntervalMs\x12%\n" +

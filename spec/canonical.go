@@ -110,6 +110,7 @@ func (s Server) canonical() object {
 	put(o, "transport", s.Transport, defaultTransport)
 	put(o, "credential", s.Credential, "")
 	put(o, "identity", s.Identity, false)
+	putList(o, "send_metadata", s.SendMetadata)
 	s.putHeaders(o)
 	putList(o, "allow", s.Allow)
 	put(o, "optional", s.Optional, false)

@@ -61,6 +61,7 @@ func (s Server) withDefaults() Server {
 	s.Transport = cmp.Or(s.Transport, defaultTransport)
 	s.Session = cmp.Or(s.Session, defaultSession)
 	s.Allow = sorted(s.Allow)
+	s.SendMetadata = sorted(s.SendMetadata)
 	s.CredentialScheme = copied(s.CredentialScheme)
 	s.Headers = maps.Clone(s.Headers)
 	s.Preload = copied(s.Preload)

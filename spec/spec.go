@@ -115,6 +115,9 @@ type Server struct {
 	// Identity sends a token, signed by the runtime, that names the Run's tenant and principal. It cannot be combined with
 	// Credential or OAuth.
 	Identity bool `yaml:"identity"`
+	// SendMetadata lists the keys of the Run's metadata that each tool call sends to this server, in _meta["psych/metadata"].
+	// It takes exact keys, and none of the runtime's own. The Run's caller sets the values, so the server must check them.
+	SendMetadata []string `yaml:"send_metadata"`
 	// CredentialHeader is the header that carries the credential or the OAuth token. The
 	// default is Authorization.
 	CredentialHeader string `yaml:"credential_header"`

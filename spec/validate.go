@@ -111,6 +111,7 @@ func (s Server) validate(path string, found *document.Problems) {
 		found.Add(path+".credential", "credential %s", CredentialFault(s.Credential))
 	}
 	s.validateHeaders(path, found)
+	s.validateSendMetadata(path, found)
 	if s.OAuth != nil {
 		s.OAuth.validate(path+".oauth", found)
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -303,6 +305,11 @@ func (m *machine) send(one *request, to *peer, now time.Time) []effect {
 			From:    m.deps.Self.ID,
 			Content: &messages.Carry_ReleaseSession{ReleaseSession: proto.CloneOf(one.message.(*messages.ReleaseSession))},
 		}}}
+	}
+	if call, _ := one.message.(*messages.CallTool); len(call.GetMetadata()) > 0 && release.Precedes(to.ID, runmeta.SendSince) {
+		return m.fail(one, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
+			"the call was not sent: node %s owns the connection to %q, and its release does not support send_metadata; upgrade that node",
+			to.Node, serverOf(one)), nil))
 	}
 	if !to.open.Fits(one.tenant(), 1, m.deps.MaxOpen) || !to.bytes.Fits(one.tenant(), one.size, m.deps.MaxBytes) {
 		return m.fail(one, failure.New(failure.KindBusy, fmt.Sprintf("too many requests to node %s are in flight", to.Node), nil))

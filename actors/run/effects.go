@@ -97,6 +97,8 @@ type (
 		readOnly bool
 		// afterLogin means that the user has logged in since an earlier attempt at the call.
 		afterLogin bool
+		// metadata is the result of [callRunner.metadataFor].
+		metadata map[string]string
 	}
 	// cancelTasks asks the servers to cancel the MCP tasks that the given calls have become.
 	cancelTasks struct{ calls []journal.Call }

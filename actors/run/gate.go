@@ -173,6 +173,9 @@ func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, de
 // made the approval necessary.
 func (c *callRunner) newApproval(call *toolCall, now time.Time) journal.Suspended {
 	wait := c.waits.newWait(journal.ReasonApproval, call, call.checked.Because, now)
+	if metadata := c.metadataFor(call.route.Tool); len(metadata) > 0 {
+		wait.Metadata = metadata
+	}
 	wait.Rule = call.checked.Rule
 	wait.Reasons = call.checked.Reasons
 	wait.Labels = call.checked.Seen

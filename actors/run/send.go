@@ -6,6 +6,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -49,6 +50,9 @@ func (r *run) sendCall(ctx actor.Context, e sendCall) {
 	if client := r.drive.Client; client != nil && r.machine.parentOf(e.callID) == "" {
 		call.Verbatim = client.Verbatim
 		call.RelayInput = r.machine.waits.canWait(journal.ReasonInput)
+	}
+	if e.metadata != nil {
+		call.Metadata = runmeta.JSON(e.metadata)
 	}
 	if r.deps.TraceParent != nil {
 		call.TraceParent, call.TraceState = r.traceContext().Join(r.deps.TraceParent(r.drive.RunID, e.callID))

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/offer"
 )
 
 func init() {
@@ -43,7 +45,19 @@ func (c *callRunner) sendToServer(call *toolCall, _ time.Time) []effect {
 		timeout:    c.server(tool.Server).Timeout,
 		detach:     c.waits.survivesOutages() && c.parentOf(call.id) == "",
 		task:       call.task,
+		metadata:   c.metadataFor(tool),
 	}}
+}
+
+// metadataFor returns the entries of the Run's metadata that a call of the tool sends to its server. The map is empty if
+// the Run has none of the keys in the server's send_metadata. It is nil if the call has no psych/metadata at all: the
+// server has no such list, a gateway client makes the call, or the request is for a resource.
+func (c *callRunner) metadataFor(tool offer.Tool) map[string]string {
+	server := c.server(tool.Server)
+	if server == nil || len(server.SendMetadata) == 0 || c.client != nil || tool.ForResources {
+		return nil
+	}
+	return runmeta.Select(c.log.Started.Metadata, server.SendMetadata)
 }
 
 // cancelAtServer cancels a call to an MCP server when the Run finishes. If the call has been passed to the pool, it

@@ -2782,6 +2782,10 @@ export interface components {
             /** @enum {unknown} */
             class?: "read-only" | "write" | "destructive";
             arguments?: unknown;
+            /** @description The entries of the Run's metadata that the server will receive if the call is approved. The Run's caller has set them */
+            metadata?: {
+                [key: string]: string;
+            };
             /** @description What requires the decision, with the rule's reason */
             because?: string;
             /** @description Why the call needs approval, as fields */
@@ -4129,6 +4133,8 @@ export interface components {
         Disconnect: "cancel" | "continue";
         /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
         ContextEnd: string;
+        /** @description The metadata of a new Run, encoded like a URL's query, such as workspace=w1&page=%2Ftasks. It replaces any metadata in the body */
+        MetadataHeader: string;
         /** @description The IANA zone of the time in the message's context, such as Europe/Berlin */
         TimeZone: string;
         /** @description A repeat of the request with the same key has no second effect, and reports the first. With another body it gets 400 */
@@ -7394,6 +7400,8 @@ export interface operations {
                 "Psych-Disconnect"?: components["parameters"]["Disconnect"];
                 /** @description The IANA zone of the time in the message's context, such as Europe/Berlin */
                 "Psych-Time-Zone"?: components["parameters"]["TimeZone"];
+                /** @description The metadata of a new Run, encoded like a URL's query, such as workspace=w1&page=%2Ftasks. It replaces any metadata in the body */
+                "Psych-Metadata"?: components["parameters"]["MetadataHeader"];
             };
             path?: never;
             cookie?: never;
@@ -7449,6 +7457,8 @@ export interface operations {
                 "Psych-Time-Zone"?: components["parameters"]["TimeZone"];
                 /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
                 "Psych-Context-End"?: components["parameters"]["ContextEnd"];
+                /** @description The metadata of a new Run, encoded like a URL's query, such as workspace=w1&page=%2Ftasks. It replaces any metadata in the body */
+                "Psych-Metadata"?: components["parameters"]["MetadataHeader"];
             };
             path: {
                 /** @description A published Spec's name */
@@ -7489,6 +7499,8 @@ export interface operations {
                 "Psych-Time-Zone"?: components["parameters"]["TimeZone"];
                 /** @description The end of any context that the client puts before a message, such as </context>. Only the text after it identifies the message, and counts as typed by the user */
                 "Psych-Context-End"?: components["parameters"]["ContextEnd"];
+                /** @description The metadata of a new Run, encoded like a URL's query, such as workspace=w1&page=%2Ftasks. It replaces any metadata in the body */
+                "Psych-Metadata"?: components["parameters"]["MetadataHeader"];
             };
             path: {
                 /** @description A published Spec's name */

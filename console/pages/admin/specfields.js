@@ -49,6 +49,7 @@ export const fields = {
     launcher: "",
     credential: "",
     identity: "",
+    send_metadata: "",
     credential_header: "",
     credential_scheme: "",
     headers: "",

@@ -11,7 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/core/messagecontext"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
@@ -21,7 +21,7 @@ const (
 	// artifactID identifies the artifact that holds the response.
 	artifactID = "response"
 	// contextLabel is the key in a Run's metadata that holds a context ID chosen by the client.
-	contextLabel = messagecontext.A2ALabel
+	contextLabel = runmeta.A2AContext
 )
 
 func checkHistoryLength(length *int) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/journal"
@@ -85,6 +86,9 @@ func describeApproval(runID string, wait journal.Suspended) string {
 	lines := []string{fmt.Sprintf("%s is %s and requires approval.", wait.Name, class), "Held by: " + wait.Because}
 	for _, label := range wait.Labels {
 		lines = append(lines, "Label: "+gate.DescribeLabel(label, runID))
+	}
+	if len(wait.Metadata) > 0 {
+		lines = append(lines, "Also sent to the server, as set by the caller: "+string(runmeta.JSON(wait.Metadata)))
 	}
 	return fmt.Sprintf("%s\nAllow the call with %s?", joinLines(lines), visible.Arguments(wait.Arguments))
 }

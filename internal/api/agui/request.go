@@ -21,6 +21,7 @@ type input struct {
 	ProtocolVersion string            `json:"protocolVersion"`
 	State           json.RawMessage   `json:"state"`
 	ForwardedProps  json.RawMessage   `json:"forwardedProps"`
+	Metadata        json.RawMessage   `json:"metadata"`
 	Messages        []json.RawMessage `json:"messages"`
 	Resume          []json.RawMessage `json:"resume"`
 	Tools           []struct {
@@ -82,6 +83,10 @@ func Parse(body []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 	// The protocol leaves the meaning of forwardedProps to each server, and this one has no use for it.
 	if !chat.IsEmpty(in.ForwardedProps) {
 		r.Ignore("forwardedProps")
+	}
+	// A browser controls the body even behind a backend's relay, so only the header Psych-Metadata sets a Run's metadata.
+	if !chat.IsEmpty(in.Metadata) {
+		r.Ignore("metadata")
 	}
 	if in.Tools != nil {
 		r.Tools = []journal.ClientTool{}

@@ -35,7 +35,7 @@ type body struct {
 
 // accepted lists the top-level fields of a request that are not reported to the client as ignored: those that Parse
 // uses, and those that would not affect the result anyway.
-var accepted = []string{"id", "trigger", "messages", "message", "system", "tools", "messageId", "metadata"}
+var accepted = []string{"id", "trigger", "messages", "message", "system", "tools", "messageId"}
 
 type message struct {
 	ID    string `json:"id"`

@@ -10,10 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -132,12 +132,17 @@ func (a *alignment) newMessage() (conversation.Message, error) {
 	if a.request != "" {
 		message.Metadata[labelRequest] = a.request
 	}
+	if len(message.Metadata) > runmeta.MaxEntries {
+		added := len(message.Metadata) - len(a.Metadata)
+		return conversation.Message{}, agentrun.Invalid("metadata has %d entries; the limit is %d here, because the runtime adds %d to find the message's Run",
+			len(a.Metadata), runmeta.MaxEntries-added, added)
+	}
 	message.ThreadName = a.name
-	if runstore.CheckMetadata(map[string]string{runindex.ThreadLabel: a.name}) != nil { // a store could not search for it
+	if runmeta.Check(map[string]string{runindex.ThreadLabel: a.name}) != nil { // a store could not search for it
 		message.ThreadName = digest(a.name)
 	}
 	message.Metadata[runindex.ThreadLabel] = a.name
-	if a.name == "" || runstore.CheckMetadata(message.Metadata) != nil {
+	if a.name == "" || runmeta.Check(message.Metadata) != nil {
 		delete(message.Metadata, runindex.ThreadLabel) // the client's own metadata takes precedence
 	}
 	// A client may send the same request twice concurrently. Both then derive the same idempotency key here, so only
@@ -170,10 +175,8 @@ func (a *alignment) checkNewMessage(last Message) error {
 	case last.ID == "" && !a.Positional:
 		return agentrun.Invalid("the last user message has no id")
 	}
-	for key := range a.Metadata {
-		if strings.HasPrefix(key, labelPrefix) {
-			return agentrun.Invalid("metadata keys that start with %q are reserved", labelPrefix)
-		}
+	if err := checkUnreserved(a.Metadata); err != nil {
+		return err
 	}
 	return a.checkInstructions(a.Request)
 }

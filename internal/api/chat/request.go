@@ -50,7 +50,8 @@ type Request struct {
 	// field keeps them.
 	Instructions []string
 	Tools        []journal.ClientTool
-	Metadata     map[string]string
+	// Metadata is that of the Run which the request starts, if any. A Run that the request continues keeps its own.
+	Metadata map[string]string
 	// Replies holds the client's responses to waits. Those that were applied earlier are ignored.
 	Replies []Reply
 	// Earlier holds the replies that come before the last user message, and so belong to an earlier Run. Replies holds

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -52,6 +53,10 @@ func (s *Transcript) suspension(wait journal.Suspended) []string {
 	lines := slices.Concat(call, s.textBlocks(texts))
 	if len(texts) > 0 && len(lines) > screenRows {
 		lines = append(lines, call...) // the texts may have scrolled the tool and its other arguments out of view
+	}
+	if len(wait.Metadata) > 0 {
+		sent := []string{visible.Arguments(runmeta.JSON(wait.Metadata)), "(metadata, set by the caller)"}
+		lines = append(lines, s.withLabel(s.paint.dim, "sends", s.indentedWords(sent))...)
 	}
 	for _, label := range wait.Labels {
 		lines = append(lines, s.conversationLabel(label)...)

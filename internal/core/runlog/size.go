@@ -17,7 +17,7 @@ func Size(record journal.Record) int64 {
 	case journal.RunStarted:
 		size += len(entry.Input) + len(entry.Definition) + len(entry.OutputOrder) + len(entry.Compaction.Summary) + partsSize(entry.Attachments) + MessagesSize(entry.History)
 		size += len(entry.Context) + clientContextSize(journal.ClientContext{Instructions: entry.Instructions, Tools: entry.ClientTools}) + filesSize(entry.Files)
-		size += writesSize(entry.BranchWrites) + unknownSize(entry.Unknown...)
+		size += writesSize(entry.BranchWrites) + unknownSize(entry.Unknown...) + metadataSize(entry.Metadata)
 	case journal.HistoryJoined:
 		size += len(entry.Compaction.Summary) + MessagesSize(entry.History) + filesSize(entry.Files) + writesSize(entry.BranchWrites)
 		size += unknownSize(entry.Unknown...)
@@ -41,7 +41,7 @@ func Size(record journal.Record) int64 {
 		size += len(entry.Result) + len(entry.Structured) + len(entry.Raw) + len(entry.RawError) + len(entry.Arguments) + partsSize(entry.Parts)
 		size += filesSize(entry.Files)
 	case journal.Suspended:
-		size += len(entry.Arguments) + len(entry.Description) + len(entry.InputSchema)
+		size += len(entry.Arguments) + len(entry.Description) + len(entry.InputSchema) + metadataSize(entry.Metadata)
 		if entry.Unknown != nil {
 			size += unknownSize(*entry.Unknown)
 		}
@@ -96,6 +96,13 @@ func clientContextSize(context journal.ClientContext) int {
 	size := len(context.Instructions)
 	for _, tool := range context.Tools {
 		size += overhead + len(tool.Description) + len(tool.InputSchema)
+	}
+	return size
+}
+
+func metadataSize(metadata map[string]string) (size int) {
+	for key, value := range metadata {
+		size += len(key) + len(value)
 	}
 	return size
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -141,7 +142,7 @@ func Validate(r Request) (Checked, error) {
 	if r.Client == "" && strings.TrimSpace(r.Input) == "" {
 		return Checked{}, failure.New(failure.KindInvalidArguments, "the input is empty", nil)
 	}
-	if err := runstore.CheckMetadata(r.Metadata); err != nil {
+	if err := runmeta.Check(r.Metadata); err != nil {
 		return Checked{}, err
 	}
 	if r.Mode != "" {

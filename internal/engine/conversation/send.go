@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -284,9 +285,9 @@ func (d *delivery) queueLimit() int {
 }
 
 // canSteer reports whether the message can be added to an existing Run. It cannot if the Run has no turn left, or is
-// queued and about to be aborted by an interrupt. A Run's instructions and client tools are fixed, so a message with
-// different ones also needs a new Run. Once the result is false for a Run, it stays false, so a repeated message skips
-// the same Runs as its first attempt.
+// queued and about to be aborted by an interrupt. A Run's instructions and client tools are fixed, and so is the
+// metadata that its servers receive. A message with different ones therefore also needs a new Run. Once the result is
+// false for a Run, it stays false, so a repeated message skips the same Runs as its first attempt.
 func (d *delivery) canSteer(ctx context.Context, run *runlog.Summary) (bool, error) {
 	switch {
 	case d.Mode != Steer, !hasNextTurn(run):
@@ -295,11 +296,38 @@ func (d *delivery) canSteer(ctx context.Context, run *runlog.Summary) (bool, err
 		return false, nil
 	case len(d.ClientTools) > 0 && !reflect.DeepEqual(d.ClientTools, run.Started.ClientTools):
 		return false, nil
+	case changesSentMetadata(d.Metadata, run):
+		return false, nil
 	case !run.Queued:
 		return true, nil
 	}
 	interrupt, err := runstore.FindInterrupt(ctx, d.Store, &run.State)
 	return interrupt == nil, err
+}
+
+// changesSentMetadata reports whether a message's metadata differs from a Run's in a key that the Run, or one of its
+// sub-agents, sends to a server. For example, a user types "delete these too" in workspace B while a Run of workspace A
+// is in progress. If the message steered that Run, the server would delete in workspace A.
+//
+// A key that the message omits is no difference. A key that only the Run lacks is one.
+func changesSentMetadata(metadata map[string]string, run *runlog.Summary) bool {
+	if len(metadata) == 0 {
+		return false
+	}
+	root, err := spec.Parse("the Spec of run "+run.RunID, run.Started.Definition)
+	if err != nil {
+		return true
+	}
+	for _, version := range root.Tree() {
+		for _, server := range version.Spec().MCPServers {
+			for key, value := range runmeta.Select(metadata, server.SendMetadata) {
+				if current, found := run.Started.Metadata[key]; !found || current != value {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 func isConflict(err error) bool {

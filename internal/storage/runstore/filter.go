@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
@@ -42,7 +42,7 @@ func ParseFilter(query url.Values, now time.Time) (journal.Filter, error) {
 	if !filter.Until.IsZero() && filter.Until.Before(filter.Since) {
 		return filter, invalid(`the filter "since" is later than "until"`)
 	}
-	return filter, CheckMetadata(filter.Metadata)
+	return filter, runmeta.Check(filter.Metadata)
 }
 
 func set(filter *journal.Filter, name string, values []string, now time.Time) (err error) {
@@ -156,32 +156,6 @@ func parseTime(value string, now time.Time) (time.Time, error) {
 func clamp(t time.Time) time.Time {
 	const lastSecond = 9e9
 	return time.Unix(min(max(t.Unix(), 0), lastSecond), int64(t.Nanosecond())).UTC()
-}
-
-// Limits of a Run's metadata. The sizes are in bytes, and keep a key with its value small enough for a database index.
-const (
-	maxMetadataEntries = 16
-	maxMetadataKey     = 64
-	maxMetadataValue   = 512
-)
-
-// CheckMetadata fails with [failure.InvalidArguments] if metadata cannot be stored and searched.
-func CheckMetadata(metadata map[string]string) error {
-	if len(metadata) == 0 {
-		return nil
-	}
-	if len(metadata) > maxMetadataEntries {
-		return invalid("metadata has %d entries; the limit is %d", len(metadata), maxMetadataEntries)
-	}
-	for _, key := range slices.Sorted(maps.Keys(metadata)) {
-		switch value := metadata[key]; {
-		case key == "", len(key) > maxMetadataKey, !utf8.ValidString(key), strings.Contains(key, "="), strings.ContainsFunc(key, unicode.IsControl):
-			return invalid(`metadata key %.80q must be 1 to %d bytes of UTF-8 without "=" or control characters`, key, maxMetadataKey)
-		case len(value) > maxMetadataValue, !utf8.ValidString(value), strings.ContainsRune(value, 0):
-			return invalid("metadata.%s must be at most %d bytes of UTF-8 without NUL characters", key, maxMetadataValue)
-		}
-	}
-	return nil
 }
 
 // DraftOwnerLabel is a metadata key of a Run that an operator has started to try out a draft of a Spec. Its value is

@@ -11,6 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // addedFields maps the fields that a policy has gained since release 0.5.0 to the first release that reads each. For an
@@ -23,10 +25,50 @@ var addedFields = map[string]string{
 	"approvals.by_other": "0.8.0",
 }
 
+// addedSpecFields is like addedFields for a Spec. A record's format already keeps older processes away from the Runs of a
+// Spec that they cannot read. So a field is listed only if such a Run would also fail on a newer process while an older
+// one lives, as when the older node owns the connection to the server.
+var addedSpecFields = map[string]string{
+	"mcp_servers.*.send_metadata": runmeta.SendSince,
+}
+
 // UnreadableByOthers returns the sorted fields, functions and variables of a valid policy that another process on the store
 // cannot read, because it is of an older release. Such a process would deny the tenant all access, or misapply a rule.
 // stored is the policy's stored form, and rules are its rules.
 func (r *Registry) UnreadableByOthers(ctx context.Context, stored []byte, rules []approval.Rule) ([]string, error) {
+	older, err := r.olderProcesses(ctx)
+	if len(older) == 0 {
+		return nil, err
+	}
+	used, err := additionsIn(stored, rules)
+	if err != nil {
+		return nil, err
+	}
+	return unreadableBy(older, used), nil
+}
+
+// SpecUnreadableByOthers is like [Registry.UnreadableByOthers] for the fields of a Spec and of its sub-agents.
+func (r *Registry) SpecUnreadableByOthers(ctx context.Context, root spec.Version) ([]string, error) {
+	used := map[string]string{}
+	for _, version := range root.Tree() {
+		found, err := fieldsIn(version.Canonical(), addedSpecFields)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(used, found)
+	}
+	if len(used) == 0 {
+		return nil, nil
+	}
+	older, err := r.olderProcesses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return unreadableBy(older, used), nil
+}
+
+// olderProcesses returns the lease owners of the live processes on the store that are of an older release.
+func (r *Registry) olderProcesses(ctx context.Context) ([]string, error) {
 	leases, err := r.internal.Leases(ctx)
 	if errors.Is(err, errors.ErrUnsupported) { // only a SQL store may be shared by two releases
 		return nil, nil
@@ -40,30 +82,27 @@ func (r *Registry) UnreadableByOthers(ctx context.Context, stored []byte, rules 
 			older = append(older, lease.Owner)
 		}
 	}
-	if len(older) == 0 {
-		return nil, nil
+	return older, nil
+}
+
+// unreadableBy returns the sorted names in used that at least one of the processes cannot read. used maps each name to the
+// first release that reads it.
+func unreadableBy(processes []string, used map[string]string) []string {
+	var unreadable []string
+	for name, since := range used {
+		if slices.ContainsFunc(processes, func(owner string) bool { return release.Precedes(owner, since) }) {
+			unreadable = append(unreadable, name)
+		}
 	}
-	used, err := additionsIn(stored, rules)
-	if err != nil {
-		return nil, err
-	}
-	maps.DeleteFunc(used, func(_, since string) bool {
-		return !slices.ContainsFunc(older, func(owner string) bool { return release.Precedes(owner, since) })
-	})
-	return slices.Sorted(maps.Keys(used)), nil
+	slices.Sort(unreadable)
+	return unreadable
 }
 
 // additionsIn returns what a policy uses that not every release has, each with the first release that has it.
 func additionsIn(stored []byte, rules []approval.Rule) (map[string]string, error) {
-	var tree any
-	if err := json.Unmarshal(stored, &tree); err != nil {
+	used, err := fieldsIn(stored, addedFields)
+	if err != nil {
 		return nil, err
-	}
-	used := map[string]string{}
-	for path, since := range addedFields {
-		if hasField(tree, strings.Split(path, ".")) {
-			used[path] = since
-		}
 	}
 	for _, expression := range expressionsOf(rules) {
 		found, err := gate.ExpressionAdditions(expression)
@@ -71,6 +110,21 @@ func additionsIn(stored []byte, rules []approval.Rule) (map[string]string, error
 			return nil, err
 		}
 		maps.Copy(used, found)
+	}
+	return used, nil
+}
+
+// fieldsIn returns the entries of added whose paths occur in a JSON document.
+func fieldsIn(stored []byte, added map[string]string) (map[string]string, error) {
+	var tree any
+	if err := json.Unmarshal(stored, &tree); err != nil {
+		return nil, err
+	}
+	used := map[string]string{}
+	for path, since := range added {
+		if hasField(tree, strings.Split(path, ".")) {
+			used[path] = since
+		}
 	}
 	return used, nil
 }

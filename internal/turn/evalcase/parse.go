@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -57,7 +57,7 @@ func (c *Case) checkTask(found *document.Problems) {
 	if _, err := messages.NewScope(c.Tenant, c.Principal); err != nil {
 		found.Add("$.tenant", "%v", err)
 	}
-	if err := runstore.CheckMetadata(c.Metadata); err != nil {
+	if err := runmeta.Check(c.Metadata); err != nil {
 		found.Add("$.metadata", "%v", err)
 	}
 	checkTyped("$.typed", c.Input, c.Typed, found)

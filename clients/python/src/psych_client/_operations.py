@@ -481,19 +481,19 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/models/{spec}", path={"spec": spec})
         return cast(types.OpenAIModel, response.json())
 
-    async def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, psych_context_end: str | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> dict[str, Any]:
+    async def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, psych_context_end: str | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_metadata: str | None = None) -> dict[str, Any]:
         """Send a message with the OpenAI chat completions protocol."""
-        response = await self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Psych-Context-End": psych_context_end, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone})
+        response = await self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Psych-Context-End": psych_context_end, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Metadata": psych_metadata})
         return cast(dict[str, Any], response.json())
 
-    async def run_ag_ui(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None) -> bytes:
+    async def run_ag_ui(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None, psych_metadata: str | None = None) -> bytes:
         """Send a message or resume a Run with AG-UI 1.0."""
-        response = await self._send("POST", "/v1/specs/{spec}/ag-ui", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end})
+        response = await self._send("POST", "/v1/specs/{spec}/ag-ui", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end, "Psych-Metadata": psych_metadata})
         return response.content
 
-    async def send_ai_sdk(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None) -> bytes:
+    async def send_ai_sdk(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None, psych_metadata: str | None = None) -> bytes:
         """Send a message or resume a Run with the AI SDK's UI message stream."""
-        response = await self._send("POST", "/v1/specs/{spec}/ai-sdk", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end})
+        response = await self._send("POST", "/v1/specs/{spec}/ai-sdk", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end, "Psych-Metadata": psych_metadata})
         return response.content
 
     async def resume_ai_sdk(self, spec: str, thread: str, *, psych_run: str | None = None) -> bytes:
@@ -1013,19 +1013,19 @@ class Operations:
         response = self._send("GET", "/v1/models/{spec}", path={"spec": spec})
         return cast(types.OpenAIModel, response.json())
 
-    def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, psych_context_end: str | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None) -> dict[str, Any]:
+    def create_chat_completion(self, body: dict[str, Any], *, psych_thread: str | None = None, psych_history: Literal["full"] | None = None, psych_context_end: str | None = None, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_metadata: str | None = None) -> dict[str, Any]:
         """Send a message with the OpenAI chat completions protocol."""
-        response = self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Psych-Context-End": psych_context_end, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone})
+        response = self._send("POST", "/v1/chat/completions", body=body, header={"Psych-Thread": psych_thread, "Psych-History": psych_history, "Psych-Context-End": psych_context_end, "Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Metadata": psych_metadata})
         return cast(dict[str, Any], response.json())
 
-    def run_ag_ui(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None) -> bytes:
+    def run_ag_ui(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None, psych_metadata: str | None = None) -> bytes:
         """Send a message or resume a Run with AG-UI 1.0."""
-        response = self._send("POST", "/v1/specs/{spec}/ag-ui", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end})
+        response = self._send("POST", "/v1/specs/{spec}/ag-ui", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end, "Psych-Metadata": psych_metadata})
         return response.content
 
-    def send_ai_sdk(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None) -> bytes:
+    def send_ai_sdk(self, spec: str, body: dict[str, Any], *, idempotency_key: str | None = None, psych_disconnect: Literal["cancel", "continue"] | None = None, psych_time_zone: str | None = None, psych_context_end: str | None = None, psych_metadata: str | None = None) -> bytes:
         """Send a message or resume a Run with the AI SDK's UI message stream."""
-        response = self._send("POST", "/v1/specs/{spec}/ai-sdk", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end})
+        response = self._send("POST", "/v1/specs/{spec}/ai-sdk", body=body, path={"spec": spec}, header={"Idempotency-Key": idempotency_key, "Psych-Disconnect": psych_disconnect, "Psych-Time-Zone": psych_time_zone, "Psych-Context-End": psych_context_end, "Psych-Metadata": psych_metadata})
         return response.content
 
     def resume_ai_sdk(self, spec: str, thread: str, *, psych_run: str | None = None) -> bytes:
