@@ -576,7 +576,9 @@ type Failure struct {
 	// The token store is unavailable.
 	TokenStoreUnavailable bool `protobuf:"varint,12,opt,name=token_store_unavailable,json=tokenStoreUnavailable,proto3" json:"token_store_unavailable,omitempty"`
 	// The message as a model reads it, without the names of settings. Nodes up to 0.7.0 leave it empty.
-	ModelMessage  string `protobuf:"bytes,13,opt,name=model_message,json=modelMessage,proto3" json:"model_message,omitempty"`
+	ModelMessage string `protobuf:"bytes,13,opt,name=model_message,json=modelMessage,proto3" json:"model_message,omitempty"`
+	// The request met a 5xx status, a reset or a truncated stream. Nodes up to 0.8.0 leave it unset.
+	Interrupted   bool `protobuf:"varint,14,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -679,6 +681,13 @@ func (x *Failure) GetModelMessage() string {
 		return x.ModelMessage
 	}
 	return ""
+}
+
+func (x *Failure) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
 }
 
 // GetCatalogue requests a connection's tools. The connection is opened if necessary.
@@ -3520,7 +3529,7 @@ const file_messages_proto_rawDesc = "" +
 	"idp_issuer\x18\x16 \x01(\tR\tidpIssuer\x12\"\n" +
 	"\ridp_client_id\x18\x17 \x01(\tR\vidpClientId\x12?\n" +
 	"\x1cidp_client_secret_credential\x18\x18 \x01(\tR\x19idpClientSecretCredential\x12.\n" +
-	"\x13id_token_credential\x18\x19 \x01(\tR\x11idTokenCredential\"\xe6\x02\n" +
+	"\x13id_token_credential\x18\x19 \x01(\tR\x11idTokenCredential\"\x88\x03\n" +
 	"\aFailure\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1b\n" +
@@ -3531,7 +3540,8 @@ const file_messages_proto_rawDesc = "" +
 	"\rlease_expired\x18\a \x01(\bR\fleaseExpired\x12/\n" +
 	"\x13secrets_unavailable\x18\b \x01(\bR\x12secretsUnavailable\x126\n" +
 	"\x17token_store_unavailable\x18\f \x01(\bR\x15tokenStoreUnavailable\x12#\n" +
-	"\rmodel_message\x18\r \x01(\tR\fmodelMessage\"\xfc\x02\n" +
+	"\rmodel_message\x18\r \x01(\tR\fmodelMessage\x12 \n" +
+	"\vinterrupted\x18\x0e \x01(\bR\vinterrupted\"\xfc\x02\n" +
 	"\fGetCatalogue\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x121\n" +
