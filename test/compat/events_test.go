@@ -26,7 +26,7 @@ func (p *process) watch(id string) func(until string) string {
 	p.t.Cleanup(cancel)
 	request, err := http.NewRequestWithContext(ctx, "GET", "http://"+p.address+"/v1/runs/"+id+"/events", nil)
 	check(p.t, err)
-	request.Header.Set("Authorization", "Bearer "+apiToken)
+	request.Header.Set("Authorization", "Bearer "+p.token)
 	response, err := http.DefaultClient.Do(request)
 	check(p.t, err)
 	lines, text := bufio.NewScanner(response.Body), ""

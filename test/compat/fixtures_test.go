@@ -43,6 +43,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 7 {
 		generateBank(old, db, r, peers)
 	}
+	if r.format >= 8 {
+		generateFactory(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -174,6 +177,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 7 {
 			checkBank(current, db, r)
+		}
+		if r.format >= 8 {
+			checkFactory(current, db, r, peers)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

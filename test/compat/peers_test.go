@@ -43,6 +43,12 @@ const identified = "the call has a token"
 // rejectedText is a text that the model does not accept.
 const rejectedText = "an unacceptable line"
 
+// filteredText is a text that the model's content filter rejects.
+const filteredText = "a filtered line"
+
+// stalledText is all that the model sends of a response that it never finishes.
+const stalledText = "Once up"
+
 // reasonedText is a response with inline reasoning.
 const reasonedText = "<think>Let me see.</think>It is decided."
 
@@ -82,7 +88,11 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		mcptest.Tool{Name: "caller", Call: p.call},
 	)))
 	mux.Handle("/notes", mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "caller", Call: p.call}, mcptest.Tool{Name: "link", Call: p.call})))
-	bank := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "pay", Call: p.call}, mcptest.Tool{Name: "wire", Call: p.call}))
+	bank := mcptest.NewServer(t, mcptest.Tools(
+		mcptest.Tool{Name: "pay", Call: p.call},
+		mcptest.Tool{Name: "wire", Call: p.call},
+		mcptest.Tool{Name: "audit", Annotations: `{"title": "Audit an account"}`, Call: p.call},
+	))
 	bank.On(mcptest.CallOf("wire"), mcptest.Close())
 	mux.Handle("/bank", bank)
 	mux.HandleFunc("/hook", func(w http.ResponseWriter, r *http.Request) {
@@ -185,11 +195,16 @@ func (p *process) consent(specName string) (clientID string) {
 //	3 times NAME ARGUMENTS     makes that call in three successive turns
 //	say TEXT                   responds with the text
 //	reason                     responds with reasonedText and a reasoning item
+//	stall                      sends stalledText, and then nothing
+//	limited                    responds with status 429
 //
-// It rejects any request that includes rejectedText.
+// It rejects any request that includes rejectedText or filteredText.
 func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if bytes.Contains(request.Body, []byte(rejectedText)) {
 		return mcptest.ModelFailure(http.StatusBadRequest, "nope")
+	}
+	if bytes.Contains(request.Body, []byte(filteredText)) {
+		return mcptest.ModelPage(http.StatusBadRequest, "application/json", `{"error": {"code": "content_filter", "message": "filtered"}}`)
 	}
 	var command string
 	var results []string
@@ -214,6 +229,10 @@ func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.Say(results[len(results)-1])
 	case name == "say":
 		return mcptest.Say(arguments)
+	case name == "stall":
+		return mcptest.Say(stalledText).IdlesAfter(2)
+	case name == "limited":
+		return mcptest.ModelBusy(100)
 	case name == "reason":
 		delta := fmt.Sprintf(`{"content": %q, "reasoning_items": [{"type": "reasoning", "id": "rs_1", "encrypted_content": "sealed"}]}`, reasonedText)
 		return mcptest.ModelEvents(`data: {"choices": [{"delta": ` + delta + `, "finish_reason": "stop"}]}` + "\n\ndata: [DONE]\n\n")

@@ -47,12 +47,13 @@ var (
 	fourthRelease  = release{"5ce99fbd", 4, http.StatusServiceUnavailable, "127.0.0.1:23599"}
 	fifthRelease   = release{"f6f57809", 5, http.StatusServiceUnavailable, "127.0.0.1:23578"}
 	sixthRelease   = release{"0d03c707", 6, http.StatusServiceUnavailable, "127.0.0.1:23707"}
-	seventhRelease = release{testenv.LastRelease, 7, http.StatusServiceUnavailable, "127.0.0.1:23101"}
-	lastRelease    = seventhRelease
+	seventhRelease = release{"afeed101", 7, http.StatusServiceUnavailable, "127.0.0.1:23101"}
+	eighthRelease  = release{testenv.LastRelease, 8, http.StatusServiceUnavailable, "127.0.0.1:23974"}
+	lastRelease    = eighthRelease
 )
 
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
-	for _, r := range []release{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease} {
+	for _, r := range []release{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease} {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

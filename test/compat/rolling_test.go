@@ -67,7 +67,7 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 		inheriting.Unknown = []journal.UnknownWrite{{Name: "shop__refund"}}
 		runs["inherits_unknown"] = []journal.Entry{inheriting}
 	}
-	if r == seventhRelease {
+	if r == seventhRelease || r == eighthRelease {
 		stopped := journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled}, IncompleteText: "Once upon"}
 		runs["stopped"] = []journal.Entry{plain, turn, journal.CancelRequested{}, stopped}
 	}
@@ -128,7 +128,7 @@ func testRollingUpgrade(t *testing.T, r release) {
 			}
 		}
 
-		if r == seventhRelease { // it ignores the text of a stopped response
+		if newer["stopped"] != nil { // the release can continue after a stopped response, even if it ignores the text
 			old.completes(old.followUp("stopped", "lookup"), "lookup done")
 			delete(newer, "stopped")
 		}
