@@ -12,19 +12,35 @@ export PATH := $(PATH):$(CURDIR)/.cache/bin
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 
+# Every target gives the property tests and chaos tests the same seed, so "make test" tries the cases that CI has tried.
+export RAPID_SEED := $(or $(SEED),$(RAPID_SEED),1)
+export PSYCH_CHAOS_SEED := $(or $(SEED),$(PSYCH_CHAOS_SEED),1)
+
 # Most tests wait on sockets and timers, so more packages run at a time than there are cores.
-GOTEST := GOGC=400 go test -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(TESTFLAGS)
+# Go's cache of results does not notice a change of RAPID_SEED, so it is used only with the default seed.
+GOTEST := GOGC=400 go test -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter-out 1,$(RAPID_SEED)),-count=1) $(TESTFLAGS)
 
 # The tests of these packages mostly compute or run other programs, where the race detector finds little.
-# test-slow and test-console run them without it, and test-race runs all other packages.
+# test-slow and test-console run them without it, and test-race-all runs all other packages with it.
 NO_RACE := ./internal/app/cli ./console ./document/office ./examples/... ./model ./tools/... ./sandbox/... ./mcptest/oidcprovider ./mcptest/typescript \
 	./internal/base/schemacheck ./internal/llm/imagescale ./test/clustertest ./test/compat ./test/conformance ./test/interop \
 	./test/memory ./test/modelservers ./test/repo ./test/scale ./test/storage ./test/e2e/commands ./test/e2e/policy
 RACE_PACKAGES = $(shell go list ./test/... ./... | grep -vxFf <(go list $(NO_RACE)))
 
+# The detector makes the black-box tests several times slower. In test-all, it therefore checks only the tests in these files:
+# isolation, the walks, the simulation and faults. If it finds a race in another test at night, add that test's file.
+E2E_PACKAGES = $(filter $(shell go list ./test/e2e/...),$(RACE_PACKAGES))
+RACE_E2E := $(addprefix test/e2e/,runs/isolation_test.go runs/handleisolation_test.go runs/faults_*_test.go runs/stress_test.go \
+	clients/walk_test.go clients/chatclients_requests_test.go models/simulation_test.go models/endpoints_test.go \
+	servers/authorization_chaos_test.go servers/authorization_adoption_test.go)
+
+PROPERTY_TESTS = $(shell find . -name '*_test.go' -not -path './bench/*' -not -path './.cache/*' -exec grep -lF '"pgregory.net/rapid"' {} +)
+
 # SQLite is C that was translated to Go. Instrumenting it raises the CPU time of a test that uses it by about 65%.
 # Only these two packages can be left out: the other modernc packages share generic code with ours, and cause false reports.
 RACE := -race $(foreach package,sqlite/lib memory,-gcflags='modernc.org/$(package)=-dwarf=false -race=false -d=checkptr=0')
+# Huge pages for the detector's shadow memory save about 5% of the time.
+RACETEST := CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 no_huge_pages_for_shadow=0' RAPID_CHECKS=$${RAPID_CHECKS:-25} $(GOTEST) $(RACE) -parallel 4 -timeout 40m
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 17
@@ -55,26 +71,41 @@ docs: python-tools ## build the manual as a site in .cache/site/html, and check 
 
 # The tag "quick" leaves out the tests that import the OpenAI and Anthropic SDKs, which would nearly double the time to
 # compile the dependencies. ./test/... is named first because it takes longest. -short divides RAPID_CHECKS by five.
-test: ## run the quick tests, which need only Go (PACKAGES=./spec, TESTFLAGS=-v)
+test: ## run the quick tests, which need only Go (PACKAGES=./spec, TESTFLAGS=-v, SEED=n)
 	RAPID_CHECKS=$${RAPID_CHECKS:-375} $(GOTEST) -tags=grpcnotrace,quick$(TAGS) -short -parallel 8 $(or $(PACKAGES),./test/... ./...)
 	@echo 'SKIPPED: slow tests and those that need Node.js, PostgreSQL, etcd, Kubernetes, a model server, a browser, bwrap or root.'
 	@echo '"make test TESTFLAGS=-v" names them; "make test-all" and "make test-peers" run them.'
 
 # The cluster test mostly waits for leases to expire, so the static checks run beside it.
 test-all: ## run "make test", the slow tests and all checks; as root on Debian, installs the programs they need (SEED=n)
-	@RAPID_SEED=$(or $(SEED),1) PSYCH_CHAOS_SEED=$(or $(SEED),1) PSYCH_COMPUTING=1 \
-		tools/with-tmpfs tools/stages peers test-quick test-cluster+static test-race test-slow test-console test-memory+test-bench
+	@PSYCH_COMPUTING=1 tools/with-tmpfs tools/stages peers test-quick test-properties test-cluster+static \
+		test-race test-e2e test-slow test-console test-memory+test-bench
 
 # test-slow runs every test of its packages in the same way as "make test" does, so test-all need not run those twice.
 test-quick:
 	@$(MAKE) test PACKAGES='$(RACE_PACKAGES)'
 
-# Huge pages for the detector's shadow memory save about 5% of the time.
-test-race: peers ## run the tests with the race detector, PostgreSQL and third-party servers
-	CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 no_huge_pages_for_shadow=0' RAPID_CHECKS=$${RAPID_CHECKS:-25} \
-		$(GOTEST) $(RACE) -parallel 4 -timeout 40m $(or $(PACKAGES),$(RACE_PACKAGES))
+# A fault that needs a rare case can hide behind one lucky seed, so this stage tries ten times as many cases as "make test".
+test-properties: ## run the property tests with ten times the checks (SEED=n)
+	@tests=$$(tools/tests-in $(PROPERTY_TESTS)); RAPID_CHECKS=$${RAPID_CHECKS:-3750} \
+		$(GOTEST) -tags=grpcnotrace,quick -short -parallel 8 -run "$$tests" $(sort $(dir $(PROPERTY_TESTS)))
 
-test-slow: peers ## run all tests of the packages that test-race leaves out, such as conformance, except the console
+test-race: peers ## run the tests with the race detector and third-party servers, but only a selection of test/e2e (PACKAGES=./spec)
+ifdef PACKAGES
+	$(RACETEST) $(PACKAGES)
+else
+	@tests=$$(tools/tests-in $(RACE_E2E)); status=0; \
+		$(RACETEST) $(filter-out $(E2E_PACKAGES),$(RACE_PACKAGES)) || status=1; \
+		$(RACETEST) -run "$$tests" $(addprefix ./,$(sort $(dir $(RACE_E2E)))) && exit $$status
+endif
+
+test-race-all: ## like test-race, but with all of test/e2e; this runs every night
+	@$(MAKE) test-race PACKAGES='$(RACE_PACKAGES)'
+
+test-e2e: peers ## run the tests in test/e2e that test-race does not select, without the detector
+	@tests=$$(tools/tests-in $(RACE_E2E)); RAPID_CHECKS=$${RAPID_CHECKS:-25} $(GOTEST) -parallel 4 -timeout 30m -skip "$$tests" $(E2E_PACKAGES)
+
+test-slow: peers ## run all tests of the packages that test-race-all leaves out, such as conformance, except the console
 	RAPID_CHECKS=$${RAPID_CHECKS:-75} $(GOTEST) -parallel 4 -timeout 30m $(filter-out ./console,$(NO_RACE))
 
 # The packages of test-slow keep dozens of threads runnable, and beside them a page can miss its deadline. So these tests run alone.

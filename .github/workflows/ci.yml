@@ -19,10 +19,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, static, test-race, test-slow, test-console, test-cluster, test-memory, test-bench]
+        target: [test, test-properties, static, test-race, test-e2e, test-slow, test-console, test-cluster, test-memory, test-bench]
     env:
-      RAPID_SEED: "1"
-      PSYCH_CHAOS_SEED: "1"
       PSYCH_COMPUTING: "1"
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
