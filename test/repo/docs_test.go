@@ -100,7 +100,7 @@ func withRuntime(t *testing.T) string {
 func TestReadme_FirstAgent(t *testing.T) {
 	t.Parallel()
 	script := withRuntime(t) + "export OPENAI_BASE_URL=" + mcptest.NewModel(t, mcptest.Say("Many things.")).URL() + "\n"
-	script += strings.Join(regexp.MustCompile(`(?m)^    (\w+=\S+ )?runtime .*`).FindAllString(harness.ReadFile(t, "README.md"), -1), "\n")
+	script += strings.Join(regexp.MustCompile(`(?m)^    (export|runtime) .*`).FindAllString(harness.ReadFile(t, "README.md"), -1), "\n")
 	if out := run(t, t.TempDir(), script); !strings.Contains(out, "Many things.") {
 		t.Errorf("printed:\n%s", out)
 	}
