@@ -99,6 +99,9 @@ type Endpoint struct {
 	// InlineReasoning specifies whether a Run removes reasoning in tags such as <think> from the start of a response's
 	// text. If it is nil, the Run does. Set it to false if the server returns reasoning separately.
 	InlineReasoning *bool
+	// Queue specifies whether the requests of Runs wait in a shared queue once the provider keeps responding with 429. If
+	// it is nil, they do. If it is false, each request backs off separately.
+	Queue *bool
 	// UserKey, unless it is zero, makes each request identify its Scope to the provider, by a hash with this key. Use one
 	// random key on all nodes. A value in a request's ExtraBody takes precedence.
 	UserKey secret.Text
@@ -137,6 +140,7 @@ func httpModel[P model.Port](e Endpoint, messages bool, newPort func(endpoint.Op
 			CacheMarkers:     e.CacheMarkers,
 			CacheTTL:         e.CacheTTL,
 			InlineReasoning:  e.InlineReasoning,
+			Queue:            e.Queue,
 			UserKey:          e.UserKey,
 		}
 		unversioned := route.Trim(&options.BaseURL, messages)

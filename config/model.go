@@ -77,6 +77,9 @@ type Model struct {
 	// InlineReasoning specifies whether reasoning in tags such as `<think>` is removed from the start of a response's text.
 	// The default is true.
 	InlineReasoning *bool `yaml:"inline_reasoning"`
+	// Queue specifies whether requests wait in a shared queue once the provider keeps responding with 429. If it is
+	// false, each request backs off separately. The default is true.
+	Queue *bool `yaml:"queue"`
 	// SendUser sends a keyed hash of each Run's Scope, so that the provider can tell users apart. It requires
 	// secrets.identity_key.
 	SendUser bool `yaml:"send_user"`
@@ -188,6 +191,7 @@ func (m Model) validateScripted(path string, found *document.Problems) {
 		"cache_markers":      m.CacheMarkers != nil,
 		"cache_ttl":          m.CacheTTL != 0,
 		"inline_reasoning":   m.InlineReasoning != nil,
+		"queue":              m.Queue != nil,
 		"send_user":          m.SendUser,
 	} {
 		if set {

@@ -70,8 +70,11 @@ func (f *Fault) isServerError() bool {
 // Send sends a call, and retries transient errors with backoff. Its errors are those of model.Port.Generate: a
 // [failure.ModelError] if the endpoint fails, or a cancellation or deadline failure if ctx is done.
 func (e *Endpoint) Send(ctx context.Context, call *Call) error {
-	queued := provider.QueuedFrom(ctx)
-	callerRetries := queued.CallerRetries()
+	reporter := provider.ReporterFrom(ctx)
+	if e.options.Queue != nil && !*e.options.Queue {
+		reporter.UpdateQueued(func(queued *provider.Queued) { *queued = provider.Queued{Disabled: true} })
+	}
+	queued := reporter.Queued()
 	serverErrors := 0
 	for attempt := 1; ; attempt++ {
 		fault := e.attempt(ctx, call)
@@ -89,8 +92,8 @@ func (e *Endpoint) Send(ctx context.Context, call *Call) error {
 			return contextError(ctx)
 		case call.delivered && call.OnReset == nil:
 			return fault.Failure(e.host, " after part of its response was delivered")
-		case callerRetries && provider.IsRateLimit(fault.Cause):
-			return e.returnToQueue(queued, fault, attempt)
+		case queued.CallerRetries && provider.IsRateLimit(fault.Cause):
+			return e.returnToQueue(reporter, fault, queued.Retry.Attempts+attempt)
 		case !fault.Passing, fault.After > maxRetryAfter, attempt >= e.options.Attempts,
 			fault.outage() && allowed > 0 && made >= allowed:
 			return fault.Failure(e.host, attemptsSuffix(attempt))
@@ -107,11 +110,11 @@ func (e *Endpoint) Send(ctx context.Context, call *Call) error {
 
 // returnToQueue returns the error of a rate limit to a caller that retries through its queue. It tells the caller when
 // to retry, unless the attempts are used up or the endpoint has requested too long a delay.
-func (e *Endpoint) returnToQueue(queued *provider.Queued, fault *Fault, attempts int) error {
-	retry := provider.Retry{Attempts: queued.Attempts + attempts}
+func (e *Endpoint) returnToQueue(reporter *provider.Reporter, fault *Fault, attempts int) error {
+	retry := provider.Retry{Attempts: attempts}
 	if retry.Attempts < e.options.Attempts && fault.After <= maxRetryAfter {
 		retry.At = time.Now().Add(retryDelay(retry.Attempts, e.options.Backoff, fault.After))
 	}
-	queued.SetRetry(retry)
+	reporter.UpdateQueued(func(queued *provider.Queued) { queued.Retry = retry })
 	return fault.Failure(e.host, attemptsSuffix(retry.Attempts))
 }

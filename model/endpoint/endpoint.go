@@ -71,6 +71,9 @@ type Options struct {
 	// Backoff is the maximum delay before the second attempt. It doubles for each later one, up
 	// to 8 s; 0 means 500 ms.
 	Backoff time.Duration
+	// Queue specifies whether the requests of Runs wait in a shared queue once the provider keeps responding with 429. If
+	// it is nil, they do. If it is false, each request backs off separately.
+	Queue *bool
 	// Logger logs retries. It may be nil.
 	Logger *zap.Logger
 }

@@ -117,7 +117,7 @@ func (e *Endpoint) exchange(ctx context.Context, call *Call, key secret.Text, an
 		return statusFault(response)
 	}
 	body.firstByte = firstByte
-	provider.QueuedFrom(ctx).Accept()
+	provider.ReporterFrom(ctx).Accept()
 
 	failed := read(ctx, answer, response, body, call.deliver)
 	if failed != nil && failed.Cause != nil {

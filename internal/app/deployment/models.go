@@ -60,6 +60,7 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 		CacheMarkers:     c.CacheMarkers,
 		CacheTTL:         c.CacheTTL,
 		InlineReasoning:  c.InlineReasoning,
+		Queue:            c.Queue,
 	}
 	if c.SendUser {
 		e.UserKey = d.identityKey

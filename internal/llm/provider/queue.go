@@ -1,25 +1,20 @@
 package provider
 
-import (
-	"context"
-	"sync"
-	"time"
-)
+import "time"
 
-// Queued connects a built-in client to a caller that has a queue in front of the endpoint's rate limit. The client then
-// returns a rate limit immediately, so that the retry waits in that queue. It travels in the context, because a program's
-// own ports may stand between the two.
-//
-// A Queued is for one call of such a port. It is safe for concurrent use, because that port may call several clients.
+// Queued is the state that a built-in client shares with a caller that has a queue in front of the endpoint's rate limit.
+// The caller sets it in the [Reporter] before each attempt, and reads it afterwards. The zero value means that there is
+// no queue.
 type Queued struct {
+	// CallerRetries makes the client return a rate limit immediately, so that the retry waits in the queue. The client
+	// clears it with [Reporter.KeepRetries].
+	CallerRetries bool
 	// OnAccept, if not nil, is called when the endpoint starts a response with a successful status.
 	OnAccept func()
-	// Attempts is the number of earlier attempts that have ended with the return of a rate limit.
-	Attempts int
-
-	mu            sync.Mutex
-	clientRetries bool
-	retry         Retry
+	// Retry starts with the number of earlier attempts. The client updates it when it returns a rate limit.
+	Retry Retry
+	// Disabled is set by a client whose endpoint has the setting queue: false. The caller then ignores its rate limits.
+	Disabled bool
 }
 
 // Retry describes how a caller repeats a request after a rate limit.
@@ -30,62 +25,37 @@ type Retry struct {
 	At time.Time
 }
 
-// Accept records that the endpoint has started a response. q may be nil.
-func (q *Queued) Accept() {
-	if q == nil {
+// Queued returns the state of the latest attempt. r may be nil.
+func (r *Reporter) Queued() Queued {
+	if r == nil {
+		return Queued{}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.queued
+}
+
+// UpdateQueued changes the state of the latest attempt. It does nothing if r is nil.
+func (r *Reporter) UpdateQueued(change func(*Queued)) {
+	if r == nil {
 		return
 	}
-	q.KeepRetries()
-	if q.OnAccept != nil {
-		q.OnAccept()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(&r.queued)
+}
+
+// Accept records that the endpoint has started a response. r may be nil.
+func (r *Reporter) Accept() {
+	r.KeepRetries()
+	if onAccept := r.Queued().OnAccept; onAccept != nil {
+		onAccept()
 	}
 }
 
 // KeepRetries records that the client has made progress that would be lost if the caller repeated the whole call. For
 // example, it has started a response that it may have to continue, or has found a change that the endpoint needs. The
-// client then retries any further rate limit itself. q may be nil.
-func (q *Queued) KeepRetries() {
-	if q == nil {
-		return
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.clientRetries = true
-}
-
-// CallerRetries reports whether a client leaves the retry of a rate limit to the caller. q may be nil.
-func (q *Queued) CallerRetries() bool {
-	if q == nil {
-		return false
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return !q.clientRetries
-}
-
-// SetRetry records that a client has returned a rate limit.
-func (q *Queued) SetRetry(retry Retry) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.retry = retry
-}
-
-// Retry returns the latest value of [Queued.SetRetry]. Without one, it has only the earlier attempts.
-func (q *Queued) Retry() Retry {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return Retry{Attempts: max(q.retry.Attempts, q.Attempts), At: q.retry.At}
-}
-
-type queuedKey struct{}
-
-// WithQueued returns a context in which a built-in client reports to queued.
-func WithQueued(ctx context.Context, queued *Queued) context.Context {
-	return context.WithValue(ctx, queuedKey{}, queued)
-}
-
-// QueuedFrom returns the context's Queued, or nil.
-func QueuedFrom(ctx context.Context) *Queued {
-	queued, _ := ctx.Value(queuedKey{}).(*Queued)
-	return queued
+// client then retries any further rate limit itself. r may be nil.
+func (r *Reporter) KeepRetries() {
+	r.UpdateQueued(func(queued *Queued) { queued.CallerRetries = false })
 }

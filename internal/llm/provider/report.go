@@ -22,11 +22,13 @@ type Report struct {
 	DiscardedMedia bool
 }
 
-// Reporter carries a [Report]. It travels in the context, because a program's own port may stand between the client and
-// the Run. It is safe for concurrent use, because that port may call several clients. The zero value is empty.
+// Reporter carries all that a built-in client passes back to a Run besides its response: a [Report], and what the Run's
+// queue needs ([Queued]). It travels in the context, because a program's own port may stand between the client and the
+// Run. It is safe for concurrent use, because that port may call several clients. The zero value is empty.
 type Reporter struct {
 	mu     sync.Mutex
 	report Report
+	queued Queued
 }
 
 // Update changes the report. It does nothing if r is nil.

@@ -83,7 +83,6 @@ func (q *Queue) Generate(ctx context.Context, request model.Request, onText func
 		}
 		response, err = q.send(ctx, permit, request, onText)
 		extra = extra.Add(response.ExtraUsage)
-		q.report(ctx, permit, err)
 		if !q.retries(&request, leaveAt) {
 			response.ExtraUsage = extra
 			return response, err
@@ -140,14 +139,24 @@ func rateLimitError(request ratelimit.Request) error {
 	return failure.New(failure.KindModelError, message, &model.Unavailable{Err: provider.ParseRejection(http.StatusTooManyRequests, nil)})
 }
 
-// send makes one attempt.
+// send makes one attempt, and reports its result to the queue.
 func (q *Queue) send(ctx context.Context, permit ratelimit.Permit, request model.Request, onText func(string)) (model.Response, error) {
-	queued := &provider.Queued{Attempts: q.current.retry.Attempts}
-	if !permit.IsDirect() {
-		queued.OnAccept = func() { q.Client.Accepted(permit) }
+	reporter := provider.ReporterFrom(ctx)
+	if reporter == nil { // a probe needs no other report
+		reporter = &provider.Reporter{}
+		ctx = provider.WithReporter(ctx, reporter)
 	}
-	response, err := q.port.Generate(provider.WithQueued(ctx, queued), request, onText)
-	q.current.retry = queued.Retry()
+	before := provider.Queued{CallerRetries: true, Retry: provider.Retry{Attempts: q.current.retry.Attempts}}
+	if !permit.IsDirect() {
+		before.OnAccept = func() { q.Client.Accepted(permit) }
+	}
+	reporter.UpdateQueued(func(queued *provider.Queued) { *queued = before })
+	response, err := q.port.Generate(ctx, request, onText)
+	after := reporter.Queued()
+	q.current.retry = after.Retry
+	if !after.Disabled {
+		q.report(ctx, permit, err)
+	}
 	return response, err
 }
 

@@ -263,7 +263,7 @@ func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, cal
 		return nil, cause
 	}
 	if call.Attempts == 0 { // otherwise the caller has a fallback or can suspend its Run, and must learn of a rate limit promptly
-		provider.QueuedFrom(ctx).KeepRetries()
+		provider.ReporterFrom(ctx).KeepRetries()
 	}
 	rejected.rejection = rejection
 	// An earlier request was rejected, so this one sent its PDFs as images. The endpoint rejected that too. Go back to
