@@ -99,7 +99,9 @@ func (d *responseDecoder) decode(data []byte, onText func(string)) (over bool, f
 			d.complete(item, value, onText)
 		}
 	case "response.output_text.annotation.added":
-		d.Discard(client.Citations)
+		if hasCitation(event.Get("annotation")) {
+			d.Discard(client.Citations)
+		}
 	case "response.reasoning_summary_part.added":
 		d.shown.EndSection()
 	case "response.completed", "response.incomplete", "response.failed", "response.cancelled":
@@ -212,7 +214,7 @@ func (d *responseDecoder) complete(item *outputItem, value gjson.Result, onText 
 	for _, part := range value.Get("content").Array() {
 		item.refused = item.refused || part.Get("refusal").Str != ""
 		text.WriteString(cmp.Or(part.Get("text").Str, part.Get("refusal").Str))
-		if part.Get("annotations.0").Exists() {
+		if hasCitation(part.Get("annotations")) {
 			d.Discard(client.Citations)
 		}
 		if strings.Contains(part.Get("type").Str, "image") {

@@ -23,7 +23,9 @@ func scanChunk(data []byte) (d delta, ok bool) {
 		case "object":
 			s.Require(string(s.Text()) != "error")
 		case "citations":
-			d.Citations.note(s.Raw())
+			var sources presence
+			sources.note(s.Raw())
+			d.Citations = d.Citations || annotations(sources)
 		case "error", "usage", "x_groq":
 			s.Require(false)
 		default:

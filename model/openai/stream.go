@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
@@ -70,9 +73,9 @@ type delta struct {
 	Items            json.RawMessage `json:"reasoning_items"`
 	Extra            json.RawMessage `json:"extra_content"`
 
-	Citations presence `json:"annotations"`
-	Images    presence `json:"images"`
-	Audio     presence `json:"audio"`
+	Citations annotations `json:"annotations"`
+	Images    presence    `json:"images"`
+	Audio     presence    `json:"audio"`
 }
 
 // presence is a field whose content is discarded. It is set if the field is a list or an object with any element.
@@ -90,6 +93,29 @@ func (p *presence) note(value []byte) {
 	if isContainer && len(bytes.TrimSpace(value[1:len(value)-1])) > 0 {
 		*p = true
 	}
+}
+
+// annotations is a list of annotations, which are discarded. It is set if any of them is a citation.
+type annotations bool
+
+// UnmarshalJSON accepts any JSON value.
+func (a *annotations) UnmarshalJSON(data []byte) error {
+	a.note(data)
+	return nil
+}
+
+func (a *annotations) note(list []byte) {
+	if hasCitation(gjson.ParseBytes(list)) {
+		*a = true
+	}
+}
+
+// hasCitation reports whether an annotation, or any in a list, has a type such as url_citation. Other annotations are no
+// loss to the user. For example, OpenRouter returns the text of an attached PDF in one of the type "file".
+func hasCitation(value gjson.Result) bool {
+	return slices.ContainsFunc(value.Array(), func(annotation gjson.Result) bool {
+		return strings.HasSuffix(annotation.Get("type").Str, "citation")
+	})
 }
 
 // lenientString is a string field that some servers fill with another type, such as a number for an ID or an object for a
@@ -240,7 +266,7 @@ func (a *chatDecoder) add(data []byte, onText func(string)) *endpoint.Fault {
 			a.usage = usage
 		}
 	}
-	first.Delta.Citations = first.Delta.Citations || next.Citations
+	first.Delta.Citations = first.Delta.Citations || annotations(next.Citations)
 	a.separateThought(&first.Delta)
 	a.addDelta(&first.Delta, onText)
 	if first.Message != nil {
