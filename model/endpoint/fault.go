@@ -59,7 +59,11 @@ func (f *Fault) Failure(host, ending string) error {
 	if f.known != nil {
 		return f.known
 	}
-	message := "the model endpoint " + host + " " + f.Predicate + ending
+	predicate := f.Predicate + ending
+	if provider.IsStop(f.Cause) {
+		predicate = "stopped the conversation (" + provider.StopCode + ")"
+	}
+	message := "the model endpoint " + host + " " + predicate
 	if f.Said != "" {
 		message += ": " + f.Said
 	}
@@ -206,12 +210,21 @@ func mayBeOllamaWithoutV1(address *url.URL, rejection *provider.Rejection) bool 
 
 // withRetryAfter sets f.After from the response's Retry-After header, if f is transient, and returns f, which may be
 // nil. It does so whatever the status, because Azure sends Retry-After with status 200 and then reports the rate limit
-// inside the stream.
+// inside the stream. A short delay also makes status 402 transient.
 func (f *Fault) withRetryAfter(header http.Header) *Fault {
-	if f == nil || !f.Passing {
+	if f == nil {
+		return nil
+	}
+	delay := backoff.RetryAfter(header, time.Now())
+	hasDelay := delay > 0 || header.Get("Retry-After") == "0"
+	if rejection, ok := errors.AsType[*provider.Rejection](f.Cause); ok && hasDelay && delay <= maxRetryAfter {
+		rejection.NoteShortDelay()
+		f.Passing = rejection.Retryable()
+	}
+	if !f.Passing {
 		return f
 	}
-	f.After = cmp.Or(backoff.RetryAfter(header, time.Now()), f.After)
+	f.After = cmp.Or(delay, f.After)
 	if f.After > maxRetryAfter {
 		f.Predicate += fmt.Sprintf(" and requested a retry delay of %s", f.After.Round(time.Second))
 	}

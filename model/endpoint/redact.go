@@ -42,7 +42,7 @@ func privateValues(query string, headers map[string]string) []string {
 func (e *Endpoint) redact(fault *Fault, key string) {
 	text := e.withoutSecrets(fault.Said, key)
 	if rejection, ok := errors.AsType[*provider.Rejection](fault.Cause); ok {
-		if rejection.Class == provider.Denied {
+		if rejection.Class == provider.Denied || rejection.Class == provider.Stopped {
 			text = withoutKeyFragments(text, key)
 		}
 		// Other code classifies the rejection by matching its message against known phrases. Local servers are often

@@ -35,6 +35,17 @@ const (
 	Overflow
 	// Refused means that a content filter or usage policy blocked the request or its response.
 	Refused
+	// Stopped means that the provider has stopped the conversation, and that no request may try to continue it; see [IsStop].
+	Stopped
+)
+
+// Error codes that providers document.
+const (
+	// StopCode is the code with which OpenAI's monitor stops a conversation. It comes with status 403, or within a stream.
+	// See https://developers.openai.com/api/docs/guides/safety-checks/misalignment-monitoring.
+	StopCode = "misalignment_policy_violation"
+	// spendCapCode is the error_code of Anthropic's monthly cap, whose status and type are those of a rate limit.
+	spendCapCode = "enforced_spend_limit_reached"
 )
 
 // Rejection is an error that a provider reported, as an HTTP response or within a stream.
@@ -80,8 +91,25 @@ func (r *Rejection) IsServerError() bool {
 	return r.Class == Transient && r.status == http.StatusInternalServerError && r.RetryAfter == 0 && !r.Matches(throttled)
 }
 
-// IsRateLimit reports whether err wraps a [Rejection] because of a rate limit: status 429, or such a code within a
-// stream. An exhausted quota is not one, even with that status.
+// IsStop reports whether err wraps a [Rejection] with which the provider has stopped the conversation. The caller must
+// then send no further request for that work: no retry, no changed request, no probe and none to another model.
+func IsStop(err error) bool {
+	rejection, ok := errors.AsType[*Rejection](err)
+	return ok && rejection.Class == Stopped
+}
+
+// NoteShortDelay records that the error's response asks for a retry within a short time. That makes status 402 a rate
+// limit: OpenRouter sends it while the account's requests in flight have reserved its credit.
+func (r *Rejection) NoteShortDelay() {
+	if r.Class == Denied && r.status == http.StatusPaymentRequired {
+		r.Class = Transient
+		r.rateLimit = true
+		r.AffordableTokens = 0
+	}
+}
+
+// IsRateLimit reports whether err wraps a [Rejection] because of a rate limit: status 429, such a code within a stream, or
+// status 402 after [Rejection.NoteShortDelay]. An exhausted quota is not one, even with status 429.
 func IsRateLimit(err error) bool {
 	rejection, ok := errors.AsType[*Rejection](err)
 	return ok && rejection.rateLimit
@@ -157,6 +185,10 @@ func ParseRejection(status int, body []byte) *Rejection {
 		r.Message = strings.Join(doc.codes, " ")
 	}
 	switch status := doc.status; {
+	case slices.Contains(doc.codes, StopCode):
+		r.Class = Stopped
+	case doc.reachedSpendCap:
+		r.Class = Denied
 	case status == http.StatusUnauthorized, status == http.StatusPaymentRequired, unpaid.MatchString(text), r.NeedsWorkspace():
 		r.Class = Denied
 	case filtered.MatchString(text) && !TransientStatus(status) && !strings.Contains(text, "image"): // a placeholder can replace an image
@@ -178,7 +210,7 @@ func ParseRejection(status int, body []byte) *Rejection {
 	case status == 0 && !invalid.MatchString(codes):
 		r.Class = Transient
 	}
-	if doc.status == http.StatusPaymentRequired {
+	if r.Class == Denied && doc.status == http.StatusPaymentRequired {
 		r.AffordableTokens = int(findNumber(affordableSize, text))
 	}
 	if r.Class == Transient {
@@ -212,6 +244,7 @@ type errorDocument struct {
 	param           string
 	retryAfter      time.Duration
 	sizes           model.ContextOverflow
+	reachedSpendCap bool
 }
 
 func (d *errorDocument) read(value gjson.Result, depth int) {
@@ -243,6 +276,9 @@ func (d *errorDocument) readFields(object gjson.Result) {
 		} else if field.Str != "" && field.Str != "error" {
 			d.codes = append(d.codes, field.Str)
 		}
+	}
+	if object.Get("error_code").Str == spendCapCode {
+		d.reachedSpendCap = true
 	}
 	if param := object.Get("param").Str; param != "" {
 		d.param = param

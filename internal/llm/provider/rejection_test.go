@@ -29,6 +29,13 @@ var rejections = []struct {
 	{429, `{"message":"Too many tokens, please wait before trying again."}`, Transient, "wait"},
 	{504, `{"error":"context deadline exceeded"}`, Transient, "deadline"},
 	{400, `{"error":{"code":"tool_use_failed"}}`, Malformed, ""},
+	{403, `{"error":{"type":"invalid_request_error","code":"misalignment_policy_violation","message":"Review."}}`, Stopped, "Review."},
+	{0, `{"code":"misalignment_policy_violation","message":"flagged as potentially violating"}`, Stopped, "flagged"},
+	{502, `{"error":{"code":502,"metadata":{"raw":"{\"error\":{\"code\":\"misalignment_policy_violation\"}}"}}}`, Stopped, ""},
+	{400, `{"error":{"message":"No tool is named misalignment_policy_violation"}}`, Invalid, "No tool"},
+	{503, `{"error":{"code":"misalignment_policy_violation_check_failed"}}`, Transient, ""},
+	{429, `{"error":{"type":"rate_limit_error","message":"Wait a month.","details":{"error_code":"enforced_spend_limit_reached"}}}`, Denied, "month"},
+	{429, `{"error":{"type":"rate_limit_error","message":"Wait.","details":{"error_code":"spend_limit_per_minute"}}}`, Transient, "Wait."},
 	{413, `<html>`, Overflow, ""},
 	{0, `{"error":{"code":"context_length_exceeded"}}`, Overflow, ""},
 }

@@ -16,7 +16,8 @@ type Report struct {
 	SeparatesReasoning bool
 	// EndedTurn means that the response has the stop reason end_turn, and comes from a host of Anthropic's API.
 	EndedTurn bool
-	// Blocked means that a content filter rejected the request itself, as opposed to stopping its response.
+	// Blocked means that later requests with the same messages will probably be refused too. Either a content filter has
+	// rejected the request itself, as opposed to stopping its response, or the response has Claude's stop reason "refusal".
 	Blocked bool
 	// DiscardedMedia means that the response had images or audio, which the client does not return.
 	DiscardedMedia bool

@@ -104,9 +104,9 @@ func (s *session) omitSuspects(ctx context.Context, rejected *encoded) (omitted 
 	return omitted, nil
 }
 
-// interruption returns b.err if it is an outage or ctx is done, and otherwise nil.
+// interruption returns b.err if [isInterruption] is true of it, and otherwise nil.
 func (b *toolBisection) interruption(ctx context.Context) error {
-	if _, outage := errors.AsType[*model.Unavailable](b.err); outage || ctx.Err() != nil {
+	if isInterruption(ctx, b.err) {
 		return b.err
 	}
 	return nil

@@ -75,6 +75,8 @@ type Decoder interface {
 	Paused() bool
 	// EndedTurn reports whether the finish reason was end_turn. Embed [Ending] to implement it.
 	EndedTurn() bool
+	// Declined reports whether the finish reason was refusal. Embed [Ending] to implement it.
+	Declined() bool
 	// MayPause reports whether a long silence is normal at this point of the response. That is the case while the model
 	// reasons, and while the server holds back a tool call until its arguments are complete.
 	MayPause() bool
@@ -236,19 +238,21 @@ func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response *mode
 	err = e.api.Endpoint.Send(ctx, call)
 	provider.ReporterFrom(ctx).Update(func(report *provider.Report) {
 		report.EndedTurn = e.atClaudeHost && decoder.EndedTurn()
-		report.Blocked = isBlocked(err) && decoder.ContentBytes() == 0
+		blockedByFilter := isBlocked(err) && decoder.ContentBytes() == 0
+		blockedByModel := err == nil && decoder.Declined()
+		report.Blocked = blockedByFilter || blockedByModel
 		report.DiscardedMedia = err == nil && (slices.Contains(decoder.Discarded(), Images) || slices.Contains(decoder.Discarded(), Audio))
 	})
-	switch {
-	case isRefusal(err):
-		response = e.finish(decoder)
-		response.Cut = cutByFilter
-		refuse(response, err.Error())
-		return response, false, nil
-	case err != nil:
+	if err != nil && !isRefusal(err) {
 		return nil, false, err
 	}
-	return e.finish(decoder), decoder.Paused(), nil
+	response = e.finish(decoder)
+	if err != nil {
+		response.Cut = cutByFilter
+		response.Refusal = err.Error()
+	}
+	dropRefusedCalls(response)
+	return response, err == nil && decoder.Paused(), nil
 }
 
 // adapt returns the request to send next. rejected is the request that has just failed, and cause is its error. adapt

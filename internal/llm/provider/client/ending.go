@@ -42,8 +42,8 @@ type Ending struct {
 	// Refusal is the reason why the model or a filter declined the request, or "".
 	Refusal string
 	paused  bool
-	// endedTurn specifies that the finish reason was end_turn.
-	endedTurn bool
+	// endedTurn specifies that the finish reason was end_turn, and declined that it was refusal.
+	endedTurn, declined bool
 }
 
 // maxRefusalRunes limits the provider's text in the reason for a refusal.
@@ -60,6 +60,10 @@ func (e *Ending) Paused() bool { return e.paused }
 
 // EndedTurn reports whether the finish reason was end_turn, with which Anthropic's API says that the model chose to stop.
 func (e *Ending) EndedTurn() bool { return e.endedTurn }
+
+// Declined reports whether the finish reason was refusal. Claude usually refuses every later request of the conversation
+// too, until the cause is removed from it.
+func (e *Ending) Declined() bool { return e.declined }
 
 // Finished implements [endpoint.Answer].
 func (e *Ending) Finished() bool { return e.Done }
@@ -96,6 +100,7 @@ func (e *Ending) End(reason string) *endpoint.Fault {
 	case "refusal":
 		e.Cut = "the response was cut off because the model refuses to continue"
 		e.Refusal = cmp.Or(e.Refusal, "the model declined to respond")
+		e.declined = true
 	case "end_turn":
 		e.endedTurn = true
 	case "pause_turn":

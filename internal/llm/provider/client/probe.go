@@ -34,8 +34,8 @@ func (s *session) shortSession(tools []model.Tool) *session {
 	return &short
 }
 
-// checkEndpoint sends a short test request, and returns nil if the endpoint accepts it. If the test fails because of an
-// outage or because ctx is done, checkEndpoint returns that error. After any other failure it returns cause, the error
+// checkEndpoint sends a short test request, and returns nil if the endpoint accepts it. If the test is
+// interrupted (see [isInterruption]), checkEndpoint returns that error. After any other failure it returns cause, the error
 // of the real request.
 //
 // It is called before the client guesses at a change to a rejected request, such as omitting the images. If the
@@ -48,10 +48,17 @@ func (s *session) checkEndpoint(ctx context.Context, cause error) error {
 		s.extra = s.extra.Add(response.Usage)
 		return nil
 	}
-	if _, outage := errors.AsType[*model.Unavailable](err); outage || ctx.Err() != nil {
+	if isInterruption(ctx, err) {
 		return err
 	}
 	return cause
+}
+
+// isInterruption reports whether the error of a test request matters more to the caller than that of the real request:
+// the endpoint is unavailable, the provider has stopped the conversation, or ctx is done.
+func isInterruption(ctx context.Context, err error) bool {
+	_, outage := errors.AsType[*model.Unavailable](err)
+	return outage || provider.IsStop(err) || ctx.Err() != nil
 }
 
 // cutProbe is the value of Response.Cut when [probeDecoder] has stopped a response. It shows the caller that the model

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"regexp"
-	"slices"
 
 	"github.com/tidwall/gjson"
 
@@ -29,11 +28,13 @@ func isBlocked(err error) bool {
 	return ok && rejection.Class == provider.Refused && rejection.HasStatus()
 }
 
-// refuse marks a response as refused, and removes its tool calls so that none is made.
-func refuse(response *model.Response, reason string) {
-	response.Refusal = reason
-	response.ToolCalls = nil
-	response.Parts = slices.DeleteFunc(response.Parts, func(part model.Part) bool { return part.Type == model.PartToolCall })
+// dropRefusedCalls removes the tool calls of a refused response, so that none is made. The parts go with them, because
+// providers reject reasoning whose call is missing.
+func dropRefusedCalls(response *model.Response) {
+	if response.Refusal != "" && len(response.ToolCalls) > 0 {
+		response.ToolCalls = nil
+		response.Parts = nil
+	}
 }
 
 // guardrailDecoder adds the decisions of Amazon Bedrock Guardrails to the decoder of any API. Bedrock replaces blocked
@@ -83,7 +84,7 @@ func (d *guardrailDecoder) Finished() bool { return d.Decoder.Finished() || (d.o
 func (d *guardrailDecoder) Response() model.Response {
 	response := d.Decoder.Response()
 	if d.refused() {
-		refuse(&response, "an Amazon Bedrock guardrail intervened")
+		response.Refusal = "an Amazon Bedrock guardrail intervened"
 	}
 	return response
 }
