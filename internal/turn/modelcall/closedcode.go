@@ -23,6 +23,8 @@ type delimiter struct {
 	start, end      int
 	line, paragraph int
 	endsLine        bool
+	// isPaired reports that the delimiter is the second of a pair on its line, as at the end of "Use `x`".
+	isPaired bool
 }
 
 func delimitersIn(text string) (found []delimiter) {
@@ -39,6 +41,11 @@ func delimitersIn(text string) (found []delimiter) {
 		next.end = at[1]
 		rest := strings.TrimLeft(text[next.end:], " \t\r")
 		next.endsLine = rest == "" || rest[0] == '\n'
+		next.isPaired = false
+		if len(found) > 0 {
+			previous := found[len(found)-1]
+			next.isPaired = previous.line == next.line && previous.text == next.text && !previous.isPaired
+		}
 		found = append(found, next)
 	}
 	return found
@@ -56,7 +63,7 @@ func (d delimiter) closes(opening delimiter) bool {
 	case len(opening.text) >= minFence:
 		return strings.HasPrefix(d.text, opening.text)
 	}
-	return d.text == opening.text && d.paragraph == opening.paragraph
+	return d.text == opening.text && d.paragraph == opening.paragraph && !d.isPaired
 }
 
 // codeRange is the offsets of a code span, a fenced block or an HTML element, including its delimiters.

@@ -62,16 +62,14 @@ func (a *attempt) answer(response *model.Response) string {
 }
 
 // warnOfDoubtfulReasoning adds a warning if text was removed from the latest response because of a closing tag that is in
-// code or has no opening tag. The model may just have written about that tag.
+// closed code or has no opening tag. The model may just have written about that tag.
 func (a *attempt) warnOfDoubtfulReasoning() {
 	raw, _ := reasoningIn(a.response.Parts)
 	reasoning := strings.TrimSpace(raw)
 	m, opening := leadingMarker(reasoning)
 	if before, isClosed := strings.CutSuffix(reasoning, m.closing); opening > 0 && isClosed {
-		var code codeTracker
-		code.advance(before)
 		whole := strings.TrimLeft(raw, whiteSpace) + a.response.Text
-		if code.inCode() || closedCodeIn(whole).contains(len(before)) {
+		if closedCodeIn(whole).contains(len(before)) {
 			warning.Add(&a.response, warning.TextAsReasoning.New(a.subject(),
 				"the text before %s, which was inside code, was treated as reasoning and is not in the answer", m.closing))
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -39,6 +40,8 @@ var (
 	leadingCall = regexp.MustCompile(`(?i)^(` + callMarker + `)`)
 	// laterCall matches callMarker within a text, at the start of a line or after the end of a sentence.
 	laterCall = regexp.MustCompile(`(?i)(\n|[.:!] ?)(` + callMarker + `)`)
+	// proseAfterCall matches the end of a call, and the first letter of a paragraph after it.
+	proseAfterCall = regexp.MustCompile(`(</[^<>]*>|[\]}]|` + "```" + `)[ \t\r]*\n\s*\n\pL`)
 	// leadingTag matches a whole text that is one element, and captures the name and attributes of its first tag.
 	leadingTag = regexp.MustCompile(`(?s)^<(?:[\w-]+:)?([\w-]+)([^<>]*)(?:/>|>.*</[\w:-]+>)$`)
 	// functionCall matches a whole text such as [lookup(id=7)], and captures the name.
@@ -72,7 +75,7 @@ func isMarkedCall(text string, tools []model.Tool) bool {
 func cutMarkedCall(text string, tools []model.Tool) (before string, found bool) {
 	text = strings.TrimRight(text, whiteSpace)
 	if rest := strings.TrimLeft(text, whiteSpace); leadingCall.MatchString(rest) {
-		return "", !isIndented(text[:len(text)-len(rest)])
+		return "", !isIndented(text[:len(text)-len(rest)]) || isOnlyMarkup(rest)
 	}
 	if text == "" || !strings.ContainsAny(text[len(text)-1:], ">]}`") {
 		return "", false
@@ -94,6 +97,13 @@ func cutMarkedCall(text string, tools []model.Tool) (before string, found bool) 
 		return strings.TrimRight(text[:start], whiteSpace), true
 	}
 	return "", false
+}
+
+// isOnlyMarkup reports whether a text that starts with a call has no prose after it. An indented call with an explanation
+// is an example. Without one it is a call, whose indentation comes from the model's chat template.
+func isOnlyMarkup(text string) bool {
+	endsWithMarkup := strings.ContainsAny(text[len(text)-1:], ">]}") || strings.HasSuffix(text, "```")
+	return endsWithMarkup && !proseAfterCall.MatchString(text)
 }
 
 // isBareCall reports whether text is nothing but a call of one of tools without a known marker, such as
@@ -137,7 +147,7 @@ func (a *attempt) requestRealCall(ctx context.Context) error {
 	a.request.Messages = messages
 	if err != nil {
 		_, overflow := errors.AsType[*model.ContextOverflow](err)
-		if overflow || failure.KindOf(err) != failure.KindModelError || outageOf(err, "") != nil {
+		if overflow || provider.IsStop(err) || failure.KindOf(err) != failure.KindModelError || outageOf(err, "") != nil {
 			return err
 		}
 		first.Usage = model.Usage{} // it was counted when the response was discarded
