@@ -88,7 +88,7 @@ type ModelCallFinished struct {
 	OmittedTools []model.OmittedTool `json:"omitted_tools,omitempty"`
 	// Replaced describes the settings that the request had instead of the Spec's, because the endpoint rejects those.
 	Replaced ReplacedSettings `json:"replaced_settings,omitzero"`
-	// Blocked is set if a content filter rejected the request. It replaces [Compaction.Blocked].
+	// Blocked is set if a content filter rejected the request, or Claude refused it. It replaces [Compaction.Blocked].
 	Blocked JSON `json:"blocked,omitempty"`
 	// ShortenedLater is what 0.6.0 and 0.7.0 recorded instead of Blocked.
 	ShortenedLater JSON `json:"shortened_later,omitempty"`

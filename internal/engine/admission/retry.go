@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -99,7 +100,7 @@ func (a *Admitter) FindRetry(ctx context.Context, scope messages.Scope, id strin
 // inheritanceOfRetry returns what a retry takes over from a Run. It fails if the Run cannot be retried.
 func (a *Admitter) inheritanceOfRetry(ctx context.Context, retried *runstore.Followed) (inheritance, error) {
 	state := retried.State
-	history, err := runstore.RetryHistory(state)
+	kept, err := runstore.RetryHistory(state)
 	if err != nil {
 		return inheritance{}, err
 	}
@@ -109,8 +110,8 @@ func (a *Admitter) inheritanceOfRetry(ctx context.Context, retried *runstore.Fol
 	}
 	inherited := inheritance{
 		history: journal.HistoryJoined{
-			History:         history,
-			Compaction:      state.Compaction,
+			History:         kept,
+			Compaction:      history.KeepMarks(state.Compaction, len(kept)-len(state.Unread)),
 			Labels:          state.Labels,
 			Unknown:         state.Unknown,
 			Files:           state.Files,

@@ -10,7 +10,7 @@ import (
 )
 
 // Summarizer condenses a previous summary and the transcript that follows it into at most
-// limit bytes.
+// limit bytes. It may return [ErrBlocked] together with a result.
 type Summarizer func(previous string, transcript Transcript, limit int) (string, error)
 
 // Compact plans how to shorten a history that must fit in room bytes. It aims at about two thirds of room, so that
@@ -42,14 +42,11 @@ func (h History) Compact(room int, summarize Summarizer) (journal.Compaction, er
 	next.Compaction.Recent = journal.Truncation{Messages: len(h.Messages)}
 	if smallest := next.Size(); smallest > target*3/4 {
 		if upTo := next.summaryBoundary(target/2, smallest >= room); upTo > h.Compaction.Summarized {
-			transcript, err := h.transcript(upTo, room)
+			summary, omitted, err := h.writeSummary(upTo, room, target/4, summarize)
 			if err != nil {
 				return h.Compaction, err
 			}
-			summary, err := summarize(h.Compaction.Summary, transcript, target/4)
-			if err != nil {
-				return h.Compaction, err
-			}
+			next.Compaction = next.without(omitted)
 			next.summarize(upTo, summary)
 		}
 	}

@@ -220,16 +220,27 @@ func (h History) Warnings() []model.Warning {
 	return append(texts, files...)
 }
 
-// DropMedia is for a compaction next whose summary replaces further messages. A summary cannot stand for their images and
-// PDFs, so unless those are saved in /files, DropMedia adds a note for the model to the summary, and returns warnings.
-func (h History) DropMedia(next journal.Compaction) (journal.Compaction, []model.Warning) {
+// NoteLosses is for a compaction next whose summary replaces further messages. A summary cannot stand for their images and
+// PDFs, so unless those are saved in /files, NoteLosses adds a note for the model to the summary, and returns warnings. It
+// also warns of each blocked message that the summary was written without.
+func (h History) NoteLosses(next journal.Compaction) (journal.Compaction, []model.Warning) {
 	const maxNamed = 5
 	after := h
 	after.Compaction = next
+	var omitted []model.Warning
 	var warnings content.Warnings
 	var names []string
 	for i, message := range h.Messages {
-		if message.Role != model.RoleUser || !h.isSent(i) || after.isSent(i) {
+		if !h.isSent(i) || after.isSent(i) {
+			continue
+		}
+		if after.isOmitted(i) && !h.isOmitted(i) {
+			omitted = append(omitted, warning.MessageShortened.New(strconv.Itoa(i+1),
+				"the summary of the earlier conversation lacks message %d (%s, %d bytes): a request with it was blocked",
+				i+1, message.Role, len(message.Text)))
+			continue
+		}
+		if message.Role != model.RoleUser {
 			continue
 		}
 		saved := SavedParts(message)
@@ -244,7 +255,7 @@ func (h History) DropMedia(next journal.Compaction) (journal.Compaction, []model
 		next.Summary += fmt.Sprintf("\n[You can no longer see %d of the user's attachments, and the summary lacks their content: %s]",
 			len(names), strings.Join(names[:min(len(names), maxNamed)], ", "))
 	}
-	return next, warnings
+	return next, append(omitted, warnings...)
 }
 
 // isSent reports whether message i is part of a request, as opposed to replaced by the summary.

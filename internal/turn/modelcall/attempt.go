@@ -172,7 +172,7 @@ func (a *attempt) record() journal.Entry {
 		finished.Sent = new(provider.SettingsOf(a.request))
 	}
 	if a.rules.client.Report().Blocked {
-		finished.Blocked = a.step.History.WithRunBlocked()
+		finished.Blocked = a.step.History.WithRunBlocked(finished.Text != "" || len(finished.Parts) > 0)
 	}
 	finished.DurationMS = a.Now().Sub(a.started).Milliseconds()
 	if finished.Refusal != "" && finished.Cut == "" && a.step.Spec.OutputSchema != "" {

@@ -221,7 +221,7 @@ func (a *attempt) compact(ctx context.Context, overflow *model.ContextOverflow, 
 	if err != nil || next == step.History.Compaction {
 		return nil, err
 	}
-	next, dropped := step.History.DropMedia(next)
+	next, dropped := step.History.NoteLosses(next)
 	entry := journal.WithWarnings(journal.ContextCompacted{Turn: step.Turn, Compaction: next}, dropped...)
 	if next.Summarized > step.History.Compaction.Summarized {
 		entry.Usage = writer.usage

@@ -88,7 +88,11 @@ func (s *simplification) trySettings(ctx context.Context) (answered bool, err er
 		if answered, err := s.send(ctx, s.describe(s.settings)); answered || err != nil {
 			return answered, err
 		}
-		if !s.changeIsRejected(ctx) {
+		isRejected, err := s.changeIsRejected(ctx)
+		if err != nil {
+			return false, err
+		}
+		if !isRejected {
 			combined = change(combined)
 		}
 	}
@@ -100,16 +104,21 @@ func (s *simplification) trySettings(ctx context.Context) (answered bool, err er
 }
 
 // changeIsRejected reports whether the latest request failed because of its new settings. For example, a model that
-// always reasons rejects the effort "none". Keeping such a change would make every later request fail.
-func (s *simplification) changeIsRejected(ctx context.Context) bool {
+// always reasons rejects the effort "none". Keeping such a change would make every later request fail. It returns
+// an error if the provider responds to a probe by stopping the conversation.
+func (s *simplification) changeIsRejected(ctx context.Context) (bool, error) {
 	onlyReasoning := s.settings == s.withoutEarlierReasoning(s.fullSettings()) // a probe has none anyway
 	if symptomOf(s.lastErr) != rejected || !s.settingsWork || onlyReasoning {
-		return false
+		return false, nil
 	}
 	if symptomOf(s.cause) != rejected {
-		return true // the full request failed in another way
+		return true, nil // the full request failed in another way
 	}
-	return symptomOf(s.probe(ctx, s.settings)) == rejected
+	err := s.probe(ctx, s.settings)
+	if provider.IsStop(err) {
+		return false, err
+	}
+	return symptomOf(err) == rejected, nil
 }
 
 // tryHistories sends up to two requests with less history, and reports whether one got a usable response. The first
@@ -182,7 +191,7 @@ func (s *simplification) shorterHistory(ctx context.Context) (journal.Compaction
 		return summary, err
 	})
 	s.discard(s.full.Endpoint, s.full.Model, writer.usage)
-	shorter, dropped := h.DropMedia(shorter)
+	shorter, dropped := h.NoteLosses(shorter)
 	s.summary = shorter.Summary
 	s.summaryWarnings = append(writer.warnings(), dropped...)
 	return shorter, err
@@ -264,9 +273,15 @@ func (s *simplification) afterLastRequest(ctx context.Context) (journal.Entry, e
 	// No simpler request shortens the user's own text. If that is long and the endpoint still answers a probe, status
 	// 500 is not an outage, and waiting would not help.
 	hasLongInput := len(s.step.History.Task().Text) > smallWindowBytes
-	if symptomOf(s.cause) == serverError && hasLongInput && s.probe(ctx, s.settings) == nil {
-		return nil, failure.New(failure.KindModelError, fmt.Sprintf("the model responds to a short message, but not to this one, "+
-			"which probably exceeds its context window; shorten the input or use a larger model: %v", s.cause), nil)
+	if symptomOf(s.cause) == serverError && hasLongInput {
+		err := s.probe(ctx, s.settings)
+		if provider.IsStop(err) {
+			return nil, err
+		}
+		if err == nil {
+			return nil, failure.New(failure.KindModelError, fmt.Sprintf("the model responds to a short message, but not to this one, "+
+				"which probably exceeds its context window; shorten the input or use a larger model: %v", s.cause), nil)
+		}
 	}
 	if len(s.tried) == 0 {
 		return nil, s.cause

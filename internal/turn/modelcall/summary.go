@@ -93,9 +93,12 @@ func wholeWords(text string, limit int) string {
 
 // summarize returns a summary of at most limit bytes that covers an earlier summary and the transcript after it. The
 // transcript may not fit one request, so each request has one chunk of it and the summary so far. If a request overflows,
-// the chunks are halved. An incomplete summary ends with [gapMark].
+// the chunks are halved. An incomplete summary ends with [gapMark]. If a request was blocked, the summary has excerpts
+// instead of that chunk, and comes with [history.ErrBlocked].
 func (s *summarizer) summarize(ctx context.Context, summary string, transcript history.Transcript, limit int) (string, error) {
 	s.chunk = max(s.chunk, len(summaryInstructions))
+	s.loss = "" // an earlier summary of a blocked transcript has been discarded
+	var blocked error
 	if summary != "" {
 		transcript = slices.Concat(history.Transcript{summaryLabel + summary + "\n"}, transcript)
 		summary = ""
@@ -125,6 +128,9 @@ func (s *summarizer) summarize(ctx context.Context, summary string, transcript h
 		s.usage = s.usage.Add(response.Usage).Add(response.ExtraUsage)
 		transcript = rest
 		number++
+		if rules.client.Report().Blocked {
+			blocked = history.ErrBlocked
+		}
 		switch text := strings.TrimSpace(rules.answer(&response)); {
 		case text == "" || response.Refusal != "": // excerpts are better than forgetting what was done
 			s.loss = cmp.Or(s.loss, "was empty or refused, and was replaced by excerpts")
@@ -140,7 +146,7 @@ func (s *summarizer) summarize(ctx context.Context, summary string, transcript h
 	if s.loss != "" {
 		summary = truncate.Bytes(wholeWords(summary, max(limit-len(gapMark), 0))+gapMark, limit)
 	}
-	return summary, nil
+	return summary, blocked
 }
 
 const summaryLabel = "[summary of earlier turns]\n"
