@@ -380,6 +380,9 @@ type CancelRequested struct {
 	By string `json:"by"`
 	// ByTenant is as in [Resumed].
 	ByTenant string `json:"by_tenant,omitempty"`
+	// ProviderStop is set if a model's provider has stopped the conversation of one of the Run's sub-agents. The Run then
+	// fails with this message, instead of being aborted.
+	ProviderStop string `json:"provider_stop,omitempty"`
 }
 
 // RunContinued records that a process claimed a suspended, waiting or orphaned Run. The process

@@ -1,9 +1,17 @@
 package journal
 
+import "github.com/psych-systems/psych-go/failure"
+
 // Settle returns the entries that finish a Run: a [ToolCallFinished] for each unfinished call, followed by the
 // given [RunFinished]. The outcome is [OutcomeRefused] for a call that never started, [OutcomeError] for one
 // that is known not to have executed, and [OutcomeUnknown] otherwise.
+//
+// If the Run was cancelled with [CancelRequested.ProviderStop], Settle records it as failed instead of aborted.
 func Settle(state *State, end RunFinished) []Entry {
+	if end.State == StateAborted && state.Cancelled != nil && state.Cancelled.ProviderStop != "" {
+		end.State = StateFailed
+		end.Error = &Error{Kind: failure.KindModelError, Message: state.Cancelled.ProviderStop}
+	}
 	var entries []Entry
 	for _, call := range state.Calls {
 		if call.Finished == nil {

@@ -178,6 +178,8 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 		r.do(ctx, r.machine.children.onPolled(message.callID, message.report, message.err, r.deps.Clock()))
 	case childrenStopped:
 		r.do(ctx, r.machine.children.onStopped(message.stopped))
+	case rootStopped:
+		r.do(ctx, r.machine.onRootStopped())
 	case deadlinePassed:
 		r.do(ctx, r.machine.onDeadline())
 	case taskCancelled:
@@ -379,6 +381,8 @@ func (r *run) do(ctx actor.Context, effects []effect) {
 			r.pollChild(e)
 		case stopChildren:
 			r.stopChildren(e)
+		case stopRoot:
+			r.stopRoot(e)
 		case cancelCall:
 			r.setTimer(cancelTimeout, callOverdue{e.callID})
 			ctx.Request(r.deps.Pool, &messages.CancelCall{CallId: e.callID, Target: e.target})

@@ -93,7 +93,8 @@
 // # Sub-agents
 //
 // A Run polls its children's journals, and records their waits as its own (children.go). It suspends as soon as it has
-// a wait, even if other children run. A child that changes those waits wakes it with a record.
+// a wait, even if other children run. A child that changes those waits wakes it with a record. A child whose
+// conversation the model's provider has stopped cancels its root (providerstop.go).
 //
 // # Programs
 //

@@ -112,6 +112,8 @@ type (
 	}
 	// stopChildren cancels the children of a finishing Run.
 	stopChildren struct{ open []runstore.Delegation }
+	// stopRoot cancels the root of a sub-agent whose conversation the model's provider has stopped.
+	stopRoot struct{ rootID, reason string }
 	// armPause sets a timer of pauseDelay for a program that has started a sub-agent. When it fires, the program is
 	// stopped until its sub-agents have finished.
 	armPause struct{ callID string }
@@ -193,6 +195,7 @@ func (prepareCall) isEffect()     {}
 func (sendCall) isEffect()        {}
 func (pollChild) isEffect()       {}
 func (stopChildren) isEffect()    {}
+func (stopRoot) isEffect()        {}
 func (armPause) isEffect()        {}
 func (runHostTool) isEffect()     {}
 func (readOutput) isEffect()      {}

@@ -195,7 +195,7 @@ func (j *journalWriter) flush() []effect {
 		j.reopen()
 		return append(j.proceed(), j.flush()...)
 	}
-	if len(j.writing) == 0 && j.ending != nil && !j.table.has(phasesActive) {
+	if len(j.writing) == 0 && j.ending != nil && !j.stopsRoot && !j.table.has(phasesActive) {
 		if open := openTasks(j.log); len(open) > 0 && j.calls.cleanup != cleanupDone {
 			return j.calls.cancelTasks(open)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -48,6 +49,8 @@ type machine struct {
 	// mustEnd means that a cancellation or the deadline arrived while the Run was already finishing. A late message
 	// from the user then no longer gives the Run another turn; see [journalWriter.isOvertaken].
 	mustEnd bool
+	// stopsRoot means that the Run records its end only after its root has been cancelled; see providerstop.go.
+	stopsRoot bool
 	// chargedBytes is the Run's [machine.footprint] as last reported to the memory budget. The actor reports only the
 	// difference from it.
 	chargedBytes int64
@@ -219,11 +222,16 @@ func (m *machine) abandon(expired journal.Suspended) []effect {
 	return m.endWith(entries[len(entries)-1].(journal.RunFinished))
 }
 
-func (m *machine) fail(err error) []effect { return m.end(journal.StateFailed, err) }
+func (m *machine) fail(err error) []effect {
+	if provider.IsStop(err) && m.log.Started.Parent != nil {
+		return m.failWithRoot(err)
+	}
+	return m.end(journal.StateFailed, err)
+}
 
 func (m *machine) end(state journal.RunState, cause error) []effect {
 	finished := journal.RunFinished{State: state}
-	if state == journal.StateFailed && m.turn.wrapsUp() {
+	if state == journal.StateFailed && m.turn.wrapsUp() && !provider.IsStop(cause) {
 		cause = m.turn.limitError()
 		finished.Text = m.turn.report()
 	}

@@ -9,7 +9,7 @@ import (
 
 // With limits.wrap_up, a Run that has used all its turns takes one more, in which the model reports on its work. The Run has
 // already failed at that point. So it does not wait for an unavailable model, and whatever goes wrong in that turn, its
-// error is the turn limit.
+// error is the turn limit. The exception is a provider's stop, whose reason the user must see.
 
 // wrapsUp reports whether the Run is in that turn, or is starting it.
 func (t *turnRunner) wrapsUp() bool {

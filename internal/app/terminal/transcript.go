@@ -232,6 +232,9 @@ func (s *Transcript) wait(record journal.Record) []string {
 		return s.labelled(s.paint.warning, "waits", fmt.Sprintf("for %s, retry %d at %s: %s", dependencyName(entry), entry.Attempt,
 			entry.RetryAt.Local().Format(time.DateTime), truncate.Fit(Printable(entry.Because), maxReason)))
 	case journal.CancelRequested:
+		if entry.ProviderStop != "" {
+			return s.labelled(s.paint.bad, "cancel", "requested because a provider stopped a sub-agent")
+		}
 		return s.labelled(s.paint.bad, "cancel", "requested by "+cmp.Or(entry.By, "the program that started the Run"))
 	case journal.TakeoverStarted:
 		return s.labelled(s.paint.Head, "claimed", fmt.Sprintf("by process %s after its owner was lost (attempt %d)", entry.Owner, entry.Attempt))

@@ -100,6 +100,7 @@ func (a allowlist) format(value []byte) int {
 // "by_tenant", "decided_by" and "decider" describe a decision that has already been checked.
 // A process that ignores the "reasons" of a wait lets its approval lift every total that asks, as it always has.
 // A process that ignores "incomplete_text" starts follow-ups without the text of a stopped response.
+// A process that ignores "provider_stop" still ends the Run, as aborted.
 // A process that ignores "diagnosed" or "rate_limited" finds the same fact in "because".
 // A process that ignores "unknown" has no rule that reads it, or the Run's "requires" would hide the Run. The next newer
 // process takes the list from the writes, and at worst holds a call again.
@@ -134,7 +135,7 @@ var (
 		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed rule by_tenant decided_by decider").since(3, "arguments").since(4, "context").
 			since(6, "claimant unknown").
 			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
-		journal.TypeCancelRequested: {1, since(1, "by by_tenant")},
+		journal.TypeCancelRequested: {1, since(1, "by by_tenant provider_stop")},
 		journal.TypeRunContinued:    {1, since(1, "owner")},
 		journal.TypeRunFinished:     {1, since(1, "state text error model_message incomplete_text").since(2, "output webhooks")},
 		journal.TypeContextCompacted: {2, since(2, "turn summarized summary old recent blocked usage endpoint model cost usage_estimated unpriced warning_details").
