@@ -130,7 +130,8 @@ func (a *API) decide(r request, found journal.Summary, action waitkind.Action, b
 	if _, err := record(r.Context()); err != nil {
 		return response{}, err
 	}
-	return a.readRun(r)
+	decided, err := a.loadRun(r, found.RunID)
+	return a.runResponse(r, &decided), err
 }
 
 // readDecision decodes the JSON body, which may be empty. It rejects an unknown field, and a field that appears twice.

@@ -2357,7 +2357,7 @@ components:
         attachments: {type: array, items: {$ref: "#/components/schemas/Part"}}
         delegate: {type: string, description: The caller that started the Run for its principal}
         by_other: {type: boolean, description: "Present while the Run has waits, if approvals.by_other keeps its user from approving them"}
-        incomplete_text: {$ref: "#/components/schemas/IncompleteText"}
+        incomplete_text: {type: string, description: "What the model had written of its response when a cancellation, an interrupt or the length limit ended it. It is not the Run's answer"}
         typed_from: {$ref: "#/components/schemas/TypedFrom"}
         relayed: {type: boolean, description: "The input came from a parent agent, or over A2A or MCP, so a model may have written it"}
         earlier_answers:
@@ -2413,6 +2413,17 @@ components:
         output: {description: The validated result if the Spec has an output_schema}
         usage: {$ref: "#/components/schemas/Usage", description: The total of this Run's model calls and summaries}
         waits: {type: array, items: {$ref: "#/components/schemas/Wait"}}
+        later_messages:
+          type: array
+          items: {$ref: "#/components/schemas/LaterMessage"}
+          description: "The user's newest 64 messages that the model had not read when it made the held calls, oldest first. Only readRun returns them"
+        later_messages_omitted: {type: boolean, description: later_messages may lack the oldest ones}
+        earlier_writes:
+          type: array
+          items: {$ref: "#/components/schemas/EarlierWrite"}
+          description: "The conversation's earlier calls of the tools that wait for approval, on any branch. Only readRun returns them"
+        earlier_writes_unavailable: {type: boolean, description: "earlier_writes could not be read, so there may be some"}
+        reached_length_limit: {type: boolean, description: "The Run failed because its answer was too long. incomplete_text has that answer"}
         text: {type: string}
         child_usage: {$ref: "#/components/schemas/Usage", description: The total of the finished sub-agents and their descendants}
         refusal: {type: string, description: Why the model declined the request in its last response}
@@ -2422,6 +2433,34 @@ components:
         unknown_calls: {type: array, items: {$ref: "#/components/schemas/UnknownCall"}, description: "The first 100 writes whose outcome is unknown, including those of programs and sub-agents"}
         error: {$ref: "#/components/schemas/OptionalFailure"}
       unevaluatedProperties: false
+    LaterMessage:
+      type: object
+      description: A message that steers a waiting Run, is queued behind it, or has started a newer branch. It decides nothing
+      additionalProperties: false
+      required: [run_id, seq, at, input]
+      properties:
+        run_id: {type: string, description: The Run that has the whole message}
+        seq: {type: integer, description: The message's record in that Run}
+        at: {type: string, format: date-time}
+        input: {type: string, description: "At most 2 KiB of typed text, after at most 1 KiB of passages"}
+        typed_from: {$ref: "#/components/schemas/TypedFrom"}
+        relayed: {type: boolean, description: "The message came over A2A or MCP, so a model may have written it"}
+        truncated: {type: boolean}
+        attachment_count: {type: integer}
+    EarlierWrite:
+      type: object
+      description: Identical calls that were sent to a tool that is not read-only
+      additionalProperties: false
+      required: [tool, outcome, times]
+      properties:
+        tool: {type: string, description: As in a wait's name}
+        run_id: {type: string, description: "The root Run that made the calls. Absent if they are only counted"}
+        arguments: {type: string, description: "JSON text in which long strings are shortened. Absent if the calls are only counted"}
+        outcome: {enum: [ok, error, unknown], description: A call in flight is unknown too}
+        times: {type: integer}
+        via: {type: string, description: "The sub-agent, or run_code, if that made the calls"}
+        branch: {type: boolean, description: "The calls are on another branch, as after Regenerate"}
+        same_as: {type: array, items: {type: string}, description: The call_id of each wait with the same tool and arguments}
     Wait:
       type: object
       required: [kind, reason, call_id, expires_at]

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
@@ -14,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -46,6 +48,8 @@ func newListedRun(info journal.RunInfo) listedRun {
 // run is the API's full representation of a Run.
 type run struct {
 	listedRun
+	// Briefing is set only by GET /v1/runs/{run}.
+	agentrun.Briefing
 
 	// Seq is the last record's sequence number. A client sends it back in the "seen" field of a decision.
 	Seq   int64  `json:"seq"`
@@ -61,8 +65,10 @@ type run struct {
 	ByOther bool           `json:"by_other,omitempty"`
 	Text    string         `json:"text"`
 	Error   *journal.Error `json:"error"`
-	// IncompleteText is the text of a response that a cancellation has ended.
-	IncompleteText string `json:"incomplete_text,omitempty"`
+	// IncompleteText is the text of a response that a cancellation has ended. If ReachedLengthLimit is set, it is instead
+	// that of the final response, which was too long and has therefore failed the Run.
+	IncompleteText     string `json:"incomplete_text,omitempty"`
+	ReachedLengthLimit bool   `json:"reached_length_limit,omitempty"`
 	// EarlierAnswers holds the answers that the model gave before a steering message made it continue; see
 	// psych.Result.
 	EarlierAnswers []runlog.Answer `json:"earlier_answers,omitempty"`
@@ -98,6 +104,10 @@ type run struct {
 	// firstMessage and lastMessage are the sequence numbers of the Run's first and last steering message, or 0 if it
 	// has none. They tell [jsonStream.run] which records to read.
 	firstMessage, lastMessage int64
+	// started is the Run's first entry.
+	started *journal.RunStarted
+	// tooLong is the text of the latest response, if that reached the length limit and has no calls.
+	tooLong string
 }
 
 type steeringMessage struct {
@@ -131,7 +141,15 @@ type childRun struct {
 
 func (a *API) readRun(r request) (response, error) {
 	result, err := a.loadRun(r, r.PathValue("run"))
-	return response{stream: func(w http.ResponseWriter) { a.respondRun(w, r, http.StatusOK, &result) }}, err
+	if err != nil {
+		return response{}, err
+	}
+	result.Briefing, err = agentrun.EngineOf(a.Runtime).Brief(r.Context(), result.started, result.RunID, result.Waits)
+	return a.runResponse(r, &result), err
+}
+
+func (a *API) runResponse(r request, described *run) response {
+	return response{stream: func(w http.ResponseWriter) { a.respondRun(w, r, http.StatusOK, described) }}
 }
 
 func (a *API) loadRun(r request, id string) (run, error) {
@@ -210,6 +228,7 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 		Children:       seen.Children,
 		firstMessage:   seen.firstMessage,
 		lastMessage:    seen.lastMessage,
+		started:        started,
 	}
 	result.Metadata = started.Metadata
 	result.Draft = started.Draft
@@ -221,6 +240,10 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 		result.Error = state.Finished.Error
 		result.Refusal = state.Refusal
 		result.Empty = state.Empty && state.Finished.State == journal.StateCompleted
+	}
+	if seen.tooLong != "" && result.Error != nil && result.Error.Kind == failure.KindModelError {
+		result.IncompleteText = seen.tooLong
+		result.ReachedLengthLimit = true
 	}
 	if a.lacksWorker() && isUnclaimed(info.Summary) {
 		result.WarningDetails = append(result.WarningDetails, warning.RunUnclaimed.New(info.RunID, "%s", unclaimedWarning))
@@ -252,12 +275,17 @@ func fillFromRecords(info *journal.RunInfo, state *runlog.Summary) {
 }
 
 // observe is called with each of a Run's records in order. It collects the Run's sub-agents in r.Children, and sets
-// r.firstMessage and r.lastMessage.
+// r.firstMessage, r.lastMessage and r.tooLong.
 func (r *run) observe(record journal.Record) {
 	switch entry := record.Entry.(type) {
 	case journal.MessageReceived:
 		r.firstMessage = cmp.Or(r.firstMessage, record.Seq)
 		r.lastMessage = record.Seq
+	case journal.ModelCallFinished:
+		r.tooLong = ""
+		if len(entry.ToolCalls) == 0 && (entry.Cut == provider.CutLength || entry.Cut == provider.CutWindow) {
+			r.tooLong = entry.Text
+		}
 	case journal.ToolCallStarted:
 		if entry.Child != "" {
 			r.Children = append(r.Children, childRun{RunID: entry.Child, CallID: entry.CallID, Agent: entry.Name})

@@ -89,3 +89,21 @@ func TestRun_HasListingFieldsWithoutSearch(t *testing.T) {
 		t.Errorf("got  %s\nwant %s", got.Raw, want.Raw)
 	}
 }
+
+func TestRun_HasTheAnswerThatReachedTheLengthLimit(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+		return mcptest.Say("Once upon a").Finishes(request.Messages[len(request.Messages)-1].Content)
+	})
+	for reason, want := range map[string]string{"length": `["failed",true,"Once upon a"]`, "content_filter": `[]`, "stop": `[]`} {
+		run := s.do("ann", "POST", "/v1/runs", object{"spec": "support", "input": reason, "wait": true})
+		path := "[reached_length_limit,incomplete_text]"
+		if reason == "length" {
+			path = "[status,reached_length_limit,incomplete_text]"
+		}
+		if got := run.Get(path).Raw; got != want {
+			t.Errorf("after %s, got %s, want %s", reason, got, want)
+		}
+	}
+}

@@ -2696,7 +2696,8 @@ export interface components {
             delegate?: string;
             /** @description Present while the Run has waits, if approvals.by_other keeps its user from approving them */
             by_other?: boolean;
-            incomplete_text?: components["schemas"]["IncompleteText"];
+            /** @description What the model had written of its response when a cancellation, an interrupt or the length limit ended it. It is not the Run's answer */
+            incomplete_text?: string;
             typed_from?: components["schemas"]["TypedFrom"];
             /** @description The input came from a parent agent, or over A2A or MCP, so a model may have written it */
             relayed?: boolean;
@@ -2753,6 +2754,16 @@ export interface components {
             /** @description The total of this Run's model calls and summaries */
             usage: components["schemas"]["Usage"];
             waits: components["schemas"]["Wait"][];
+            /** @description The user's newest 64 messages that the model had not read when it made the held calls, oldest first. Only readRun returns them */
+            later_messages?: components["schemas"]["LaterMessage"][];
+            /** @description later_messages may lack the oldest ones */
+            later_messages_omitted?: boolean;
+            /** @description The conversation's earlier calls of the tools that wait for approval, on any branch. Only readRun returns them */
+            earlier_writes?: components["schemas"]["EarlierWrite"][];
+            /** @description earlier_writes could not be read, so there may be some */
+            earlier_writes_unavailable?: boolean;
+            /** @description The Run failed because its answer was too long. incomplete_text has that answer */
+            reached_length_limit?: boolean;
             text: string;
             /** @description The total of the finished sub-agents and their descendants */
             child_usage?: components["schemas"]["Usage"];
@@ -2768,6 +2779,43 @@ export interface components {
             unknown_calls?: components["schemas"]["UnknownCall"][];
             error: components["schemas"]["OptionalFailure"];
         } & components["schemas"]["RunInfo"];
+        /** @description A message that steers a waiting Run, is queued behind it, or has started a newer branch. It decides nothing */
+        LaterMessage: {
+            /** @description The Run that has the whole message */
+            run_id: string;
+            /** @description The message's record in that Run */
+            seq: number;
+            /** Format: date-time */
+            at: string;
+            /** @description At most 2 KiB of typed text, after at most 1 KiB of passages */
+            input: string;
+            typed_from?: components["schemas"]["TypedFrom"];
+            /** @description The message came over A2A or MCP, so a model may have written it */
+            relayed?: boolean;
+            truncated?: boolean;
+            attachment_count?: number;
+        };
+        /** @description Identical calls that were sent to a tool that is not read-only */
+        EarlierWrite: {
+            /** @description As in a wait's name */
+            tool: string;
+            /** @description The root Run that made the calls. Absent if they are only counted */
+            run_id?: string;
+            /** @description JSON text in which long strings are shortened. Absent if the calls are only counted */
+            arguments?: string;
+            /**
+             * @description A call in flight is unknown too
+             * @enum {unknown}
+             */
+            outcome: "ok" | "error" | "unknown";
+            times: number;
+            /** @description The sub-agent, or run_code, if that made the calls */
+            via?: string;
+            /** @description The calls are on another branch, as after Regenerate */
+            branch?: boolean;
+            /** @description The call_id of each wait with the same tool and arguments */
+            same_as?: string[];
+        };
         Wait: {
             /**
              * @description What the Run waits for. A question comes from ask_user, and an elicitation from a server or a peer

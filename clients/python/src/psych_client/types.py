@@ -416,9 +416,6 @@ class Summary(TypedDict):
     changed_at: str
 
 
-IncompleteText: TypeAlias = str
-
-
 class RunEarlierAnswersItem(TypedDict):
     seq: int
     at: str
@@ -572,6 +569,28 @@ Wait = TypedDict("Wait", {
 })
 
 
+class LaterMessage(TypedDict):
+    run_id: str
+    seq: int
+    at: str
+    input: str
+    typed_from: NotRequired[TypedFrom]
+    relayed: NotRequired[bool]
+    truncated: NotRequired[bool]
+    attachment_count: NotRequired[int]
+
+
+class EarlierWrite(TypedDict):
+    tool: str
+    run_id: NotRequired[str]
+    arguments: NotRequired[str]
+    outcome: Literal["ok", "error", "unknown"]
+    times: int
+    via: NotRequired[str]
+    branch: NotRequired[bool]
+    same_as: NotRequired[list[str]]
+
+
 class RunWarning(TypedDict):
     code: str
     subject: str
@@ -616,7 +635,7 @@ class Run(TypedDict):
     attachments: NotRequired[list[Part]]
     delegate: NotRequired[str]
     by_other: NotRequired[bool]
-    incomplete_text: NotRequired[IncompleteText]
+    incomplete_text: NotRequired[str]
     typed_from: NotRequired[TypedFrom]
     relayed: NotRequired[bool]
     earlier_answers: NotRequired[list[RunEarlierAnswersItem]]
@@ -631,6 +650,11 @@ class Run(TypedDict):
     output: NotRequired[Any]
     usage: Usage
     waits: list[Wait]
+    later_messages: NotRequired[list[LaterMessage]]
+    later_messages_omitted: NotRequired[bool]
+    earlier_writes: NotRequired[list[EarlierWrite]]
+    earlier_writes_unavailable: NotRequired[bool]
+    reached_length_limit: NotRequired[bool]
     text: str
     child_usage: NotRequired[Usage]
     refusal: NotRequired[str]
@@ -1259,6 +1283,9 @@ class RunContinued(TypedDict):
     at: str
     type: Literal["run_continued"]
     owner: str
+
+
+IncompleteText: TypeAlias = str
 
 
 class RunFinished(TypedDict):

@@ -1,0 +1,248 @@
+package agentrun
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/historycache"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/trust"
+	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const (
+	// maxLaterMessages limits [Briefing.LaterMessages]. It allows for a full queue, and as many steering messages.
+	maxLaterMessages = 2 * runstore.MaxQueued
+	// maxTyped and maxPassages limit the two parts of a later message, in bytes.
+	maxTyped, maxPassages = 2 << 10, 1 << 10
+	// earlierWritesTimeout limits the reading of a conversation's writes. That may have to wait for the memory that Runs
+	// use, and an approver must be able to read a Run meanwhile.
+	earlierWritesTimeout = 5 * time.Second
+)
+
+// Briefing holds what may change an approver's decision, and is not part of a wait. It depends on other Runs, which can be
+// added or deleted at any time, so it is never stored.
+type Briefing struct {
+	// LaterMessages holds the user's messages that the model had not read when it made the waiting calls, oldest first.
+	LaterMessages []LaterMessage `json:"later_messages,omitempty"`
+	// LaterMessagesOmitted means that LaterMessages may lack the oldest ones.
+	LaterMessagesOmitted bool `json:"later_messages_omitted,omitempty"`
+	// EarlierWrites holds the conversation's calls of the tools that wait for approval. Those with the arguments of a
+	// waiting call come first, and then the newest.
+	EarlierWrites []EarlierWrite `json:"earlier_writes,omitempty"`
+	// EarlierWritesUnavailable means that EarlierWrites could not be read.
+	EarlierWritesUnavailable bool `json:"earlier_writes_unavailable,omitempty"`
+}
+
+// LaterMessage is a message that the user has sent since the model started on a waiting call.
+type LaterMessage struct {
+	// RunID and Seq identify the message's record.
+	RunID string    `json:"run_id"`
+	Seq   int64     `json:"seq"`
+	At    time.Time `json:"at"`
+	// Input, TypedFrom and Relayed are as in a Run. Truncated means that Input lacks the end of the passages or of the
+	// typed text.
+	Input           string `json:"input"`
+	TypedFrom       int    `json:"typed_from,omitempty"`
+	Relayed         bool   `json:"relayed,omitempty"`
+	Truncated       bool   `json:"truncated,omitempty"`
+	AttachmentCount int    `json:"attachment_count,omitempty"`
+}
+
+// EarlierWrite describes identical calls that were sent to a tool. Its fields are as in [model.Write].
+type EarlierWrite struct {
+	Tool string `json:"tool"`
+	// RunID and Arguments are empty for calls that are only counted.
+	RunID     string `json:"run_id,omitempty"`
+	Arguments string `json:"arguments,omitempty"`
+	Outcome   string `json:"outcome"`
+	Times     int    `json:"times"`
+	Via       string `json:"via,omitempty"`
+	Branch    bool   `json:"branch,omitempty"`
+	// SameAs holds the IDs of the waiting calls that have the same tool and arguments.
+	SameAs []string `json:"same_as,omitempty"`
+}
+
+// Brief returns the briefing for the approver of a Run, or the zero value if no call waits for approval. It does not check
+// access. It reads only Runs of the same Scope, which a caller who may see this Run may see too.
+func (e *Engine) Brief(ctx context.Context, run *journal.RunStarted, id string, waits []Wait) (briefing Briefing, err error) {
+	held := slices.DeleteFunc(slices.Clone(waits), func(wait Wait) bool { return wait.Reason != journal.ReasonApproval })
+	if len(held) == 0 || run.Client != "" { // a gateway call has no conversation
+		return Briefing{}, nil
+	}
+	if run.Parent != nil {
+		id = run.Parent.Root
+	}
+	briefing.LaterMessages, briefing.LaterMessagesOmitted, err = e.laterMessages(ctx, id)
+	if err != nil {
+		return Briefing{}, err
+	}
+	briefing.EarlierWrites, err = e.earlierWrites(ctx, id, held)
+	briefing.EarlierWritesUnavailable = err != nil
+	return briefing, nil
+}
+
+// laterMessages returns the steering messages that a root Run's model has not read, and the messages of the conversation's
+// newer Runs. Those Runs are usually queued behind this one, but a follow-up to an earlier Run is on another branch.
+func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMessage, omitted bool, _ error) {
+	own, err := e.readMessages(ctx, id)
+	if own == nil {
+		return nil, false, err
+	}
+	later = own.messages[own.read:]
+	scope := own.started.Scope
+	newest, err := e.Runs().Search(ctx, journal.Filter{
+		Query:        journal.Query{Tenant: scope.Tenant, Principal: scope.Principal, Limit: maxLaterMessages + 1},
+		Conversation: cmp.Or(own.started.Conversation, id),
+		Kind:         journal.KindAgent,
+	})
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) { // a store without search has no queue
+		return nil, false, err
+	}
+	for i, info := range newest {
+		if info.RunID == id {
+			break
+		}
+		if i == maxLaterMessages || len(later) > 2*maxLaterMessages {
+			omitted = true
+			break
+		}
+		newer, err := e.readMessages(ctx, info.RunID)
+		if err != nil {
+			return nil, false, err
+		}
+		if newer != nil && !newer.withdrawn && info.Scope == scope {
+			later = slices.Concat(newer.messages, later)
+		}
+	}
+	slices.SortStableFunc(later, func(a, b LaterMessage) int { return a.At.Compare(b.At) })
+	excess := max(len(later)-maxLaterMessages, 0)
+	return later[excess:], omitted || excess > 0, nil
+}
+
+// runMessages holds the user's messages to one Run.
+type runMessages struct {
+	started  *journal.RunStarted
+	messages []LaterMessage
+	// read is how many of the messages the Run's latest turn shows to the model.
+	read int
+	// withdrawn means that the Run was cancelled while it was queued.
+	withdrawn bool
+}
+
+// readMessages returns nil if the Run has been deleted.
+func (e *Engine) readMessages(ctx context.Context, id string) (*runMessages, error) {
+	defer memory.Mark(ctx)()
+	var run runMessages
+	summary, err := e.Runs().Retain(ctx, id, run.observe)
+	if errors.Is(err, runlog.ErrUnknownRun) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	run.started = summary.Started
+	run.withdrawn = runstore.Withdrawn(&summary.State) || (summary.Queued && summary.Cancelled != nil)
+	return &run, nil
+}
+
+func (r *runMessages) observe(record journal.Record) {
+	message := LaterMessage{RunID: record.RunID, Seq: record.Seq, At: record.At}
+	switch entry := record.Entry.(type) {
+	case journal.TurnStarted:
+		r.read = len(r.messages)
+	case journal.RunStarted:
+		if entry.Retries != "" { // a retry has no message of its own
+			return
+		}
+		message.Relayed = trust.Relayed(&entry)
+		message.AttachmentCount = len(entry.Attachments)
+		r.messages = append(r.messages, message.withInput(entry.Input, entry.TypedFrom))
+	case journal.MessageReceived:
+		message.Relayed = trust.RelayedMessage(entry)
+		message.AttachmentCount = len(entry.Attachments)
+		r.messages = append(r.messages, message.withInput(entry.Input, entry.TypedFrom))
+	}
+}
+
+// withInput sets the message's text. A chat client may have put long passages before what the user typed, so each of the two
+// parts has its own limit.
+func (m LaterMessage) withInput(input string, typedFrom int) LaterMessage {
+	typedFrom = min(typedFrom, len(input))
+	passages := truncate.Bytes(input[:typedFrom], maxPassages)
+	m.Input = strings.Clone(passages + truncate.Bytes(input[typedFrom:], maxTyped))
+	m.TypedFrom = len(passages)
+	m.Truncated = len(m.Input) < len(input)
+	return m
+}
+
+// earlierWrites returns the calls of the held tools in a root Run's conversation, within the limit of the model's own list.
+func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (earlier []EarlierWrite, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, earlierWritesTimeout)
+	defer cancel()
+	account := memory.From(ctx).Sibling("") // the request's own account may draw on the small budget for outlines
+	defer account.Close()
+	ctx = historycache.With(memory.With(ctx, account), e.Histories)
+
+	type call struct{ tool, arguments string }
+	var tools []string
+	waiting := map[call][]string{}
+	for _, wait := range held {
+		tools = append(tools, wait.Name)
+		if arguments := rawjson.Canonical([]byte(writelist.ShortenArguments(wait.Arguments))); arguments != "" {
+			key := call{wait.Name, arguments}
+			waiting[key] = append(waiting[key], wait.CallID)
+		}
+	}
+	sameAs := func(write model.Write) []string {
+		return waiting[call{write.Tool, rawjson.Canonical([]byte(write.Arguments))}]
+	}
+	writes, err := runstore.ConversationWrites(ctx, e.Store, id, tools, e.HistoryLimit)
+	if err != nil {
+		return nil, err
+	}
+	var same, others []model.Write
+	for _, write := range writes {
+		if len(sameAs(write)) > 0 {
+			same = append(same, write)
+		} else {
+			others = append(others, write)
+		}
+	}
+	// Fit keeps the arguments of the last calls, so put those last that a waiting call would repeat.
+	for _, write := range slices.Backward(fitAcrossRuns(slices.Concat(others, same))) {
+		earlier = append(earlier, EarlierWrite{
+			Tool:      write.Tool,
+			RunID:     write.RunID,
+			Arguments: write.Arguments,
+			Outcome:   write.Outcome,
+			Times:     write.Times,
+			Via:       write.Via,
+			Branch:    write.Branch,
+			SameAs:    sameAs(write),
+		})
+	}
+	return earlier, nil
+}
+
+// fitAcrossRuns is like [writelist.Fit], but the calls without arguments become one count for each tool and outcome, instead
+// of one for each Run.
+func fitAcrossRuns(writes []model.Write) []model.Write {
+	writes = writelist.Fit(writes, writelist.MaxBytes)
+	for i, write := range writes {
+		if write.Arguments == "" {
+			writes[i] = model.Write{Tool: write.Tool, Outcome: write.Outcome, Times: write.Times}
+		}
+	}
+	return writelist.Fit(writes, writelist.MaxBytes)
+}

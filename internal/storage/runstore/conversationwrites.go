@@ -1,0 +1,61 @@
+package runstore
+
+import (
+	"context"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// ConversationWrites returns the calls that a root Run's conversation has sent to the given tools, on any branch, unless
+// they were read-only. It is the list that a follow-up would inherit now, together with the Run's unfinished turn. A call
+// that is in flight has the outcome "unknown". The Run's own calls come last, and those of deleted Runs are omitted. It
+// fails if the Run's records and history need more than limit bytes.
+func ConversationWrites(ctx context.Context, store journal.Store, id string, tools []string, limit int64) ([]model.Write, error) {
+	followed, err := LoadFollowed(ctx, store, runlog.Roster{Of: id}, limit)
+	if err != nil {
+		return nil, err
+	}
+	next := History(followed.State)
+	if err := followed.UpdateWrites(ctx, store, &next, runlog.ThreadOf(followed.Started), ""); err != nil {
+		return nil, err
+	}
+	var writes []model.Write
+	for _, message := range next.History {
+		writes = append(writes, message.Writes...)
+	}
+	writes = append(writes, next.BranchWrites...)
+
+	// The history gets a turn's writes only when all of its calls have finished, so read the Run's own from its records.
+	writes = slices.DeleteFunc(writes, func(write model.Write) bool { return write.RunID == id })
+	own, err := readWrites(ctx, store, followed.Started.Scope, id)
+	if err != nil {
+		return nil, err
+	}
+	if own == nil {
+		return nil, runlog.UnknownRun(id)
+	}
+	for _, call := range own.calls {
+		writes = append(writes, call.write)
+	}
+	writes = slices.DeleteFunc(writes, func(write model.Write) bool { return !slices.Contains(tools, write.Tool) })
+	return withoutDeleted(ctx, store, followed, writes)
+}
+
+// withoutDeleted removes the writes of deleted Runs. [Followed.UpdateWrites] has removed most of them, but it does not look
+// at the Runs that precede the newest [runlog.MaxRoster].
+func withoutDeleted(ctx context.Context, store journal.Store, followed *Followed, writes []model.Write) (kept []model.Write, _ error) {
+	u := newWriteUpdate(store, followed.Started.Scope, &journal.HistoryJoined{}, followed.roster.Runs)
+	for _, write := range writes {
+		exists, err := u.lookUp(ctx, write.RunID)
+		if err != nil {
+			return nil, err
+		}
+		if exists {
+			kept = append(kept, write)
+		}
+	}
+	return kept, nil
+}
