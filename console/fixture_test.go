@@ -3,6 +3,7 @@ package console_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"path/filepath"
@@ -20,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -196,6 +198,8 @@ func (s *fixture) publishSpecs(unreachableURL string) {
 //
 //	crm__find {"q":"x"}   If a user's first word contains "_", the model calls that tool with the rest as arguments.
 //	a_b {} then c_d {}    It makes the second call after the first has its result, and announces it.
+//	a_b {} && c_d {}      It makes these calls in one response.
+//	ramble on             After "ramble", its response reaches the length limit.
 //	pause here            After "pause", it streams "I read: ", waits for resumeModel, and then streams the message.
 //	ponder this           After "ponder", it streams some reasoning, and waits for resumeModel.
 //	hello                 It repeats any other message, and any tool result: "I read: hello".
@@ -213,8 +217,11 @@ func (s *fixture) Generate(ctx context.Context, request model.Request, onText fu
 		name, arguments, _ := strings.Cut(second, " ")
 		return model.Response{Text: "Next I call " + name + ".", ToolCalls: []model.ToolCall{{ID: "next", Name: name, Arguments: arguments}}, Usage: usage}, nil
 	}
-	if name, arguments, ok := strings.Cut(last.Text, " "); ok && last.Role == model.RoleUser && strings.Contains(name, "_") {
-		return model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: name, Arguments: arguments}}, Usage: usage}, nil
+	if name, _, ok := strings.Cut(last.Text, " "); ok && last.Role == model.RoleUser && strings.Contains(name, "_") {
+		return model.Response{ToolCalls: callsIn(last.Text), Usage: usage}, nil
+	}
+	if strings.HasPrefix(last.Text, "ramble") {
+		return model.Response{Text: "Once upon a", Cut: provider.CutLength, Usage: usage}, nil
 	}
 	if strings.HasPrefix(last.Text, "ponder") {
 		request.OnReasoning("Let me think.")
@@ -234,6 +241,19 @@ func (s *fixture) Generate(ctx context.Context, request model.Request, onText fu
 		}
 	}
 	return model.Response{Text: "I read: " + last.Text, Usage: usage}, nil
+}
+
+// callsIn returns the calls that a message such as "a_b {} && c_d {}" requests. Their IDs are call, call2 and so on.
+func callsIn(message string) (calls []model.ToolCall) {
+	for i, call := range strings.Split(message, " && ") {
+		name, arguments, _ := strings.Cut(call, " ")
+		id := "call"
+		if i > 0 {
+			id = fmt.Sprint("call", i+1)
+		}
+		calls = append(calls, model.ToolCall{ID: id, Name: name, Arguments: arguments})
+	}
+	return calls
 }
 
 // signIn opens the console and signs in with a user's name, which is also the user's token.

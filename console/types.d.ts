@@ -26,7 +26,7 @@ interface Summary {
 
 /** A store without search returns only the Summary. */
 interface RunRow extends Summary {
-  kind?: string; input_preview?: string; client?: string; duration_ms?: number; tokens?: number; cost?: number;
+  kind?: string; conversation?: string; input_preview?: string; client?: string; duration_ms?: number; tokens?: number; cost?: number;
   outcome?: string; error_kind?: string; error_message?: string; feedback?: FeedbackCounts; draft?: boolean;
 }
 
@@ -37,7 +37,16 @@ interface Run extends Summary {
   attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>; messages?: SteeringMessage[];
   earlier_answers?: { text: string; messages_read: number }[];
   warning_details?: RunWarning[]; unknown_calls?: { run_id: string; call_id: string; name: string }[];
-  files?: RunFile[]; feedback?: FeedbackCounts; draft?: boolean;
+  files?: RunFile[]; feedback?: FeedbackCounts; draft?: boolean; reached_length_limit?: boolean;
+  later_messages?: LaterMessage[]; later_messages_omitted?: boolean; earlier_writes?: EarlierWrite[]; earlier_writes_unavailable?: boolean;
+}
+
+interface LaterMessage {
+  run_id: string; seq: number; at: string; input: string; typed_from?: number; relayed?: boolean; truncated?: boolean; attachment_count?: number;
+}
+
+interface EarlierWrite {
+  tool: string; run_id?: string; arguments?: string; outcome: string; times: number; via?: string; branch?: boolean; same_as?: string[];
 }
 
 interface Feedback { by: Scope; score: number; comment?: string; at: string }
@@ -56,7 +65,7 @@ interface Group {
 
 interface RunFile { path: string; media_type: string; size: number }
 
-interface SteeringMessage { at: string; input: string; typed_from?: number; relayed?: boolean; attachments?: Part[] }
+interface SteeringMessage { seq: number; at: string; input: string; typed_from?: number; relayed?: boolean; attachments?: Part[] }
 
 interface Label { name: string; run_id: string; call_id: string; tool: string; file?: string }
 
@@ -70,7 +79,7 @@ interface HoldReason {
 interface EarlierCall { run_id?: string; arguments?: string; cleared?: boolean }
 
 interface Wait {
-  reasons?: HoldReason[];
+  reasons?: HoldReason[]; metadata?: Record<string, string>;
   kind: "approval" | "question" | "client_tool" | "elicitation" | "authorization";
   reason: "approval" | "input" | "authorization"; call_id: string; expires_at: string;
   name?: string; server?: string; class?: string; description?: string; parent_call_id?: string; arguments?: string; because?: string; labels?: Label[];

@@ -1,20 +1,49 @@
 // The box in which the user writes a message and attaches files.
-import { messageOf, post } from "../api.js";
+import { messageOf, post, statusOf } from "../api.js";
+import { sum } from "../format.js";
 import { useAction, useEvent } from "../hooks.js";
 import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { Button, Menu, notify, valueOf } from "../ui/controls.js";
 import { errorBox, icon } from "../ui/layout.js";
 import { plain, text } from "../ui/text.js";
+import { expectNews } from "./announcer.js";
 
 /** @typedef {{name?: string, media_type?: string, data: string}} Upload */
 /** @typedef {{input: string, attachments: Upload[], mode?: string, replaces?: string}} Message */
+
+// These are the limits of the HTTP API, whose own errors count bytes of JSON and name fields.
+const megabyte = 1 << 20;
+const maxTextMB = 1;
+const maxFilesMB = 20;
+const maxFiles = 100;
+const maxNameBytes = 255;
+
+/** @param {string} value */
+const bytesOf = (value) => new TextEncoder().encode(value).length;
+
+/**
+ * Fails if the runtime would reject a message, before its files are read and uploaded.
+ * @param {string} input @param {File[]} files
+ */
+function checkLimits(input, files) {
+  if (bytesOf(input) > maxTextMB * megabyte) throw new Error(`The text is larger than ${maxTextMB} MB. Attach it as a file instead.`);
+  if (files.length > maxFiles) throw new Error(`A message can have at most ${maxFiles} files. Send some of them separately.`);
+  for (const { name, size } of files) {
+    if (size === 0) throw new Error(`${name} is empty. Remove it, and send the message again.`);
+    if (size > maxFilesMB * megabyte) throw new Error(`${name} is larger than ${maxFilesMB} MB. Remove it, or attach a smaller file.`);
+    if (bytesOf(name) > maxNameBytes) throw new Error(`The name of ${name} is too long. Rename the file, and attach it again.`);
+  }
+  if (sum(files, (file) => file.size) > maxFilesMB * megabyte) {
+    throw new Error(`Together, the files are larger than ${maxFilesMB} MB. Send some of them separately.`);
+  }
+}
 
 /** @param {Blob} file @param {string} [name] @returns {Promise<Upload>} */
 export function encode(file, name) {
   return new Promise((resolve, reject) => {
     const reader = new FileReader();
     reader.addEventListener("load", () => resolve({ name, data: String(reader.result).split(",").at(-1) ?? "" }));
-    reader.addEventListener("error", () => reject(reader.error));
+    reader.addEventListener("error", () => reject(new Error(`${name ?? "A file"} cannot be read. It may be a folder, or may have changed since you attached it.`)));
     reader.readAsDataURL(file);
   });
 }
@@ -30,7 +59,11 @@ export function usePost() {
     const request = route + JSON.stringify({ ...body, mode: undefined });
     if (request !== last.current.request) last.current = { request, key: "console-" + crypto.getRandomValues(new Uint32Array(4)).join("-") };
     /** @type {Run} */
-    const run = await post(route, body, { "Idempotency-Key": last.current.key });
+    const run = await post(route, body, { "Idempotency-Key": last.current.key }).catch((error) => {
+      // A proxy may have a lower limit, and an edit may combine several messages.
+      throw statusOf(error) === 413 ? new Error("The message is too large. Send less text, or fewer or smaller files.", { cause: error }) : error;
+    });
+    expectNews(run.run_id);
     last.current = { request: "", key: "" };
     return run;
   };
@@ -106,6 +139,7 @@ export function Composer({ send, stop, focusKey, unsent, children }) {
     const taken = unsent.take();
     const input = taken.text.trim() ? taken.text : "See the attachments.";
     try {
+      checkLimits(input, taken.files);
       await send({ input, attachments: await Promise.all(taken.files.map((file) => encode(file, file.name))), mode });
     } catch (failure) {
       unsent.prepend(taken); // the user may have started the next message

@@ -1,13 +1,14 @@
 // One Run in a chat: the user's message, the agent's response, and what the user can do with them.
 import { getRun, path, request } from "../api.js";
-import { refresh, useQuery } from "../hooks.js";
+import { refresh, useEvent, useQuery } from "../hooks.js";
 import { Fragment, h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { runLink } from "../router.js";
+import { briefingPollMS } from "../run/briefing.js";
 import { Rating } from "../run/feedback.js";
 import { answers, firstMessage, responses } from "../run/messages.js";
 import { nameOf } from "../run/parts.js";
 import { useLiveRun, useRefreshOnChange } from "../run/stream.js";
-import { waitCard } from "../run/wait.js";
+import { waitCards } from "../run/wait.js";
 import { Button, Form, copyButton } from "../ui/controls.js";
 import { errorBox, icon } from "../ui/layout.js";
 import { isFinished } from "../ui/status.js";
@@ -23,6 +24,7 @@ import { problemsOf } from "./problems.js";
  * @property {boolean} detailed Whether to load the Run's steps, instead of showing only its answer.
  * @property {(message: Message) => Promise<unknown>} [replace] Sends a message in place of this one.
  * @property {() => Promise<unknown>} [retry] Continues the Run from its last good turn.
+ * @property {() => Promise<unknown>} [proceed] Asks the agent for the rest of an answer that was too long.
  * @property {boolean} isIdle Whether all Runs of the branch have finished.
  * @property {boolean} isRetry Whether the Run retries the one above it, which shows their message.
  * @property {boolean} isLast @property {Children} [versions] The links to the other versions of this message.
@@ -46,38 +48,50 @@ const uploadsOf = (run, parts) => Promise.all(parts.map(async ({ digest, name, m
 /** @typedef {{input: string, parts: Part[]}} Said */
 
 /** @param {Props} props */
-export function Exchange({ run, caller, files, isDraft, detailed, replace, retry, isIdle, isRetry, isLast, versions }) {
+export function Exchange({ run, caller, files, isDraft, detailed, replace, retry, proceed, isIdle, isRetry, isLast, versions }) {
   const [editing, setEditing] = useState(false);
   const [wasDetailed, setDetailed] = useState(detailed);
   useLayoutEffect(() => void (detailed && setDetailed(true)), [detailed]);
+  const editButton = useRef(/** @type {HTMLButtonElement | null} */ (null));
+  const [cancelledEdits, setCancelledEdits] = useState(0);
+  const exchange = useRef(/** @type {HTMLDivElement | null} */ (null));
+  useLayoutEffect(() => {
+    // The button is absent if the agent has started to work since the editor opened.
+    if (cancelledEdits > 0) (editButton.current ?? exchange.current?.closest(".thread")?.querySelector("textarea"))?.focus();
+  }, [cancelledEdits]);
+  function cancelEdit() {
+    setEditing(false);
+    setCancelledEdits(cancelledEdits + 1);
+  }
   const resend = replace && (async (/** @type {Said} */ { input, parts }) => replace({ input, attachments: await uploadsOf(run, parts), replaces: run.run_id }));
   const original = { input: messagesOf(run).map((one) => one.input).join("\n\n"), parts: messagesOf(run).flatMap((one) => one.attachments ?? []) };
   // An open editor stays when the agent starts to work, because it holds the user's text.
-  if (editing && resend) return h(MessageEditor, { original, resend, close: () => setEditing(false) });
+  if (editing && resend) return h(MessageEditor, { original, resend, close: () => setEditing(false), cancel: cancelEdit });
   function edit() {
     setEditing(true);
     refresh(); // another tab may have continued the conversation
   }
   /** @param {Entries["run_started"]} [started] */
   const prompt = (started) => !isRetry && h("div", { class: "prompt" }, firstMessage(run, started),
-    resend && isIdle && h("button", { type: "button", class: "quiet small", "aria-label": "Edit", title: "Edit", onClick: edit }, icon("pencil")));
+    resend && isIdle && h("button", { ref: editButton, type: "button", class: "quiet small", "aria-label": "Edit", title: "Edit", onClick: edit }, icon("pencil")));
   // Regenerating starts from the user's message, so the model may repeat calls that have already succeeded. A retry keeps their results.
-  const hasFailed = run.status === "failed" || run.status === "abandoned";
+  const hasFailed = (run.status === "failed" && !run.reached_length_limit) || run.status === "abandoned";
   const answer = run.text || run.incomplete_text;
-  return h("div", { class: "stack exchange" },
+  return h("div", { ref: exchange, class: "stack exchange" },
     wasDetailed ? h(LiveMessages, { listed: run, caller, files, prompt }) : [prompt(), answers(run, { files })],
     problemsOf(run, isDraft),
     h("div", { class: "row exchange-actions" }, versions,
       isFinished(run) && answer && copyButton(answer, "answer"),
       isFinished(run) && h(Rating, { run, caller }),
       resend && isIdle && isLast && !hasFailed && h(Button, { class: "quiet small", action: () => resend(original) }, icon("refresh-cw"), "Regenerate"),
+      proceed && isLast && run.reached_length_limit && h(Button, { class: "small", action: proceed }, icon("chevron-right"), "Continue"),
       retry && isLast && hasFailed && h(Button, { class: "small", action: retry }, icon("refresh-cw"), "Try again"),
       !wasDetailed && isFinished(run) && h("button", { type: "button", class: "quiet small", onClick: () => setDetailed(true) }, "Show the steps"),
       h("a", { class: "button quiet small", href: runLink(run.run_id) }, icon("list"), "Trace")));
 }
 
-/** @param {{original: Said, resend: (said: Said) => Promise<unknown>, close: () => void}} props */
-function MessageEditor({ original, resend, close }) {
+/** @param {{original: Said, resend: (said: Said) => Promise<unknown>, close: () => void, cancel: () => void}} props */
+function MessageEditor({ original, resend, close, cancel }) {
   const ref = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
   const [parts, setParts] = useState(original.parts);
   useLayoutEffect(() => ref.current?.focus(), []);
@@ -86,8 +100,13 @@ function MessageEditor({ original, resend, close }) {
     setParts(parts.toSpliced(position, 1));
     ref.current?.focus();
   }
+  // An input method editor (IME) uses Escape to discard a word.
+  useEvent("keydown", (/** @type {KeyboardEvent} */ event) => {
+    const isInside = event.target instanceof Node && ref.current?.form?.contains(event.target);
+    if (event.key === "Escape" && isInside && !event.isComposing && event.keyCode !== 229) cancel();
+  });
   return h(Form, {
-    label: "Send the edit", submit: ({ input }) => resend({ input, parts }).then(close), extra: h("button", { type: "button", onClick: close }, "Cancel"),
+    label: "Send the edit", submit: ({ input }) => resend({ input, parts }).then(close), extra: h("button", { type: "button", onClick: cancel }, "Cancel"),
   },
   fileChips("Attachments of the edited message", parts.map(nameOf), remove),
   h("textarea", { ref, name: "input", rows: 3, required: true, dir: "auto", "aria-label": "Edited message", defaultValue: original.input, onKeyDown: submitOnEnter }),
@@ -104,12 +123,12 @@ function LiveMessages({ listed, caller, files, prompt }) {
   const finished = isFinished(listed);
   // The listed Run's arguments have been through JSON.parse, which rounds numbers. An approver must see the exact ones.
   const { data: exact, error } = useQuery(async (signal) => (finished ? undefined : getRun(id, signal)), [id, finished],
-    () => 0); // with a function as its interval, a failed load is retried
+    (run) => (run?.waits.length ? briefingPollMS : 0));
   useRefreshOnChange(live, finished);
   const isLoading = finished && !live.draft && live.trace.records.length === 0;
   return h(Fragment, null,
     prompt(live.trace.started),
     isLoading ? answers(listed, { files }) : responses(exact ?? listed, live, { files, collapsed: true }),
-    exact?.waits.map((wait) => waitCard(exact, wait, caller, true)),
+    exact && waitCards(exact, exact.waits, caller, true),
     errorBox(error || live.error));
 }

@@ -1,5 +1,5 @@
 // The user's conversations in Chat, grouped by date, with their search.
-import { get, query } from "../api.js";
+import { get, listWaiting, query } from "../api.js";
 import { scopeName } from "../format.js";
 import { refresh, useQuery } from "../hooks.js";
 import { Fragment, h, useEffect, useLayoutEffect, useRef, useState } from "../lib/preact.js";
@@ -12,7 +12,7 @@ import { plain, text } from "../ui/text.js";
 const pageSize = 100;
 const maxPerRequest = 1000;
 
-/** @typedef {{rows: ConversationRow[], hasMore: boolean, search: string}} Listing */
+/** @typedef {{rows: ConversationRow[], waiting: (string | undefined)[], hasMore: boolean, search: string}} Listing waiting has IDs of conversations. */
 
 /** @param {string} user */
 const initialView = (user) => ({ user, search: "", limit: pageSize, scrollTop: 0, listing: /** @type {Listing | undefined} */ (undefined) });
@@ -32,7 +32,9 @@ async function load(caller, search, limit, signal) {
     rows.push(...page.conversations);
     hasMore = page.conversations.length === size;
   }
-  return { rows: rows.filter((row) => !row.draft), hasMore, search };
+  // A row has the status of its newest Run, which may be a message that is queued behind the waiting one.
+  const suspended = await listWaiting({ ...caller.scope }, maxPerRequest, signal);
+  return { rows: rows.filter((row) => !row.draft), waiting: suspended.map((run) => run.conversation), hasMore, search };
 }
 
 const monthFormat = new Intl.DateTimeFormat("en", { month: "long", year: "numeric" });
@@ -75,16 +77,16 @@ export function ConversationList({ caller, current, isOpen }) {
       listing && rows.length === 0 && !listing.hasMore &&
         h("p", { class: "muted", role: "status" }, listing.search ? "No title or first message matches." : "Your conversations appear here."),
       [...Map.groupBy(rows, periodOf)].map(([period, group]) => h(Fragment, { key: period },
-        h("h2", { class: "label" }, period), h("ul", null, group.map((row) => entry(row, current))))),
+        h("h2", { class: "label" }, period), h("ul", null, group.map((row) => entry(row, current, listing?.waiting.includes(row.id)))))),
       data?.hasMore && h(Older, { key: limit, show: () => setLimit(limit + pageSize) })));
 }
 
-/** @param {ConversationRow} row @param {string} current */
-function entry(row, current) {
+/** @param {ConversationRow} row @param {string} current @param {boolean} [isWaiting] */
+function entry(row, current, isWaiting) {
   const title = row.title || row.input_preview || row.id;
   return h("li", { key: row.id },
     h("a", { href: chatLink(row.id), title: plain(`${title} (${row.spec})`), "aria-current": row.id === current ? "page" : undefined },
-      h("span", { class: "truncate" }, text(title)), row.status === "suspended" && badge("waiting", "warn")));
+      h("span", { class: "truncate" }, text(title)), isWaiting && badge("waiting", "warn")));
 }
 
 /**

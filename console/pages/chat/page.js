@@ -1,9 +1,9 @@
 // The Chat page: the user's conversations, and one of them with its composer.
-import { listSpecs, path, request } from "../api.js";
+import { get, listSpecs, path, query, request, statusOf } from "../api.js";
 import { refresh, useQuery } from "../hooks.js";
-import { h, useLayoutEffect, useState } from "../lib/preact.js";
+import { h, useLayoutEffect, useMemo, useState } from "../lib/preact.js";
 import { chatLink, link, runLink, setParams } from "../router.js";
-import { isOwn } from "../run/wait.js";
+import { isOwn } from "../run/held.js";
 import { DialogButton, Form, confirmButton, field, select } from "../ui/controls.js";
 import { icon, loaded, logo, noSpecs, notice, useTitle } from "../ui/layout.js";
 import { text } from "../ui/text.js";
@@ -19,11 +19,12 @@ export function Chat({ id, caller, params, menu }) {
   const [listOpen, setListOpen] = useState(false);
   useLayoutEffect(() => setListOpen(false), [id]);
   const agents = useQuery(listSpecs, [], () => 0); // with a function as its interval, a failed load is retried
+  const recent = useRecentAgents(caller, !id && !params.agent);
   const conversation = useConversation(id);
   const found = conversation.data;
   const newest = found?.runs.at(-1);
   // A link may name an agent that the user cannot start. A message for that one must not go to another.
-  const agentName = params.agent || agents.data?.[0]?.name;
+  const agentName = params.agent || defaultAgent(agents.data, recent.data);
   const title = id ? found?.title || found?.runs[0]?.input.slice(0, 200) || "Chat" : "Chat";
   useTitle(title);
   const unsent = unsentIn(caller, id, agentName);
@@ -35,7 +36,7 @@ export function Chat({ id, caller, params, menu }) {
   async function send(message, after) {
     if (after) return post(path`/runs/${after.run_id}/follow-up`, { ...message, mode: undefined });
     if (id) return post(path`/conversations/${found?.id ?? id}/messages`, message);
-    if (!agentName) throw new Error(agents.data ? "No agent is available to you." : "The agents have not been loaded yet. Try again.");
+    if (!agentName) throw new Error(agents.data?.length === 0 ? "No agent is available to you." : "The agents have not been loaded yet. Try again.");
     const from = location.hash;
     const run = await post("/runs", { ...message, spec: agentName });
     if (location.hash !== from) return run; // the user has left during an upload
@@ -65,9 +66,40 @@ export function Chat({ id, caller, params, menu }) {
       h("h2", { class: "unseen" }, "Conversation"),
       h(Thread, {
         key: id || `new ${agentName}`, conversation, caller, send, unsent, through: params.run, focusKey: id + agentName,
-        welcome: loaded(agents, (all) => welcome(all, agentName)),
+        welcome: loaded({ data: recent.data && agents.data, error: agents.error || recent.error }, (all) => welcome(all, agentName)),
         readOnly: isOthers && notice("Only its owner can continue this conversation. ", h("a", { href: runLink(newest.run_id) }, "Open its last Run"), "."),
       })));
+}
+
+/**
+ * Returns the agents of the user's latest conversations, newest first. It loads them once for each new chat, so that a
+ * conversation in another tab does not change the agent of a message that the user is writing.
+ * @param {Caller} caller @param {boolean} isNeeded @returns {Query<string[]>}
+ */
+function useRecentAgents(caller, isNeeded) {
+  const cache = useMemo(() => ({ names: isNeeded ? undefined : /** @type {string[]} */ ([]) }), [isNeeded]);
+  /** @param {AbortSignal} signal */
+  async function load(signal) {
+    try {
+      /** @type {{conversations: ConversationRow[]}} */
+      const { conversations } = await get("/conversations" + query({ ...caller.scope }), signal);
+      return conversations.filter((row) => !row.draft).map((row) => row.spec);
+    } catch (error) {
+      if (statusOf(error) !== 400) throw error;
+      return []; // the store does not support conversations
+    }
+  }
+  const { error } = useQuery(async (signal) => (cache.names ??= await load(signal)), [isNeeded], () => 0);
+  return { data: cache.names, error };
+}
+
+/**
+ * Returns the agent that the user has last talked to, or else the first. It is undefined until both lists are loaded.
+ * @param {Spec[]} [agents] @param {string[]} [recent]
+ */
+function defaultAgent(agents, recent) {
+  if (!agents || !recent) return undefined;
+  return recent.find((name) => agents.some((agent) => agent.name === name)) ?? agents[0]?.name;
 }
 
 /** @param {Spec[]} agents @param {string} [name] */

@@ -38,9 +38,10 @@ export function problemsOf(run, forBuilder) {
   const error = run.status === "aborted" ? null : run.error;
   const found = run.warning_details ?? [];
   if (forBuilder) return [found.map((warning) => notice(text(warning.text))), errorBox(error?.message)];
+  const isExplained = run.reached_length_limit; // the answer itself is marked as incomplete
   const bySummary = Map.groupBy(found, ({ code }) => warnings[code] ?? "The agent did not work quite as it was set up.");
   return [
     [...bySummary].map(([summary, group]) => explained("notice", summary, group.map((warning) => warning.text).join("\n"))),
-    error && explained("error", errors[error.kind] ?? "The agent could not finish.", error.message),
+    error && !isExplained && explained("error", errors[error.kind] ?? "The agent could not finish.", error.message),
   ];
 }

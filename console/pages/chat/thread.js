@@ -8,8 +8,10 @@ import { errorBox, icon } from "../ui/layout.js";
 import { isFinished } from "../ui/status.js";
 import { code } from "../ui/text.js";
 import { Unsent } from "../unsaved.js";
+import { Announcer } from "./announcer.js";
 import { Composer } from "./composer.js";
 import { Exchange } from "./exchange.js";
+import { stillWaiting } from "./waiting.js";
 
 /** @import { Message } from "./composer.js" */
 /** @import { Conversation } from "../run/branches.js" */
@@ -65,7 +67,8 @@ async function cancel(unfinished) {
 export function Thread({ conversation: { data, error }, caller, send, welcome, through, isDraft, readOnly, focusKey, unsent, children }) {
   const [chosen, choose] = useState(through);
   useLayoutEffect(() => choose(through), [through, data?.id]);
-  const [replacements, setReplacements] = useState(0); // the button or the editor that had the focus disappears with its message
+  const [refocused, setRefocused] = useState(0); // it counts the actions whose button or editor had the focus, and disappears
+  const refocus = () => setRefocused((count) => count + 1);
   const scroller = useRef(/** @type {HTMLDivElement | null} */ (null));
   const [ownUnsent] = useState(() => new Unsent());
   const branches = branchesOf(data?.runs ?? []);
@@ -76,7 +79,7 @@ export function Thread({ conversation: { data, error }, caller, send, welcome, t
     if (message.replaces && data) await checkCurrent(data);
     await send(message, runs === branches[0] || message.replaces ? undefined : runs.at(-1));
     choose(undefined);
-    if (message.replaces) setReplacements((count) => count + 1);
+    if (message.replaces) refocus();
     refresh();
     scroller.current?.scrollTo(0, 0); // the column is reversed, so this is its end
   }
@@ -85,6 +88,7 @@ export function Thread({ conversation: { data, error }, caller, send, welcome, t
     if (data) await checkCurrent(data);
     await post(path`/runs/${run.run_id}/retry`).finally(refresh);
   }
+  const proceed = () => deliver({ input: "Continue from where you stopped.", attachments: [] }).then(refocus);
   const mayReplace = !isDraft && !readOnly;
   /** @param {Run} run @param {number} i */
   const exchange = (run, i) => h(Fragment, { key: run.run_id },
@@ -92,7 +96,7 @@ export function Thread({ conversation: { data, error }, caller, send, welcome, t
     h(Exchange, {
       run, caller, isDraft, files: filesOf(runs.slice(0, i + 1)),
       isLast: i === runs.length - 1, isIdle: unfinished.length === 0, isRetry: i > 0 && run.retries === runs[i - 1].run_id,
-      replace: mayReplace ? deliver : undefined, retry: readOnly ? undefined : () => retry(run),
+      replace: mayReplace ? deliver : undefined, retry: readOnly ? undefined : () => retry(run), proceed: readOnly ? undefined : proceed,
       versions: versionLinks(branches, runs, i, choose),
       detailed: isFinished(run) ? i >= runs.length - detailedRuns : run === unfinished[0],
     }));
@@ -101,10 +105,12 @@ export function Thread({ conversation: { data, error }, caller, send, welcome, t
       errorBox(error),
       data === null && welcome,
       data === undefined && !error && h("div", { class: "loading", role: "status", "aria-label": "Loading" }, h("i", null), h("i", null)),
-      runs.map(exchange))),
+      runs.map(exchange),
+      !readOnly && stillWaiting(unfinished, caller, (run) => cancel([run]).then(refocus)))),
+    h(Announcer, { runs }),
     readOnly ? h("div", { class: "composer" }, readOnly)
       : h(Composer, {
-        send: deliver, stop: unfinished.length > 0 ? () => cancel(unfinished) : undefined, focusKey: focusKey && focusKey + replacements,
+        send: deliver, stop: unfinished.length > 0 ? () => cancel(unfinished) : undefined, focusKey: focusKey && focusKey + refocused,
         unsent: unsent ?? ownUnsent,
       }, children));
 }

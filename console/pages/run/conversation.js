@@ -8,10 +8,10 @@ import { badge, isFinished } from "../ui/status.js";
 import { facts, text, time } from "../ui/text.js";
 import { branchesOf, loadConversation } from "./branches.js";
 import { Rating } from "./feedback.js";
+import { isOwn } from "./held.js";
 import { firstMessage, otherRun, responses } from "./messages.js";
 import { filesOf } from "./parts.js";
 import { useLiveRun, useRefreshOnChange } from "./stream.js";
-import { isOwn } from "./wait.js";
 
 /** @import { LiveRun } from "./stream.js" */
 

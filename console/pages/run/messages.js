@@ -39,6 +39,8 @@ const steering = (run, received, note) => message("user", owner(run), [time(rece
 /** @param {Run} run */
 const stateBadge = (run) => h("p", { class: "state" }, run.status === "aborted" ? badge("stopped") : runBadge(run));
 
+const tooLong = () => h("p", null, badge("too long, so this answer is incomplete"));
+
 /**
  * Returns what the model had written when it was stopped.
  * @param {string | undefined} source @param {Files} files
@@ -71,7 +73,8 @@ export function answers(run, { files, note }) {
     ]),
     !isQueued(run) && message("bot", text(run.spec), [note], [
       run.text && h(Markdown, { source: run.text, files }),
-      incomplete(run.incomplete_text, files) || (run.status !== "completed" && stateBadge(run)),
+      run.reached_length_limit ? [h(Markdown, { source: run.incomplete_text ?? "", files }), tooLong()]
+        : incomplete(run.incomplete_text, files) || (run.status !== "completed" && stateBadge(run)),
       producedFiles(run),
     ]),
   ];
@@ -192,6 +195,7 @@ function Call({ name, title, status, input, result }) {
 /** @param {Run} run @param {LiveRun} live @param {Display} display */
 function ending(run, { trace: { records, finished, spans }, draft, reasoning }, { files, collapsed }) {
   const lastText = records.findLast((record) => record.type === "model_call_finished")?.text;
+  const unsuccessful = finished && finished.state !== "completed" && stateBadge({ ...run, status: finished.state, waits_for: undefined });
   return [
     ...spans.filter((span) => span.kind === "tool" && !span.end)
       .map((span) => h(Call, { name: span.name, title: titleOf(span.callID, records), status: "running", input: span.arguments })),
@@ -201,7 +205,7 @@ function ending(run, { trace: { records, finished, spans }, draft, reasoning }, 
     run.status === "suspended" && stateBadge(run),
     finished?.text && finished.text !== lastText && h(Markdown, { source: finished.text, files }),
     finished?.output && [h("h3", { class: "label" }, "Validated output"), block(finished.output, "Validated output")],
-    incomplete(finished?.incomplete_text, files) || (finished && finished.state !== "completed" && stateBadge({ ...run, status: finished.state, waits_for: undefined })),
+    run.reached_length_limit ? tooLong() : incomplete(finished?.incomplete_text, files) || unsuccessful,
     ...producedFiles(run),
   ];
 }

@@ -29,7 +29,7 @@ export function attachments(run, parts = []) {
       h(Button, { class: "quiet small", action: () => download(routeOf(run, part), part.name ?? "attachment") }, "Download"))));
 }
 
-/** @param {string} run @param {RunFile} file */
+/** @param {string} run @param {{path: string}} file */
 const fileRoute = (run, file) => path`/runs/${run}` + file.path.split("/").map(encodeURIComponent).join("/");
 
 /**
@@ -46,22 +46,52 @@ export function producedFiles({ run_id: run, files = [] }) {
   });
 }
 
-/** @typedef {Map<string, import("../ui/preview.js").Props>} Files The files to which a response can link, by their path. */
+/** @typedef {import("../ui/preview.js").Props} LinkedFile */
+
+/**
+ * @typedef {object} Files The files to which a response can link.
+ * @property {(path: string) => LinkedFile | undefined} find
+ * @property {string} version It changes whenever find may return something else.
+ */
+
+/**
+ * Returns what an attachment's name has in common with the name under which it is saved. Saving replaces some punctuation,
+ * and adds a number if the name is taken: the second "a:b.png" becomes "a_b-2.png".
+ * @param {string} name
+ */
+const looseName = (name) => name.normalize().replace(/^.*[/\\]/s, "").replace(/(-\d+)+(?=\.[^.]*$|$)/, "").replace(/[^\p{L}\p{N}]/gu, "");
 
 /**
  * Returns the attachments and the produced files of consecutive Runs. A later file replaces an earlier one with its path.
+ * Only the runtime knows which of two attachments with one name has which path, so those are downloaded by their path.
  * @param {Run[]} runs @returns {Files}
  */
 export function filesOf(runs) {
-  /** @type {Files} */
-  const files = new Map();
+  /** @type {Map<string, LinkedFile>} */
+  const produced = new Map();
+  /** @type {LinkedFile[]} */
+  const attached = [];
   for (const run of runs) {
     for (const part of [run, ...run.messages ?? []].flatMap((said) => said.attachments ?? [])) {
-      if (part.name) files.set("/files/" + part.name, { route: routeOf(run.run_id, part), name: part.name, type: part.media_type });
+      if (!part.name) continue;
+      attached.push({ route: routeOf(run.run_id, part), name: part.name, type: part.media_type });
+      produced.delete("/files/" + part.name); // the agent may have deleted that file, and so freed its path
     }
     for (const file of run.files ?? []) {
-      files.set(file.path, { route: fileRoute(run.run_id, file), name: file.path.slice(file.path.lastIndexOf("/") + 1), type: file.media_type });
+      produced.set(file.path, { route: fileRoute(run.run_id, file), name: file.path.slice(file.path.lastIndexOf("/") + 1), type: file.media_type });
     }
   }
-  return files;
+  /** @param {string} wanted */
+  function findAttachment(wanted) {
+    const name = /^\/files\/(?!\.+$)([^/\\]+)$/.exec(wanted)?.[1];
+    if (!name) return undefined;
+    const namesake = attached.findLast((file) => file.name === name);
+    const similar = namesake ?? attached.find((file) => looseName(file.name) === looseName(name));
+    // An agent without file tools saves no attachments, but can still mention one by its name.
+    return similar && { route: fileRoute(runs[runs.length - 1].run_id, { path: wanted }), fallback: namesake?.route, name, type: similar.type };
+  }
+  return {
+    find: (wanted) => produced.get(wanted) ?? findAttachment(wanted),
+    version: [...produced.values(), ...attached].map(({ route }) => route).join(),
+  };
 }

@@ -1,26 +1,22 @@
 // A card for each decision that a Run waits for.
-import { messageOf, path, post, statusOf } from "../api.js";
+import { getRun, messageOf, path, post, statusOf } from "../api.js";
 import { authorize } from "../consent.js";
-import { extractTexts, prettyJSON } from "../exact.js";
 import { refresh } from "../hooks.js";
 import { h, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { runLink } from "../router.js";
 import { Button, Form, field, notify, valueOf } from "../ui/controls.js";
-import { focusTitle, notice } from "../ui/layout.js";
-import { person } from "../ui/person.js";
+import { errorBox, focusTitle } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
-import { RelativeTime, block, code, escapeJSON, exact, facts, text } from "../ui/text.js";
+import { RelativeTime, code, escapeJSON, facts, text } from "../ui/text.js";
+import { absorbDoubleClick, earlierWrites, laterMessages, newsSince, quote, repeatWarning, userMessages } from "./briefing.js";
+import { Bulk } from "./bulk.js";
 import { answerForm } from "./elicitation.js";
 import { Evidence } from "./evidence.js";
-import { attachments } from "./parts.js";
-import { holdReasons } from "./reasons.js";
+import { heldCall, isOwn, keyOfWait, whyHeld, whyNotApprove } from "./held.js";
 import { isForClient } from "./trace.js";
 
 /** @typedef {(operation: string, body: object, confirmation: string, edited?: string) => Promise<void>} Decide */
 /** @typedef {{run: Run, wait: Wait, caller: Caller, inChat?: boolean}} Props */
-
-/** @param {{scope: Scope}} resource @param {Caller} caller */
-export const isOwn = ({ scope }, caller) => scope.tenant === caller.scope.tenant && scope.principal === caller.scope.principal;
 
 /**
  * Reports whether the caller can act on a wait. Only a Run's owner can authorize a server.
@@ -29,14 +25,23 @@ export const isOwn = ({ scope }, caller) => scope.tenant === caller.scope.tenant
 export const canDecide = (run, reason, caller) => reason !== "authorization" || isOwn(run, caller);
 
 /**
+ * Returns a card for each of some waits of a Run. If several are approvals, it also offers to decide those together.
  * The key keeps a card's input across reloads, and discards it if the request changes.
- * @param {Run} run @param {Wait} wait @param {Caller} caller
- * @param {boolean} [inChat] The card follows the conversation's messages, so it does not repeat them.
+ * @param {Run} run @param {Wait[]} waits @param {Caller} caller
+ * @param {boolean} [inChat] The cards follow the conversation's messages, so they do not repeat them.
  */
-export const waitCard = (run, wait, caller, inChat) => h(WaitCard, { key: run.run_id + JSON.stringify(wait), run, wait, caller, inChat });
+export function waitCards(run, waits, caller, inChat) {
+  const held = waits.filter((wait) => wait.reason === "approval");
+  const cards = waits.map((wait) => h(WaitCard, { key: run.run_id + keyOfWait(wait), run, wait, caller, inChat }));
+  const bulk = held.length > 1 ? [h(Bulk, { key: run.run_id, run, caller })] : [];
+  return inChat ? [...cards, ...bulk] : [...bulk, ...cards]; // a chat is scrolled to its end
+}
 
 /** @param {Props} props */
-function WaitCard({ run, wait, caller, inChat }) {
+function WaitCard({ run: loaded, wait, caller, inChat }) {
+  // An approval that is stopped has read a newer Run. The card shows that one until the page has loaded the Run again.
+  const [stopped, setStopped] = useState({ replaces: /** @type {Run | undefined} */ (undefined), run: loaded, reason: "" });
+  const run = stopped.replaces === loaded ? stopped.run : loaded;
   const id = useId();
   const ref = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => {
@@ -50,10 +55,19 @@ function WaitCard({ run, wait, caller, inChat }) {
       else focusTitle();
     };
   }, []);
+  // A queued message is not a record of this Run, so the API's check of seen cannot detect it.
+  async function hasNews() {
+    const current = await getRun(run.run_id);
+    const reason = newsSince(run, current, [wait]);
+    setStopped({ replaces: reason ? loaded : undefined, run: { ...current, seq: run.seq }, reason });
+    if (reason) await absorbDoubleClick();
+    return reason !== "";
+  }
   /** @type {Decide} */
   async function decide(operation, body, confirmation, edited) {
     const json = JSON.stringify({ call_id: wait.call_id, seen: run.seq, ...body });
     try {
+      if (operation === "approve" && await hasNews()) return;
       // Edited arguments are sent as typed, because parsing them would round large numbers.
       await post(path`/runs/${run.run_id}/${operation}`, edited ? `${json.slice(0, -1)},"arguments":${edited}}` : json);
       if (!inChat) notify(confirmation);
@@ -74,132 +88,34 @@ function WaitCard({ run, wait, caller, inChat }) {
       h("h2", { id, class: "row", tabIndex: -1 }, heading),
       facts(wait.origin && h("a", { href: runLink(wait.origin.run_id) }, "From the sub-agent ", text(wait.origin.agent)),
         !inChat && h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)), ["expires ", h(RelativeTime, { at: wait.expires_at })])),
+    wait.reason === "approval" && h("div", { class: "stack padded news" }, laterMessages(run), repeatWarning(run, wait)),
     h("div", { class: "columns padded" },
-      wait.reason === "approval" && heldCall(wait),
+      wait.reason === "approval" && h("div", { class: "stack" },
+        h("h3", { class: "label" }, "Arguments"), heldCall(wait),
+        wait.description && [h("h3", { class: "label" }, "How the tool describes itself"), quote(wait.description)],
+        whyHeld(wait), earlierWrites(run, [wait])),
       wait.reason === "input" && answerForm(wait, decide),
       wait.reason === "authorization" && h(Authorization, { run, wait, caller }),
       // The conversation shows neither the steps of a sub-agent nor its words.
       (!inChat || wait.origin) && h("div", { class: "stack" }, !inChat && userMessages(run), wait.reason === "approval" && h(Evidence, { run, wait })),
-      wait.reason === "approval" && h(Decision, { run, wait, caller, decide })));
+      wait.reason === "approval" && h(Decision, { run, wait, caller, decide, warning: stopped.reason })));
 }
 
-/** @param {string} value */
-const quote = (value) => h("blockquote", { class: "request verbatim", tabIndex: 0 }, text(value));
-
-/**
- * Splits a message into the passages that a chat client has put first, and the text that the user typed.
- * @param {{input: string, typed_from?: number}} message
- */
-function splitMessage({ input, typed_from: offset = 0 }) {
-  const bytes = new TextEncoder().encode(input);
-  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-  return { passages: decoder.decode(bytes.subarray(0, offset)), typed: decoder.decode(bytes.subarray(offset)) };
-}
-
-/** @param {Run} run */
-function userMessages(run) {
-  const messages = [run, ...run.messages ?? []].map((message) => ({
-    ...splitMessage(message), files: message.attachments, relayed: message.relayed ?? false,
-  }));
-  const retrieved = messages.filter(({ passages }) => passages !== "");
-  const user = person(run.scope, "full");
-  return [
-    messages.map(({ typed, files, relayed }, i) => [
-      relayed !== messages[i - 1]?.relayed && h("h3", { class: "label" }, relayed ? ["Another agent asked for ", user] : [user, " asked"]),
-      quote(typed),
-      attachments(run.run_id, files),
-    ]),
-    retrieved.length > 0 && h("h3", { class: "label" }, "Passages that the chat client added, which the user did not type"),
-    retrieved.map(({ passages }) => quote(passages)),
-    run.follows && h("a", { href: runLink(run.run_id) }, "Read the earlier messages"),
-  ];
-}
-
-/** @param {Wait} wait */
-const heldCall = (wait) => h("div", { class: "stack" },
-  h("h3", { class: "label" }, "Arguments"), argumentBlocks(wait),
-  wait.unknown && earlierCalls(wait.unknown),
-  wait.description && [h("h3", { class: "label" }, "How the tool describes itself"), quote(wait.description)],
-  whyHeld(wait));
-
-/**
- * Returns why the API would refuse the caller's approval, or "" if it would not.
- * @param {Run} run @param {Caller} caller
- */
-function whyNotApprove(run, caller) {
-  if (!caller.roles.includes("approver")) return "Only an approver can approve this call.";
-  if (run.by_other && caller.roles.includes("delegate")) return "A backend's token can approve this call only for a person whom it names.";
-  if (run.by_other && isOwn(run, caller)) return "Someone else must approve the calls of your own Runs.";
-  return "";
-}
-
-/** @param {Props & {decide: Decide}} props */
-function Decision({ run, wait, caller, decide }) {
+/** @param {Props & {decide: Decide, warning: string}} props */
+function Decision({ run, wait, caller, decide, warning }) {
   const [why, setWhy] = useState("");
   const [editing, setEditing] = useState(false);
   const obstacle = whyNotApprove(run, caller);
   const approver = obstacle === "";
   const label = "Reason to deny (shown to the model)";
   return h("div", { class: "stack decision" },
+    errorBox(warning),
     !approver && h("p", { class: "muted" }, obstacle, " You can deny it."),
     editing ? h(Editor, { wait, decide, close: () => setEditing(false) }) : h("div", { class: "row" },
       approver && h(Button, { class: "primary", action: () => decide("approve", {}, `${wait.name} is approved.`) }, "Approve"),
       approver && h("button", { type: "button", onClick: () => setEditing(true) }, "Edit"),
       h("input", { class: "grow", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),
       h(Button, { action: () => decide("deny", { why }, `${wait.name} is denied.`) }, "Deny")));
-}
-
-/**
- * Shows each earlier call of the tool whose outcome is unknown. The cleared ones appear too, because the approval of a reworded
- * repeat may have cleared the wrong one.
- * @param {NonNullable<Wait["unknown"]>} unknown
- */
-function earlierCalls(unknown) {
-  /** @type {EarlierCall[]} */
-  const calls = unknown.calls ?? [unknown];
-  const open = calls.filter((call) => !call.cleared);
-  const count = open.length + (unknown.unlisted_open ?? 0);
-  const unlisted = (unknown.unlisted_open ?? 0) + (unknown.unlisted_cleared ?? 0);
-  /** @type {(call: EarlierCall, i: number) => Children} */
-  const show = ({ run_id: id, arguments: sent, cleared }, i) => [
-    h("h3", { class: "label" }, calls.length > 1 ? `Earlier call ${i + 1}` : "Earlier call", cleared && ", whose repeat was approved"),
-    sent ? block(prettyJSON(sent), `Arguments of earlier call ${i + 1} of ${unknown.name}`, exact) : h("p", { class: "muted" }, "Its arguments are no longer stored."),
-    id && h("a", { href: runLink(id) }, "View its Run"),
-  ];
-  return [
-    notice(count > 1
-      ? `${count} earlier calls of this tool got no response, so they may already have taken effect. An approval clears one of them.`
-      : "An earlier call of this tool got no response, so it may already have taken effect."),
-    [...open, ...calls.filter((call) => call.cleared)].map(show),
-    unlisted > 0 && h("p", { class: "muted" }, `Older calls that are not shown: ${unlisted}`),
-  ];
-}
-
-/**
- * Shows a call's arguments. A text of several lines gets a block of its own, in which it cannot pose as another argument.
- * @param {Wait} wait
- */
-function argumentBlocks(wait) {
-  const { json, texts } = extractTexts(wait.arguments ?? "{}");
-  return [
-    block(json, `Arguments of ${wait.name}`, exact),
-    texts.map(([name, value], i) => [h("h3", { class: "label" }, `Text ${i + 1}: `, code(name)), block(value, `Text ${i + 1} of ${wait.name}`, exact)]),
-  ];
-}
-
-/**
- * Returns the rule that holds a call, with its reason, and the call that brought each of the conversation's labels.
- * @param {Wait} wait
- */
-export function whyHeld(wait) {
-  const { labels = [] } = wait;
-  return [
-    holdReasons(wait),
-    labels.length > 0 && h("ul", { class: "stack labels", "aria-label": "Labels" }, labels.map((label) => h("li", { key: label.name },
-      badge(exact(label.name), "warn"), " from ", label.file && ["the file ", code(label.file), ", which has it from "],
-      h("a", { href: runLink(label.run_id) }, code(label.tool)),
-      h("span", { class: "muted" }, " (call ID ", exact(label.call_id), ")")))),
-  ];
 }
 
 /** @param {{wait: Wait, decide: Decide, close: () => void}} props */

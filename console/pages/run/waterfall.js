@@ -13,7 +13,7 @@ import { findGaps } from "./gaps.js";
 import { attachments } from "./parts.js";
 import { timeScale } from "./scale.js";
 import { isForClient } from "./trace.js";
-import { whyHeld } from "./wait.js";
+import { whyHeld } from "./held.js";
 
 /** @import { Span, Trace } from "./trace.js" */
 /** @typedef {import("./scale.js").Scale & {start: number, end: number, progress: Map<string, Progress>}} Axis */

@@ -92,7 +92,7 @@ const urlOf = (parsed, { formulas }) => formulas.restore(parsed).replace(/\\([()
 /** @param {string} url @param {Context} context */
 function fileAt(url, { files }) {
   try {
-    return files?.get(decodeURIComponent(url).normalize()) ?? files?.get(url);
+    return files?.find(decodeURIComponent(url).normalize()) ?? files?.find(url);
   } catch {
     return undefined; // the URL is malformed
   }
@@ -105,7 +105,7 @@ function linkTo(url, label, context) {
   // A file needs the token, so it has no URL of its own.
   const onClick = (/** @type {Event} */ event) => {
     event.preventDefault();
-    if (file) download(file.route, file.name).catch((error) => notify(complaintOf(error)));
+    if (file) download(file.route, file.name, file.fallback).catch((error) => notify(complaintOf(error)));
   };
   return file ? h("a", { href: location.hash, title: `Download ${plain(file.name)}`, onClick }, label) : label;
 }
@@ -142,6 +142,6 @@ function parse(source, files) {
 
 /** @param {{source: string, files?: Files}} props Besides other sites, the text can link only to files. */
 export function Markdown({ source, files }) {
-  const routes = source.includes("/files/") ? [...files?.values() ?? []].map(({ route }) => route).join() : "";
-  return useMemo(() => h("div", { class: "markdown" }, parse(source, files) ?? h("p", { class: "verbatim" }, text(source))), [source, routes]);
+  const version = source.includes("/files/") ? files?.version : "";
+  return useMemo(() => h("div", { class: "markdown" }, parse(source, files) ?? h("p", { class: "verbatim" }, text(source))), [source, version]);
 }

@@ -1,5 +1,5 @@
 // Shows a file of the API as an image, a table or text. The content is untrusted, so it never becomes markup.
-import { isUnreachable, messageOf, request } from "../api.js";
+import { isUnreachable, messageOf, request, statusOf } from "../api.js";
 import { number } from "../format.js";
 import { useEvent, useQuery } from "../hooks.js";
 import { h, useEffect, useRef, useState } from "../lib/preact.js";
@@ -16,26 +16,29 @@ const maxColumns = 50;
 /** @param {string} type */
 export const canPreview = (type) => imageTypes.has(type) || /^text\/|[/+](json|xml|yaml)$/.test(type);
 
-/** @param {string} route @param {string} type @param {AbortSignal} [signal] */
-export async function blobURL(route, type, signal) {
-  const response = await request("GET", route, { signal });
+/** @param {Omit<Props, "name">} file @param {AbortSignal} [signal] */
+async function blobURL({ route, fallback, type }, signal) {
+  const response = await request("GET", route, { signal }).catch((error) => {
+    if (!fallback || statusOf(error) !== 404) throw error;
+    return request("GET", fallback, { signal });
+  });
   return URL.createObjectURL(new Blob([await response.blob()], { type }));
 }
 
 /**
  * Saves a response of the API as a file.
- * @param {string} route @param {string} name
+ * @param {string} route @param {string} name @param {string} [fallback]
  */
-export async function download(route, name) {
-  const href = await blobURL(route, "application/octet-stream");
+export async function download(route, name, fallback) {
+  const href = await blobURL({ route, fallback, type: "application/octet-stream" });
   Object.assign(document.createElement("a"), { href, download: name }).click();
   URL.revokeObjectURL(href);
 }
 
-/** @typedef {{route: string, name: string, type: string}} Props */
+/** @typedef {{route: string, name: string, type: string, fallback?: string}} Props The route fallback is used if route has no file. */
 
 /** @param {Props} props */
-export function Picture({ route, name, type }) {
+export function Picture({ route, fallback, name, type }) {
   const [src, setSource] = useState("");
   const [error, setError] = useState("");
   const [attempt, setAttempt] = useState(0);
@@ -44,7 +47,7 @@ export function Picture({ route, name, type }) {
   useEffect(() => {
     const controller = new AbortController();
     wasUnreachable.current = false;
-    blobURL(route, type, controller.signal).then(setSource, (cause) => {
+    blobURL({ route, fallback, type }, controller.signal).then(setSource, (cause) => {
       if (controller.signal.aborted) return;
       wasUnreachable.current = isUnreachable(cause);
       if (!wasUnreachable.current) setError(messageOf(cause));

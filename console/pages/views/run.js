@@ -4,11 +4,13 @@ import { cost, duration, none, number, sum } from "../format.js";
 import { refresh, useNow, useQuery } from "../hooks.js";
 import { h, useEffect } from "../lib/preact.js";
 import { link, runLink } from "../router.js";
+import { briefingPollMS } from "../run/briefing.js";
 import { Conversation } from "../run/conversation.js";
 import { FeedbackPanel, downloadCase } from "../run/feedback.js";
+import { isOwn } from "../run/held.js";
 import { useLiveRun } from "../run/stream.js";
 import { descendsFrom, treePanel, useTree } from "../run/tree.js";
-import { isOwn, waitCard } from "../run/wait.js";
+import { waitCards } from "../run/wait.js";
 import { Waterfall } from "../run/waterfall.js";
 import { Button, copyButton } from "../ui/controls.js";
 import { Page, Panel, definitions, errorBox, loaded, notice } from "../ui/layout.js";
@@ -22,7 +24,7 @@ import { code, facts, text, time } from "../ui/text.js";
 export function RunView({ id, caller }) {
   const live = useLiveRun(id);
   const { trace, progress } = live;
-  const details = useQuery((signal) => getRun(id, signal), [id]);
+  const details = useQuery((signal) => getRun(id, signal), [id], (run) => (run.waits.length > 0 ? briefingPollMS : 0));
   useEffect(() => {
     if (live.statusChanges > 0 && !(details.data && isFinished(details.data))) refresh();
   }, [live.statusChanges, live.disconnected]);
@@ -58,7 +60,7 @@ function warnings({ warning_details: details = [], unknown_calls: unknown = [] }
 
 /** @param {Run} run @param {Trace} trace @param {Caller} caller */
 function waits(run, { started }, caller) {
-  if (!started?.parent) return run.waits.map((wait) => waitCard(run, wait, caller));
+  if (!started?.parent) return waitCards(run, run.waits, caller);
   return run.waits.length > 0 && notice(`This sub-agent waits for ${run.reason}. `,
     h("a", { href: runLink(started.parent.root) }, "Decide on the root Run"), ".");
 }

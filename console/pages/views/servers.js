@@ -5,7 +5,7 @@ import { plural } from "../format.js";
 import { refresh, useAction, useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { agentLink, link } from "../router.js";
-import { isOwn } from "../run/wait.js";
+import { isOwn } from "../run/held.js";
 import { notify } from "../ui/controls.js";
 import { Page, Panel, errorBox, loaded, noSpecs } from "../ui/layout.js";
 import { person } from "../ui/person.js";

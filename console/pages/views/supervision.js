@@ -4,7 +4,7 @@ import { duration, none, number, plural, scopeName, sum } from "../format.js";
 import { refresh, useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { setParams } from "../router.js";
-import { isOwn } from "../run/wait.js";
+import { isOwn } from "../run/held.js";
 import { Button, Search, confirmButton, notify, select } from "../ui/controls.js";
 import { Page, definitions, empty, icon, loaded } from "../ui/layout.js";
 import { badge, connectionBadge, isFailing, problemOf } from "../ui/status.js";

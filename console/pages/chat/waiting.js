@@ -1,0 +1,26 @@
+// Tells the user of a chat that the agent is waiting for a decision, which a message does not make.
+import { h } from "../lib/preact.js";
+import { whyNotApprove } from "../run/held.js";
+import { Button } from "../ui/controls.js";
+
+const mayLeave = "You can leave this page and come back later.";
+
+/**
+ * @param {Run[]} unfinished The Runs of the branch that have not finished, oldest first. The others are queued behind the first.
+ * @param {Caller} caller @param {(run: Run) => Promise<unknown>} cancel
+ */
+export function stillWaiting([run, ...queued], caller, cancel) {
+  if (run?.status !== "suspended") return null;
+  const calls = run.waits.filter((wait) => wait.reason === "approval").length;
+  const isSteered = run.messages?.some(({ at }) => Date.parse(at) >= Date.parse(run.changed_at)); // since it was suspended
+  if (queued.length === 0 && !isSteered) {
+    return calls > 0 && whyNotApprove(run, caller) !== "" && h("p", { class: "muted" }, "The agent continues once an approver has decided. ", mayLeave);
+  }
+  const noun = calls > 1 ? "calls" : "call";
+  const state = calls === 0 ? "The agent is still waiting for the request above. A message does not answer it."
+    : `The ${noun} ${calls > 1 ? "are" : "is"} still waiting for approval. A message does not cancel ${calls > 1 ? "them" : "it"}.`;
+  const cancelLabel = `Cancel the ${calls === 0 ? "request" : noun}`;
+  return h("div", { class: "stack still-waiting" },
+    h("p", { role: "status" }, h("strong", null, state), " ", mayLeave),
+    h(Button, { action: () => cancel(run) }, queued.length > 0 ? `${cancelLabel} and send my message` : cancelLabel));
+}

@@ -1,0 +1,177 @@
+// Scenarios for briefing_test.go. Ann requests calls, and Cho approves them.
+import assert from "node:assert/strict";
+import { geometryProblems } from "./geometry.js";
+import { capture, eventually, press, say, sayNow, see, visit } from "./helpers.js";
+
+/** @import { Page } from "playwright-core" */
+/** @import { Scenario } from "./helpers.js" */
+
+const drop = 'shop__drop {"order":7}';
+const correction = "Wrong order, do <b>not</b> drop 7";
+
+/** @param {Page} page */
+const later = (page) => page.getByRole("group", { name: "Messages since the call" });
+
+/** @param {Page} page */
+const waitingBadge = (page) => page.getByRole("navigation", { name: "Your conversations" }).getByText("waiting", { exact: true });
+
+/**
+ * Checks the layout and takes a screenshot, on a phone and on a laptop.
+ * @param {Page} page @param {Record<string, string>} given @param {string} name
+ */
+async function look(page, given, name) {
+  for (const width of [375, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    await capture(page, given, `${name}-${width}`);
+    assert.deepEqual(await page.evaluate(geometryProblems), [], `${name} at ${width}`);
+  }
+}
+
+/**
+ * Sends a request to the API without the page's knowledge, as another tab would.
+ * @param {Page} page @param {string} token @param {string} route @param {object} data @returns {Promise<Run>}
+ */
+async function post(page, token, route, data) {
+  const response = await page.request.post(new URL("/v1" + route, page.url()).href, { headers: { Authorization: "Bearer " + token }, data });
+  assert.ok(response.ok(), await response.text());
+  return response.json();
+}
+
+/** @type {Scenario} */
+export async function requestDrop(page) {
+  await visit(page, "chat?agent=support");
+  await page.locator(".welcome").waitFor();
+  await say(page, drop);
+  await see(page, "You can leave this page and come back later.");
+  await page.locator("[aria-live]").getByText("A call needs approval.").waitFor();
+  assert.equal(await page.getByRole("button", { name: /^Cancel the call/ }).count(), 0);
+}
+
+/** @type {Scenario} */
+export async function openQueue(page) {
+  await page.clock.setFixedTime(Date.now()); // the page then never finds it time to read a Run again
+  await visit(page, "waiting");
+  await page.getByRole("button", { name: "Approve", exact: true }).waitFor();
+  assert.equal(await later(page).count(), 0);
+}
+
+/** @type {Scenario} */
+export async function takeItBack(page, given) {
+  await say(page, correction);
+  await see(page, "The call is still waiting for approval.");
+  await later(page).getByText(correction).waitFor();
+  await page.reload();
+  await waitingBadge(page).waitFor();
+  await later(page).waitFor();
+  await look(page, given, "later-requester");
+}
+
+/** @type {Scenario} */
+export async function approveTooLate(page, given) {
+  assert.equal(await later(page).count(), 0);
+  await press(page, "Approve");
+  await page.getByRole("alert").getByText("Nothing was approved, because the user has sent a new message.").waitFor();
+  await later(page).getByText(correction).waitFor();
+  await look(page, given, "later-approver");
+}
+
+/** @type {Scenario} */
+export async function cancelAndSend(page) {
+  await press(page, "Cancel the call and send my message");
+  await see(page, "I read: " + correction);
+  await page.locator("[aria-live]").getByText("The agent has answered.").waitFor();
+  await waitingBadge(page).waitFor({ state: "detached" });
+}
+
+/** @type {Scenario} */
+export async function steerWhileWaiting(page) {
+  await sayNow(page, "Steer", "thanks");
+  await page.getByRole("button", { name: "Cancel the call", exact: true }).waitFor();
+}
+
+/** @type {Scenario} */
+export async function approveDespiteMessage(page) {
+  await page.reload();
+  await later(page).getByText("thanks").waitFor();
+  assert.equal(await page.getByText("thanks").count(), 1); // it is not also shown as a part of the request
+  await press(page, "Approve");
+  await see(page, "No pending requests.");
+}
+
+/** @type {Scenario} */
+export async function regenerateDrop(page, given) {
+  await see(page, "I read: thanks");
+  await page.getByRole("button", { name: "Edit", exact: true }).click();
+  await page.getByLabel("Edited message").fill(drop);
+  await page.keyboard.press("Enter");
+  await see(page, "This call was already sent with the same arguments");
+  await look(page, given, "repeat-requester");
+}
+
+/** @type {Scenario} */
+export async function seeRepeat(page, given) {
+  await see(page, "This call was already sent with the same arguments (outcome: ok).");
+  const earlier = page.getByRole("group", { name: "Earlier calls" });
+  assert.match(await earlier.innerText(), /ok\s+same arguments[^]*on another branch[^]*"order": 7/);
+  await look(page, given, "repeat-approver");
+}
+
+/** @param {Page} page */
+const checked = (page) => page.getByRole("dialog").getByRole("checkbox", { checked: true }).count();
+
+/** @type {Scenario} */
+export async function selectAll(page, given) {
+  await visit(page, "waiting/" + given.first);
+  await press(page, "Approve");
+  await see(page, "This request no longer waits for a decision.");
+  const { run_id: id } = await post(page, "ann", `/conversations/${given.first}/messages`, { input: given.calls });
+  await visit(page, "waiting/" + id);
+  await see(page, "21 calls of one Run");
+  await capture(page, given, "bulk-offer");
+  await press(page, "Decide several calls together");
+  const dialog = page.getByRole("dialog");
+  await dialog.getByRole("group", { name: "Earlier calls" }).getByText("unknown").waitFor();
+  assert.match(await dialog.getByRole("list", { name: "Calls" }).locator("> li").nth(20).innerText(), /"task": 20[^]*need approval/);
+  assert.equal(await checked(page), 0);
+  await press(page, "Approve 0 calls");
+  await see(page, "Select at least one call.");
+  await press(page, "Select all");
+  assert.equal(await checked(page), 20);
+  assert.equal(await dialog.getByRole("checkbox", { name: "desk__refund" }).isChecked(), false);
+
+  await post(page, "ann", `/conversations/${given.first}/messages`, { input: "Not task 1" });
+  await dialog.getByRole("button", { name: "Approve 20 calls" }).dblclick({ delay: 100 });
+  await dialog.getByRole("alert").getByText("the user has sent a new message").waitFor();
+  await dialog.getByRole("group", { name: "Messages since the call" }).getByText("Not task 1").waitFor();
+  for (const width of [375, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    if (given.screenshots) await page.screenshot({ path: `${given.screenshots}/bulk-${width}.png` });
+  }
+}
+
+/** @type {Scenario} */
+export async function decideTogether(page) {
+  const id = page.url().split("/").at(-1);
+  const dialog = page.getByRole("dialog");
+  await dialog.getByRole("checkbox", { name: /^2\. / }).uncheck(); // task 1
+  /** @type {{seen?: number}[]} */
+  const sent = [];
+  // Another approver denies task 2 at the last moment.
+  await page.route("**/approve", async (route) => {
+    if (sent.push(route.request().postDataJSON()) === 1) await post(page, "ada", `/runs/${id}/deny`, { call_id: "call3" });
+    await route.continue();
+  });
+  await press(page, "Approve 19 calls");
+  await see(page, "Approved 18 of 19 calls. 1 had already been decided, or had changed.");
+  assert.equal(sent.filter(({ seen }) => seen && seen === sent[0].seen).length, 19);
+  await eventually(async () => assert.equal(await page.getByRole("article").count(), 2));
+  await press(page, "Decide several calls together");
+  assert.equal(await checked(page), 0);
+  for (const box of await dialog.getByRole("checkbox").all()) await box.check();
+  await dialog.getByLabel("Reason to deny").fill("Not these");
+  await press(page, "Deny 2 calls");
+  await see(page, "Denied 2 calls.");
+  await visit(page, "run/" + id);
+  await see(page, /Denied by.*Not these/);
+  await see(page, "Download as a case");
+}
