@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	_ "github.com/psych-systems/psych-go/approval/cel"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/base/release"
 )
 
 func TestPutTenant_RejectsWhatAnOlderProcessCannotRead(t *testing.T) {
@@ -56,5 +57,42 @@ func TestPutTenant_RejectsWhatAnOlderProcessCannotRead(t *testing.T) {
 		if err := s.store.Leave(t.Context(), owner); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestPutSpec_RejectsSendMetadataWhileAnOlderProcessLives(t *testing.T) {
+	s := newFixture(t, func(o *httpapi.Options) {
+		o.Access = access.Known{"root": {Scope: callers["root"].Scope, Roles: []access.Role{access.Operator, access.Admin}}}
+	})
+	withKeys := func(keys ...string) object {
+		server := object{"name": "app", "url": "https://app.example.com/mcp", "send_metadata": append([]string{}, keys...)}
+		return object{"name": "s", "model": "m", "mcp_servers": []object{server}}
+	}
+	direct := withKeys("workspace")
+	inSubAgent := object{"name": "s", "model": "m", "agents": []object{{"name": "helper", "description": "Helps.", "spec": direct}}}
+	publish := func(definition object) apiResponse { return s.do("root", "PUT", "/v1/specs/s", definition) }
+
+	const older = "a_v0.7.0+dev_s" // the commit of release 0.8.0 names the release before it
+	for _, owner := range []string{older, "b" + release.Tag} {
+		if _, err := s.store.Renew(t.Context(), owner, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, definition := range []object{direct, inSubAgent} {
+		if got := publish(definition); got.status != http.StatusConflict || !strings.Contains(got.Raw, "mcp_servers.*.send_metadata") {
+			t.Errorf("%v: got %d %s", definition, got.status, got.Raw)
+		}
+	}
+	plain := withKeys()
+	plain["name"] = "plain"
+	if got := s.do("root", "PUT", "/v1/specs/plain", plain); got.status != http.StatusCreated {
+		t.Errorf("an empty list got %d %s", got.status, got.Raw)
+	}
+
+	if err := s.store.Leave(t.Context(), older); err != nil {
+		t.Fatal(err)
+	}
+	if got := publish(direct); got.status != http.StatusCreated {
+		t.Errorf("after the upgrade: got %d %s", got.status, got.Raw)
 	}
 }

@@ -112,6 +112,7 @@ var changes = map[string]func(*spec.Spec){
 	"mcp_servers.preload":            func(s *spec.Spec) { s.MCPServers[0].Preload = new(true) },
 	"mcp_servers.preload, by size":   func(s *spec.Spec) { s.MCPServers[0].Preload = nil },
 	"mcp_servers.apps":               func(s *spec.Spec) { s.MCPServers[0].Apps = true },
+	"mcp_servers.send_metadata":      func(s *spec.Spec) { s.MCPServers[0].SendMetadata = []string{"page"} },
 	"mcp_servers.legacy_protocol":    func(s *spec.Spec) { s.MCPServers[0].LegacyProtocol = true },
 	"mcp_servers.identity":           func(s *spec.Spec) { s.MCPServers[1].Credential, s.MCPServers[1].Identity = "", true },
 	"mcp_servers.resources":          func(s *spec.Spec) { s.MCPServers[0].Resources = true },

@@ -1,6 +1,7 @@
 package router_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/carrier"
 	"github.com/psych-systems/psych-go/actors/router"
+	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -40,6 +42,34 @@ func TestRouter_PreservesCallFieldsAndAdjustsSendByForClockSkew(t *testing.T) {
 			}
 			if call := <-received; call.GetSendByUnixMs() != sendBy.Add(skew).UnixMilli() || call.GetIdempotencyKey() != "run/1" {
 				t.Errorf("skew %v: the owner received %v", skew, call)
+			}
+		})
+	}
+}
+
+// A node of 0.8.0 or earlier would make the call without its metadata.
+func TestRouter_SendsMetadataOnlyToNodesThatSupportIt(t *testing.T) {
+	for tag, supports := range map[string]bool{"": false, "_v0.7.0+dev": false, release.Tag: true} {
+		withCluster(t, nil, func(t *testing.T, w *world) {
+			w.set(func() { w.releaseTag = tag })
+			caller := w.nodes[0]
+			owner := w.startNode("added")
+			w.announceMembers()
+			time.Sleep(time.Second)
+			target := targetOf(t, w.ownedBy(owner))
+
+			caller.ask(&messages.CallTool{CallId: "1", Target: target, Tool: "with", Metadata: []byte(`{"workspace":"w1"}`)})
+			done := responseTo[*messages.CallDone](t, caller, "1")
+			isUnsent := !done.GetSent() && strings.Contains(done.GetFailure().GetMessage(), "does not support send_metadata")
+			var reached bool
+			w.set(func() { reached = len(w.carried["with"]) > 0 })
+			if reached != supports || isUnsent == supports {
+				t.Errorf("%q: the call reached the node: %t, and got %v", tag, reached, done)
+			}
+
+			caller.ask(&messages.CallTool{CallId: "2", Target: target, Tool: "without"})
+			if done := responseTo[*messages.CallDone](t, caller, "2"); done.GetResult() == nil {
+				t.Errorf("%q: a call without metadata got %v", tag, done)
 			}
 		})
 	}

@@ -179,6 +179,21 @@ answer   It is on its way.`
 	}
 }
 
+func TestTranscript_ApprovalShowsTheMetadataThatWillBeSent(t *testing.T) {
+	wait := journal.Suspended{
+		Reason:   journal.ReasonApproval,
+		CallID:   "a",
+		Name:     "desk__drop",
+		Class:    "write",
+		Metadata: map[string]string{"workspace": "w  1", "page": "a\n\u202eb"},
+	}
+	const want = `waits    for approval of desk__drop (write, call a)
+sends    {"page":"a\n\u202eb","workspace":"w  1"} (metadata, set by the caller)`
+	if got := strings.Join(NewTranscript(false, 100).Lines(journal.Record{Entry: wait}), "\n"); got != want {
+		t.Errorf("transcript:\n%s", got)
+	}
+}
+
 func TestTranscript_ShowsWaitsCompactionAndFallback(t *testing.T) {
 	at := time.Date(2026, 8, 2, 12, 0, 0, 0, time.Local)
 	usage := model.Usage{Input: new(int64(2)), CacheRead: new(int64(10)), Output: new(int64(5))}

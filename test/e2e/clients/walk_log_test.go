@@ -41,6 +41,8 @@ type walkLog struct {
 	approvals map[string][]string
 	// edits maps the ID of a message to that of the one which it replaces.
 	edits map[string]string
+	// workspaces maps the ID of a message to the workspace that the user has sent with it, if any.
+	workspaces map[string]string
 	// corrections holds the differences that an operator has added to ann's total, by their tick.
 	corrections map[tick]float64
 	callIDs     int
@@ -98,6 +100,7 @@ func newWalkLog() *walkLog {
 		runs:        map[string]*walkRun{},
 		approvals:   map[string][]string{},
 		edits:       map[string]string{},
+		workspaces:  map[string]string{},
 		corrections: map[tick]float64{},
 	}
 }
@@ -199,6 +202,11 @@ func (l *walkLog) edited(oldText, newText string) {
 	l.edits[messageID(newText)] = messageID(oldText)
 }
 
+func (l *walkLog) typedIn(text, workspace string) {
+	defer l.lock()()
+	l.workspaces[messageID(text)] = workspace
+}
+
 // replaced notes the Run of an edit or a Regenerate. The ID is "" if the request was rejected.
 func (l *walkLog) replaced(id string) {
 	defer l.lock()()
@@ -226,7 +234,7 @@ func (l *walkLog) deleting(id string) func(status int) {
 }
 
 // receive notes that the server has received a refund, and returns its fate.
-func (l *walkLog) receive(arguments string) (fate string, released <-chan struct{}) {
+func (l *walkLog) receive(arguments, workspace string) (fate string, released <-chan struct{}) {
 	defer l.lock()()
 	arguments = rawjson.Canonical([]byte(arguments))
 	var found *walkCall
@@ -240,6 +248,9 @@ func (l *walkLog) receive(arguments string) (fate string, released <-chan struct
 		l.fail("the server received %s, which has no start of its own", arguments)
 	} else {
 		found.received = l.clock
+		if want := found.run.root.start.Metadata["workspace"]; workspace != want {
+			l.fail("the server received %s in the workspace %q, but its Run has %q", found, workspace, want)
+		}
 	}
 	if len(l.fates) > 0 {
 		fate = l.fates[0]
@@ -292,6 +303,9 @@ func (l *walkLog) apply(run *walkRun, entry journal.Entry) {
 		run.previous = l.runs[entry.From]
 		run.queued = false
 	case journal.MessageReceived:
+		if typedIn := l.workspaces[messageID(entry.Input)]; typedIn != "" && typedIn != run.start.Metadata["workspace"] {
+			l.fail("%q from the workspace %s has steered a Run of another one", entry.Input, typedIn)
+		}
 		run.messages = append(run.messages, messageID(entry.Input))
 	case journal.TurnStarted:
 		run.shown = len(run.messages)

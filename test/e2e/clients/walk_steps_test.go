@@ -22,6 +22,7 @@ var walkActions = []struct {
 }{
 	{"send", 5, takenStep.send},
 	{"steer", 2, func(s takenStep) { s.sendWith(`"mode":"steer"`) }},
+	{"steer-in-workspace", 2, takenStep.steerInWorkspace},
 	{"queue", 2, func(s takenStep) { s.sendWith(`"mode":"queue"`) }},
 	{"interrupt", 2, func(s takenStep) { s.sendWith(`"mode":"interrupt"`) }},
 	{"follow", 2, takenStep.follow},
@@ -97,6 +98,13 @@ func (s takenStep) sendWith(field string) {
 	if runs := s.runs(); len(runs) > 0 {
 		s.world.do("ann", messagesRoute(runs[0]), fmt.Sprintf(`{"input":%q,%s}`, s.text(), field))
 	}
+}
+
+// steerInWorkspace sends a steering message from one of two workspaces.
+func (s takenStep) steerInWorkspace() {
+	workspace := fmt.Sprint("w", s.n%2)
+	s.world.typedIn(s.text(), workspace)
+	s.sendWith(fmt.Sprintf(`"mode":"steer","metadata":{"workspace":%q}`, workspace))
 }
 
 func messagesRoute(run gjson.Result) string {

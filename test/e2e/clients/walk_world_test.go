@@ -82,7 +82,7 @@ func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkW
 		harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text(walkSecret) }),
 	))
 	shop.On(mcptest.CallOf("refund"), mcptest.Do("meet its fate", w.refund))
-	server := spec.Server{Name: "shop", URL: shop.URL()}
+	server := spec.Server{Name: "shop", URL: shop.URL(), SendMetadata: []string{"workspace"}}
 	helper := harness.Agent(t, func(agent *spec.Spec) { agent.Name = "helper" }, server).Spec()
 	w.version = harness.Agent(t, func(agent *spec.Spec) {
 		agent.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
@@ -93,7 +93,8 @@ func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkW
 }
 
 func (w *walkWorld) refund(x *mcptest.Exchange) {
-	fate, released := w.receive(gjson.GetBytes(x.Request.Params, "arguments").Raw)
+	params := gjson.ParseBytes(x.Request.Params)
+	fate, released := w.receive(params.Get("arguments").Raw, params.Get("_meta.psych/metadata.workspace").Str)
 	switch fate {
 	case "drop":
 		panic(http.ErrAbortHandler)

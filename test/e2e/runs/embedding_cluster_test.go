@@ -6,6 +6,7 @@ package runs_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
 )
@@ -30,9 +32,9 @@ func TestCluster_NodesShareAnIdentityKeyAndHostServers(t *testing.T) {
 	store, leases, tokens, authority := harness.NewStore(t), memory.New(), tokenmemory.New(), linktest.NewCA(t)
 	optionsOf := func(name string, secrets secret.Resolver) psych.Options {
 		ca, certificate, key := authority.Files(t, name, "127.0.0.1")
-		options := withHostServer(hostHandlers{"who": func(ctx context.Context, _ *mcp.CallToolRequest) string {
+		options := withHostServer(hostHandlers{"who": func(ctx context.Context, request *mcp.CallToolRequest) string {
 			scope, _ := psych.SessionScope(ctx)
-			return scope.Tenant + " on " + name
+			return fmt.Sprintf("%s with %v on %s", scope.Tenant, request.Params.Meta["psych/metadata"], name)
 		}})
 		options.Store = store
 		options.MCP.TokenStore = tokens
@@ -57,14 +59,16 @@ func TestCluster_NodesShareAnIdentityKeyAndHostServers(t *testing.T) {
 		t.Fatalf("a node with another key got %v", err)
 	}
 
-	// Each tenant's connection belongs to one of the two nodes.
+	// Each tenant's connection belongs to one of the two nodes. The Run's metadata must reach the server on either.
+	agent := harness.Agent(t, nil, spec.Server{Name: "orders", Launcher: "orders", SendMetadata: []string{"workspace"}})
+	metadata := psych.Metadata(map[string]string{"workspace": "w1", "plan": "pro"})
 	remote := false
 	for tenant := "a"; !remote && len(tenant) < 40; tenant += "a" {
-		run, err := first.Start(t.Context(), psych.Scope{Tenant: tenant}, hostServerAgent(t), "go")
+		run, err := first.Start(t.Context(), psych.Scope{Tenant: tenant}, agent, "go", metadata)
 		check(t, err)
 		got := harness.Follow(t, run).Finished["who"].Result
-		remote = got == tenant+" on n2"
-		if !remote && got != tenant+" on n1" {
+		remote = got == tenant+" with map[workspace:w1] on n2"
+		if !remote && got != tenant+" with map[workspace:w1] on n1" {
 			t.Fatalf("%s got %q", tenant, got)
 		}
 	}
