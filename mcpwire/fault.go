@@ -124,8 +124,10 @@ func (o *Options) malformed(predicate string, cause error) *Fault {
 }
 
 func (o *Options) broken(cause error) *Fault {
-	return o.fault(ClassBroken, failure.KindMcpServerUnreachable,
+	fault := o.fault(ClassBroken, failure.KindMcpServerUnreachable,
 		"closed the connection before its response was complete", true, cause)
+	fault.hint.Interrupted = true
+	return fault
 }
 
 func (o *Options) unsupported(version string) *Fault {

@@ -199,7 +199,11 @@ func (x *httpExchange) httpFault(response *http.Response, id int64) *Fault {
 		fault.sent = gatewayError || (status >= http.StatusInternalServerError && !matchesID)
 	}
 	fault.Status = status
-	fault.hint = backoff.Hint{Rejected: !isTransient(status), After: backoff.RetryAfter(response.Header, time.Now())}
+	fault.hint = backoff.Hint{
+		Rejected:    !isTransient(status),
+		Interrupted: status >= http.StatusInternalServerError,
+		After:       backoff.RetryAfter(response.Header, time.Now()),
+	}
 	if status == http.StatusUnauthorized || status == http.StatusForbidden {
 		fault.Challenge = oauth.ChallengeFields(response.Header)
 		fault.tokenStatus = x.standardStatus(status, fault.Challenge)

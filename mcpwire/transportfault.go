@@ -55,7 +55,17 @@ func (o *Options) transportFault(ctx context.Context, err error, sent bool) *Fau
 	if sent {
 		return o.broken(err)
 	}
-	return o.fault(ClassUnsent, failure.KindMcpServerUnreachable, "could not be reached: "+transportReason(err), false, err)
+	fault := o.fault(ClassUnsent, failure.KindMcpServerUnreachable, "could not be reached: "+transportReason(err), false, err)
+	fault.hint.Interrupted = isReset(err) || isClosed(err)
+	return fault
+}
+
+func isReset(err error) bool {
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
+func isClosed(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed)
 }
 
 func (o *Options) contextFault(cause error, sent bool) *Fault {
@@ -116,11 +126,11 @@ func transportReason(err error) string {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "the connection was refused"
-	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+	case isReset(err):
 		return "the connection was reset"
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return "there is no route to its host"
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed):
+	case isClosed(err):
 		return "the connection was closed"
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return "it uses http, not https"

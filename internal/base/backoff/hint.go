@@ -19,6 +19,9 @@ type Hint struct {
 	LeaseExpired bool
 	// SecretsUnavailable means that the request lacked a secret whose source is down.
 	SecretsUnavailable bool
+	// Interrupted means that the request met a 5xx status, a reset or a truncated stream. A working server causes those
+	// now and then, so the next request may succeed.
+	Interrupted bool
 	// After is the delay that the server requested.
 	After time.Duration
 }
