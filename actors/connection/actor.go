@@ -73,6 +73,8 @@ type connection struct {
 	sessions   *sessions
 	authorizer *authorizer
 	slots      map[string]*openedSlot
+	// check is the check of a suspect server that is in progress, or nil.
+	check *check
 	// cancels has the cancel function of each running call. deadlineTimers has the function that stops the
 	// deadline timer of each queued request.
 	cancels, deadlineTimers map[supervision.Asked]func()
@@ -177,7 +179,16 @@ func (c *connection) receiveOwn(ctx actor.Context, own any) {
 		delete(c.cancels, message.call.asked)
 		c.trackTask(message.call.message, message.result)
 		c.active = time.Now()
+		if transportFailed(message.err) {
+			c.checkIfSuspect()
+		}
 		c.applyAll(ctx, c.machine.onCallFinished(message.call.asked, message.call.attempt, message.result, message.err, wasSent(message.err), c.active))
+	case probeDue:
+		c.onProbeDue(ctx, message.check)
+	case probed:
+		c.onProbed(ctx, message)
+	case checkOverdue:
+		c.finishCheck(ctx, message.check, errNoResponse)
 	case tokenObtained:
 		c.onTokenObtained(ctx, message)
 	case retryDue:
@@ -205,6 +216,7 @@ func (c *connection) start(ctx actor.Context) {
 	c.machine = newMachine(limits{calls: c.deps.MaxCalls, waiting: c.deps.MaxWaiting, callTime: c.deps.CallTimeout})
 	c.work = async.NewGroup(ctx, unlimited)
 	c.breaker = newBreaker()
+	c.check = nil
 	c.sessions = newSessions(c.deps.Logger)
 	c.authorizer = &authorizer{
 		root:       ctx.ActorSystem().Root,

@@ -66,6 +66,9 @@ func (c *connection) apply(ctx actor.Context, one effect) (more []effect) {
 	case respondToCall:
 		c.stopDeadline(e.asked)
 		c.ledger.Answer(ctx, e.asked, e.done)
+	case reportFull:
+		c.deps.Logger.Warn("calls are waiting because the connection is full", zap.String("connection", c.id), zap.String("server", c.status.server),
+			zap.String("tool", e.tool), zap.Int("running_for_tool", e.runningForTool), zap.Int("running", e.running))
 	case refreshCatalog:
 		ctx.Send(c.catalog(ctx, e.slot), &messages.CatalogueWanted{Reason: "the server reported a header mismatch"})
 	}
@@ -205,17 +208,20 @@ func (c *connection) sessionOf(slot string) *epochSession {
 	return nil
 }
 
-// startCall runs a call on a worker goroutine, using the session of the call's slot. If that session has been lost or
-// the circuit breaker is open, it sends nothing, reports that to the machine, and returns the resulting effects.
+// startCall runs a call on a worker goroutine, using the session of the call's slot. If that session has been lost, or
+// the server is suspect (see [breaker]), it sends nothing, reports that to the machine, and returns the resulting effects.
 func (c *connection) startCall(ctx actor.Context, e *startCall) (more []effect) {
 	current := c.sessionOf(e.slot)
 	if current == nil || current.lost() {
 		return c.machine.onNoSession(e.asked, e.attempt, time.Now())
 	}
-	report, err := c.breaker.allow()
-	if err != nil {
-		return c.machine.onCallFinished(e.asked, e.attempt, nil, err, false, time.Now())
+	if c.breaker.isSuspect() {
+		if err := c.startCheck(); err != nil {
+			return c.machine.onCallFinished(e.asked, e.attempt, nil, err, false, time.Now())
+		}
+		return c.machine.onPaused(e.asked, e.attempt)
 	}
+	report := c.breaker.track()
 	via := caller{current.session, c.authorizer}
 	root := ctx.ActorSystem().Root
 	c.cancels[e.asked] = async.Go(c.work, max(time.Until(e.deadline), 1),

@@ -4,122 +4,132 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
-	// tripAfter is the number of consecutive transport failures that opens the breaker.
-	tripAfter = 5
-	// openFor is how long the breaker stays open, rejecting every request, before it lets one through to test the
-	// server.
+	// suspectAfter is the number of consecutive transport failures after which the server may be down.
+	suspectAfter = 5
+	// openFor is how long the breaker stays open, rejecting every call, before the server is checked again.
 	openFor = 5 * time.Second
+	// listingPause is how long after a failure an open breaker rejects tool listings. A listing changes nothing, so it may
+	// test the server sooner than a call. A Run that retries its first listing therefore notices a recovery in time.
+	listingPause = time.Second
 )
 
-// breaker is a circuit breaker that opens on consecutive transport failures, never on a server's error
-// response. It is safe for concurrent use.
+// breaker is a circuit breaker. It keeps calls from being sent to a server that is down, where their outcome would be
+// unknown. It is safe for concurrent use.
+//
+// It counts consecutive transport failures, which include a 5xx status without a JSON-RPC error; see [transportFailed].
+// One broken tool causes those too, so they only make the server suspect. No call is sent to a suspect server. A [check]
+// then lists its tools, and only a failed check opens the breaker. A response to a listing closes it.
 type breaker struct {
-	gate *gobreaker.TwoStepCircuitBreaker[struct{}]
-	// last is the latest transport failure. Its text is included in the error of each request that the breaker rejects.
-	last atomic.Pointer[error]
-	// probe is the latest request allowed while the breaker was half-open, or nil.
-	probe atomic.Pointer[probe]
+	mu sync.Mutex
+	// gate admits the checks, and opens when one fails.
+	gate     *gobreaker.TwoStepCircuitBreaker[struct{}]
+	failures int
+	// last is the latest transport failure, and failedAt is its time. Its text is included in the error of each request
+	// that the breaker rejects.
+	last     error
+	failedAt time.Time
 }
 
-// probe is a request that tests whether the server has recovered.
-type probe struct {
-	since time.Time
-	// report passes the probe's outcome to the breaker. It may be called twice: by expireProbe, and again when the slow
-	// request finally returns. The second call counts only if the server responded.
-	report func(error)
+func newBreaker() *breaker { return &breaker{gate: newGate()} }
+
+func newGate() *gobreaker.TwoStepCircuitBreaker[struct{}] {
+	return gobreaker.NewTwoStepCircuitBreaker[struct{}](gobreaker.Settings{
+		MaxRequests: 1,
+		Timeout:     openFor,
+		ReadyToTrip: func(gobreaker.Counts) bool { return true },
+		IsExcluded:  isInconclusive,
+	})
 }
 
-func newBreaker() *breaker {
-	return &breaker{gate: gobreaker.NewTwoStepCircuitBreaker[struct{}](gobreaker.Settings{
-		MaxRequests:  1,
-		Timeout:      openFor,
-		ReadyToTrip:  func(counts gobreaker.Counts) bool { return counts.ConsecutiveFailures >= tripAfter },
-		IsSuccessful: func(err error) bool { return !transportFailed(err) },
-		IsExcluded:   isInconclusive,
-	})}
+// isSuspect reports whether calls must not be sent, because the server has failed repeatedly and passed no check since.
+func (b *breaker) isSuspect() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.failures >= suspectAfter
 }
 
-// allow asks the breaker for permission to send one request. Afterwards the caller must call report with the request's
-// error, which is nil on success. If the breaker is open, or is half-open and waiting for its probe, allow returns an
-// error that includes the last transport failure.
-func (b *breaker) allow() (report func(error), err error) {
-	done, err := b.gate.Allow()
-	if errors.Is(err, gobreaker.ErrTooManyRequests) && b.expireProbe() {
-		done, err = b.gate.Allow()
+// track is called before a request is sent. The caller passes the request's error, or nil, to report.
+//
+// A slow response may have left the server before it went down. So a response clears a suspicion only if its request was
+// sent after the suspicion arose.
+func (b *breaker) track() (report func(error)) {
+	wasSuspect := b.isSuspect()
+	return func(err error) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		switch {
+		case isInconclusive(err):
+		case transportFailed(err):
+			b.failures++
+			b.last = err
+			b.failedAt = time.Now()
+		case b.failures < suspectAfter:
+			b.failures = 0
+		case wasSuspect:
+			b.failures = 0
+			b.gate = newGate() // gobreaker cannot be closed before its timeout
+		}
 	}
+}
+
+// excuse lets calls through although the server could not be checked. One more failure makes it suspect again.
+func (b *breaker) excuse() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.failures = min(b.failures, suspectAfter-1)
+	b.gate = newGate()
+}
+
+// allowCheck returns an error if the breaker is open. Otherwise the caller checks the server, and passes the result to
+// finish. An error opens the breaker, unless it is inconclusive or the server has responded to a listing meanwhile.
+func (b *breaker) allowCheck() (finish func(error), err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	finish, err = b.gate.Allow()
 	if err != nil {
 		return nil, b.openError(err)
 	}
-	if b.gate.State() == gobreaker.StateHalfOpen {
-		done = b.trackProbe(done)
-	}
-	return func(err error) {
-		if transportFailed(err) {
-			b.last.Store(&err)
-		}
-		done(err)
-	}, nil
+	return finish, nil
 }
 
-func (b *breaker) trackProbe(done func(error)) func(error) {
-	var once sync.Once
-	report := func(err error) {
-		if isInconclusive(err) || transportFailed(err) {
-			once.Do(func() { done(err) })
-			return
-		}
-		done(err) // a response counts however late it arrives
+// allowListing returns an error if the breaker is open and the server has only just failed.
+func (b *breaker) allowListing() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.gate.State() == gobreaker.StateOpen && time.Since(b.failedAt) < listingPause {
+		return b.openError(gobreaker.ErrOpenState)
 	}
-	b.probe.Store(&probe{time.Now(), report})
-	return report
+	return nil
 }
 
-// expireProbe stops waiting for a probe that has been running for openFor or longer, and reports whether it did.
-//
-// A half-open breaker allows one request, the probe, and rejects all others until that one finishes. If the probe
-// happens to be a tool call that runs for minutes, a healthy server would be unusable for that long. Expiring the probe
-// lets the next request become the probe instead.
-func (b *breaker) expireProbe() bool {
-	slow := b.probe.Load()
-	if slow == nil || time.Since(slow.since) < openFor {
-		return false
-	}
-	slow.report(errUnfinished)
-	return true
-}
-
-// check returns an error if the breaker is open.
-func (b *breaker) check() error {
-	if b.gate.State() != gobreaker.StateOpen {
-		return nil
-	}
-	return b.openError(gobreaker.ErrOpenState)
-}
-
+// openError returns the error for a rejected request. The caller holds b.mu.
 func (b *breaker) openError(why error) error {
-	reason := "it failed several times in a row"
-	if last := b.last.Load(); last != nil {
-		reason = (*last).Error()
-		why = modeltext.Quoting(*last, why)
+	if hint, _ := errors.AsType[backoff.Hint](b.last); hint.Interrupted {
+		why = errors.Join(why, backoff.Hint{Interrupted: true})
 	}
-	return failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf("the circuit breaker is open: %s", reason), why)
+	message := fmt.Sprintf("the circuit breaker is open: %v", b.last)
+	return failure.New(failure.KindMcpServerUnreachable, message, modeltext.Quoting(b.last, why))
 }
 
-func (b *breaker) state() string { return b.gate.State().String() }
+func (b *breaker) state() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.gate.State().String()
+}
 
-// transportFailed reports whether err means that the server did not respond. Only such errors count toward opening the
-// breaker.
+// transportFailed reports whether err is what a server that is down would cause: a network error, a truncated response, or
+// a 5xx status without a JSON-RPC error, such as a proxy's 502.
 //
 // The error must have the kind McpServerUnreachable. But some responses, such as the rejection of a credential, have
 // that kind too. So the error must also wrap a cause, such as a network error, or belong to a request that may have

@@ -13,6 +13,7 @@ import (
 
 // call is the machine's record of a tool call that is queued or running.
 type call struct {
+	asked    supervision.Asked
 	slot     string
 	message  *messages.CallTool
 	deadline time.Time
@@ -26,8 +27,10 @@ type call struct {
 	cancelled bool
 }
 
-// onCallTool starts a new tool call, or queues it until its session is open and fewer than limits.calls are running. It
-// rejects the call if its deadline has passed, its session is waiting to reconnect, or the queue is full. It ignores a
+func (c *call) tool() string { return c.message.GetTool() }
+
+// onCallTool starts a new tool call, or queues it until its session is open and its tool has capacity. It rejects the call
+// if its deadline has passed, its session is waiting to reconnect, or its tool's share of the queue is full. It ignores a
 // duplicate of a pending call.
 func (m *machine) onCallTool(asked supervision.Asked, message *messages.CallTool, now time.Time) []effect {
 	if _, twice := m.calls[asked]; twice {
@@ -38,67 +41,106 @@ func (m *machine) onCallTool(asked supervision.Asked, message *messages.CallTool
 	if at := message.GetDeadlineUnixMs(); at > 0 {
 		deadline = time.UnixMilli(at)
 	}
+	tool := message.GetTool()
+	canStart := s.state == Ready && !m.paused && m.hasCapacity(tool)
 	switch {
 	case !now.Before(deadline):
 		return []effect{respondToCall{asked, failed(asked, errOverdueCall)}}
 	case s.state == BackingOff:
 		return []effect{respondToCall{asked, failed(asked, s.why)}}
-	case m.waiting >= m.limits.waiting && (s.state != Ready || m.running >= m.limits.calls):
+	case !canStart && !m.waiting.Fits(tool, 1, m.limits.waiting):
 		return []effect{respondToCall{asked, failed(asked, m.busyError(s))}}
 	}
-	m.calls[asked] = &call{slot: s.name, message: message, deadline: deadline}
-	m.waiting++
+	pendingCall := &call{asked: asked, slot: s.name, message: message, deadline: deadline}
+	m.calls[asked] = pendingCall
+	m.waiting.Add(tool, 1)
 	var effects []effect
 	if s.state == Ready {
-		m.queue = m.enqueue(m.queue, asked)
+		m.queue.Push(tool, pendingCall)
 		effects = m.admit(now)
 	} else {
-		s.calls = m.enqueue(s.calls, asked)
+		s.calls = append(s.calls, pendingCall)
 		effects = m.becomeConnecting(s)
 	}
-	if pendingCall, pending := m.calls[asked]; pending && !pendingCall.running {
+	if m.calls[asked] != nil && !pendingCall.running {
 		effects = append(effects, waitUntil{asked, deadline})
 	}
 	return effects
 }
 
+func (m *machine) hasCapacity(tool string) bool { return m.running.Fits(tool, 1, m.limits.calls) }
+
 func (m *machine) busyError(s *slot) error {
 	return failure.New(failure.KindBusy, fmt.Sprintf(
-		"the server %q has %d calls running and %d queued; retry later", s.target.GetServer(), m.running, m.waiting), nil)
+		"the server %q has %d calls running and %d queued; retry later", s.target.GetServer(), m.running.Total(), m.waiting.Total()), nil)
 }
 
-// enqueue appends a call to a queue and returns the queue. A call that times out or is cancelled is not removed from
-// its queue immediately, so stale entries can pile up. When the queue is longer than twice the limit on waiting calls,
-// enqueue first removes the entries of calls that are no longer waiting.
-func (m *machine) enqueue(queue []supervision.Asked, one supervision.Asked) []supervision.Asked {
-	if len(queue) > 2*m.limits.waiting {
-		queue = slices.DeleteFunc(queue, func(asked supervision.Asked) bool {
-			pendingCall, pending := m.calls[asked]
-			return !pending || pendingCall.running
-		})
-	}
-	return append(queue, one)
-}
-
-// admit starts calls from the front of m.queue until limits.calls are running. It fails those whose deadline has passed
-// instead of starting them.
+// admit starts the queued calls for which there is capacity, taking the tools in turn. It fails those whose deadline has
+// passed instead of starting them.
 func (m *machine) admit(now time.Time) []effect {
 	var effects []effect
-	for len(m.queue) > 0 && m.running < m.limits.calls {
-		asked := m.queue[0]
-		m.queue = m.queue[1:]
-		pendingCall, pending := m.calls[asked]
+	for skipped := 0; skipped < m.queue.Tenants() && !m.paused; {
+		next := m.queue.Next()
 		switch {
-		case !pending || pendingCall.running:
-		case !now.Before(pendingCall.deadline):
-			effects = append(effects, m.finish(asked, responseOf(asked, pendingCall, nil, errOverdueCall)))
+		case !m.hasCapacity(next.tool()):
+			effects = append(effects, m.reportFull(next.tool(), now)...)
+			m.queue.Skip()
+			skipped++
+		case !now.Before(next.deadline):
+			effects = append(effects, m.finish(next.asked, responseOf(next.asked, next, nil, errOverdueCall)))
+			skipped = 0
 		default:
-			m.waiting--
-			m.running++
-			effects = append(effects, becomeRunning(asked, pendingCall))
+			m.queue.Remove(true)
+			m.waiting.Add(next.tool(), -1)
+			m.running.Add(next.tool(), 1)
+			effects = append(effects, becomeRunning(next.asked, next))
+			skipped = 0
 		}
 	}
 	return effects
+}
+
+// fullReportInterval is the least time between two log entries about a full connection.
+const fullReportInterval = time.Minute
+
+func (m *machine) reportFull(tool string, now time.Time) []effect {
+	if now.Sub(m.reportedFull) < fullReportInterval {
+		return nil
+	}
+	m.reportedFull = now
+	return []effect{reportFull{tool, m.running.Held(tool), m.running.Total()}}
+}
+
+// pause stops starting calls, until resume.
+func (m *machine) pause() { m.paused = true }
+
+func (m *machine) resume(now time.Time) []effect {
+	m.paused = false
+	return m.admit(now)
+}
+
+// onPaused queues a call again because the machine was paused just before the call could start.
+func (m *machine) onPaused(asked supervision.Asked, attempt int) []effect {
+	pendingCall := m.undoStart(asked, attempt)
+	if pendingCall == nil {
+		return nil
+	}
+	m.queue.Push(pendingCall.tool(), pendingCall)
+	return []effect{waitUntil{asked, pendingCall.deadline}}
+}
+
+// undoStart counts a call as waiting again, because the given attempt sent nothing. It returns nil if that is not the
+// current attempt of a running call. The caller must queue or finish the call.
+func (m *machine) undoStart(asked supervision.Asked, attempt int) *call {
+	pendingCall, pending := m.calls[asked]
+	if !pending || !pendingCall.running || pendingCall.attempts != attempt {
+		return nil
+	}
+	pendingCall.running = false
+	pendingCall.attempts--
+	m.running.Add(pendingCall.tool(), -1)
+	m.waiting.Add(pendingCall.tool(), 1)
+	return pendingCall
 }
 
 func becomeRunning(asked supervision.Asked, pendingCall *call) effect {
@@ -113,14 +155,10 @@ func becomeRunning(asked supervision.Asked, pendingCall *call) effect {
 // The call fails instead if its slot has been closed or is backing off, or if more than limits.waiting + limits.calls
 // calls would then be waiting.
 func (m *machine) onNoSession(asked supervision.Asked, attempt int, now time.Time) []effect {
-	pendingCall, pending := m.calls[asked]
-	if !pending || !pendingCall.running || pendingCall.attempts != attempt {
+	pendingCall := m.undoStart(asked, attempt)
+	if pendingCall == nil {
 		return nil
 	}
-	pendingCall.running = false
-	pendingCall.attempts--
-	m.running--
-	m.waiting++
 	s, kept := m.slots[pendingCall.slot]
 	if !kept {
 		return append([]effect{m.finish(asked, responseOf(asked, pendingCall, nil, errNotOpen))}, m.admit(now)...)
@@ -129,10 +167,10 @@ func (m *machine) onNoSession(asked supervision.Asked, attempt int, now time.Tim
 	switch {
 	case s.state == BackingOff:
 		effects = append(effects, m.finish(asked, responseOf(asked, pendingCall, nil, s.why)))
-	case m.waiting > m.limits.waiting+m.limits.calls:
+	case m.waiting.Total() > m.limits.waiting+m.limits.calls:
 		effects = append(effects, m.finish(asked, responseOf(asked, pendingCall, nil, m.busyError(s))))
 	default:
-		s.calls = m.enqueue(s.calls, asked)
+		s.calls = append(s.calls, pendingCall)
 		effects = append(append(effects, m.becomeConnecting(s)...), waitUntil{asked, pendingCall.deadline})
 	}
 	return append(effects, m.admit(now)...)
@@ -216,10 +254,16 @@ var errCancelled = failure.New(failure.KindCancelled, "the call was cancelled be
 
 // finish removes a call and returns the effect that sends its response.
 func (m *machine) finish(asked supervision.Asked, done *messages.CallDone) effect {
-	if m.calls[asked].running {
-		m.running--
+	finished := m.calls[asked]
+	if finished.running {
+		m.running.Add(finished.tool(), -1)
 	} else {
-		m.waiting--
+		isFinished := func(other *call) bool { return other == finished }
+		m.waiting.Add(finished.tool(), -1)
+		m.queue.DeleteFunc(finished.tool(), isFinished)
+		if s, kept := m.slots[finished.slot]; kept {
+			s.calls = slices.DeleteFunc(s.calls, isFinished)
+		}
 	}
 	delete(m.calls, asked)
 	return respondToCall{asked, done}

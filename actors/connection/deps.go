@@ -84,7 +84,7 @@ type Deps struct {
 	// IdleClose is the idle time after which the connection asks to be closed, at least a second; 0 means 10
 	// minutes. A connection with an unreleased private session is not idle.
 	IdleClose time.Duration
-	// MaxCalls limits concurrent calls; 0 means 256.
+	// MaxCalls limits concurrent calls; 0 means 256. One tool gets about seven eighths of it, and of MaxWaiting.
 	MaxCalls int
 	// MaxWaiting limits the calls that wait to start; 0 means 1024. The same limit applies separately to the tool list
 	// requests that wait for one session to open. A call that loses its session just before it starts goes back into

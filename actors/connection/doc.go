@@ -32,8 +32,13 @@
 // same time. A request that times out because of that wait fails with failure.Busy.
 //
 // Calls run concurrently up to a limit. Further calls are queued, each with its own deadline, up to a second
-// limit; the rest fail with failure.Busy. Only consecutive transport failures, of calls or listings, open the
-// circuit breaker. While it is open, requests fail immediately, except for an occasional probe.
+// limit; the rest fail with failure.Busy. The tools share both limits, so one that hangs leaves capacity for the others.
+//
+// # The circuit breaker
+//
+// After five consecutive transport failures, of calls or listings, calls stay queued for up to two seconds while the
+// connection lists the tools. If the server responds, they are sent. Otherwise the breaker opens, and calls fail
+// immediately. Five seconds later, the next call waits for such a check again. See breaker.go and check.go.
 //
 // # Outcomes
 //

@@ -62,6 +62,11 @@ type (
 		done  *messages.CallDone
 	}
 	refreshCatalog struct{ slot string }
+	// reportFull logs that a call of the tool has to wait for others to finish.
+	reportFull struct {
+		tool                    string
+		runningForTool, running int
+	}
 )
 
 func (connect) isEffect()          {}
@@ -76,3 +81,4 @@ func (*startCall) isEffect()       {}
 func (cancelWork) isEffect()       {}
 func (respondToCall) isEffect()    {}
 func (refreshCatalog) isEffect()   {}
+func (reportFull) isEffect()       {}

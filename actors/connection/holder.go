@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,8 @@ type holder struct {
 	// still share this connection, so the catalog's requests use the credential name that was seen last.
 	target  atomic.Pointer[messages.Target]
 	listing atomic.Int64
+	// etag identifies the tool list that the catalog has received last, or is nil.
+	etag atomic.Pointer[string]
 	// staleKey is set when a tool listing finds that the credential has been rotated, so that this pool key is out of
 	// date. A listing runs outside the actor, which copies the flag to its machine when the catalog reports the
 	// failure.
@@ -46,8 +49,8 @@ var _ Source = (*holder)(nil)
 
 var (
 	errNotOpen = failure.New(failure.KindMcpServerUnreachable, "the connection is not open", nil)
-	// errUnfinished is reported to the circuit breaker for a request that has no outcome, because it panicked or was a
-	// probe that took too long. The breaker counts it as neither a success nor a failure.
+	// errUnfinished is the result of a check that had no session to probe. The breaker counts it as neither a success nor
+	// a failure.
 	errUnfinished = failure.New(failure.KindInternal, "an internal error occurred", nil)
 )
 
@@ -61,10 +64,6 @@ func (h *holder) Epoch() (epoch uint64, open bool) {
 }
 
 // ListTools implements [Source].
-//
-// It asks the circuit breaker for permission only after the limiter has admitted the listing. A half-open breaker
-// allows just one request, so a listing that took that permission and then waited for the limiter would block all other
-// requests in the meantime.
 func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool) (*messages.Listing, error) {
 	h.listing.Add(1)
 	defer h.listing.Add(-1)
@@ -72,24 +71,21 @@ func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool
 	if current == nil {
 		return nil, errNotOpen
 	}
-	if err := h.breaker.check(); err != nil {
+	if err := h.breaker.allowListing(); err != nil {
 		return nil, err
 	}
 	target := h.target.Load()
 	listing, err := authorized(ctx, h.tokens, operation{name: "tools/list", background: !wanted}, 0, func(ctx context.Context) (*messages.Listing, error) {
 		return withLimiter(ctx, h.limiter, h.listLimit, func(ctx context.Context) (*messages.Listing, error) {
-			report, err := h.breaker.allow()
-			if err != nil {
-				return nil, err
-			}
-			outcome := error(errUnfinished)
-			defer func() { report(outcome) }()
+			report := h.breaker.track()
 			listing, err := current.session.ListTools(ctx, target.GetCredential(), previousEtag)
-			outcome = err
+			report(err)
 			return listing, err
 		})
 	})
 	switch {
+	case err == nil:
+		h.etag.Store(new(listing.GetEtag()))
 	case errors.Is(err, messages.ErrStaleKey):
 		h.staleKey.Store(true)
 		return nil, readable(err)
@@ -99,6 +95,19 @@ func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool
 		return nil, connectTimeout(fmt.Sprintf("the tools of the server %q could not be listed", target.GetServer()), err)
 	}
 	return listing, err
+}
+
+// probe lists the tools for a [check], reports the result to the breaker, and discards the list. It does not wait for the
+// limiter, because the check would count that wait as the server's silence. It passes the catalog's ETag, so that the
+// session neither parses an unchanged list nor accepts a malformed one.
+func (h *holder) probe(ctx context.Context, session Session) error {
+	etag := cmp.Or(h.etag.Load(), new(""))
+	report := h.breaker.track()
+	_, err := authorized(ctx, h.tokens, operation{name: "tools/list", background: true}, 0, func(ctx context.Context) (*messages.Listing, error) {
+		return session.ListTools(ctx, h.target.Load().GetCredential(), *etag)
+	})
+	report(err)
+	return err
 }
 
 // Watch implements [Source].

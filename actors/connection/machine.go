@@ -8,6 +8,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -36,14 +38,18 @@ type machine struct {
 	epochs uint64
 
 	calls map[supervision.Asked]*call
-	// queue holds the calls whose session is open and that wait only because limits.calls are already running, oldest
-	// first. A call that times out or is cancelled stays in the queue, and is skipped when it reaches the front.
-	queue []supervision.Asked
-	// running is the number of calls passed to a session, at most limits.calls.
-	running int
-	// waiting is the number of calls that have not started, whether they wait in queue or for their session to open.
-	// Once it reaches limits.waiting, a new call is rejected unless it can start immediately.
-	waiting int
+	// queue holds, by tool, the calls whose session is open and that wait only for capacity or for the end of a pause.
+	queue fair.Queue[*call]
+	// running counts the calls that have been passed to a session, by tool. The tools share limits.calls, so that the calls
+	// of one that hangs leave capacity for the others.
+	running fair.Counter
+	// waiting counts the calls that have not started, whether they wait in queue or for their session to open. The tools
+	// share limits.waiting. Beyond its tool's share, a new call is rejected unless it can start immediately.
+	waiting fair.Counter
+	// paused is true while no call may start, because the server is being checked.
+	paused bool
+	// reportedFull is the time of the last reportFull effect.
+	reportedFull time.Time
 
 	// lastError is the latest dial, listing or transport failure. A success clears it.
 	lastError error
@@ -79,7 +85,8 @@ type slot struct {
 	why      error
 	opened   time.Time
 	// catalogues and calls hold the tool list requests and tool calls that wait for the session to open.
-	catalogues, calls []supervision.Asked
+	catalogues []supervision.Asked
+	calls      []*call
 }
 
 func newMachine(admitted limits) *machine {
@@ -151,7 +158,9 @@ func (m *machine) becomeReady(s *slot, now time.Time) []effect {
 	for _, asked := range s.catalogues {
 		effects = append(effects, forwardCatalogue{s.name, asked})
 	}
-	m.queue = append(m.queue, s.calls...)
+	for _, waiting := range s.calls {
+		m.queue.Push(waiting.tool(), waiting)
+	}
 	s.catalogues = nil
 	s.calls = nil
 	return append(effects, m.admit(now)...)
@@ -193,13 +202,10 @@ func (m *machine) failWaiting(s *slot, why error) []effect {
 	for _, asked := range s.catalogues {
 		effects = append(effects, failCatalogue{asked, readable(why)})
 	}
-	for _, asked := range s.calls {
-		if open, pending := m.calls[asked]; pending && !open.running {
-			effects = append(effects, m.finish(asked, responseOf(asked, open, nil, why)))
-		}
+	for _, waiting := range slices.Clone(s.calls) { // finish removes each from s.calls
+		effects = append(effects, m.finish(waiting.asked, responseOf(waiting.asked, waiting, nil, why)))
 	}
 	s.catalogues = nil
-	s.calls = nil
 	return effects
 }
 
@@ -225,8 +231,12 @@ func (m *machine) onSessionLost(name string, epoch uint64, now time.Time) []effe
 		return nil
 	}
 	s.state = Idle
+	var cause error
+	if s.target.GetKey().GetTransport() == string(messages.TransportSSE) { // such a session ends when its stream is cut
+		cause = backoff.Hint{Interrupted: true}
+	}
 	m.lastError = failure.New(failure.KindMcpServerUnreachable,
-		fmt.Sprintf("the server %q ended the session", s.target.GetServer()), nil)
+		fmt.Sprintf("the server %q ended the session", s.target.GetServer()), cause)
 	effects := []effect{closeSlot{slot: name, epoch: epoch, why: m.lastError}}
 	switch {
 	case now.Sub(s.opened) >= minStableSession:

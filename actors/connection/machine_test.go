@@ -141,11 +141,12 @@ func TestMachine_CountersMatchCalls(t *testing.T) {
 			if s, known := m.slots[slot]; known {
 				epoch = s.epoch
 			}
-			switch rapid.IntRange(0, 10).Draw(t, "step") {
+			switch rapid.IntRange(0, 12).Draw(t, "step") {
 			case 0, 1, 2:
 				made++
 				id := fmt.Sprint(made)
-				take(m.onCallTool(asked(id), &messages.CallTool{CallId: id, Target: target, Repeatable: rapid.Bool().Draw(t, "repeatable")}, now))
+				tool := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "tool")
+				take(m.onCallTool(asked(id), &messages.CallTool{CallId: id, Tool: tool, Target: target, Repeatable: rapid.Bool().Draw(t, "repeatable")}, now))
 			case 3:
 				var err error
 				if rapid.IntRange(0, 2).Draw(t, "fails") == 0 {
@@ -172,6 +173,15 @@ func TestMachine_CountersMatchCalls(t *testing.T) {
 					take(m.onNoSession(call, attempt, now))
 					break
 				}
+			case 11:
+				m.pause()
+				for call, attempt := range running {
+					delete(running, call)
+					take(m.onPaused(call, attempt))
+					break
+				}
+			case 12:
+				take(m.resume(now))
 			case 9:
 				now = now.Add(time.Duration(rapid.IntRange(0, 40).Draw(t, "seconds")) * time.Second)
 				take(m.onOverdue(asked(fmt.Sprint(rapid.IntRange(1, made+1).Draw(t, "which")))))
@@ -182,13 +192,18 @@ func TestMachine_CountersMatchCalls(t *testing.T) {
 					atWork++
 				}
 			}
-			if atWork != m.running || len(m.calls)-atWork != m.waiting || m.running > 2 || m.waiting > 3+2 { // running calls may be requeued
-				t.Fatalf("of %d calls %d run; the counters are %d and %d", len(m.calls), atWork, m.running, m.waiting)
+			if atWork != m.running.Total() || len(m.calls)-atWork != m.waiting.Total() || atWork > 2 || m.waiting.Total() > 3+2 { // running calls may be requeued
+				t.Fatalf("of %d calls %d run; the counters are %v and %v", len(m.calls), atWork, m.running, m.waiting)
 			}
-			for _, call := range m.queue {
-				if open, pending := m.calls[call]; pending && !open.running && m.running < 2 {
-					t.Fatalf("call %s is queued while only %d run", call.ID, m.running)
-				}
+			queued := len(m.queue.Of("a")) + len(m.queue.Of("b"))
+			if queued > 0 && atWork < 2 && !m.paused {
+				t.Fatalf("%d calls are queued while only %d run", queued, atWork)
+			}
+			for _, s := range m.slots {
+				queued += len(s.calls)
+			}
+			if queued != m.waiting.Total() {
+				t.Fatalf("%d calls wait, and the queues hold %d", m.waiting.Total(), queued)
 			}
 		}
 		for range rapid.IntRange(1, 80).Draw(t, "steps") {
@@ -223,8 +238,8 @@ func TestMachine_RequeuedCallsAreLimited(t *testing.T) {
 			t.Errorf("call %d got response %v", i, done)
 		}
 	}
-	if m.waiting != 5 {
-		t.Errorf("%d calls are queued", m.waiting)
+	if m.waiting.Total() != 5 {
+		t.Errorf("%d calls are queued", m.waiting.Total())
 	}
 }
 
@@ -242,9 +257,49 @@ func TestMachine_QueueDropsCancelledCalls(t *testing.T) {
 					m.onCancel(call)
 				}
 			}
-			if held := len(m.queue) + len(m.slots[""].calls); held > 10 {
+			if held := len(m.queue.Of("")) + len(m.slots[""].calls); held > 2 {
 				t.Errorf("%d calls are queued", held)
 			}
 		})
+	}
+}
+
+func TestMachine_HangingToolLeavesCapacityForOthers(t *testing.T) {
+	m := ready(t)
+	m.limits = limits{calls: 256, waiting: 1024, callTime: time.Hour}
+	made, reports := 0, 0
+	call := func(tool string, times int, now time.Time) (started, rejected int) {
+		for range times {
+			made++
+			message := &messages.CallTool{Tool: tool, Target: &messages.Target{Server: "crm"}}
+			for _, one := range m.onCallTool(asked(fmt.Sprint(made)), message, now) {
+				switch one.(type) {
+				case *startCall:
+					started++
+				case respondToCall:
+					rejected++
+				case reportFull:
+					reports++
+				}
+			}
+		}
+		return started, rejected
+	}
+	if started, rejected := call("hang", 2000, begin); started != 225 || rejected != 2000-225-897 {
+		t.Errorf("of the hanging tool's calls, %d started and %d were rejected", started, rejected)
+	}
+	if started, rejected := call("find", 100, begin.Add(59*time.Second)); started != 28 || rejected != 0 {
+		t.Errorf("of the other tool's calls, %d started and %d were rejected", started, rejected)
+	}
+	if reports != 1 {
+		t.Errorf("the full connection was reported %d times in a minute", reports)
+	}
+	effects := m.onCallFinished(asked("2001"), 1, &messages.ToolResult{}, nil, true, begin.Add(59*time.Second))
+	if next, _ := effects[len(effects)-1].(*startCall); next == nil || next.asked != asked("2029") {
+		t.Errorf("after a call of the other tool, got %v", effects)
+	}
+	call("find", 1, begin.Add(time.Minute))
+	if reports != 2 {
+		t.Errorf("after a minute, the full connection has been reported %d times", reports)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -68,6 +69,9 @@ func (c *connection) onFailed(ctx actor.Context, why error) {
 			c.machine.staleKey = true
 		}
 	}
+	if failure.KindOf(why) == failure.KindMcpServerUnreachable {
+		c.checkIfSuspect()
+	}
 	c.applyAll(ctx, nil)
 }
 
@@ -90,8 +94,8 @@ func (c *connection) reportStatus(ctx actor.Context) {
 		version:    catalogue.GetProtocolVersion(),
 		catalogue:  catalogue,
 		grant:      c.status.grant,
-		running:    c.machine.running,
-		waiting:    c.machine.waiting,
+		running:    c.machine.running.Total(),
+		waiting:    c.machine.waiting.Total(),
 		listing:    c.listing(),
 		ownSession: c.retains(),
 		received:   c.received.Load(),

@@ -44,6 +44,8 @@ type server struct {
 	slow chan struct{}
 	// listErr, if not nil, fails every listing.
 	listErr error
+	// list, if not nil, is called for each listing, which fails with its error.
+	list func(ctx context.Context, of *session) error
 	// call handles tool calls. If it is nil, they succeed immediately.
 	call func(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error)
 }
@@ -109,7 +111,13 @@ func (*session) Instructions() string { return "" }
 func (s *session) ListTools(ctx context.Context, _, _ string) (*messages.Listing, error) {
 	s.server.mu.Lock()
 	slow := s.server.slow
+	list := s.server.list
 	s.server.mu.Unlock()
+	if list != nil {
+		if err := list(ctx, s); err != nil {
+			return nil, err
+		}
+	}
 	if slow != nil {
 		select {
 		case <-slow:

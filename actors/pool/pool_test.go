@@ -2,7 +2,6 @@ package pool_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -59,32 +58,6 @@ func TestConnection_FailsFastWhileServerIsDown(t *testing.T) {
 		h.server.set(func() { h.server.dialErr = nil })
 		if got := ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, "acme")}); got.GetFailure() != nil {
 			t.Errorf("once it is back, got %v", got)
-		}
-	})
-}
-
-func TestConnection_LostResponsesOpenBreaker(t *testing.T) {
-	withPool(t, nil, func(t *testing.T, h *harness) {
-		// Finish the listing first: its success would reset the failure count.
-		ask[*messages.Catalogue](t, h, &messages.GetCatalogue{RequestId: "c", Target: target(t, "acme")})
-		time.Sleep(time.Minute)
-		sent := 0
-		h.server.call = func(context.Context, *messages.CallTool) (*messages.ToolResult, error) {
-			h.server.set(func() { sent++ })
-			return nil, lostResponse{errors.New("the server broke off its answer")}
-		}
-		kinds := map[string]int{}
-		for i := range 40 {
-			done := ask[*messages.CallDone](t, h, &messages.CallTool{CallId: fmt.Sprint(i), Target: target(t, "acme"), Tool: "x"})
-			kinds[done.GetFailure().GetKind()]++
-		}
-		if sent > 5 || kinds[string(failure.KindOutcomeUnknown)] != sent || kinds[string(failure.KindMcpServerUnreachable)] != 40-sent {
-			t.Errorf("%d were sent and ended %v", sent, kinds)
-		}
-		time.Sleep(time.Minute)
-		h.server.set(func() { h.server.call = nil })
-		if done := ask[*messages.CallDone](t, h, &messages.CallTool{CallId: "probe", Target: target(t, "acme"), Tool: "x"}); done.GetFailure() != nil {
-			t.Errorf("the probe ended %v", done)
 		}
 	})
 }

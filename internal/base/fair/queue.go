@@ -1,5 +1,7 @@
 package fair
 
+import "slices"
+
 // Queue holds each tenant's items in order, and serves the tenants in turn. For example, a1, a2, a3 and b1 leave as a1,
 // b1, a2 and a3. The zero value is empty. It is not safe for concurrent use.
 type Queue[T any] struct {
@@ -39,4 +41,17 @@ func (q *Queue[T]) Remove(served bool) {
 	case served:
 		q.turns = append(q.turns[1:], tenant)
 	}
+}
+
+// Skip passes the turn to the next tenant, and keeps the item of [Queue.Next]. The queue must not be empty.
+func (q *Queue[T]) Skip() { q.turns = append(q.turns[1:], q.turns[0]) }
+
+// DeleteFunc removes a tenant's items for which matches returns true.
+func (q *Queue[T]) DeleteFunc(tenant string, matches func(T) bool) {
+	if left := slices.DeleteFunc(q.items[tenant], matches); len(left) > 0 {
+		q.items[tenant] = left
+		return
+	}
+	delete(q.items, tenant)
+	q.turns = slices.DeleteFunc(q.turns, func(other string) bool { return other == tenant })
 }

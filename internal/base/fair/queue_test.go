@@ -21,3 +21,22 @@ func TestQueue_ServesTenantsInTurn(t *testing.T) {
 		t.Errorf("served %v, want %v; %v remain", served, want, q.items)
 	}
 }
+
+func TestQueue_SkipsAndDeletes(t *testing.T) {
+	var q Queue[string]
+	for _, item := range []string{"a1", "a2", "a3", "b1", "c1"} {
+		q.Push(item[:1], item)
+	}
+	q.Skip()
+	q.DeleteFunc("a", func(item string) bool { return item == "a2" })
+	q.DeleteFunc("b", func(string) bool { return true })
+	q.DeleteFunc("absent", func(string) bool { return true })
+	var served []string
+	for q.Tenants() > 0 {
+		served = append(served, q.Next())
+		q.Remove(true)
+	}
+	if want := []string{"c1", "a1", "a3"}; !slices.Equal(served, want) || len(q.items) > 0 {
+		t.Errorf("served %v, want %v; %v remain", served, want, q.items)
+	}
+}

@@ -58,6 +58,8 @@ func TestBreaker_OpensForFailingPeer(t *testing.T) {
 	a := newAgent(t, a2a.TransportProtocolJSONRPC, func(_ http.ResponseWriter, r *http.Request) bool {
 		if r.Method == http.MethodPost {
 			posts.Add(1)
+		}
+		if posts.Load() > 0 { // from now on, also the requests for its card
 			panic(http.ErrAbortHandler)
 		}
 		return false
