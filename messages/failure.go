@@ -34,6 +34,7 @@ func FailureOf(err error) *Failure {
 		OwnFault:              errors.Is(err, ErrOwnFault),
 		Rejected:              hint.Rejected,
 		LeaseExpired:          hint.LeaseExpired,
+		Interrupted:           hint.Interrupted,
 		RetryAfterMs:          hint.After.Milliseconds(),
 		SecretsUnavailable:    hint.SecretsUnavailable,
 		TokenStoreUnavailable: errors.Is(err, backoff.ErrTokenStore),
@@ -58,6 +59,7 @@ func (f *Failure) Err() error {
 	hint := backoff.Hint{
 		Rejected:           f.GetRejected(),
 		LeaseExpired:       f.GetLeaseExpired(),
+		Interrupted:        f.GetInterrupted(),
 		After:              time.Duration(f.GetRetryAfterMs()) * time.Millisecond,
 		SecretsUnavailable: f.GetSecretsUnavailable(),
 	}
