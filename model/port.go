@@ -44,6 +44,8 @@ type Request struct {
 	Tenant, Principal string
 	// Spec is the name of the Run's Spec, which differs between an agent and its sub-agents.
 	Spec string `json:"-"`
+	// Agent is the name under which the parent's Spec lists the Run's sub-agent; "" if the Run has no parent.
+	Agent string `json:"-"`
 
 	// Temperature and TopP are sampling settings; nil is the provider's default.
 	Temperature, TopP *float64

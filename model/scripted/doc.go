@@ -13,5 +13,10 @@
 //	  - expect: shipped
 //	    text: Your order is on its way.
 //
-// With "repeat: true", the script starts again after its last turn.
+// With "repeat: true", the script starts again after its last turn. To give an agent and its
+// sub-agents their own turns, list them by name:
+//
+//	agents:
+//	  support: [{tool_calls: [{name: researcher, arguments: {task: Find it.}}]}, {text: Found.}]
+//	  researcher: [{text: It is here.}]
 package scripted

@@ -21,13 +21,16 @@ var _ model.Port = (*Model)(nil)
 // New returns a model that plays turns. A request after the last turn fails with
 // failure.ModelError.
 func New(turns ...Turn) *Model {
-	return Func(func(_ model.Request, turn int) (Turn, error) {
-		if turn > len(turns) {
-			return Turn{}, failure.New(failure.KindModelError,
-				fmt.Sprintf("the script has %s and the conversation asks for turn %d", formatTurns(len(turns)), turn), nil)
-		}
-		return turns[turn-1], nil
-	})
+	return Func(func(_ model.Request, turn int) (Turn, error) { return pick("the script", turns, turn) })
+}
+
+// pick returns the turn with the given number. If there is none, the error refers to the turns as subject.
+func pick(subject string, turns []Turn, number int) (Turn, error) {
+	if number > len(turns) {
+		return Turn{}, failure.New(failure.KindModelError,
+			fmt.Sprintf("%s has %s and the conversation asks for turn %d", subject, formatTurns(len(turns)), number), nil)
+	}
+	return turns[number-1], nil
 }
 
 func formatTurns(turns int) string {

@@ -85,9 +85,12 @@ func TestParse_PlaysAllTurns(t *testing.T) {
 
 func TestParse_ReportsErrorsWithLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"turns: []":   "s.yaml:1: a script needs at least one turn",
-		"name: x":     "s.yaml:1:",
-		"turns: [{}]": "s.yaml:1: a turn needs a text or tool calls",
+		"turns: []":                             "s.yaml:1: a script needs at least one turn",
+		"name: x":                               "s.yaml:1:",
+		"agents: {}":                            "s.yaml:1: a script needs at least one turn",
+		"agents:\n a: [{text: a}]\n b: []":      "s.yaml:3: a script needs at least one turn",
+		"agents:\n a: [{text: a}]\nturns: [{}]": "s.yaml:3: a turn needs a text or tool calls",
+		"turns: [{}]":                           "s.yaml:1: a turn needs a text or tool calls",
 		"turns:\n - {text: a}\n - tool_calls:\n   - arguments: {}": "s.yaml:4: a tool call needs a name",
 		"turns:\n - tool_calls:\n   - name: a\n     arguments: 7":  "s.yaml:4: arguments must be a mapping",
 	} {
@@ -179,5 +182,36 @@ func TestParse_RepeatStartsAgain(t *testing.T) {
 			t.Fatalf("got %q, %v; want %q", response.Text, err, want)
 		}
 		request = nextRequest(request, response, "")
+	}
+}
+
+func TestParse_GivesEachAgentItsTurns(t *testing.T) {
+	const agents = "agents: {support: [{text: root}], research: [{text: spec}], second: [{text: listed}]}\n"
+	for _, test := range []struct {
+		more, spec, agent string
+		responses         int
+		want              string
+	}{
+		{"", "support", "", 0, "root"},
+		{"", "research", "first", 0, "spec"},
+		{"", "research", "second", 0, "listed"},
+		{"", "other", "", 0, `the script has no turns for the agent "other", only for: research, second, support`},
+		{"turns: [{text: default}]", "other", "", 0, "default"},
+		{"turns: [{text: a}, {text: b}]", "support", "", 1, `the script of "support" has 1 turn and the conversation asks for turn 2`},
+		{"repeat: true", "support", "", 1, "root"},
+	} {
+		m, err := scripted.Parse("script.yaml", []byte(agents+test.more))
+		if err != nil {
+			t.Fatal(err)
+		}
+		messages := slices.Repeat([]model.Message{{Role: model.RoleAssistant}}, test.responses)
+		response, err := m.Generate(t.Context(), model.Request{Spec: test.spec, Agent: test.agent, Messages: messages}, nil)
+		got := response.Text
+		if err != nil {
+			got = err.Error()
+		}
+		if got != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
 	}
 }

@@ -31,33 +31,6 @@ type Call struct {
 	Arguments any `yaml:"arguments"`
 }
 
-// Parse reads a script in YAML or JSON. It fails with failure.SpecInvalid, whose message
-// gives the position of the error.
-func Parse(file string, data []byte) (*Model, error) {
-	var script struct {
-		Turns  []Turn `yaml:"turns"`
-		Repeat bool   `yaml:"repeat"`
-	}
-	source, err := document.Decode(file, data, &script)
-	if err != nil {
-		return nil, err
-	}
-	var problems document.Problems
-	if len(script.Turns) == 0 {
-		problems.Add("$.turns", "a script needs at least one turn")
-	}
-	for i, turn := range script.Turns {
-		turn.check(document.Index("$.turns", i), &problems)
-	}
-	if err := source.First(problems); err != nil {
-		return nil, err
-	}
-	if script.Repeat {
-		return Func(func(_ model.Request, turn int) (Turn, error) { return script.Turns[(turn-1)%len(script.Turns)], nil }), nil
-	}
-	return New(script.Turns...), nil
-}
-
 func (t Turn) check(path string, problems *document.Problems) {
 	if t.Text == "" && len(t.ToolCalls) == 0 {
 		problems.Add(path, "a turn needs a text or tool calls")

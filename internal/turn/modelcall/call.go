@@ -38,6 +38,8 @@ type Step struct {
 	Spec  *spec.Spec
 	Scope messages.Scope
 	Turn  int
+	// Agent is as in [model.Request].
+	Agent string
 	// Instructions holds additional instructions from the Run's caller. The system prompt has them after the Spec's
 	// instructions.
 	Instructions string
@@ -225,6 +227,7 @@ func (s Step) request(candidate spec.Fallback) model.Request {
 		Tenant:          s.Scope.Tenant,
 		Principal:       s.Scope.Principal,
 		Spec:            s.Spec.Name,
+		Agent:           s.Agent,
 		System:          strings.Join(system, "\n\n"),
 		Messages:        s.messages(candidate.Endpoint, candidate.Model, true),
 		Tools:           s.Tools,
@@ -369,7 +372,7 @@ func outageOf(err error, endpoint string) *Outage {
 // Run's servers to the model, and tools lists the tools to offer. A live Run and the reconstruction of its past
 // requests both use NewStep, so that they build the same request.
 func NewStep(definition *spec.Spec, log *journal.State, guards *history.Guards, servers string, tools []model.Tool) Step {
-	return Step{
+	step := Step{
 		Spec:         definition,
 		Scope:        log.Started.Scope,
 		Turn:         log.Turn,
@@ -378,6 +381,10 @@ func NewStep(definition *spec.Spec, log *journal.State, guards *history.Guards, 
 		Tools:        tools,
 		History:      guards.History(log),
 	}
+	if parent := log.Started.Parent; parent != nil {
+		step.Agent = parent.Agent
+	}
+	return step
 }
 
 // Preview returns the request that one of the Spec's models receives, except that it does not load the images and
