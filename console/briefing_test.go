@@ -70,7 +70,7 @@ func TestApprover_DecidesSeveralCallsTogether(t *testing.T) {
 		mcptest.Tool{Name: "refund"},
 	))
 	desk.On(mcptest.CallOf("refund"), mcptest.Do("lose the response", func(*mcptest.Exchange) { panic(http.ErrAbortHandler) }))
-	s.publish(spec.Spec{Name: "desk", MCPServers: []spec.Server{{Name: "desk", URL: desk.URL()}}})
+	s.publish(spec.Spec{Name: "desk", MCPServers: []spec.Server{{Name: "desk", URL: desk.URL(), SendMetadata: []string{"workspace"}}}})
 	var tasks []string
 	calls := []string{`desk__refund {"order":7}`}
 	for i := range 20 {

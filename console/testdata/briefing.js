@@ -124,14 +124,17 @@ export async function selectAll(page, given) {
   await visit(page, "waiting/" + given.first);
   await press(page, "Approve");
   await see(page, "This request no longer waits for a decision.");
-  const { run_id: id } = await post(page, "ann", `/conversations/${given.first}/messages`, { input: given.calls });
+  const { run_id: id } = await post(page, "ann", `/conversations/${given.first}/messages`, { input: given.calls, metadata: { workspace: "<b>w\u202e42</b>", ticket: "9" } });
   await visit(page, "waiting/" + id);
   await see(page, "21 calls of one Run");
   await capture(page, given, "bulk-offer");
+  const metadata = '{\n  "workspace": "<b>wU+202E42</b>"\n}';
+  assert.equal(await page.getByRole("article").first().getByLabel("Metadata of desk__refund").textContent(), metadata);
   await press(page, "Decide several calls together");
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("group", { name: "Earlier calls" }).getByText("unknown").waitFor();
   assert.match(await dialog.getByRole("list", { name: "Calls" }).locator("> li").nth(20).innerText(), /"task": 20[^]*need approval/);
+  assert.equal(await dialog.getByLabel("Metadata of desk__edit").last().textContent(), metadata);
   assert.equal(await checked(page), 0);
   await press(page, "Approve 0 calls");
   await see(page, "Select at least one call.");
@@ -150,10 +153,12 @@ export async function selectAll(page, given) {
 }
 
 /** @type {Scenario} */
-export async function decideTogether(page) {
+export async function decideTogether(page, given) {
   const id = page.url().split("/").at(-1);
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("checkbox", { name: /^2\. / }).uncheck(); // task 1
+  await dialog.getByRole("checkbox", { name: /^3\. / }).scrollIntoViewIfNeeded();
+  if (given.screenshots) await page.screenshot({ path: `${given.screenshots}/bulk-list.png` });
   /** @type {{seen?: number}[]} */
   const sent = [];
   // Another approver denies task 2 at the last moment.

@@ -32,11 +32,10 @@ function splitMessage({ input, typed_from: offset = 0 }) {
  */
 function quoteMessages(messages, heading, details) {
   const retrieved = messages.map((message) => splitMessage(message).passages).filter(Boolean);
-  /** @param {M} message */
-  const isRelayed = (message) => message.relayed ?? false;
+  const relayed = messages.map((message) => message.relayed ?? false);
   return [
     messages.map((message, i) => [
-      (i === 0 || isRelayed(message) !== isRelayed(messages[i - 1])) && h("h3", { class: "label" }, heading(isRelayed(message))),
+      relayed[i] !== relayed[i - 1] && h("h3", { class: "label" }, heading(relayed[i])),
       quote(splitMessage(message).typed),
       details(message),
     ]),
@@ -63,6 +62,11 @@ export function userMessages(run) {
   ];
 }
 
+/** @param {LaterMessage} message */
+const laterDetails = ({ run_id: id, at, truncated, attachment_count: files }) => facts(time(at),
+  truncated && h("a", { href: runLink(id) }, "This is only the start. Read the whole message"),
+  files && h("a", { href: runLink(id) }, plural(files, "attachment")));
+
 /**
  * Returns the messages that the user has sent since the Run's held calls.
  * @param {Run} run
@@ -72,12 +76,8 @@ export function laterMessages({ scope, later_messages: messages = [], later_mess
   const user = person(scope, "bare");
   /** @param {boolean} isRelayed */
   const heading = (isRelayed) => (isRelayed ? ["Since the call, another agent has written for ", user] : ["Since the call, ", user, " has written"]);
-  /** @param {LaterMessage} message */
-  const details = ({ run_id: id, at, truncated, attachment_count: files }) => facts(time(at),
-    truncated && h("a", { href: runLink(id) }, "This is only the start. Read the whole message"),
-    files && h("a", { href: runLink(id) }, plural(files, "attachment")));
   return h("div", { class: "stack later", role: "group", "aria-label": "Messages since the call" },
-    quoteMessages(messages, heading, details),
+    quoteMessages(messages, heading, laterDetails),
     hasMore && h("p", null, "Older messages are not shown."),
     h("p", null, "The agent made the call without reading this."));
 }
