@@ -39,6 +39,8 @@ type walkLog struct {
 	calls []*walkCall
 	// approvals holds, by call ID, the arguments that the user has approved.
 	approvals map[string][]string
+	// chatApprovals holds the number of approvals in each request of the AI SDK.
+	chatApprovals []int
 	// edits maps the ID of a message to that of the one which it replaces.
 	edits map[string]string
 	// workspaces maps the ID of a message to the workspace that the user has sent with it, if any.

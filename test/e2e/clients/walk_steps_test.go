@@ -32,6 +32,8 @@ var walkActions = []struct {
 	{"retry", 2, func(s takenStep) { s.onRun("ann", "POST /v1/runs/%s/retry") }},
 	{"approve", 6, func(s takenStep) { s.approve(false) }},
 	{"amend", 2, func(s takenStep) { s.approve(true) }},
+	{"approve-all", 2, takenStep.approveAll},
+	{"take-back", 2, takenStep.takeBack},
 	{"deny", 2, takenStep.deny},
 	{"vouch", 1, takenStep.vouch},
 	{"self-approve", 1, takenStep.selfApprove},

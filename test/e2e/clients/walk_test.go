@@ -23,6 +23,7 @@ import (
 //   - model: the model and the sandbox.
 //   - log: what the store, the server and the model have seen.
 //   - checks: what must hold after any walk.
+//   - briefing: what an approver must be shown after any step, and the actions that depend on it.
 
 const (
 	walkLength = 12
@@ -83,6 +84,8 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"an edit of a steering message":     "send single hang; steer chat; release; edit ai-sdk chat",
 		"an edit of a queued message":       "send single hang; queue chat; edit ai-sdk chat",
 		"a total that was not shown":        "send single drop; self-approve; raise; raise; vouch; approve",
+		"messages behind a waiting call":    "send single drop; steer chat; queue chat; queue chat; cancel; take-back single; approve-all",
+		"writes besides a waiting call":     "send chat; send parallel drop; follow delegate 1; approve-all; regenerate; delete 1",
 		"a retry":                           "send single hang; cancel; retry; deny",
 		"a deleted Run":                     "send chat; send single drop; edit chat; delete 1; edit single 1",
 		"a message behind a deleted Run":    "send single drop; deny; send single; queue chat; cancel; cancel 1; delete 1; follow single",
@@ -105,6 +108,19 @@ func TestWalk_StopsStreamingResponses(t *testing.T) {
 		steps := parseWalk(t, "send stream; cancel; retry; interrupt report; send ai-sdk chat")
 		equal(t, "the broken guarantees", fmt.Sprint(w.walk(steps)), "[]")
 		equal(t, "the stopped responses", fmt.Sprint(w.stoppedTexts), "[Draft 1. Draft 2. Draft 3.]")
+	})
+}
+
+func TestWalk_OneAISDKRequestDecidesSeveralCalls(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		w := newWalkWorld(t, harness.NewStore(t), walkQuiet)
+		steps := parseWalk(t, "send ai-sdk parallel drop drop; approve-all ai-sdk")
+		equal(t, "the broken guarantees", fmt.Sprint(w.walk(steps)), "[]")
+		equal(t, "the approvals in one request", fmt.Sprint(w.chatApprovals), "[2]")
+		for _, call := range w.calls[2:] {
+			equal(t, "the outcome of a repeat", fmt.Sprint(call.outcome), "ok")
+		}
 	})
 }
 

@@ -198,6 +198,7 @@ func (w *walkWorld) walk(steps []walkStep) []string {
 		}
 		moment.Wait()
 		w.settle()
+		w.checkBriefings()
 	}
 	w.startMoment(nil)
 	w.release()
