@@ -152,7 +152,7 @@ interface Entries {
   call_claimed: { call_id: string; claimant: string; by: string; expires_at: string };
   child_changed: { child: string; withdrawn?: string };
   output_rejected: { feedback: string };
-  cancel_requested: { by: string; by_tenant?: string };
+  cancel_requested: { by: string; by_tenant?: string; provider_stop?: string };
   run_finished: { state: string; text: string; incomplete_text?: string; output?: string };
 }
 

@@ -109,6 +109,7 @@ function note({ kind, records, children, child, tenant = "" }) {
     case "output_rejected":
       return text(last.feedback);
     case "cancel_requested":
+      if (last.provider_stop) return text(last.provider_stop);
       return h("p", null, last.by ? decider(last, tenant) : "The calling program", " cancelled the Run");
     default:
       return subject;

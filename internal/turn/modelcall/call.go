@@ -111,9 +111,9 @@ func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 }
 
 // endsStep reports whether an error would also stop any fallback or simpler request: the Run was cancelled, its budget is
-// used up, or the request exceeds context_tokens.
+// used up, the request exceeds context_tokens, or the provider has stopped the conversation.
 func endsStep(ctx context.Context, err error) bool {
-	return ctx.Err() != nil || errors.Is(err, budget.ErrExhausted) || errors.Is(err, errExceedsWindow)
+	return ctx.Err() != nil || errors.Is(err, budget.ErrExhausted) || errors.Is(err, errExceedsWindow) || provider.IsStop(err)
 }
 
 // recover makes a last attempt to get a response after the model and all its fallbacks have failed or refused. errs has
