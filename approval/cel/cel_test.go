@@ -172,6 +172,7 @@ func TestCondition_StopsAtCostLimit(t *testing.T) {
 		"comparisons in a loop":  {`args.l.all(x, args.a == args.b)`, small},
 		"optional values":        {`args.l.all(x, args.?a == args.?b)`, small},
 		"searches in a loop":     {`args.l.all(x, !(2 in args.a[0]))`, small},
+		"large mapped elements":  {`args.l.map(x, args.a).size() > 0`, small},
 		"doubled lists":          {`[args.l]` + strings.Repeat(`.map(a, a + a)`, 12) + `.all(a, !(2 in a))`, small},
 		"shared sublists":        {`[[args.l, args.l]].all(a, ` + strings.Repeat(`[[a, a]].all(a, `, 10) + `a == a` + strings.Repeat(")", 11), small},
 		"doubled strings":        {`[args.s]` + strings.Repeat(`.map(a, a + a)`, 8) + `.size() == 1`, large},
@@ -195,6 +196,28 @@ func TestCondition_AcceptsLargeArguments(t *testing.T) {
 	} {
 		if got := evaluate(t, when, arguments); got != "true" {
 			t.Errorf("%s = %s", when, got)
+		}
+	}
+}
+
+func TestCondition_MapsAndFiltersInLinearTime(t *testing.T) {
+	for _, when := range []string{
+		`args.items.map(i, i.amount).sum() > 0`,
+		`args.items.map(i, 1).sum() > 0`,
+		`args.items.map(i, i.amount > 0, i.amount).sum() > 0`,
+		`args.items.filter(i, i.amount > 0).all(i, i.amount == 1)`,
+	} {
+		compiled := mustCompile(t, when)
+		allocations := func(items int) float64 {
+			arguments := `{"items":[` + strings.Repeat(`{"amount":1},`, items-1) + `{"amount":1}]}`
+			return testing.AllocsPerRun(1, func() {
+				if holds, err := compiled.Holds(factsOf(arguments)); !holds || err != nil {
+					t.Fatalf("%s = %t, %v", when, holds, err)
+				}
+			})
+		}
+		if few, many := allocations(500), allocations(2000); many > 6*few {
+			t.Errorf("%s allocates %.0f times for 500 items, and %.0f times for 2,000", when, few, many)
 		}
 	}
 }

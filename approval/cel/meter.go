@@ -145,6 +145,14 @@ func (r *rewriter) rewriteCall(e ast.Expr) {
 	call := e.AsCall()
 	name := call.FunctionName()
 	operands := celcost.Operands(call)
+	if isAppend(name, operands) {
+		// cel-go appends in place only if it finds a list literal here. Otherwise map and filter take quadratic time. So
+		// meter the element, and not the list.
+		list := operands[1]
+		element := r.pay(payForValue, list.AsList().Elements()[0], 1)
+		list.SetKindCase(r.NewList(list.ID(), []ast.Expr{element}, nil))
+		return
+	}
 	function := payForValue
 	amount := 1
 	paid := operands
@@ -179,9 +187,17 @@ func (r *rewriter) rewriteCall(e ast.Expr) {
 	}
 }
 
+// isAppend reports whether a call is "accumulator + [element]", which is the step of map and filter.
+func isAppend(function string, operands []ast.Expr) bool {
+	return function == operators.Add && isAccumulator(operands[0]) && operands[1].AsList().Size() == 1
+}
+
+// isAccumulator reports whether e is the variable in which a macro builds its result. A condition cannot name it.
+func isAccumulator(e ast.Expr) bool { return strings.HasPrefix(e.AsIdent(), "@") }
+
 // operand meters an operand, unless it is a literal or a loop's accumulator, which grows only by metered operands.
 func (r *rewriter) operand(function string, e ast.Expr, amount int) ast.Expr {
-	if e.Kind() == ast.LiteralKind || strings.HasPrefix(e.AsIdent(), "@") {
+	if e.Kind() == ast.LiteralKind || isAccumulator(e) {
 		return e
 	}
 	return r.pay(function, e, amount)
