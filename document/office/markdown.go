@@ -1,6 +1,7 @@
 package office
 
 import (
+	"bytes"
 	"regexp"
 	"strings"
 
@@ -157,6 +158,9 @@ func (m marks) with(layer int, one mark) marks {
 
 // line builds the text of one paragraph or cell. Word splits text into runs at arbitrary points, even within a number,
 // so a mark stays open for as long as the following pieces have it too.
+//
+// A model may read one line without its neighbors, as in the results of grep. So all marks close before a line break, and
+// open again after it.
 type line struct {
 	reader *reader
 	text   []byte
@@ -178,6 +182,13 @@ func (l *line) addText(text, font string, m marks) {
 
 // add appends text that needs no conversion, such as a placeholder.
 func (l *line) add(text string, m marks) {
+	for piece := range strings.Lines(text) {
+		l.addPiece(piece, m)
+	}
+}
+
+// addPiece appends text that has no line break, except at its end.
+func (l *line) addPiece(text string, m marks) {
 	const whiteSpace = " \t\n"
 	core := strings.Trim(text, whiteSpace)
 	if core == "" {
@@ -193,8 +204,9 @@ func (l *line) add(text string, m marks) {
 
 // switchTo closes the marks that end, writes the pending space, and opens the marks that start.
 func (l *line) switchTo(m marks) {
+	startsLine := bytes.ContainsRune(l.space, '\n')
 	shared := 0
-	for shared < layers && l.open[shared] == m[shared] {
+	for !startsLine && shared < layers && l.open[shared] == m[shared] {
 		shared++
 	}
 	for layer := layers - 1; layer >= shared; layer-- {

@@ -66,6 +66,15 @@ func wordTextExamples() map[string]example {
 			file: wordFile(para(`<del author="Ann"><r><delText>10</delText></r></del><ins author="Ann">`, run("20"), `</ins><moveFrom>`, run(" days"), "</moveFrom>")),
 			want: "[deleted by Ann: 10][inserted by Ann: 20] [moved away: days]",
 		},
+		"marks across line breaks": {
+			file: wordFile(para(`<del author="Ann"><r><delText>Pay to</delText><br/><delText>DE11</delText></r><r><cr/><br/></r>`,
+				runWith("<strike/>", "now&#10;or never"), "</del>", run(" DE22"), runWith("<vanish/>", " at&#10;cost"))),
+			want: "[deleted by Ann: Pay to]\n[deleted by Ann: DE11]\n\n[deleted by Ann: ~~now~~]\n[deleted by Ann: ~~or never~~] DE22 [hidden: at]\n[hidden: cost]",
+		},
+		"deleted text box": {
+			file: wordFile(para("<del><r><pict><shape><textbox>", textBox, "</textbox></shape></pict></r></del>")),
+			want: "[deleted: [text box]]\n[deleted: > Aside]",
+		},
 		"form fields": {
 			file: wordFile(para(
 				complexField(`<ffData><checkBox><default val="0"/><checked/></checkBox></ffData>`, "FORMCHECKBOX", ""),
