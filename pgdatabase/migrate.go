@@ -22,8 +22,9 @@ var errReadOnly = errors.New("it is read-only for this user")
 
 // migrate creates or upgrades the tables in one transaction. An advisory lock serializes processes.
 func (d *Database) migrate(ctx context.Context, connection *pgx.Conn) error {
+	wait := &schemaversion.Wait{Store: d.options.What}
 	for began := time.Now(); ; {
-		err := d.migrateOnce(ctx, connection)
+		err := d.migrateOnce(ctx, connection, wait)
 		if state := sqlState(err); (state != "55P03" && state != "40P01") || time.Since(began) > retryTimeout {
 			return err // anything but a lock timeout or a deadlock
 		}
@@ -33,7 +34,25 @@ func (d *Database) migrate(ctx context.Context, connection *pgx.Conn) error {
 	}
 }
 
-func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn) error {
+// lockSchema takes the advisory lock for migrations. It polls until wait has reported the delay, and then blocks.
+func (d *Database) lockSchema(ctx context.Context, tx pgx.Tx, wait *schemaversion.Wait) error {
+	for {
+		var locked bool
+		err := tx.QueryRow(ctx, `SELECT pg_try_advisory_xact_lock(hashtextextended($1, 0))`, d.options.Schema).Scan(&locked)
+		if err != nil || locked {
+			return err
+		}
+		if wait.Blocked(ctx) {
+			_, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, d.options.Schema)
+			return err
+		}
+		if err := backoff.Sleep(ctx, minRetryDelay); err != nil {
+			return err
+		}
+	}
+}
+
+func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn, wait *schemaversion.Wait) error {
 	return pgx.BeginTxFunc(ctx, connection, pgx.TxOptions{IsoLevel: pgx.ReadCommitted}, func(tx pgx.Tx) error {
 		// Building indexes, or waiting for the process that does, can exceed the operator's timeouts.
 		// Older servers have no transaction_timeout.
@@ -42,7 +61,7 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn) error 
 			WHERE current_setting(name, true) <> '0'`); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, d.options.Schema); err != nil {
+		if err := d.lockSchema(ctx, tx, wait); err != nil {
 			return err
 		}
 		var readOnly bool

@@ -1,13 +1,16 @@
 package pgdatabase_test
 
 import (
+	"context"
 	"path"
+	"strings"
 	"testing"
 	"testing/fstest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/pgdatabase"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -46,5 +49,34 @@ func TestOpen_MigrationDoesNotDeadlockWithWriter(t *testing.T) {
 	}
 	if err := <-migrated; err != nil || server.Count(path.Base(url), `SELECT version FROM test.layout`) != 2 {
 		t.Errorf("the migration failed: %v", err)
+	}
+}
+
+func TestOpen_ReportsThatItWaitsForAnotherMigration(t *testing.T) {
+	url := postgrestest.Start(t).Database()
+	other, err := pgx.Connect(t.Context(), url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close(t.Context())
+	if _, err := other.Exec(t.Context(), `BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('test', 0))`); err != nil {
+		t.Fatal(err)
+	}
+	var reports []string
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	ctx = schemaversion.OnWait(ctx, func(message string) {
+		reports = append(reports, message)
+		other.Exec(t.Context(), `COMMIT`)
+	})
+	for range 2 { // the second call does not wait
+		db, err := pgdatabase.Open(ctx, url, pgdatabase.Options{What: "the journal", Schema: "test", Migrations: fstest.MapFS{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		db.Close()
+	}
+	if len(reports) != 1 || !strings.Contains(reports[0], "locked the journal") {
+		t.Errorf("the reports are %q", reports)
 	}
 }

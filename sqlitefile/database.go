@@ -72,7 +72,7 @@ func Open(ctx context.Context, path string, options Options) (*File, error) {
 	if err != nil {
 		return nil, named.unusable(path, "it cannot be opened", err)
 	}
-	if err := opened.Write(ctx, options.Migrate); err != nil {
+	if err := opened.migrate(ctx, options.Migrate); err != nil {
 		_ = opened.Close()
 		switch old, tooOld := errors.AsType[*schemaversion.TooOld](err); {
 		case ctx.Err() != nil:
@@ -162,13 +162,27 @@ func (f *File) WriteBulk(ctx context.Context, change func(context.Context, *sql.
 }
 
 func (f *File) write(ctx context.Context, change func(context.Context, *sql.Tx) error, mayGrow bool) error {
+	return f.translate(ctx, "written", retryBusy(ctx, func() error { return f.writeOnce(ctx, change, mayGrow) }))
+}
+
+// migrate is like [File.Write], but reports a long wait for another process.
+func (f *File) migrate(ctx context.Context, change func(context.Context, *sql.Tx) error) error {
+	wait := schemaversion.Wait{Store: string(f.name)}
 	return f.translate(ctx, "written", retryBusy(ctx, func() error {
-		err := transact(ctx, f.writing.BeginTx, change)
-		if isFull(err) {
-			return f.writeWithReserve(ctx, change, mayGrow, err)
+		err := f.writeOnce(ctx, change, true)
+		if isBusy(err) {
+			wait.Blocked(ctx)
 		}
 		return err
 	}))
+}
+
+func (f *File) writeOnce(ctx context.Context, change func(context.Context, *sql.Tx) error, mayGrow bool) error {
+	err := transact(ctx, f.writing.BeginTx, change)
+	if isFull(err) {
+		return f.writeWithReserve(ctx, change, mayGrow, err)
+	}
+	return err
 }
 
 func transact(ctx context.Context, begin func(context.Context, *sql.TxOptions) (*sql.Tx, error), change func(context.Context, *sql.Tx) error) error {

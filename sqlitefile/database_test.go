@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 )
 
 // A test cannot cause a power loss, so it checks the settings that make commits durable.
@@ -26,6 +27,34 @@ func TestOpen_ConfiguresDurabilityOnAllConnections(t *testing.T) {
 				t.Errorf("%s is %q (%v)", pragma, got, err)
 			}
 		}
+	}
+}
+
+func TestOpen_ReportsThatItWaitsForAnotherMigration(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "shared.db")
+	options := Options{What: "the store", Migrate: func(context.Context, *sql.Tx) error { return nil }}
+	var migration *sql.Tx
+	var reports []string
+	ctx := schemaversion.OnWait(t.Context(), func(message string) {
+		reports = append(reports, message)
+		migration.Commit()
+	})
+	first, err := Open(ctx, path, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	if migration, err = first.writing.BeginTx(ctx, nil); err != nil {
+		t.Fatal(err)
+	}
+	second, err := Open(ctx, path, options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer second.Close()
+	if len(reports) != 1 || !strings.Contains(reports[0], "locked the store") {
+		t.Errorf("the reports are %q", reports)
 	}
 }
 

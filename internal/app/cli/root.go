@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
+	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 )
 
 // program holds what all commands share: the Go tools and policy, the standard streams and the common flags. It runs
@@ -72,6 +73,7 @@ func runCommandLine(host deployment.Host, args []string, in io.Reader, out, errs
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
+	ctx = schemaversion.OnWait(ctx, func(message string) { p.note("%s", message) })
 	root := p.root()
 	root.SetArgs(args)
 	err := written.check(root.ExecuteContext(tracecontext.FromEnvironment(ctx)))

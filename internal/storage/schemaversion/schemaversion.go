@@ -1,4 +1,5 @@
-// Package schemaversion has the errors for a SQL store whose schema differs from the one that this version expects.
+// Package schemaversion has the errors for a SQL store whose schema differs from the one that this version expects. It
+// also reports that a process waits for the migration of another.
 package schemaversion
 
 import "fmt"
