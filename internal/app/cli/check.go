@@ -21,6 +21,7 @@ func (p *program) checkCommand() *cobra.Command {
 		Long: `Validate Specs, configurations and evaluation cases offline, and print each Spec's Version.
 
 Without arguments, it checks agent.yaml and runtime.yaml. An invalid file exits with 2.
+A single valid Spec prints only its Version on standard output, and "ok" on standard error.
 
 Specs are also checked against --config, or against the only configuration among the
 files. A Spec that cannot work with that configuration exits with 1. If neither names one,
@@ -85,8 +86,11 @@ func (p *program) printCheck(report preflight.Report) error {
 			fmt.Fprintln(p.out, result.Version)
 		}
 	}
-	// The last problem is returned and determines the exit code.
 	problems = append(problems, invalid...)
+	if report.SingleSpec && len(problems) == 0 {
+		p.printMessage(zapcore.InfoLevel, "", "ok") // scripts expect only the Version on standard output
+	}
+	// The last problem is returned and determines the exit code.
 	for ; len(problems) > 1; problems = problems[1:] {
 		p.printError(problems[0])
 	}

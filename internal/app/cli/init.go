@@ -22,8 +22,9 @@ func (p *program) initCommand() *cobra.Command {
 		Use:   "init [DIRECTORY]",
 		Short: "Create a Spec, a configuration and a secrets file",
 		Long: `Create agent.yaml, runtime.yaml and secrets.yaml, by default in the current directory.
-If any of them exists, nothing is written. tokens.yaml receives the hash of an access token
-for runtime serve, and the token is printed once.
+If any of them exists, nothing is written. It also creates tokens.yaml and .gitignore, unless
+they exist. tokens.yaml receives the hash of an access token for runtime serve, and the
+token is printed once. .gitignore lists the files that must not be committed.
 
 Without --provider, a well-known --model selects the provider. Without either, the first of
 OPENAI_API_KEY, ANTHROPIC_API_KEY, GEMINI_API_KEY, OPENROUTER_API_KEY and GOOGLE_API_KEY
@@ -68,7 +69,8 @@ func (p *program) initProject(project *scaffold.Project, dir, from, provider str
 	for _, note := range project.Notes {
 		p.note("%s", note)
 	}
-	fmt.Fprintf(p.out, "Created %s, %s and %s.\n", scaffold.SpecFile, scaffold.ConfigFile, scaffold.SecretsFile)
+	last := len(project.Created) - 1
+	fmt.Fprintf(p.out, "Created %s and %s.\n", strings.Join(project.Created[:last], ", "), project.Created[last])
 	if reason != "" {
 		reason = ", " + reason + "; --provider selects another"
 	}

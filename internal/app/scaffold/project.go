@@ -39,6 +39,8 @@ type Project struct {
 	Notes []string
 	// Token signs in to the console and the API. Write sets it, unless the directory already has a tokens file.
 	Token secret.Text
+	// Created lists the names of the files that Write has created, sorted.
+	Created []string
 
 	servers []*server
 }
@@ -154,6 +156,7 @@ func (p *Project) Write(dir string) error {
 			return err
 		}
 	}
+	p.Created = names
 	return nil
 }
 

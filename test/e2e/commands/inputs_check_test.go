@@ -22,7 +22,7 @@ const deskSpec = "name: a\nmodel: m\nmcp_servers: [{name: desk, url: 'https://ex
 func TestCheck_ValidatesSeveralFilesTogether(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, map[string]string{"specs/a.yaml": deskSpec, "specs/b.yml": "name: b\nmodel: m", "runtime.yaml": "specs: specs\nmodel: {}"})
-	line := strings.TrimSpace(p.run(0, "check", "specs/a.yaml")) + "  specs/a.yaml\n"
+	line := strings.TrimSuffix(p.run(0, "check", "specs/a.yaml"), "\nruntime: ok\n") + "  specs/a.yaml\n"
 	for _, args := range []string{"specs", "specs/a.yaml specs/b.yml", "runtime.yaml", "--config runtime.yaml", "."} {
 		contains(t, p.run(0, strings.Fields("check "+args)...), line, "  specs/b.yml\n")
 	}

@@ -45,7 +45,7 @@ func TestInit_RunsWithoutEditing(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, nil)
 	contains(t, p.run(2, "run"), "runtime init")
-	p.run(0, "init")
+	contains(t, p.run(0, "init"), "Created .gitignore, agent.yaml, runtime.yaml, secrets.yaml and tokens.yaml.\n")
 	if info, err := os.Stat(filepath.Join(p.dir, "secrets.yaml")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("secrets.yaml: %v, %v", info, err)
 	}
