@@ -16,6 +16,8 @@ import (
 func (r *Runtime) checkStoreEnforces(tenants *policy.Policy, settings *gate.Settings) error {
 	hasTotals := gate.Rules{Process: settings}.HasTotals() || tenants.HasTotals()
 	switch {
+	case r.hooks.OnlyInspects:
+		return nil
 	case hasTotals && !r.features.Has.Totals:
 		return storeext.Unsupported("rules with a total")
 	case tenants.HasUserBudgets() && !r.features.Has.UserBudgets:
@@ -28,9 +30,12 @@ func (r *Runtime) checkStoreEnforces(tenants *policy.Policy, settings *gate.Sett
 // logUnsupportedTenants logs each configured tenant that cannot start a Run, because its policy needs something that the
 // store lacks, such as the ledger for a budget. That is not an error of [New], because the other tenants work.
 func (r *Runtime) logUnsupportedTenants() {
+	if r.hooks.OnlyInspects {
+		return
+	}
 	for _, tenant := range slices.Sorted(maps.Keys(r.options.Tenants)) {
 		if err := r.admitter.CheckStoreFeatures(tenant); err != nil {
-			r.options.Logger.Warn("every run of this tenant will be rejected; set Options.Store to the SQLite or PostgreSQL store",
+			r.options.Logger.Warn("every run of this tenant will be rejected; set store (in Go, Options.Store) to SQLite or PostgreSQL",
 				zap.String("tenant", tenant), zap.Error(err))
 		}
 	}

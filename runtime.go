@@ -261,6 +261,7 @@ func New(options Options) (*Runtime, error) {
 		Clock:        r.clock,
 	}
 	r.logUnsupportedTenants()
+	r.logOverriddenApprovals()
 	r.system = supervision.NewSystem(options.Logger)
 	if options.Cluster != nil {
 		if r.cluster, err = r.join(*options.Cluster, givenMCP.Secrets); err != nil {

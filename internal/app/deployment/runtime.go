@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/console"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant/browser"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/telemetry"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -117,7 +118,9 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (_ *Runtime, 
 		options = with.Telemetry.Around(options)
 		made.records = options.Store
 	}
-	if made.releaseStored, err = d.UseStored(ctx, &options, with.Model == nil && len(with.Models) == 0); err != nil {
+	diagnostic := with.Model == nil && len(with.Models) == 0
+	options = testhook.With(options, testhook.Settings{OnlyInspects: diagnostic})
+	if made.releaseStored, err = d.UseStored(ctx, &options, diagnostic); err != nil {
 		return nil, errors.Join(err, tokens.Close(), made.records.Close())
 	}
 	if node != nil {
