@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 )
 
 const (
@@ -143,7 +144,7 @@ func (c *Client) send(
 		return reply{}, &Unusable{detail{what + " at " + displayURL(request.URL) + " returned more than 1 MiB",
 			failure.KindMcpResponseTooLarge, nil}}
 	}
-	c.log().Debug(what+" responded", zap.String("url", displayURL(request.URL)), zap.Int("status", response.StatusCode))
+	c.log().Debug(what+" responded", zap.String("url", secretname.Mask(displayURL(request.URL), c.Resource)), zap.Int("status", response.StatusCode))
 	return reply{response.StatusCode, response.Header, read}, nil
 }
 

@@ -5,7 +5,9 @@ import (
 	"context"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/tenant/relabel"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -21,8 +23,19 @@ func (c Client) Audit(ctx context.Context, tenant string, page Page) (records []
 	}
 	return pageByID(page, func(r journal.AuditRecord) int64 { return r.ID },
 		func(before int64, limit int) ([]journal.AuditRecord, error) {
-			return store.AuditRecords(ctx, tenant, before, limit)
+			found, err := store.AuditRecords(ctx, tenant, before, limit)
+			maskServerURLs(found)
+			return found, err
 		})
+}
+
+// maskServerURLs hides the keys in servers' URLs. Releases up to 0.8.0 stored such a URL with its whole path.
+func maskServerURLs(records []journal.AuditRecord) {
+	for i, record := range records {
+		if record.Action == relabel.Action {
+			records[i].Target = secretname.Address(record.Target)
+		}
+	}
 }
 
 // Record adds an action that was authorized elsewhere to the audit log. It sets the actor and the

@@ -40,7 +40,7 @@ func (c Client) CheckTenant(ctx context.Context, name string, policy []byte) (wa
 	if err := c.checkWritable(tenantKey(name)); err != nil {
 		return nil, err
 	}
-	if err := c.checkPolicyChange(name, settings, data, nil); err != nil {
+	if _, err := c.checkPolicyChange(name, settings, data, nil); err != nil {
 		return nil, err
 	}
 	return c.ruleWarnings(name, settings), nil

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -87,14 +89,15 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 	}
 	key := tenantKey(name)
 	entry, err := c.write(ctx, "put", key, func(detail *string) ([]journal.Resource, error) {
-		if err := c.checkPolicyChange(name, settings, data, c.checkPut(key, etag)); err != nil {
+		widened, err := c.checkPolicyChange(name, settings, data, c.checkPut(key, etag))
+		if err != nil {
 			return nil, err
 		}
 		var before []byte
 		if old := c.host.Get(key); old != nil {
 			before = old.Data
 		}
-		*detail = strings.Join(registry.ChangedFields(before, data), ", ")
+		*detail = describePolicyChange(registry.ChangedFields(before, data), widened)
 		return []journal.Resource{{ResourceKey: key, Data: data}}, nil
 	})
 	if err != nil {
@@ -103,6 +106,24 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 	tenant := tenantOf(entry)
 	tenant.Warnings = c.ruleWarnings(name, settings)
 	return tenant, nil
+}
+
+// describePolicyChange returns the detail of an audit record, such as "approvals; widened: approvals.by_other is now off".
+// The audit log is never pruned, so the detail is limited in size.
+func describePolicyChange(fields, widened []string) string {
+	const maxListed = 50
+	const maxChangeChars = 200
+	var parts []string
+	if len(fields) > 0 {
+		parts = append(parts, strings.Join(fields, ", "))
+	}
+	for _, change := range widened[:min(len(widened), maxListed)] {
+		parts = append(parts, "widened: "+truncate.Marked(change, maxChangeChars))
+	}
+	if more := len(widened) - maxListed; more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // checkReadable fails if a process that shares the store could not read a policy, whose stored form is data.
@@ -116,26 +137,30 @@ func (c Client) checkReadable(ctx context.Context, settings policy.Tenant, data 
 }
 
 // checkPolicyChange checks that the caller may give a tenant a policy, whose stored form is data. precondition is the error
-// for the write's ETag, if any. It is reported only to a caller who could otherwise write the policy.
-func (c Client) checkPolicyChange(name string, settings policy.Tenant, data []byte, precondition error) error {
+// for the write's ETag, if any. It is reported only to a caller who could otherwise write the policy. widened describes
+// what the policy newly permits.
+func (c Client) checkPolicyChange(name string, settings policy.Tenant, data []byte, precondition error) (widened []string, _ error) {
 	key := tenantKey(name)
 	current := c.host.Planes.Policy()
 	if _, ok := current.Configured(name); ok {
-		return readOnly("tenant", name)
+		return nil, readOnly("tenant", name)
 	}
 	if c.host.Get(key) == nil && !c.isOperator() {
 		// With a policy of its own, even a stricter one, the tenant would no longer be subject to later
 		// changes of the default policy "*".
-		return denied("creating a tenant's policy also needs the operator role")
+		return nil, denied("creating a tenant's policy also needs the operator role")
 	}
 	if err := cmp.Or(precondition, c.checkSize(key, data)); err != nil {
-		return err
+		return nil, err
 	}
 	escalations, err := current.Escalations(c.host.Approvals(), name, settings)
-	if err == nil && len(escalations) > 0 && !c.isOperator() {
-		return denied("widening a policy also needs the operator role: %s", strings.Join(escalations, "; "))
+	if err != nil {
+		return nil, err
 	}
-	return err
+	if all := slices.Concat(escalations.Widened, escalations.Other); len(all) > 0 && !c.isOperator() {
+		return nil, denied("widening a policy also needs the operator role: %s", strings.Join(all, "; "))
+	}
+	return escalations.Widened, nil
 }
 
 // ruleWarnings describes the rules of a tenant's policy that can never apply.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -44,7 +45,7 @@ func (c *connection) onGrantStatus(ctx actor.Context, status *messages.GrantStat
 	}
 	if c.status.grant.GetState() != status.GetState() {
 		c.deps.Logger.Info("grant state changed", zap.String("connection", c.id), zap.String("state", status.GetState()),
-			zap.String("why", status.GetWhy()), zap.String("issuer", status.GetIssuer()))
+			zap.String("why", status.GetWhy()), zap.String("issuer", secretname.Mask(status.GetIssuer(), c.key.GetUrl())))
 	}
 	c.status.grant = status
 	c.machine.consentErr = nil

@@ -48,3 +48,10 @@ func URL(raw string) string {
 	}
 	return parsed.Scheme + "://" + parsed.Host + Path(parsed)
 }
+
+// Address returns a server's canonical address without its query, and with the path as in [Path]. Unlike [URL], it also
+// accepts the address of a stdio server.
+func Address(canonical string) string {
+	address, _, _ := strings.Cut(canonical, "?")
+	return Mask(address, address)
+}

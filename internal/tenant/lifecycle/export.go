@@ -10,11 +10,11 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -121,12 +121,11 @@ func (m *Manager) Export(ctx context.Context, scope messages.Scope, w *Writer, a
 func (m *Manager) exportGrants(ctx context.Context, scope messages.Scope, w *Writer) error {
 	grants, err := grant.List(ctx, m.Tokens, ownerOf(scope))
 	for _, g := range grants {
-		url, _, _ := strings.Cut(g.URL, "?") // a query may contain a key
 		w.Line("grant", object{
 			"id":          g.ID,
 			"scope":       g.Scope,
-			"url":         url,
-			"issuer":      g.Issuer,
+			"url":         secretname.Address(g.URL),
+			"issuer":      secretname.Mask(g.Issuer, g.URL),
 			"scopes":      g.Scopes,
 			"obtained_at": g.ObtainedAt,
 		})

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/internal/base/cache"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -165,6 +166,6 @@ func (r *Reviewer) log(target *messages.Target, key verdictKey, found verdict) {
 		names[i] = quoted[1 : len(quoted)-1]
 	}
 	r.logger.Warn("a pinned server has changed, and the changes are withheld; review them with runtime pin --check",
-		zap.String("tenant", target.GetKey().GetTenant()), zap.String("server", target.GetServer()), zap.String("url", key.pinned.address),
+		zap.String("tenant", target.GetKey().GetTenant()), zap.String("server", target.GetServer()), zap.String("url", secretname.Address(key.pinned.address)),
 		zap.Strings("tools", names), zap.Int("count", len(found.withheld)), zap.Bool("instructions", key.instructionsDiffer))
 }

@@ -22,12 +22,20 @@ var narrowable = map[string]bool{
 
 var wordBoundary = regexp.MustCompile(`([a-z])([A-Z])`)
 
-// Escalations describes each change in settings that only an operator may make, and not the tenant's own
-// admin. process holds the rules for all tenants. It fails if a setting other than Rules is invalid.
-func (p *Policy) Escalations(process approval.Rules, tenant string, settings Tenant) ([]string, error) {
+// Escalations describes the changes of a tenant's policy that only an operator may make, and not the tenant's own admin.
+type Escalations struct {
+	// Widened lists the changes that may permit something new.
+	Widened []string
+	// Other lists the changes of fields that are not [narrowable], whatever their direction.
+	Other []string
+}
+
+// Escalations compares settings with the tenant's current policy. process holds the rules for all tenants. It fails if a
+// setting other than Rules is invalid.
+func (p *Policy) Escalations(process approval.Rules, tenant string, settings Tenant) (Escalations, error) {
 	now, err := compile(settings)
 	if err != nil {
-		return nil, failure.New(failure.KindSpecInvalid, err.Error(), err)
+		return Escalations{}, failure.New(failure.KindSpecInvalid, err.Error(), err)
 	}
 	old := p.rulesOf(tenant)
 	c := widenings(old, now)
@@ -51,6 +59,11 @@ func (p *Policy) Escalations(process approval.Rules, tenant string, settings Ten
 			c.add("servers.%s reserves an alias whose tools the approval rules exempt", alias)
 		}
 	}
+	return Escalations{Widened: c, Other: operatorFieldChanges(old, now)}, nil
+}
+
+// operatorFieldChanges names each changed field that is not [narrowable].
+func operatorFieldChanges(old, now *rules) (c changes) {
 	before := old.fields()
 	after := now.fields()
 	for _, field := range keysOf(before, after) {
@@ -58,7 +71,7 @@ func (p *Policy) Escalations(process approval.Rules, tenant string, settings Ten
 			c.add("%s changed", strings.ToLower(wordBoundary.ReplaceAllString(field, "${1}_$2")))
 		}
 	}
-	return c, nil
+	return c
 }
 
 // fields returns the encoded settings by field name.

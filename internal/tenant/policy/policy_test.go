@@ -107,7 +107,7 @@ func TestEscalations_ListsALimitedNumberOfURLs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := p.Escalations(approval.Rules{}, "acme", now); err != nil || len(got) < maxURLChanges || len(got) > 2*maxURLChanges {
-		t.Errorf("Escalations returned %d changes (%v), want about %d", len(got), err, maxURLChanges)
+	if got, err := p.Escalations(approval.Rules{}, "acme", now); err != nil || len(got.Widened) < maxURLChanges || len(got.Widened) > 2*maxURLChanges {
+		t.Errorf("Escalations returned %d changes (%v), want about %d", len(got.Widened), err, maxURLChanges)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -122,8 +122,7 @@ func (c *changes) credentials(old, now *rules) {
 		// All names can share the URLs of "*", so the pairs could far outnumber the entries.
 		for i := 0; i < len(urls) && len(*c) < maxURLChanges; i++ {
 			if !hasSorted(oldURLs, urls[i]) {
-				url, _, _ := strings.Cut(urls[i], "?") // a query may be confidential
-				c.add("credentials.%s now permits %s", name, url)
+				c.add("credentials.%s now permits %s", name, secretname.Address(urls[i]))
 			}
 		}
 	}

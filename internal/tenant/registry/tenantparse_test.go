@@ -3,6 +3,7 @@ package registry
 import (
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -100,7 +101,8 @@ func TestEscalations_CoverEveryField(t *testing.T) {
 		}
 		for rejected, values := range map[bool][]string{false: append(field.permitted, field.value), true: field.rejected} {
 			for _, value := range values {
-				got, err := current.Escalations(approval.Rules{}, "acme", settingsWith(t, map[string]string{name: value}))
+				escalations, err := current.Escalations(approval.Rules{}, "acme", settingsWith(t, map[string]string{name: value}))
+				got := slices.Concat(escalations.Widened, escalations.Other)
 				if err != nil || rejected != (len(got) > 0) || rejected && !strings.HasPrefix(got[0], name) {
 					t.Errorf("%s: %s gives %q, %v; want rejected = %v", name, value, got, err, rejected)
 				}

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/internal/base/cache"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -173,7 +174,7 @@ func (w *Watcher) report(ctx context.Context, id server, changes []string, last 
 	if last {
 		detail += "; further changes are not reported before tomorrow (UTC)"
 	}
-	address, _, _ := strings.Cut(id.url, "?") // the query may be confidential
+	address := secretname.Address(id.url)
 	w.logger.Warn("a server relabeled tools as less dangerous, which may exempt them from approval",
 		zap.String("tenant", id.tenant), zap.String("url", address), zap.String("changes", detail))
 	return w.audit(ctx, journal.AuditRecord{

@@ -25,7 +25,7 @@ func always(messages.Scope) bool { return true }
 // observe shows a watcher a list that is written as "NAME:CLASS ...". The tool "page" is only for pages.
 func observe(t *testing.T, w *relabel.Watcher, tenant, list string) bool {
 	t.Helper()
-	key, err := messages.NewPoolKey(messages.Scope{Tenant: tenant, Principal: "ann"}, "https://shop.example.com/mcp?key=s3cret", messages.TransportHTTP, "")
+	key, err := messages.NewPoolKey(messages.Scope{Tenant: tenant, Principal: "ann"}, "https://shop.example.com/a-key-in-the-path/mcp?key=s3cret", messages.TransportHTTP, "")
 	if err != nil {
 		t.Error(err)
 	}
@@ -80,7 +80,7 @@ func TestWatcher_AuditsOnceAfterRestart(t *testing.T) {
 		connections.Wait()
 	}
 	records, err := store.AuditRecords(t.Context(), "acme", math.MaxInt64, 10)
-	if err != nil || len(records) != 1 || records[0].Action != "tool.relabel" || records[0].Target != "https://shop.example.com/mcp" ||
+	if err != nil || len(records) != 1 || records[0].Action != "tool.relabel" || records[0].Target != "https://shop.example.com/…/mcp" ||
 		records[0].Detail != `"refund\u202e" changed from destructive to read-only` {
 		t.Errorf("got %+v, error %v", records, err)
 	}

@@ -3,14 +3,25 @@ package tenants_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/storetest"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -27,6 +38,89 @@ func wantActions(t *testing.T, client admin.Client, want ...string) {
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("actions = %q, want %q", got, want)
+	}
+}
+
+func TestAudit_SaysWhatAPolicyWidened(t *testing.T) {
+	t.Parallel()
+	root := harness.Start(t, psych.Options{Store: harness.NewStore(t)}).Admin()
+	var hosts []string
+	for i := range 60 {
+		hosts = append(hosts, fmt.Sprintf("h%d.example", i))
+	}
+	etag := ""
+	for _, step := range []struct{ policy, want string }{
+		{"{}", ""},
+		{"approvals: {by_other: true}", "^approvals$"},
+		{"approvals: {by_other: false}", "^approvals; widened: approvals.by_other is now off, so approvers may approve their own Runs$"},
+		{"identity_urls: [https://shop.example/a-key-in-the-path/mcp?key=1]", "; widened: identity_urls now permits https://shop.example/…/mcp$"},
+		{"egress: {deny_hosts: [" + strings.Join(hosts, ",") + "]}", "^egress, identity_urls$"},
+		{"{}", `^egress(; widened: egress.deny_hosts no longer lists \S+){50}; and 10 more$`},
+	} {
+		_, err := root.PutTenant(t.Context(), "acme", []byte(step.policy), etag)
+		check(t, err)
+		etag = admin.AnyETag
+		records, _, err := root.Audit(t.Context(), "acme", admin.Page{})
+		check(t, err)
+		if !regexp.MustCompile(step.want).MatchString(records[0].Detail) {
+			t.Errorf("after %s, the detail is %q, want %s", step.policy, records[0].Detail, step.want)
+		}
+	}
+}
+
+func TestAudit_MasksTheKeyInAStoredURL(t *testing.T) {
+	t.Parallel()
+	root := harness.Start(t, psych.Options{Store: harness.NewStore(t)}).Admin()
+	for _, target := range []string{"https://shop.example/a-key-in-the-path/mcp", "stdio:a-launcher-with-a-long-name"} {
+		check(t, root.Record(t.Context(), journal.AuditRecord{Action: "tool.relabel", Tenant: "acme", Target: target}))
+	}
+	records, _, err := root.Audit(t.Context(), "acme", admin.Page{})
+	check(t, err)
+	if records[0].Target != "stdio:a-launcher-with-a-long-name" || records[1].Target != "https://shop.example/…/mcp" {
+		t.Errorf("the records are %+v", records)
+	}
+	var export strings.Builder
+	check(t, root.Export(t.Context(), psych.Scope{Tenant: "acme"}, &export))
+	if !strings.Contains(export.String(), "https://shop.example/…/mcp") {
+		t.Errorf("the export is %s", &export)
+	}
+}
+
+func TestExport_MasksTheKeyInTheURLOfAGrant(t *testing.T) {
+	t.Parallel()
+	const path = "/a-key-in-the-path"
+	_, server := harness.Protected(t, mcptest.Authority{Path: path}, mcptest.Protection{})
+	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), Model: harness.ByInput(), MCP: &psych.MCP{Redirect: &harness.Consent{}}})
+	agent := harness.Agent(t, nil, spec.Server{Name: "s", URL: server.URL() + path, OAuth: &spec.OAuth{}})
+	run, err := runtime.Start(t.Context(), harness.Acme, agent, "s__find")
+	check(t, err)
+	_, err = run.Wait(t.Context())
+	check(t, err)
+	var export strings.Builder
+	check(t, runtime.Admin().As(access.Caller{Scope: harness.Acme, Roles: []access.Role{access.Admin}}).Export(t.Context(), psych.Scope{Tenant: "acme"}, &export))
+	if got := export.String(); strings.Contains(got, path) || !strings.Contains(got, `"url":"`+server.URL()+`/…"`) {
+		t.Errorf("the export is %s", got)
+	}
+}
+
+func TestReload_LogsAnOverriddenApprovalAsNewDoes(t *testing.T) {
+	t.Parallel()
+	core, logs := observer.New(zap.WarnLevel)
+	wantWarnings := func(want int) {
+		t.Helper()
+		if got := logs.FilterMessageSnippet(`"desk__refund" has no effect because approvals.never takes precedence`).Len(); got != want {
+			t.Errorf("%d warnings, want %d: %v", got, want, logs.All())
+		}
+	}
+	overridden := approval.Rules{Always: []string{"desk__refund"}, Never: []string{"desk__*"}}
+	runtime := harness.Start(t, psych.Options{Approvals: overridden, Logger: zap.New(core)})
+	wantWarnings(1)
+	check(t, runtime.Reload(nil, overridden, egress.Policy{}))
+	wantWarnings(2)
+	exception := approval.Rules{Always: []string{"desk__*"}, Never: []string{"desk__refund"}}
+	check(t, runtime.Reload(nil, exception, egress.Policy{}))
+	if got := logs.FilterMessageSnippet("has no effect").Len(); got != 2 {
+		t.Errorf("an exception from approvals.always is logged too: %v", logs.All())
 	}
 }
 
