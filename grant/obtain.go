@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/mcp/dpop"
 	"github.com/psych-systems/psych-go/messages"
@@ -231,9 +232,8 @@ func (k *Keeper) identity(ctx context.Context, server oauth.Server, redirectURIs
 		}
 		return client, true, err
 	default:
-		return client, false, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
-			"server %q has no client at %s, which offers no registration method that the Spec allows; set preregistered_client_id and issuer",
-			k.Server, k.masked(server.Issuer)), nil)
+		what := fmt.Sprintf("server %q has no client at %s, which offers no registration method that the Spec allows", k.Server, k.masked(server.Issuer))
+		return client, false, modeltext.Failure(failure.KindAuthorizationRequired, what, "; set preregistered_client_id and issuer", nil)
 	}
 }
 

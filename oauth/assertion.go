@@ -120,7 +120,7 @@ func algorithmFor(key jose.JSONWebKey, server Server) (jose.SignatureAlgorithm, 
 		}
 	}
 	if len(possible) == 0 {
-		return "", unauthorized("the client's private key has an unsupported type; use RSA, ECDSA (P-256, P-384, P-521) or Ed25519")
+		return "", unauthorized("the client's private key has an unsupported type").withAdvice("; use RSA, ECDSA (P-256, P-384, P-521) or Ed25519")
 	}
 	return "", unauthorized("the client's private key supports none of the authorization server's algorithms: %s",
 		excerpt(strings.Join(offered, ", "), maxServerText))

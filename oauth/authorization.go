@@ -45,7 +45,7 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 	}
 	server = c.Override.apply(server)
 	if server.AuthorizationEndpoint == "" {
-		return "", unauthorized("the authorization server %s has no authorization_endpoint; set one under authorization in the configuration", identifier(server.Issuer))
+		return "", unauthorized("the authorization server %s has no authorization_endpoint", identifier(server.Issuer)).withAdvice(setInConfiguration("one"))
 	}
 	page, err := c.parseEndpoint(what, server.AuthorizationEndpoint)
 	if err != nil {
@@ -59,9 +59,8 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 		if len(server.CodeChallengeMethods) > 0 {
 			named = "names " + excerpt(strings.Join(server.CodeChallengeMethods, ", "), maxServerText)
 		}
-		return "", unusable("the authorization server %s does not advertise PKCE with S256: code_challenge_methods_supported %s; "+
-			"if it supports S256 anyway, set assume_s256 under authorization in the configuration",
-			identifier(server.Issuer), named)
+		return "", unusable("the authorization server %s does not advertise PKCE with S256: code_challenge_methods_supported %s", identifier(server.Issuer), named).
+			withAdvice("; if it supports S256 anyway, set assume_s256 under authorization in the configuration")
 	}
 	if r.ClientID == "" || r.State == "" || r.Verifier == "" || r.RedirectURI == "" {
 		return "", unauthorized("an authorization request needs a client id, a redirect URI, a state and a code verifier")

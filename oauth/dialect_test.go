@@ -91,3 +91,44 @@ func TestToken_AdvisesOnlyTheOperator(t *testing.T) {
 		}
 	}
 }
+
+func TestDiscovery_AdvisesOnlyTheOperator(t *testing.T) {
+	const issuer = "https://as.example"
+	discover := func(c *Client) error {
+		_, _, err := c.Discover(t.Context(), Challenge{}, issuer, true)
+		return err
+	}
+	discoverServer := func(c *Client) error {
+		_, err := c.DiscoverServer(t.Context(), issuer, "")
+		return err
+	}
+	register := func(c *Client) error {
+		_, err := c.Register(t.Context(), Server{Issuer: issuer}, Registration{})
+		return err
+	}
+	for what, test := range map[string]struct {
+		do func(*Client) error
+		// body is the response to every request. If it is empty, the status is 404.
+		body string
+	}{
+		"publishes no metadata":         {discoverServer, ""},
+		"names no issuer":               {discoverServer, `{}`},
+		"has the issuer":                {discoverServer, `{"issuer":"https://other.example"}`},
+		"names no token_endpoint":       {discoverServer, `{"issuer":"https://as.example"}`},
+		"confirms the Spec's issuer":    {discover, ""},
+		"has no resource field":         {discover, `{}`},
+		"describes":                     {discover, `{"resource":"https://other.example"}`},
+		"names no authorization server": {discover, `{"resource":"https://mcp.example/a-key-in-the-path"}`},
+		"dynamic registration":          {register, ""},
+	} {
+		response := cannedResponse{http.StatusOK, "application/json", test.body}
+		if test.body == "" {
+			response.status = http.StatusNotFound
+		}
+		err := test.do(&Client{Resource: "https://mcp.example/a-key-in-the-path", HTTP: &http.Client{Transport: response}})
+		forModel, advice, _ := strings.Cut(err.Error(), "; ")
+		if !strings.Contains(forModel, what) || !strings.Contains(advice, "set ") || modeltext.Of(err) != forModel {
+			t.Errorf("%s: the operator reads %q, and a model %q", what, err, modeltext.Of(err))
+		}
+	}
+}

@@ -61,7 +61,7 @@ func (c *Client) confirmIssuer(ctx context.Context, server Server, accept string
 	}
 	server, err := c.DiscoverServer(ctx, accept, "")
 	if _, missing := errors.AsType[*noMetadata](err); missing {
-		return Server{}, unusable("the Spec's issuer %s publishes no metadata; set token_endpoint under authorization in the configuration", identifier(accept))
+		return Server{}, unusable("the Spec's issuer %s publishes no metadata", identifier(accept)).withAdvice(setInConfiguration("token_endpoint"))
 	}
 	return server, err
 }
@@ -127,7 +127,8 @@ func (c *Client) LegacyServer(ctx context.Context, accept string) (_ Server, err
 		}
 	}
 	if accept != "" && accept != c.Override.Issuer && accept != origin && accept != origin+"/" {
-		return Server{}, unusable("the MCP server publishes no OAuth metadata that confirms the Spec's issuer %s; set the issuer or the endpoints under authorization in the configuration", identifier(accept))
+		return Server{}, unusable("the MCP server publishes no OAuth metadata that confirms the Spec's issuer %s", identifier(accept)).
+			withAdvice(setInConfiguration("the issuer or the endpoints"))
 	}
 	return c.Override.apply(Server{
 		Issuer:                cmp.Or(c.Override.Issuer, origin),

@@ -44,7 +44,8 @@ func (c *Client) Register(ctx context.Context, server Server, r Registration) (_
 	defer c.maskKeys(&err)
 	const what = "the registration endpoint"
 	if server.RegistrationEndpoint == "" {
-		return Identity{}, unauthorized("the authorization server %s does not support dynamic registration; set preregistered_client_id", identifier(server.Issuer))
+		return Identity{}, unauthorized("the authorization server %s does not support dynamic registration", identifier(server.Issuer)).
+			withAdvice("; set preregistered_client_id")
 	}
 	if _, err := c.parseEndpoint(what, server.RegistrationEndpoint); err != nil {
 		return Identity{}, err

@@ -85,7 +85,7 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 		}
 	}
 	if first == nil && named != "" {
-		first = unusable("the MCP server's resource metadata was not found at %s%s", displayRawURL(named), setInConfiguration("issuer"))
+		first = unusable("the MCP server's resource metadata was not found at %s", displayRawURL(named)).withAdvice(setInConfiguration("issuer"))
 	}
 	return ProtectedResource{}, first == nil, first
 }
@@ -119,10 +119,10 @@ func readResource(got reply, candidate resourceCandidate, own string) (Protected
 	case err != nil:
 		return ProtectedResource{}, err
 	case advertised == "":
-		return ProtectedResource{}, unusable("%s at %s has no resource field"+advice, resourceMetadata, displayRawURL(candidate.url))
+		return ProtectedResource{}, unusable("%s at %s has no resource field", resourceMetadata, displayRawURL(candidate.url)).withAdvice(advice)
 	case !sameResource(advertised, own) && !(candidate.root && sameResource(advertised, originOnly(own))):
-		return ProtectedResource{}, unusable("%s at %s describes %s, expected %s"+advice,
-			resourceMetadata, displayRawURL(candidate.url), identifier(advertised), identifier(own))
+		return ProtectedResource{}, unusable("%s at %s describes %s, expected %s",
+			resourceMetadata, displayRawURL(candidate.url), identifier(advertised), identifier(own)).withAdvice(advice)
 	}
 	return resource, nil
 }
@@ -205,7 +205,7 @@ func identifier(raw string) string {
 // among the first four entries.
 func PickServer(resource ProtectedResource, accept string) (issuer string, err error) {
 	if len(resource.Servers) == 0 {
-		return "", unusable("the MCP server's resource metadata names no authorization server%s", setInConfiguration("issuer"))
+		return "", unusable("the MCP server's resource metadata names no authorization server").withAdvice(setInConfiguration("issuer"))
 	}
 	if accept == "" {
 		for _, listed := range resource.Servers[:min(len(resource.Servers), maxServers)] {
@@ -213,8 +213,8 @@ func PickServer(resource ProtectedResource, accept string) (issuer string, err e
 				return listed, nil
 			}
 		}
-		return "", unusable("the MCP server's resource metadata has an invalid authorization server URL: %s%s",
-			identifier(resource.Servers[0]), setInConfiguration("issuer"))
+		return "", unusable("the MCP server's resource metadata has an invalid authorization server URL: %s", identifier(resource.Servers[0])).
+			withAdvice(setInConfiguration("issuer"))
 	}
 	if slices.Contains(resource.Servers, accept) {
 		return accept, nil

@@ -77,8 +77,9 @@ func (c *Client) discoverServer(ctx context.Context, issuer, accept string, head
 		}
 	}
 	if _, missing := errors.AsType[*noMetadata](worst); missing {
-		return Server{}, &Unusable{detail{"the authorization server " + identifier(issuer) + " publishes no metadata" + setInConfiguration("token_endpoint and authorization_endpoint"),
-			failure.KindMcpProtocolError, worst}}
+		unpublished := unusable("the authorization server %s publishes no metadata", identifier(issuer))
+		unpublished.cause = worst
+		return Server{}, unpublished.withAdvice(setInConfiguration("token_endpoint and authorization_endpoint"))
 	}
 	return Server{}, worst
 }
@@ -147,11 +148,12 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 	case c.Override.Issuer != "":
 		advertised = c.Override.Issuer
 	case advertised == "":
-		return Server{}, unusable("the authorization server's metadata at %s names no issuer%s", displayRawURL(where), setInConfiguration("issuer"))
+		return Server{}, unusable("the authorization server's metadata at %s names no issuer", displayRawURL(where)).
+			withAdvice(setInConfiguration("issuer"))
 	case advertised != issuer && (accept == "" || advertised != accept):
-		return Server{}, unusable("the authorization server's metadata at %s has the issuer %s, expected %s; if you trust it, "+
-			"set issuer under authorization in the configuration",
-			displayRawURL(where), identifier(advertised), identifier(issuer))
+		return Server{}, unusable("the authorization server's metadata at %s has the issuer %s, expected %s",
+			displayRawURL(where), identifier(advertised), identifier(issuer)).
+			withAdvice("; if you trust it, set issuer under authorization in the configuration")
 	}
 	server := Server{
 		Issuer:                    advertised,
@@ -169,7 +171,8 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 	}
 	server = c.Override.apply(server)
 	if server.TokenEndpoint == "" {
-		return Server{}, unusable("the authorization server's metadata at %s names no token_endpoint%s", displayRawURL(where), setInConfiguration("token_endpoint"))
+		return Server{}, unusable("the authorization server's metadata at %s names no token_endpoint", displayRawURL(where)).
+			withAdvice(setInConfiguration("token_endpoint"))
 	}
 	for _, endpoint := range []struct{ name, url string }{
 		{"authorization_endpoint", server.AuthorizationEndpoint},
@@ -187,7 +190,7 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 	return server, nil
 }
 
-// setInConfiguration returns the end of an error that a field of [Override] can fix.
+// setInConfiguration returns the advice for an error that a field of [Override] can fix.
 func setInConfiguration(field string) string {
 	return "; set " + field + " under authorization in the configuration"
 }

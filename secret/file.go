@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -123,12 +124,13 @@ func (f *File) lookup(scope messages.Scope, name string) (string, error) {
 	for _, principal := range []string{scope.Principal, anyPrincipal} {
 		switch found := file.find(scope.Tenant, principal, name); {
 		case found.invalid: // not CredentialNotFound, on which a Chain tries its next resolver
-			return "", failure.New(failure.KindSpecInvalid,
-				fmt.Sprintf("credential %s of %s is disabled: its entry in the secrets file is invalid (runtime check shows why)", secretname.Quote(name), scope), nil)
+			what := fmt.Sprintf("credential %s of %s is disabled", secretname.Quote(name), scope)
+			return "", modeltext.Failure(failure.KindSpecInvalid, what, ": its entry in the secrets file is invalid (runtime check shows why)", nil)
 		case found.load != nil:
 			value, err := found.load()
 			if err != nil {
-				return "", failure.New(failure.KindSpecInvalid, fmt.Sprintf("cannot resolve credential %s of %s: %v", secretname.Quote(name), scope, err), err)
+				what := fmt.Sprintf("cannot resolve credential %s of %s", secretname.Quote(name), scope)
+				return "", modeltext.Failure(failure.KindSpecInvalid, what, ": "+err.Error(), err)
 			}
 			return value, nil
 		case found.value != "":

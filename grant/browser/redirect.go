@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -34,8 +35,8 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 	err := r.update(ctx, f.key, "", func(found *record) error {
 		f.redirectURI = cmp.Or(found.RedirectURI, r.Back)
 		if len(about.RedirectURIs) > 0 && !slices.Contains(about.RedirectURIs, f.redirectURI) {
-			return failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
-				"server %q requires user authorization, but its redirect_uris do not include %s", about.Server, f.redirectURI), nil)
+			what := fmt.Sprintf("server %q requires user authorization", about.Server)
+			return modeltext.Failure(failure.KindAuthorizationRequired, what, ", but its redirect_uris do not include "+f.redirectURI, nil)
 		}
 		if found.Proof == "" || found.Taken {
 			return errFlowGone

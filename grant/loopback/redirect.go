@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 )
 
 const (
@@ -81,8 +82,8 @@ func addressOf(about grant.Authorization) (*url.URL, error) {
 		parsed.Path = cmp.Or(parsed.Path, "/")
 		return parsed, nil
 	}
-	return nil, failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
-		"server %q requires user authorization, but its redirect_uris include no loopback address such as http://127.0.0.1/callback", about.Server), nil)
+	what := fmt.Sprintf("server %q requires user authorization", about.Server)
+	return nil, modeltext.Failure(failure.KindAuthorizationRequired, what, ", but its redirect_uris include no loopback address such as http://127.0.0.1/callback", nil)
 }
 
 func orZero(port string) string {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/sandbox"
 )
@@ -85,7 +86,7 @@ func (s *Sandbox) Usable(ctx context.Context) error {
 	}
 	for _, finding := range s.Findings(ctx) {
 		if finding.Missing {
-			return failure.New(failure.KindAccessDenied, finding.Text, finding.cause)
+			return unavailable(failure.KindAccessDenied, finding.Text, finding.cause)
 		}
 	}
 	return nil
@@ -102,4 +103,10 @@ func (s *Sandbox) Run(ctx context.Context, program sandbox.Program, ask func(san
 	ctx, cancel := context.WithTimeout(ctx, s.options.Limits.Wall)
 	defer cancel()
 	return s.run(ctx, program, ask)
+}
+
+// unavailable returns the error of a sandbox that this machine cannot provide. The message names paths and settings, so a
+// model reads a general one instead.
+func unavailable(kind failure.Kind, message string, cause error) error {
+	return failure.New(kind, message, modeltext.Cause(message, "cannot run programs: the sandbox is unavailable", cause))
 }

@@ -53,7 +53,7 @@ func newGroup(delegated string, limits sandbox.Limits) (*group, error) {
 const bwrapProcesses = 2
 
 func cgroupError(delegated string, err error) error {
-	return failure.New(failure.KindAccessDenied, fmt.Sprintf(
+	return unavailable(failure.KindAccessDenied, fmt.Sprintf(
 		"cannot create a cgroup with the memory and pids controllers in %s: %v", delegated, err), err)
 }
 

@@ -79,7 +79,7 @@ func completeResult(result sandbox.Result, limit sandbox.Limit, exit string, lim
 }
 
 func setupError(err error) error {
-	return failure.New(failure.KindInternal, fmt.Sprintf("cannot create the sandbox: %v", err), err)
+	return unavailable(failure.KindInternal, fmt.Sprintf("cannot create the sandbox: %v", err), err)
 }
 
 func firstLine(text string) string {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -63,8 +64,9 @@ func (d *Deployment) processSecret(name string) (secret.Text, error) {
 	if d.Config.Secrets.Environment && envref.IsName(name) && !secretname.LooksLikeValue(name) {
 		alternative = "set the environment variable " + name + ", or "
 	}
-	return secret.Text{}, failure.New(failure.KindCredentialNotFound,
-		fmt.Sprintf(`process credential %s not found; %sadd it to %s under tenant "*" and principal "*"`, secretname.Quote(name), alternative, d.secretsFileName()), nil)
+	what := fmt.Sprintf("process credential %s not found", secretname.Quote(name))
+	advice := fmt.Sprintf(`; %sadd it to %s under tenant "*" and principal "*"`, alternative, d.secretsFileName())
+	return secret.Text{}, modeltext.Failure(failure.KindCredentialNotFound, what, advice, nil)
 }
 
 // secretsFileName names the secrets file in an error. It omits the directory, because a tenant may read the error.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -126,11 +127,13 @@ func (m *Meter) CheckNow(ctx context.Context, quota *inventory.Quota, tenant str
 }
 
 func errFull(quota *inventory.Quota, limit int64) error {
-	remedy := "an operator can raise quotas." + quota.Name
+	what := fmt.Sprintf("the tenant has reached its limit of %d %s", limit, quota.Unit)
+	advice := "; an operator can raise quotas." + quota.Name
 	if quota.Remedy != "" {
-		remedy = quota.Remedy + ", or ask an operator to raise quotas." + quota.Name
+		what += "; " + quota.Remedy
+		advice = ", or ask an operator to raise quotas." + quota.Name
 	}
-	return failure.New(failure.KindBudgetExceeded, fmt.Sprintf("the tenant has reached its limit of %d %s; %s", limit, quota.Unit, remedy), ErrFull)
+	return modeltext.Failure(failure.KindBudgetExceeded, what, advice, ErrFull)
 }
 
 // touch records a check and returns the latest count.

@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -63,8 +64,9 @@ func (s httpSecrets) tlsIdentity(out *egress.Egress) (*egress.Identity, error) {
 	pair, err := tls.X509KeyPair([]byte(s.values[name].Reveal()), []byte(s.values[cmp.Or(s.settings.GetClientKey(), name)].Reveal()))
 	// The parser's error may quote the secret, so do not wrap it.
 	if err != nil {
-		return nil, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
-			"client certificate %s is invalid: it must be PEM, with the matching unencrypted key in the same secret or in client_key", secretname.Quote(name)), backoff.Hint{Rejected: true})
+		const advice = ": it must be PEM, with the matching unencrypted key in the same secret or in client_key"
+		what := fmt.Sprintf("client certificate %s is invalid", secretname.Quote(name))
+		return nil, modeltext.Failure(failure.KindSpecInvalid, what, advice, backoff.Hint{Rejected: true})
 	}
 	return out.NewIdentity(func(context.Context) (*tls.Certificate, error) { return &pair, nil }), nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -43,7 +44,9 @@ type Issuer struct {
 // nothing, so a missing or weak setting is not an error until the issuer is used; see [Issuer.Err].
 func New(url string, tokenKeys []secret.Text) *Issuer {
 	if problems := configurationProblems(url, tokenKeys); len(problems) > 0 {
-		return &Issuer{unusable: failure.New(failure.KindSpecInvalid, "identity: true needs "+strings.Join(problems, ". It also needs "), nil)}
+		message := "identity: true needs " + strings.Join(problems, ". It also needs ")
+		wording := modeltext.Cause(message, "the runtime is not configured to send the user's identity", nil)
+		return &Issuer{unusable: failure.New(failure.KindSpecInvalid, message, wording)}
 	}
 	signer, keySet, err := deriveKeys(tokenKeys)
 	if err != nil {

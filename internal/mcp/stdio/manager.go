@@ -52,7 +52,7 @@ func (m *Manager) Launcher(address string) (launcher.Config, error) {
 	name, _ := messages.LauncherOf(address)
 	config, known := m.launchers[name]
 	if !known {
-		return config, failure.New(failure.KindSpecInvalid, fmt.Sprintf("unknown launcher %q; define it in the configuration's launchers", name), nil)
+		return config, modeltext.Failure(failure.KindSpecInvalid, fmt.Sprintf("unknown launcher %q", name), "; define it in the configuration's launchers", nil)
 	}
 	return config, nil
 }
@@ -76,17 +76,15 @@ func (m *Manager) Start(key messages.PoolKey, env Environment, limit int) (*Proc
 		exited:    make(chan struct{}),
 		responded: make(chan struct{}),
 	}
-	kind := failure.KindBusy
-	if err = m.reserve(p, limit); err == nil {
-		kind = failure.KindMcpServerUnreachable
-		err = p.start(config, env)
-		if err != nil {
-			m.release(p)
-			m.freeSlot(p)
-		}
+	what := "cannot start " + key.URL()
+	if err := m.reserve(p, limit); err != nil {
+		return nil, failure.New(failure.KindBusy, what+": "+err.Error(), err)
 	}
-	if err != nil {
-		return nil, failure.New(kind, fmt.Sprintf("cannot start %s: %v", key.URL(), err), err)
+	if err := p.start(config, env); err != nil {
+		m.release(p)
+		m.freeSlot(p)
+		// The cause names the machine's paths and the launcher's settings, so only the operator reads it.
+		return nil, modeltext.Failure(failure.KindMcpServerUnreachable, what, ": "+err.Error(), err)
 	}
 	return p, nil
 }

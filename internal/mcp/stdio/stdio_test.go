@@ -10,7 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/launcher"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -58,6 +60,28 @@ func TestNewManager_RejectsInvalidLaunchers(t *testing.T) {
 	} {
 		if _, err := NewManager(map[string]launcher.Config{"a": config}, 0, zap.NewNop()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error = %v, want %q", err, want)
+		}
+	}
+}
+
+func TestStart_GivesPathsAndAdviceOnlyToTheOperator(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "missing")
+	manager, err := NewManager(map[string]launcher.Config{"files": {Command: []string{missing}, Sandbox: new(false)}}, 0, zap.NewNop())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]struct{ forModel, forOperator string }{
+		"files": {"cannot start stdio:files", missing},
+		"other": {`unknown launcher "other"`, "define it in the configuration"},
+	} {
+		var env Environment
+		key, err := messages.NewPoolKey(messages.Scope{Tenant: "acme"}, "stdio:"+name, messages.TransportStdio, env.Identity())
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = manager.Start(key, env, 1)
+		if !strings.Contains(err.Error(), want.forOperator) || modeltext.Of(err) != want.forModel {
+			t.Errorf("the operator reads %q, and a model %q", err, modeltext.Of(err))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -91,7 +92,8 @@ func (p *Policy) Check(use Use) error {
 		return denied(ErrAliasReserved, "the tenant reserves the server alias %q for another URL", use.Server)
 	}
 	if !r.opensAlias(use.Server) && (spec.AliasFault(use.Server) == "" || !r.opensURL(use.URL)) {
-		return denied(ErrServerClosed, "server %q is closed for tenant %q: the tenant's allow setting permits none of its tools", use.Server, use.Tenant)
+		return deniedBySetting(ErrServerClosed, fmt.Sprintf("server %q is closed for tenant %q", use.Server, use.Tenant),
+			": the tenant's allow setting permits none of its tools")
 	}
 	if err := r.checkLauncher(use); err != nil {
 		return err
@@ -121,7 +123,8 @@ func (r *rules) checkSecret(use Use, name, url, recipient string) error {
 		return denied(nil, "credential %s cannot be used for server %q: it signs the webhooks of tenant %q", secretname.Quote(name), use.Server, use.Tenant)
 	}
 	if urls, bound := r.binding(name); bound && !hasSorted(urls, url) {
-		return denied(nil, "credential %s cannot be used for server %q: the credentials setting of tenant %q does not list the %s's URL for it", secretname.Quote(name), use.Server, use.Tenant, recipient)
+		return deniedBySetting(nil, fmt.Sprintf("credential %s cannot be used for server %q", secretname.Quote(name), use.Server),
+			fmt.Sprintf(": the credentials setting of tenant %q does not list the %s's URL for it", use.Tenant, recipient))
 	}
 	return nil
 }
@@ -161,7 +164,8 @@ func (r *rules) binding(name string) (urls []string, bound bool) {
 // CheckSpec returns [failure.AccessDenied] if a tenant may not use the named Spec.
 func (p *Policy) CheckSpec(tenant, name string) error {
 	if !p.rulesOf(tenant).specs.Permits(name) {
-		return cmp.Or(p.CheckTenant(tenant), denied(nil, "tenant %q may not use the Spec %q: the tenant's specs setting does not list it", tenant, name))
+		what := fmt.Sprintf("tenant %q may not use the Spec %q", tenant, name)
+		return cmp.Or(p.CheckTenant(tenant), deniedBySetting(nil, what, ": the tenant's specs setting does not list it"))
 	}
 	return nil
 }
@@ -172,11 +176,17 @@ func (p *Policy) CheckModel(tenant, endpoint string) (credential string, err err
 	r := p.rulesOf(tenant)
 	endpoint = cmp.Or(endpoint, DefaultModel)
 	if !r.models.Permits(endpoint) {
-		return "", cmp.Or(r.checkTenant(tenant), denied(nil, "tenant %q may not use the model endpoint %q: the tenant's models setting does not list it", tenant, endpoint))
+		what := fmt.Sprintf("tenant %q may not use the model endpoint %q", tenant, endpoint)
+		return "", cmp.Or(r.checkTenant(tenant), deniedBySetting(nil, what, ": the tenant's models setting does not list it"))
 	}
 	return r.modelCredentials[endpoint], nil
 }
 
 func denied(cause error, format string, args ...any) error {
 	return failure.New(failure.KindAccessDenied, fmt.Sprintf(format, args...), cause)
+}
+
+// deniedBySetting returns the denial what+advice, where advice names the setting that caused it. A model reads only what.
+func deniedBySetting(cause error, what, advice string) error {
+	return modeltext.Failure(failure.KindAccessDenied, what, advice, cause)
 }

@@ -3,8 +3,8 @@ package policy
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -31,12 +31,12 @@ func (p *Policy) CheckIdentity(use Use) error {
 	if p.ListsIdentityURL(use.Tenant, use.URL) {
 		return nil
 	}
-	return denied(nil, "server %q may not receive the users' identity; have an operator list its URL in the identity_urls setting of tenant %q", use.Server, use.Tenant)
+	return deniedBySetting(nil, fmt.Sprintf("server %q may not receive the users' identity", use.Server),
+		fmt.Sprintf("; have an operator list its URL in the identity_urls setting of tenant %q", use.Tenant))
 }
 
 func (c *changes) identityURLs(old, now *rules) {
 	for _, added := range without(now.identityURLs, old.identityURLs) {
-		url, _, _ := strings.Cut(added, "?") // a query may be confidential
-		c.add("identity_urls now permits %s", url)
+		c.add("identity_urls now permits %s", secretname.Address(added))
 	}
 }

@@ -30,7 +30,7 @@ func (r *rules) checkLauncher(use Use) error {
 		return nil
 	}
 	if name, ok := messages.LauncherOf(use.URL); ok && !r.launchers.Permits(name) {
-		return denied(nil, "tenant %q may not use the launcher %q: the tenant's launchers setting does not list it", use.Tenant, name)
+		return deniedBySetting(nil, fmt.Sprintf("tenant %q may not use the launcher %q", use.Tenant, name), ": the tenant's launchers setting does not list it")
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/seal"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -69,8 +70,8 @@ func (s *Secrets) Restricted(tenant, name, url string) bool {
 func (s *Secrets) ResolveFor(ctx context.Context, scope messages.Scope, name, url string) (secret.Credential, error) {
 	credential, byTenant, err := s.resolve(ctx, scope, name)
 	if err == nil && !byTenant && s.Restricted(scope.Tenant, name, url) {
-		return secret.Credential{}, failure.New(failure.KindAccessDenied, fmt.Sprintf(
-			"credential %s belongs to the operator, but the tenant chose this server; an operator must list the URL in the tenant's credentials setting", secretname.Quote(name)), nil)
+		what := fmt.Sprintf("credential %s belongs to the operator, but the tenant chose this server", secretname.Quote(name))
+		return secret.Credential{}, modeltext.Failure(failure.KindAccessDenied, what, "; an operator must list the URL in the tenant's credentials setting", nil)
 	}
 	return credential, err
 }
@@ -110,8 +111,8 @@ func (s *Secrets) resolve(ctx context.Context, scope messages.Scope, name string
 			return secret.Credential{Value: secret.NewText(string(value)), Identity: stored.Identity}, stored.ByTenant, nil
 		}
 	}
-	return secret.Credential{}, false, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
-		"cannot decrypt stored credential %s; add its key to secrets.former_token_keys, or write it again", secretname.Quote(name)), nil)
+	what := "cannot decrypt stored credential " + secretname.Quote(name)
+	return secret.Credential{}, false, modeltext.Failure(failure.KindSpecInvalid, what, "; add its key to secrets.former_token_keys, or write it again", nil)
 }
 
 // digestLocation differs from the location of every stored secret, which has four parts.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -99,8 +100,8 @@ func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, erro
 	switch {
 	case priced:
 	case limitsCost:
-		return nil, failure.New(failure.KindBudgetExceeded, fmt.Sprintf(
-			"model %q has no price, so max_cost cannot be enforced; add it to the prices of model endpoint %q", request.Model, endpoint), nil)
+		advice := fmt.Sprintf(", so max_cost cannot be enforced; add it to the prices of model endpoint %q", endpoint)
+		return nil, modeltext.Failure(failure.KindBudgetExceeded, fmt.Sprintf("model %q has no price", request.Model), advice, nil)
 	case s.limits.MaxTokens == 0 && budget == model.Budget{}:
 		return nil, nil
 	}

@@ -3,11 +3,13 @@ package budget
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -72,5 +74,15 @@ func TestStep_SendsNoRequestBeyondALimit(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestStep_AdvisesOnlyTheOperatorOfAMissingPrice(t *testing.T) {
+	e := &Enforcer{Budget: func(string) model.Budget { return model.Budget{} }}
+	e.SetPrices(nil)
+	step := e.NewStep(&countingPort{}, spec.Limits{MaxCost: 1}, &journal.State{})
+	_, err := step.Generate(t.Context(), model.Request{Model: "m"}, nil)
+	if !strings.Contains(err.Error(), "add it to the prices") || modeltext.Of(err) != `model "m" has no price` {
+		t.Errorf("the operator reads %q, and a model %q", err, modeltext.Of(err))
 	}
 }
