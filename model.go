@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/llm/cloud"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
 	"github.com/psych-systems/psych-go/internal/llm/route"
@@ -49,7 +50,8 @@ func KeyFromEnv(name string) func(context.Context) (secret.Text, error) {
 	return func(context.Context) (secret.Text, error) {
 		key := strings.TrimSpace(os.Getenv(name))
 		if key == "" {
-			return secret.Text{}, failure.New(failure.KindCredentialNotFound, fmt.Sprintf("environment variable %s is unset or empty; set it to the model's API key", name), nil)
+			message := fmt.Sprintf("environment variable %s is unset or empty; set it to the model's API key", name)
+			return secret.Text{}, failure.New(failure.KindCredentialNotFound, message, modeltext.Cause(message, "the model's API key is missing", nil))
 		}
 		return secret.NewText(key), nil
 	}

@@ -15,6 +15,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
@@ -65,7 +66,7 @@ func (v *clientRequest) call(ctx context.Context, m *mcpserver.Message) ([]byte,
 		return nil, errCancelled
 	}
 	if _, forModel := errors.AsType[failure.Failure](err); forModel {
-		return errorResult(v.hideInternal(ctx, err).Error()), nil
+		return errorResult(modeltext.Of(v.hideInternal(ctx, err))), nil
 	}
 	return result, err
 }

@@ -243,3 +243,20 @@ func TestCall_SaysWhyServerIsUnavailable(t *testing.T) {
 		t.Errorf("the result is %s", asJSON(result).Raw)
 	}
 }
+
+func TestCall_KeepsAdviceOnAnUnavailableServerFromTheModel(t *testing.T) {
+	s := newFixture(t, shopTools())
+	for _, method := range []string{"server/discover", "initialize"} {
+		s.server.On(method, mcptest.Status(http.StatusMethodNotAllowed, "text/plain", "use GET"))
+	}
+	session := connect(t, s.url+"/mcp/support", "token-of-ann", "2025-11-25", nil)
+	result, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: "shop__find"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{asJSON(result).Raw, session.InitializeResult().Instructions} {
+		if !strings.Contains(text, "405") || strings.Contains(text, "transport: sse") {
+			t.Errorf("the model reads %s", text)
+		}
+	}
+}

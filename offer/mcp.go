@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -66,7 +67,7 @@ func (o *Offer) Instructions() string {
 	for i, server := range o.servers {
 		status := describeServer(Server{}, o.Servers[i])
 		if !o.Servers[i].Reachable { // a client keeps the instructions after the server has recovered
-			status = ": unavailable when this connection was opened, its tools may be listed later: " + shorten(o.Servers[i].Reason, maxDescriptionChars)
+			status = ": unavailable when this connection was opened, its tools may be listed later: " + shorten(reasonForModel(server), maxDescriptionChars)
 		}
 		text := cmp.Or(server.Description, server.Snapshot.GetInstructions())
 		if len(o.servers) == 1 && status == "" {
@@ -78,4 +79,12 @@ func (o *Offer) Instructions() string {
 		}
 	}
 	return strings.Join(sections, "\n\n")
+}
+
+// reasonForModel is like [reason], without the advice and the paths that only an operator needs.
+func reasonForModel(server Server) string {
+	if server.Unreachable == nil {
+		return ""
+	}
+	return modeltext.Of(server.Unreachable)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
@@ -80,4 +81,16 @@ var errClientGone = failure.New(failure.KindCancelled, "the client that made the
 func (c *Client) asModelResponse(turn int, log *journal.State) journal.Entry {
 	step := modelcall.Step{Turn: turn, History: history.History{Messages: log.Conversation}}
 	return step.Record(model.Request{}, model.Response{ToolCalls: []model.ToolCall{{ID: "call", Name: c.Tool, Arguments: c.Arguments}}})
+}
+
+// withReasonsForModel returns a copy of offered in which the reasons of unavailable servers are worded for a model. The
+// gateway puts these reasons into tool results, which the client's model reads. offered[i] describes servers[i].
+func withReasonsForModel(offered []journal.OfferedServer, servers []offer.Server) []journal.OfferedServer {
+	offered = slices.Clone(offered)
+	for i, server := range servers {
+		if server.Unreachable != nil {
+			offered[i].Reason = modeltext.Of(server.Unreachable)
+		}
+	}
+	return offered
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -52,7 +53,7 @@ func (f *fileRunner) saveParts(call *toolCall, finished *journal.ToolCallFinishe
 	if len(changes) > 0 {
 		if err := f.checkQuota(); err != nil {
 			changes = nil
-			note = "[not saved in " + filename.Files + ": " + err.Error() + "]"
+			note = "[not saved in " + filename.Files + ": " + modeltext.Of(err) + "]"
 		}
 	}
 	if note != "" {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/output"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -91,7 +92,7 @@ func (r *run) deliver(e answerProgram, call sandbox.Call) {
 				result, err = store.Result(memory.With(ctx, account), e.seq)
 			}
 			if err != nil {
-				result = journal.ToolCallFinished{Result: "the call's result is recorded, but cannot be read: " + err.Error()}
+				result = journal.ToolCallFinished{Result: "the call's result is recorded, but cannot be read: " + modeltext.Of(err)}
 			}
 			answer := answerFor(result)
 			answer.At = e.at

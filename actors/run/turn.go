@@ -341,7 +341,7 @@ func (t *turnRunner) finishResolving() []effect {
 		return t.proceed()
 	}
 	if t.client != nil { // no model sees the definitions
-		started := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: resolved.Servers}
+		started := journal.TurnStarted{Turn: turn, Tools: resolved.Recorded, Servers: withReasonsForModel(resolved.Servers, servers)}
 		return t.journal.write(started, t.client.asModelResponse(turn, t.log))
 	}
 	return t.recordTurn(turn)

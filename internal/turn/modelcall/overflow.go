@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
@@ -246,7 +247,7 @@ func (a *attempt) compactOrFail(ctx context.Context, overflow *model.ContextOver
 }
 
 func tooLarge(err error) error {
-	return failure.New(failure.KindModelError, fmt.Sprintf("the request exceeds the model's context window and its history cannot be "+
-		"compacted further; shorten the input or instructions, offer fewer tools, "+
-		"lower max_output_tokens, or use a larger model: %v", err), err)
+	const advice = " or instructions, offer fewer tools, lower max_output_tokens, or use a larger model"
+	message := fmt.Sprintf("the request exceeds the model's context window and its history cannot be compacted further; shorten the input%s: %v", advice, err)
+	return failure.New(failure.KindModelError, message, modeltext.Cause(advice, "", err))
 }

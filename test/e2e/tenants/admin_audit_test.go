@@ -89,7 +89,7 @@ func TestAudit_MasksTheKeyInAStoredURL(t *testing.T) {
 func TestExport_MasksTheKeyInTheURLOfAGrant(t *testing.T) {
 	t.Parallel()
 	const path = "/a-key-in-the-path"
-	_, server := harness.Protected(t, mcptest.Authority{Path: path}, mcptest.Protection{})
+	_, server := harness.Protected(t, mcptest.Authority{Path: path}, mcptest.Protection{Resource: "$URL" + path})
 	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), Model: harness.ByInput(), MCP: &psych.MCP{Redirect: &harness.Consent{}}})
 	agent := harness.Agent(t, nil, spec.Server{Name: "s", URL: server.URL() + path, OAuth: &spec.OAuth{}})
 	run, err := runtime.Start(t.Context(), harness.Acme, agent, "s__find")

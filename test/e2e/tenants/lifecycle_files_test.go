@@ -247,7 +247,10 @@ func TestFiles_FullQuotaStopsOnlyAdditions(t *testing.T) {
 	_, result := s.call([]string{
 		harness.WriteFile("/files/b", "new"), "chart {}", harness.OnPath("read_file", "/files/a"), harness.OnPath("delete_file", "/files/a"),
 	}, psych.Following(first))
-	if len(result.Files) > 0 || strings.Count(result.Text, "quotas.principal_file_bytes") != 2 || !strings.HasSuffix(result.Text, "kept\nDeleted /files/a.") {
+	if strings.Contains(result.Text, "quotas.") {
+		t.Errorf("the model read the name of a setting: %q", result.Text)
+	}
+	if len(result.Files) > 0 || strings.Count(result.Text, "its limit of 0 bytes of files for one user") != 2 || !strings.HasSuffix(result.Text, "kept\nDeleted /files/a.") {
 		t.Errorf("the Run produced %+v, and the model read %q", result.Files, result.Text)
 	}
 }
