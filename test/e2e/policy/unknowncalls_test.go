@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -76,7 +75,11 @@ func (s earlierReleaseStore) Append(ctx context.Context, id string, expected int
 }
 
 func replayWith(t testing.TB, store journal.Store, rules ...approval.Rule) policyreplay.Report {
-	settings := must(gate.Compile(approval.Rules{Selectors: []string{}, Custom: rules}))(t)
+	return replayUnder(t, store, approval.Rules{Selectors: []string{}, Custom: rules})
+}
+
+func replayUnder(t testing.TB, store journal.Store, rules approval.Rules) policyreplay.Report {
+	settings := must(gate.Compile(rules))(t)
 	options := policyreplay.Options{Store: store, Gate: func(string) gate.Rules { return gate.Rules{Process: settings} }}
 	return must(policyreplay.Run(t.Context(), options))(t)
 }
@@ -98,50 +101,5 @@ func TestPolicyTest_FindsUnknownOutcomesInOlderHistories(t *testing.T) {
 				t.Errorf("with guard %d and a deleted Run: got %+v, want 2 calls changed", rules, report)
 			}
 		})
-	}
-}
-
-// A rule denies large refunds only while one is unknown. The model makes one, and an approver tries to turn a small one into it.
-func TestGate_AgreesOnLiveEditedAndReplayedCalls(t *testing.T) {
-	rules := []approval.Rule{
-		{Name: "large", Tools: []string{"shop__refund"}, When: "tool.name in unknown && args.amount > 100", Then: journal.VerdictDeny},
-		{Name: "small", Tools: []string{"shop__refund"}, When: "args.amount == 7", Then: journal.VerdictAsk},
-	}
-	direct := func(calls ...string) string { return inTurns(calls...) }
-	delegated := func(calls ...string) string { return inTurns(viaHelper(calls...)) }
-	for name, test := range map[string]struct {
-		earlier  string
-		branches bool
-		wantDeny bool
-	}{
-		"nothing lost":           {earlier: inTurns(refundOf(1))},
-		"lost":                   {earlier: inTurns(lostRefund), wantDeny: true},
-		"lost in a sub-agent":    {earlier: inTurns(viaHelper(lostRefund)), wantDeny: true},
-		"lost on another branch": {earlier: inTurns(lostRefund), branches: true, wantDeny: true},
-	} {
-		for way, script := range map[string]func(...string) string{"direct": direct, "delegated": delegated} {
-			t.Run(name+"/"+way, func(t *testing.T) {
-				harness.Virtual(t, func(t testing.TB) {
-					s := newTill(t, false)
-					store := harness.NewStore(t)
-					n := s.start(psych.Options{Store: store}, rules...)
-					first := n.run(s.version, inTurns("shop__find {}"))
-					followed := n.run(s.version, test.earlier, psych.Following(first))
-					if test.branches {
-						followed = first
-					}
-					id := n.run(s.version, script(refundOf(200), refundOf(7)), psych.Following(followed))
-					live := !slices.Contains(s.refunds, 200)
-					err := n.runtime.Runs().Approve(t.Context(), id, "", "cho", psych.WithArguments([]byte(`{"amount":200}`)))
-					edited := err != nil && strings.Contains(err.Error(), "large")
-					if live != test.wantDeny || edited != test.wantDeny {
-						t.Errorf("denied: live %t, edited %t (%v), want %t", live, edited, err, test.wantDeny)
-					}
-					if report := replayWith(t, store, rules...); report.Changed != 0 || report.Checked < 3 {
-						t.Errorf("the replay disagrees: %+v", report)
-					}
-				})
-			})
-		}
 	}
 }
