@@ -96,7 +96,8 @@ func (s *State) addBranches(branches Branches) {
 // Branches is what a Run learns about the Runs of its conversation that it does not continue, such as one whose response
 // the user has regenerated.
 type Branches struct {
-	// BranchWrites holds their writes, except those that the history already has.
+	// BranchWrites holds their writes, except those that the history already has. A sub-agent whose parent ended before
+	// it counts as such a Run.
 	BranchWrites []model.Write `json:"branch_writes,omitempty"`
 	// OpenBranches holds the IDs of those that had not finished. The next Run reads them again.
 	OpenBranches []string `json:"open_branches,omitempty"`

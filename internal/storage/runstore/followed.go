@@ -57,8 +57,8 @@ func LoadFollowed(ctx context.Context, store journal.Store, roster runlog.Roster
 
 // UpdateWrites updates the writes (tool calls that may have changed something) in next, the history that a new Run
 // inherits from f. It removes the writes of deleted Runs. It adds the writes, and their labels, of Runs on other
-// branches of the conversation, and in the other conversations of the new Run's thread. queued is the new Run's ID if
-// that Run is already stored, and otherwise "".
+// branches of the conversation, of Runs in the other conversations of the new Run's thread, and of f's sub-agents that
+// have not reported theirs. queued is the new Run's ID if that Run is already stored, and otherwise "".
 func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *journal.HistoryJoined, thread runlog.Thread, queued string) (err error) {
 	runs := f.roster.Runs
 	if !f.roster.Filled {
@@ -71,9 +71,6 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	runs = runs[slices.Index(runs, queued)+1:] // the next Run reads those that are newer than the queued one
 
 	u := newWriteUpdate(store, f.Started.Scope, next, runs)
-	if err := u.addUnreported(ctx, f.State); err != nil {
-		return err
-	}
 	var since time.Time
 	if f.Started.Thread == thread.Name && f.Started.Spec == thread.Spec { // the history lists the thread's older writes
 		since = f.StartedAt
@@ -88,7 +85,11 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	if err := u.removeDeleted(ctx, isComplete); err != nil {
 		return err
 	}
-	return u.readBranches(ctx, slices.Concat(f.unseen(runs), f.OpenBranches))
+	unreported, err := f.unreported(ctx, store)
+	if err != nil {
+		return err
+	}
+	return u.readBranches(ctx, slices.Concat(f.unseen(runs), unreported, f.OpenBranches))
 }
 
 // unseen returns those of the conversation's Runs, which are listed newest first, that f knew nothing about when it received

@@ -8,20 +8,18 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// addUnreported handles a followed Run that ended before one of its sub-agents, as when the sub-agent's node was down. The
-// Run then has an unknown outcome for the sub-agent's call, but does not know which tools the sub-agent has called. So
-// addUnreported reads the sub-agent, which adds its unknown outcomes and its calls in flight to u.next.
-func (u writeUpdate) addUnreported(ctx context.Context, followed *journal.State) error {
-	for _, call := range followed.All() {
-		isUnknown := call.Finished != nil && call.Finished.Outcome == journal.OutcomeUnknown
-		if !isUnknown || call.Started.Child == "" {
-			continue
-		}
-		if _, err := u.read(ctx, call.Started.Child); err != nil {
-			return err
-		}
+// unreported returns the IDs of the sub-agents in f's tree whose parent ended before it learned their outcome, as when a
+// sub-agent's node was down. The history then shows an unknown outcome for the sub-agent's call, but not the calls that
+// the sub-agent has made. So the next Run must read such a sub-agent like a Run on another branch.
+func (f *Followed) unreported(ctx context.Context, store journal.Store) ([]string, error) {
+	if f.Children == 0 || len(f.UnknownCalls) == 0 {
+		return nil, nil
 	}
-	return nil
+	run, err := readWrites(ctx, store, f.Started.Scope, f.RunID)
+	if run == nil {
+		return nil, err
+	}
+	return run.unreported, nil
 }
 
 // reviseUnknown brings the unknown outcomes of u.next up to date, once those of all branches are merged. Each branch has

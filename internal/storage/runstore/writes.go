@@ -23,6 +23,9 @@ type runWrites struct {
 	finished  bool
 	// unknown is the [journal.State.UnknownOrInFlight] of the Run, merged with those of its sub-agents.
 	unknown []journal.UnknownWrite
+	// unreported holds the IDs of the sub-agents, at any depth, whose outcome their parent has not recorded. It omits the
+	// descendants of such a sub-agent.
+	unreported []string
 }
 
 // sentWrite describes one started call of a tool that is not read-only, or of a sub-agent. The call may not have
@@ -84,6 +87,11 @@ func readWrites(ctx context.Context, store journal.Store, scope messages.Scope, 
 			continue
 		}
 		run.unknown = journal.MergeUnknown(run.unknown, child.unknown...)
+		if call.write.Outcome == string(journal.OutcomeUnknown) {
+			run.unreported = append(run.unreported, call.child)
+		} else {
+			run.unreported = append(run.unreported, child.unreported...)
+		}
 		for _, delegated := range child.calls {
 			delegated.write.RunID = id
 			delegated.write.Via = call.write.Via
@@ -149,6 +157,8 @@ func (r *writeReader) start(entry journal.ToolCallStarted) {
 		write.Via = r.log.Call(entry.ParentCallID).Started.Name
 	} else if entry.Child != "" {
 		write.Via = entry.Name
+	} else if parent := r.log.Started.Parent; parent != nil {
+		write.Via = parent.Agent
 	}
 	r.open[entry.CallID] = len(r.calls)
 	r.calls = append(r.calls, sentWrite{

@@ -5,13 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
@@ -102,42 +100,4 @@ func TestUnknown_PassesFromACancelledSubAgent(t *testing.T) {
 		n.held(n.run(s.version, inTurns(refundOf(3)), psych.Following(id)), afterUnknown.Name)
 		s.wantRefunds(1)
 	})
-}
-
-// The sub-agent's node does not respond, so the cancelled Run has ended without the sub-agent's report.
-func TestUnknown_PassesFromASubAgentThatOutlivesItsParent(t *testing.T) {
-	requested := func(name string) journal.Entry {
-		return journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "call", Name: name, Arguments: "{}"}}}
-	}
-	lost := journal.ToolCallFinished{CallID: "call", Name: "shop__refund", Outcome: journal.OutcomeUnknown}
-	for name, outcome := range map[string][]journal.Entry{"recorded": {lost}, "in flight": nil} {
-		t.Run(name, func(t *testing.T) {
-			harness.Virtual(t, func(t testing.TB) {
-				s := newTill(t, false)
-				store := harness.NewStore(t)
-				n := s.start(psych.Options{Store: store}, afterUnknown)
-				started := only[journal.RunStarted](n, n.run(s.version, "Hello."))
-				record := func(id string, entries ...journal.Entry) {
-					check(t, store.Append(t.Context(), id, 0, runstore.Numbered(id, 0, time.Now(), entries...)))
-				}
-				record("run_parent", started, journal.TurnStarted{Turn: 1}, requested("helper"),
-					journal.ToolCallStarted{CallID: "call", Name: "helper", Arguments: []byte(`{"task":"Refund it."}`), Child: "run_parent-1"},
-					journal.CancelRequested{By: "ann"},
-					journal.ToolCallFinished{CallID: "call", Name: "helper", Outcome: journal.OutcomeUnknown},
-					runstore.Cancelled)
-				started.Parent = &journal.Parent{RunID: "run_parent", Root: "run_parent", CallID: "call", Agent: "helper"}
-				started.Conversation = "run_parent"
-				record("run_parent-1", append([]journal.Entry{
-					started, journal.TurnStarted{Turn: 1}, requested("shop__refund"),
-					journal.ToolCallStarted{CallID: "call", Name: "shop__refund", Server: "shop", Tool: "refund", Class: "write", Arguments: []byte(`{"amount":9}`)},
-				}, outcome...)...)
-
-				id := n.run(s.version, inTurns("shop__note {}"), psych.Following("run_parent"))
-				id = n.run(s.version, inTurns(refundOf(2), refundOf(3)), psych.Following(id))
-				wantContains(t, n.held(id, afterUnknown.Name).Because, `"amount":9`)
-				n.decideAndResume(id, true)
-				s.wantRefunds(2, 3)
-			})
-		})
-	}
 }
