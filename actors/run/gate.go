@@ -69,18 +69,19 @@ func (c *callRunner) prepare(call *toolCall, next phase) []effect {
 		shown = call.lastWait.Unknown
 		counting.Shown = call.lastWait.Reasons
 	}
+	program := c.parentOf(call.id)
 	return []effect{prepareCall{
 		purpose: forCall(call.id),
 		server:  c.server(tool.Server),
 		Request: callcheck.Request{
-			Call:        gate.NewCall(c.log, c.parentOf(call.id)).Of(gateTool(tool), call.route.Arguments, call.route.Indirect),
+			Call:        gate.NewCall(c.log, call.id, c.log.LabelsFor(program)).Of(gateTool(tool), call.route.Arguments),
 			CallID:      call.id,
 			InputSchema: tool.InputSchema,
 			Approved:    approved,
 			Shown:       shown,
 			Counting:    counting,
 			Ungated:     next == phasePreparing && !c.rules.checks(tool),
-			Position:    trust.PositionOf(c.log, c.parentOf(call.id)),
+			Position:    trust.PositionOf(c.log, program),
 			Described:   call.save != nil && call.save.Described,
 			Repairs:     next == phasePreparing && c.repairs(call.id),
 		},

@@ -68,6 +68,6 @@ func (r *run) fileReader(program string) gate.FileReader {
 	started := log.Started
 	return gate.FileReader{
 		Rules:        sync.OnceValue(func() gate.Rules { return deps.rulesFor(started) }),
-		Conversation: gate.NewCall(log, program),
+		Conversation: gate.NewCall(log, "", log.LabelsFor(program)),
 	}
 }

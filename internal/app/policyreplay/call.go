@@ -119,15 +119,11 @@ func inferDecision(stopped journal.Error) Decision {
 // complete adds a call's time and labels, and what an older release did not record about its tool.
 func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
 	c.at = at
-	c.input = gate.NewCall(&r.state, c.program)
-	c.input.Labels = labels
+	c.input = gate.NewCall(&r.state, c.id, labels)
 	c.laterLabels = labels
 	c.turn = r.state.Turn
 	c.position = trust.PositionOf(&r.state, c.program)
 	c.position.Until = at
-	if logged := r.state.Call(c.id); logged != nil {
-		c.input.Indirect = logged.Name == narrow.CallTool && c.tool.Name != narrow.CallTool
-	}
 	// The table has the class of most kinds. That of a built-in tool is recorded only if a rule named the tool.
 	row := toolkind.Get(r.gateTool(c.tool, "").Kind)
 	if row.Kind == toolkind.File { // the gate saw "/memory/" where the model listed "/memory"
@@ -235,7 +231,7 @@ func (r *replay) count(ctx context.Context, c *call, decision gate.Decision, app
 // decide passes a call through the gate without a schema, which its arguments matched when it was recorded.
 func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Example {
 	started := r.state.Started
-	input := c.input.Of(r.gateTool(c.tool, class), c.arguments, c.input.Indirect)
+	input := c.input.Of(r.gateTool(c.tool, class), c.arguments)
 	input.Sources = r.sources(r.rules).Sources(ctx, c.position)
 	decision := r.rules.Decide(r.withPolicy(ctx, c, input))
 	decision = r.count(ctx, c, decision, false)

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/narrow"
 )
 
 // policyTimeout is how long an [approval.Policy] may take to decide on a call.
@@ -24,6 +25,7 @@ type Call struct {
 	// they are what the rules have checked.
 	Arguments []byte
 	// Indirect means that the call was made through call_tool, so the rules that name call_tool apply too.
+	// [Call.Of] sets it.
 	Indirect bool
 	// Schema is the tool's compiled input schema. It is nil if the schema cannot be compiled, and the arguments are
 	// then not validated against it.
@@ -41,26 +43,35 @@ type Call struct {
 	// Policy returns the verdict of the application's [approval.Policy]; it is nil without one. It is called at
 	// most once, and only for valid arguments.
 	Policy func() approval.Verdict
+
+	// requested is the name under which the Run's journal has the call, or "" if it does not have it yet.
+	requested string
 }
 
-// NewCall returns what the rules know about a call that a Run makes in its current state. program is the ID of the call
-// whose program makes it, or "". A live call, an approver's edit, a replayed call and the read of a file all start from
-// here, so a fact that is added here reaches each of them.
-func NewCall(run *journal.State, program string) Call {
-	return Call{
+// NewCall returns what the rules know about a call that a Run makes in its current state. A live call, an approver's edit,
+// a replayed call and the read of a file all start from here, so a fact that is added here reaches each of them.
+//
+// callID is "" for a read without a tool call. The labels are a parameter because each caller has its own source. For
+// example, an edit also has those of its wait, and a replay has those that the new rules would have given.
+func NewCall(run *journal.State, callID string, labels []journal.Label) Call {
+	call := Call{
 		Scope:    run.Started.Scope,
 		Metadata: run.Started.Metadata,
-		Labels:   run.LabelsFor(program),
+		Labels:   labels,
 		Skills:   run.Skills,
 		Lost:     run.Unknown,
 	}
+	if requested := run.Call(callID); requested != nil {
+		call.requested = requested.Name
+	}
+	return call
 }
 
-// Of returns c as a call of a tool. indirect means that it is made through call_tool.
-func (c Call) Of(tool Tool, arguments []byte, indirect bool) Call {
+// Of returns c as a call of a tool. If the model has used call_tool, tool and arguments are those of its target.
+func (c Call) Of(tool Tool, arguments []byte) Call {
 	c.Tool = tool
 	c.Arguments = arguments
-	c.Indirect = indirect
+	c.Indirect = c.requested == narrow.CallTool && tool.Public != narrow.CallTool
 	return c
 }
 

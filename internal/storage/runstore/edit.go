@@ -93,19 +93,19 @@ func (e DecisionChecks) decide(
 		caller = &child.State
 		callID = wait.Origin.CallID
 	}
-	var requested journal.Call
+	var program string
 	if found := caller.Call(callID); found != nil {
-		requested = *found
+		program = found.ParentCallID
 	}
 	tool := gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class)).In(gate.KindsOf(state.Started, wait.Origin.Agent))
-	call := gate.NewCall(caller, requested.ParentCallID).Of(tool, arguments, requested.Name == narrow.CallTool)
 	// The wait also has what the gate loaded from elsewhere, such as the labels of a gateway client.
-	call.Labels = journal.AddLabels(call.Labels, wait.Labels...)
+	labels := journal.AddLabels(caller.LabelsFor(program), wait.Labels...)
+	call := gate.NewCall(caller, callID, labels).Of(tool, arguments)
 	if wait.Unknown != nil {
 		call.Lost = journal.MergeUnknown(call.Lost, *wait.Unknown)
 	}
 	call.Schema, _ = schemacheck.Compile(wait.InputSchema) // if the schema is nil, the Run validates the arguments later
-	call.Sources = trust.Reader{Store: store, Rules: rules}.Sources(ctx, trust.PositionOf(caller, requested.ParentCallID))
+	call.Sources = trust.Reader{Store: store, Rules: rules}.Sources(ctx, trust.PositionOf(caller, program))
 	return rules.Decide(call.WithPolicy(ctx, e.Policy, caller.RunID, callID)), nil
 }
 
