@@ -389,6 +389,9 @@ type CancelRequested struct {
 // whose append succeeds owns the Run.
 type RunContinued struct {
 	Owner string `json:"owner"`
+	// Unknown is an encoded list of [UnknownWrite] that is merged into [State.Unknown]. Only a sub-agent's record has it. It
+	// holds the open calls that the other Runs under the same root have lost since the sub-agent started.
+	Unknown JSON `json:"unknown,omitempty"`
 }
 
 // Error is the recorded form of a failure.

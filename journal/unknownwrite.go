@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -87,6 +88,11 @@ func (s *State) trackUnknown(record Record) {
 	case HistoryJoined:
 		s.Unknown = MergeUnknown(s.Unknown, entry.Unknown...)
 		s.addUnknownOfHistory()
+	case RunContinued:
+		var learned []UnknownWrite
+		if entry.Unknown != "" && json.Unmarshal([]byte(entry.Unknown), &learned) == nil {
+			s.Unknown = MergeUnknown(s.Unknown, learned...)
+		}
 	case ToolCallStarted:
 		if approval := s.Call(entry.CallID).Approval; approval != nil && approval.Unknown != nil {
 			s.approveRepeat(*approval.Unknown, entry.Arguments)

@@ -446,9 +446,13 @@ func (r *run) append(e appendEntries) {
 		return
 	}
 	remembering := r.memoryAppender()
+	addTreeUnknown := r.treeUnknown(records)
 	before := r.deps.BeforeAppend
 	async.Go(r.journal, r.storeRetryTimeout(),
 		func(ctx context.Context) ([]journal.Record, error) {
+			if err := addTreeUnknown(ctx); err != nil {
+				return nil, err
+			}
 			if before != nil {
 				if err := before(ctx, records[0].RunID, e.expected, records); err != nil {
 					return nil, err

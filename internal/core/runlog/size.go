@@ -56,6 +56,8 @@ func Size(record journal.Record) int64 {
 		if entry.Context != nil {
 			size += clientContextSize(*entry.Context)
 		}
+	case journal.RunContinued:
+		size += len(entry.Unknown)
 	case journal.ContextCompacted:
 		size += len(entry.Summary)
 	case journal.ChildFinished:

@@ -105,6 +105,7 @@ func (a allowlist) format(value []byte) int {
 // A process that ignores "unknown" has no rule that reads it, or the Run's "requires" would hide the Run. The next newer
 // process takes the list from the writes, and at worst holds a call again.
 // One that ignores the "calls" in it sees their tool as open until all are cleared. If it records an approval, that clears them all.
+// One that ignores the "unknown" of run_continued lets a sub-agent repeat its sibling's lost write, as it always has.
 // One that ignores "seen_runs" misses the writes of a Run that was admitted simultaneously, as it always has.
 var (
 	records = map[journal.Type]field{
@@ -136,7 +137,7 @@ var (
 			since(6, "claimant unknown").
 			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
 		journal.TypeCancelRequested: {1, since(1, "by by_tenant provider_stop")},
-		journal.TypeRunContinued:    {1, since(1, "owner")},
+		journal.TypeRunContinued:    {1, since(1, "owner unknown")},
 		journal.TypeRunFinished:     {1, since(1, "state text error model_message incomplete_text").since(2, "output webhooks")},
 		journal.TypeContextCompacted: {2, since(2, "turn summarized summary old recent blocked usage endpoint model cost usage_estimated unpriced warning_details").
 			since(4, "kept_from").since(5, "shortened").since(6, "write_bytes counted_writes").since(7, "per_user")},

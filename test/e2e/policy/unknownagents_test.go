@@ -2,16 +2,22 @@ package policy_test
 
 import (
 	"context"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -130,4 +136,92 @@ func TestWrites_OfASubAgentThatOutlivesItsParentAreListedOnce(t *testing.T) {
 			s.wantRefunds(2)
 		})
 	}
+}
+
+// Two sub-agents work in parallel. The second asks the user a question, and refunds once it has the answer.
+func TestUnknown_ReachesASubAgentThatContinues(t *testing.T) {
+	const slowRefund = `shop__refund {"amount":1,"slow":true}`
+	asks := viaHelper(`ask_user {"question":"Refund it?"}`, refundOf(2))
+	for name, test := range map[string]struct {
+		calls []string
+		// approves means that the sibling's own repeat is approved before the question is answered.
+		approves bool
+		// wantShown is what the approver of the second sub-agent's refund reads. It is "" if that refund is not held.
+		wantShown string
+	}{
+		"the sibling has finished":        {calls: []string{viaHelper(lostRefund), asks}, wantShown: `"lose":true`},
+		"the sibling waits too":           {calls: []string{viaHelper(lostRefund, refundOf(3)), asks}, wantShown: `"lose":true`},
+		"the root has lost it":            {calls: []string{lostRefund, asks}, wantShown: `"lose":true`},
+		"a nested sub-agent continues":    {calls: []string{viaHelper(lostRefund), viaHelper(asks)}, wantShown: `"lose":true`},
+		"the sibling has a label":         {calls: []string{viaHelper("shop__find {}", lostRefund), asks}, wantShown: "unknown: shop__refund)"},
+		"the sibling's call has a reply":  {calls: []string{viaHelper(refundOf(1)), asks}},
+		"the sibling's call is cleared":   {calls: []string{viaHelper(lostRefund, refundOf(3)), asks}, approves: true},
+		"the sibling's call is in flight": {calls: []string{viaHelper(`shop__note {"lose":true}`, slowRefund), asks}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				s := newSiblingsTill(t)
+				labels := approval.Rules{Labels: map[string][]string{"private": {"shop__find"}}}
+				n := s.start(psych.Options{Store: harness.NewStore(t), Approvals: labels}, afterUnknown)
+				go n.runtime.Serve(t.Context())
+				id := must(n.runtime.Admit(t.Context(), harness.Acme, s.version, harness.Script(test.calls)))(t)
+				// waitFor returns the Run's newest wait with a reason, once the Run has had time to get there.
+				waitFor := func(reason journal.Reason) (found journal.Suspended) {
+					time.Sleep(10 * time.Second)
+					for _, wait := range must(n.runtime.Runs().Get(t.Context(), id))(t).Waits {
+						if wait.Reason == reason {
+							found = wait
+						}
+					}
+					return found
+				}
+				if test.approves {
+					check(t, n.runtime.Runs().Approve(t.Context(), id, waitFor(journal.ReasonApproval).CallID, "cho"))
+				}
+				question := waitFor(journal.ReasonInput)
+				answer := []byte(`{"question":{"action":"accept","content":{"answer":"Yes."}}}`)
+				check(t, n.runtime.Runs().Answer(t.Context(), id, question.CallID, "ann", answer))
+				waitFor(journal.ReasonApproval)
+
+				var shown string
+				for _, wait := range entries[journal.Suspended](n, question.Origin.RunID) {
+					shown = wait.Because
+					if len(wait.Labels) > 0 {
+						t.Errorf("the sub-agent got the labels %v", wait.Labels)
+					}
+				}
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				wantHeld := test.wantShown != ""
+				if slices.Contains(s.refunds, 2) == wantHeld || !strings.Contains(shown, test.wantShown) {
+					t.Errorf("the refunds are %v, and the approver reads %q, want %q", s.refunds, shown, test.wantShown)
+				}
+			})
+		})
+	}
+}
+
+// newSiblingsTill returns a till whose sub-agents can ask the user and delegate. Its server takes a second to lose a
+// response, so that a sibling has suspended the root by then. A refund with "slow" takes 25 seconds.
+func newSiblingsTill(t testing.TB) *till {
+	s := newTill(t, false)
+	s.server.On("tools/call", mcptest.Do("delay on request", func(x *mcptest.Exchange) {
+		arguments := gjson.GetBytes(x.Request.Params, "arguments")
+		if arguments.Get("lose").Bool() {
+			time.Sleep(time.Second)
+			x.Reply()
+			panic(http.ErrAbortHandler)
+		}
+		if arguments.Get("slow").Bool() {
+			time.Sleep(25 * time.Second)
+		}
+	}))
+	root := s.version.Spec()
+	inner := *root.Agents[0].Spec
+	inner.AskUser = true
+	outer := inner
+	outer.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &inner}}
+	root.Agents[0].Spec = &outer
+	s.version = harness.Agent(t, func(agent *spec.Spec) { *agent = root })
+	return s
 }
