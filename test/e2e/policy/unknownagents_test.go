@@ -151,6 +151,7 @@ func TestUnknown_ReachesASubAgentThatContinues(t *testing.T) {
 	}{
 		"the sibling has finished":        {calls: []string{viaHelper(lostRefund), asks}, wantShown: `"lose":true`},
 		"the sibling waits too":           {calls: []string{viaHelper(lostRefund, refundOf(3)), asks}, wantShown: `"lose":true`},
+		"the sibling is still working":    {calls: []string{viaHelper(lostRefund, `shop__note {"slow":true}`), asks}, wantShown: `"lose":true`},
 		"the root has lost it":            {calls: []string{lostRefund, asks}, wantShown: `"lose":true`},
 		"a nested sub-agent continues":    {calls: []string{viaHelper(lostRefund), viaHelper(asks)}, wantShown: `"lose":true`},
 		"the sibling has a label":         {calls: []string{viaHelper("shop__find {}", lostRefund), asks}, wantShown: "unknown: shop__refund)"},
@@ -167,7 +168,7 @@ func TestUnknown_ReachesASubAgentThatContinues(t *testing.T) {
 				id := must(n.runtime.Admit(t.Context(), harness.Acme, s.version, harness.Script(test.calls)))(t)
 				// waitFor returns the Run's newest wait with a reason, once the Run has had time to get there.
 				waitFor := func(reason journal.Reason) (found journal.Suspended) {
-					time.Sleep(10 * time.Second)
+					time.Sleep(3 * time.Second)
 					for _, wait := range must(n.runtime.Runs().Get(t.Context(), id))(t).Waits {
 						if wait.Reason == reason {
 							found = wait
@@ -202,10 +203,10 @@ func TestUnknown_ReachesASubAgentThatContinues(t *testing.T) {
 }
 
 // newSiblingsTill returns a till whose sub-agents can ask the user and delegate. Its server takes a second to lose a
-// response, so that a sibling has suspended the root by then. A refund with "slow" takes 25 seconds.
+// response, so that a sibling has suspended the root by then. A call with "slow" takes 10 seconds.
 func newSiblingsTill(t testing.TB) *till {
 	s := newTill(t, false)
-	s.server.On("tools/call", mcptest.Do("delay on request", func(x *mcptest.Exchange) {
+	delay := mcptest.Do("delay on request", func(x *mcptest.Exchange) {
 		arguments := gjson.GetBytes(x.Request.Params, "arguments")
 		if arguments.Get("lose").Bool() {
 			time.Sleep(time.Second)
@@ -213,9 +214,11 @@ func newSiblingsTill(t testing.TB) *till {
 			panic(http.ErrAbortHandler)
 		}
 		if arguments.Get("slow").Bool() {
-			time.Sleep(25 * time.Second)
+			time.Sleep(10 * time.Second)
 		}
-	}))
+	})
+	s.server.On(mcptest.CallOf("refund"), delay)
+	s.server.On(mcptest.CallOf("note"), delay)
 	root := s.version.Spec()
 	inner := *root.Agents[0].Spec
 	inner.AskUser = true
