@@ -12,7 +12,8 @@ import (
 
 // Send adds a message to a conversation of the scope, and returns the ID of the Run that receives it. The
 // conversation's ID is that of any of its Runs; an empty ID starts a conversation. By default the message starts a Run
-// of version after the conversation's earlier Runs have finished; see [Steer] and [Interrupt] for the alternatives.
+// of version after the conversation's earlier Runs have finished; see [Steer], [Interrupt] and [Replacing] for the
+// alternatives.
 //
 // The Run executes in this process, or in any that calls [Runtime.Serve]. Cancelling ctx does not cancel it. Follow
 // it with [Runtime.Stream]. With [Key], a call that is repeated within seven
@@ -22,25 +23,55 @@ func (r *Runtime) Send(ctx context.Context, scope messages.Scope, conversationID
 	if err := checkContext(ctx); err != nil {
 		return "", err
 	}
-	o := newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
-	hasCallbacks := o.callbacks.OnText != nil || o.callbacks.OnReasoning != nil || o.callbacks.OnReset != nil || o.callbacks.OnProgress != nil
-	if o.Follows != "" || o.Call != nil || hasCallbacks {
+	o := newSendOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
+	if o.Follows != "" || o.Call != nil || o.hasCallbacks() {
 		return "", failure.New(failure.KindInvalidArguments, "Send does not accept Following, ByClient or callbacks; use Runtime.Events", nil)
 	}
-	mode := o.Mode
-	o.Mode = ""
+	message := conversation.Message{Request: o.Request, Conversation: conversationID, Mode: conversation.Mode(o.Mode)}
+	message.Request.Mode = ""
 	if conversationID != "" { // admission compares the Spec of a first message itself
-		o.Choices = []string{"spec " + version.Name()}
+		message.Choices = []string{"spec " + version.Name()}
 	}
-	delivered, err := r.conversations.Send(ctx, conversation.Message{
-		Request:      o.Request,
-		Conversation: conversationID,
-		Mode:         conversation.Mode(mode),
-	})
+	if o.replaces != "" {
+		if err := r.replace(ctx, &message, o.replaces); err != nil {
+			return "", blameContext(ctx, err)
+		}
+	}
+	delivered, err := r.conversations.Send(ctx, message)
 	if err == nil && !delivered.Steered && r.admitter.CheckHasModel() == nil {
 		r.scheduler.Adopt(delivered.RunID, scope.Tenant)
 	}
 	return delivered.RunID, blameContext(ctx, err)
+}
+
+// replace applies the option [Replacing] to a message.
+func (r *Runtime) replace(ctx context.Context, message *conversation.Message, runID string) (err error) {
+	if message.Mode != "" {
+		return failure.New(failure.KindInvalidArguments, "Replacing always starts a new Run; omit Steer and Interrupt", nil)
+	}
+	if message.Conversation == "" {
+		return failure.New(failure.KindInvalidArguments, "Replacing needs the ID of the conversation", nil)
+	}
+	// The zero Scope would match every conversation.
+	if _, err := messages.NewScope(message.Scope.Tenant, message.Scope.Principal); err != nil {
+		return err
+	}
+	message.Newest, err = r.conversations.Find(ctx, message.Scope, message.Conversation)
+	if err != nil {
+		return err
+	}
+	return r.As(message.Scope).handle.service.Replace(ctx, message, runID, len(message.Imported) > 0)
+}
+
+// Replacing makes [Runtime.Send] put the message in the place of the one that started the given Run, as when the user
+// edits it. To regenerate a response, send the same text again. The new Run starts a branch of the conversation, and its
+// model gets a list of the writes on the old branch. The conversation's unfinished Run is cancelled, so none of its calls can
+// be approved any more. An empty ID has no effect.
+//
+// Send fails with [failure.InvalidArguments] if the Run is not in the conversation, if a message is queued, or if [Steer]
+// or [Interrupt] is given too. Every other method rejects this option.
+func Replacing(runID string) StartOption {
+	return func(o *startOptions) { o.replaces = runID }
 }
 
 // Steer makes [Runtime.Send] add the message to the next turn of the Run in progress, even if that Run was about to

@@ -102,7 +102,7 @@ func (r Runs) Get(ctx context.Context, id string) (Result, error) {
 }
 
 // ReadFile returns a file of a Run's conversation, with its content in Data, as that Run has left it so far. It does not
-// check the owner; pass an ID from a request to [User.Find] first. The path is as in [Result.Files], or relative to
+// check the owner; for an ID from a request, use [User.ReadFile]. The path is as in [Result.Files], or relative to
 // /files: "/files/report.csv" or "report.csv". Attachments and the files of earlier Runs can be read too. The error for a
 // missing file matches [io/fs.ErrNotExist].
 func (r Runs) ReadFile(ctx context.Context, id, path string) (journal.File, error) {

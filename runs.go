@@ -101,8 +101,8 @@ func (r Runs) Usage(ctx context.Context, query journal.UsageQuery) ([]journal.Us
 	return totals, storeError(ctx, err)
 }
 
-// SetFeedback stores a user's rating of a Run, and replaces that user's earlier one. It does not check the owner; pass an
-// ID from a request to [User.Find] first. The score is 1 or -1, and the comment may be empty:
+// SetFeedback stores a user's rating of a Run, and replaces that user's earlier one. It does not check the owner; for an
+// ID from a request, use [User.SetFeedback]. The score is 1 or -1, and the comment may be empty:
 //
 //	_, err := runtime.Runs().SetFeedback(ctx, run.ID(), ann, -1, "It refunded the wrong order.")
 //

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
@@ -18,7 +19,11 @@ import (
 // Cancelling ctx cancels the Run; otherwise it finishes by the Spec's deadline. Start
 // fails as [Runtime.Register] does, or if the journal cannot be written.
 func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (*Run, error) {
-	return r.start(ctx, newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options))
+	o, err := newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
+	if err != nil {
+		return nil, err
+	}
+	return r.start(ctx, o)
 }
 
 func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
@@ -40,13 +45,33 @@ func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
 // Admit queues a Run and returns its ID. A process that calls [Runtime.Serve] claims the Run, and the Run's
 // deadline is measured from that time. With [Key], a repeated call returns the same ID. Admit fails as
 // [Runtime.Start] does, but needs no model. It queues nothing if ctx is already done.
+//
+// Admit never calls callbacks such as [OnText], and logs one warning if it gets any. Use [Runtime.Stream] instead.
 func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (string, error) {
 	if err := checkContext(ctx); err != nil {
 		return "", err
 	}
-	o := newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
-	admitted, err := r.admitter.Queue(ctx, o.Request)
+	request, err := r.queuedRequest(admission.Request{Scope: scope, Version: version, Input: input}, options)
+	if err != nil {
+		return "", err
+	}
+	admitted, err := r.admitter.Queue(ctx, request)
 	return admitted.ID, blameContext(ctx, err)
+}
+
+// queuedRequest applies the options of an Admit method to a request. Any process may execute a queued Run, so callbacks
+// cannot work. Released programs may pass them, so they are logged instead of rejected.
+func (r *Runtime) queuedRequest(request admission.Request, options []StartOption) (admission.Request, error) {
+	o, err := newStartOptions(request, options)
+	if err != nil {
+		return admission.Request{}, err
+	}
+	if o.hasCallbacks() {
+		agentrun.EngineOf(r).IgnoredCallbacks.Do(func() {
+			r.options.Logger.Warn("Admit never calls callbacks such as OnText; use Stream or Events to follow the run")
+		})
+	}
+	return o.Request, nil
 }
 
 // Resume continues a Run from its journal. It does not check the owner; pass an ID from a request to [User.Find] first.
@@ -59,7 +84,11 @@ func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.
 // If another process owns the Run, Resume waits about [Options.Lease] for that process's lease to expire, and
 // fails with [failure.Busy] if it does not. It also fails as [Runtime.Register] does for the Run's Spec.
 func (r *Runtime) Resume(ctx context.Context, id string, options ...StartOption) (*Run, error) {
-	return r.resume(ctx, id, newStartOptions(admission.Request{}, options))
+	o, err := newStartOptions(admission.Request{}, options)
+	if err != nil {
+		return nil, err
+	}
+	return r.resume(ctx, id, o)
 }
 
 func (r *Runtime) resume(ctx context.Context, id string, o *startOptions) (*Run, error) {
@@ -110,7 +139,10 @@ func (r *Runtime) wake(hint wakeup.Hint) {
 // retried or if options include [Key], [Following], [Attach] or [ByClient]. Otherwise it
 // fails as [Runtime.Start] does.
 func (r *Runtime) Retry(ctx context.Context, id string, version spec.Version, options ...StartOption) (*Run, error) {
-	o := newStartOptions(admission.Request{Version: version}, options)
+	o, err := newStartOptions(admission.Request{Version: version}, options)
+	if err != nil {
+		return nil, err
+	}
 	if o.Key != "" || o.Follows != "" || o.Call != nil || len(o.Attachments) > 0 {
 		return nil, failure.New(failure.KindInvalidArguments, "a retry does not accept Key, Following, Attach or ByClient", nil)
 	}

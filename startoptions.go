@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/model"
@@ -15,14 +16,31 @@ type StartOption func(*startOptions)
 type startOptions struct {
 	admission.Request
 	callbacks live.Callbacks
+	// replaces is the argument of [Replacing].
+	replaces string
 }
 
-func newStartOptions(request admission.Request, options []StartOption) *startOptions {
+// newSendOptions applies the options of [Runtime.Send] to a request.
+func newSendOptions(request admission.Request, options []StartOption) *startOptions {
 	o := &startOptions{Request: request}
 	for _, apply := range options {
 		apply(o)
 	}
 	return o
+}
+
+// newStartOptions applies the options of any other method to a request.
+func newStartOptions(request admission.Request, options []StartOption) (*startOptions, error) {
+	o := newSendOptions(request, options)
+	if o.replaces != "" {
+		return nil, failure.New(failure.KindInvalidArguments, "only Send accepts the option Replacing", nil)
+	}
+	return o, nil
+}
+
+func (o *startOptions) hasCallbacks() bool {
+	c := o.callbacks
+	return c.OnText != nil || c.OnReasoning != nil || c.OnReset != nil || c.OnProgress != nil
 }
 
 // OnText registers a function that receives the model's text as it streams. The function
@@ -72,7 +90,8 @@ func Key(key string) StartOption {
 }
 
 // Following continues the conversation of a finished Run in the same scope, with the input
-// as the next message. The Spec may differ.
+// as the next message. The Spec may differ. If that Run already has a follow-up, the new Run starts a branch, and
+// the other follow-up keeps running or waiting. So to edit a message, use [Replacing] instead.
 func Following(runID string) StartOption {
 	return func(o *startOptions) { o.Follows = runID }
 }

@@ -39,11 +39,16 @@ func (r *Runtime) As(scope Scope) User { return User{r.newHandle(access.Caller{S
 //
 // With [Key], a repeated call returns the same ID, even if it passes a newer Version of the same Spec. Otherwise Admit
 // fails as [Runtime.Admit] does.
+//
+// Admit never calls callbacks such as [OnText], and logs one warning if it gets any. Use [User.Stream] instead.
 func (u User) Admit(ctx context.Context, version Version, input string, options ...StartOption) (string, error) {
 	if err := u.handle.check(ctx); err != nil {
 		return "", err
 	}
-	request := newStartOptions(admission.Request{Input: input}, options).Request
+	request, err := u.handle.runtime.queuedRequest(admission.Request{Input: input}, options)
+	if err != nil {
+		return "", err
+	}
 	if request.Follows != "" {
 		// Admission rejects another Scope's Run too, but only after reading it. An error of that read, as for a history
 		// that is too large, would reveal that the Run exists.
@@ -82,7 +87,8 @@ func (u User) queue(ctx context.Context, admit func() (id string, err error)) (s
 }
 
 // Send adds a message to one of the user's conversations, and returns the ID of the Run that receives it. The
-// conversation's ID is that of any of its Runs; an empty ID starts a conversation. See [Runtime.Send] for the details.
+// conversation's ID is that of any of its Runs; an empty ID starts a conversation. To edit an earlier message, add
+// [Replacing]. See [Runtime.Send] for the details.
 func (u User) Send(ctx context.Context, conversationID string, version Version, input string, options ...StartOption) (string, error) {
 	if err := u.handle.check(ctx); err != nil {
 		return "", err
@@ -129,7 +135,7 @@ func (u User) Wait(ctx context.Context, id string) (Result, error) {
 
 // Find returns the summary and status of one of the user's Runs. It fails with [failure.InvalidArguments] if the user has
 // no such Run. Call it before you pass an ID from a request to a method that does not check the owner, such as
-// [Runtime.Events] or [Runs.ReadFile].
+// [Runtime.Events].
 func (u User) Find(ctx context.Context, id string) (journal.Summary, error) {
 	return u.handle.find(ctx, id)
 }
@@ -148,6 +154,16 @@ func (u User) Deny(ctx context.Context, id, callID, why string, options ...Decis
 // Cancel cancels one of the user's Runs. It fails with [failure.InvalidArguments] if the Run has already finished.
 func (u User) Cancel(ctx context.Context, id string) error {
 	return u.handle.decide(ctx, id, agentrun.Decision{Action: waitkind.Cancel}, nil)
+}
+
+// SetFeedback stores the user's rating of one of their Runs, and replaces their earlier one. The score is 1 or -1, and
+// the comment may be empty. See [Runs.SetFeedback] for the errors.
+func (u User) SetFeedback(ctx context.Context, id string, score int, comment string) error {
+	if _, err := u.Find(ctx, id); err != nil {
+		return err
+	}
+	_, err := u.handle.runtime.Runs().SetFeedback(ctx, id, u.scope(), score, comment)
+	return err
 }
 
 // Budget describes a user's own budget, which is PerUser in [Tenant.Budget]. A period without a limit is nil.

@@ -4,12 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"iter"
 	"time"
 
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
 )
 
 // Conversations lists the user's conversations that match filter, the most recently continued first. It ignores the
@@ -51,9 +58,24 @@ type Exchange struct {
 	Input string
 	// Steering lists the messages that the Run received later; see [Steer].
 	Steering []string
+	// Attachments lists those of Input, followed by those of Steering. An image or file has no Data; pass its Digest to
+	// [User.ReadAttachment].
+	Attachments []model.Part
+	// Questions lists what the Run and its sub-agents have asked with ask_user, in order.
+	Questions []Question
 	// Result has an empty State while the Run is in progress. Err is why a finished Run did not complete, or nil.
 	Result Result
 	Err    error
+}
+
+// Question is a call of ask_user, and the user's answer to it.
+type Question struct {
+	// CallID is the ID to pass to [User.Answer].
+	CallID string
+	Text   string
+	// Answered reports that the user has answered or declined. Answer is empty if they have declined.
+	Answered bool
+	Answer   string
 }
 
 // Conversation reads one of the user's conversations, oldest Run first. id is that of any of its Runs. It yields the
@@ -89,19 +111,106 @@ func (u User) line(ctx context.Context, id string) ([]string, error) {
 
 func (u User) readExchange(ctx context.Context, runID string) (Exchange, error) {
 	defer memory.Mark(ctx)()
-	exchange := Exchange{RunID: runID}
-	summary, err := u.handle.service.Runs().Retain(ctx, runID, func(record journal.Record) {
-		if message, ok := record.Entry.(journal.MessageReceived); ok {
-			exchange.Steering = append(exchange.Steering, message.Input)
-		}
-	})
+	reader := exchangeReader{Exchange: Exchange{RunID: runID}, asked: map[questionKey]bool{}, open: map[string]int{}}
+	summary, err := u.handle.service.Runs().Retain(ctx, runID, reader.observe)
 	if err != nil {
 		return Exchange{}, blameContext(ctx, err)
 	}
+	exchange := reader.Exchange
 	exchange.StartedAt = summary.StartedAt
-	if summary.Started.Retries == "" {
-		exchange.Input = summary.Started.Input
-	}
 	exchange.Result, exchange.Err = resultOf(summary)
 	return exchange, nil
+}
+
+// exchangeReader collects the user's part of an [Exchange] from a Run's records.
+type exchangeReader struct {
+	Exchange
+	turn int
+	// asked holds the questions that are listed already, because a Run may record one wait several times.
+	asked map[questionKey]bool
+	// open maps the call ID of each unanswered question to its index in Questions.
+	open map[string]int
+}
+
+// questionKey identifies a question within a Run. A model may use a call's ID again in a later turn.
+type questionKey struct {
+	turn   int
+	callID string
+	origin journal.Origin
+}
+
+func (r *exchangeReader) observe(record journal.Record) {
+	switch entry := record.Abridge().Entry.(type) {
+	case journal.RunStarted:
+		if entry.Retries == "" {
+			r.Input = entry.Input
+			r.Attachments = append(r.Attachments, entry.Attachments...)
+		}
+	case journal.MessageReceived:
+		r.Steering = append(r.Steering, entry.Input)
+		r.Attachments = append(r.Attachments, entry.Attachments...)
+	case journal.TurnStarted:
+		r.turn = entry.Turn
+	case journal.Suspended:
+		key := questionKey{r.turn, entry.CallID, entry.Origin}
+		if waitkind.Of(entry).Kind != waitkind.Question || r.asked[key] {
+			return
+		}
+		r.asked[key] = true
+		r.open[entry.CallID] = len(r.Questions)
+		r.Questions = append(r.Questions, Question{CallID: entry.CallID, Text: gjson.GetBytes(entry.Arguments, "question").Str})
+	case journal.Resumed:
+		if i, isOpen := r.open[entry.CallID]; isOpen {
+			delete(r.open, entry.CallID)
+			r.Questions[i].Answered = true
+			r.Questions[i].Answer = gjson.GetBytes(entry.Answer, "question.content.answer").Str
+		}
+	case journal.ToolCallFinished: // a sub-agent's question may have expired
+		delete(r.open, entry.CallID)
+	}
+}
+
+// ReadAttachment returns an image or file of one of the user's Runs, with its content in Data. digest is that of an element
+// of [Exchange.Attachments]. The error for a digest that the Run does not have matches [fs.ErrNotExist].
+func (u User) ReadAttachment(ctx context.Context, id, digest string) (model.Part, error) {
+	if _, err := u.Find(ctx, id); err != nil {
+		return model.Part{}, err
+	}
+	runs := u.handle.service.Runs()
+	part, err := runs.FindPart(ctx, id, digest)
+	if err != nil {
+		return model.Part{}, blameContext(ctx, err)
+	}
+	if part.Digest == "" {
+		return model.Part{}, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s has no attachment %.80q", id, digest), fs.ErrNotExist)
+	}
+	part.Data, err = runs.PartData(ctx, part)
+	if err != nil {
+		return model.Part{}, blameContext(ctx, err)
+	}
+	part.StoredBytes = 0
+	return part, nil
+}
+
+// ReadFile returns a file of a conversation, with its content in Data, as one of the user's Runs has left it so far. The
+// path is as in [Result.Files]. See [Runs.ReadFile] for the details.
+func (u User) ReadFile(ctx context.Context, id, path string) (journal.File, error) {
+	if _, err := u.Find(ctx, id); err != nil {
+		return journal.File{}, err
+	}
+	return u.handle.runtime.Runs().ReadFile(ctx, id, path)
+}
+
+// DeleteConversation deletes one of the user's conversations: the Runs of all its branches, with their files and feedback.
+// id is that of any of its Runs. It fails with [failure.InvalidArguments] if the user has no such conversation or if a Run
+// is unfinished, and with [failure.AccessDenied] if the tenant's policy lets only admins delete.
+func (u User) DeleteConversation(ctx context.Context, id string) error {
+	if err := u.handle.check(ctx); err != nil {
+		return err
+	}
+	newest, err := u.handle.service.Engine.Find(ctx, u.scope(), id)
+	if err == nil {
+		err = u.handle.service.DeleteConversation(ctx, u.scope(), newest.Conversation)
+	}
+	return blameContext(ctx, err)
 }

@@ -10,8 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -155,49 +153,5 @@ func (a *API) deleteConversation(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	return response{body: struct{}{}}, a.deleteRuns(r, found)
-}
-
-// deleteRuns deletes every Run of a conversation, and fails if one is unfinished. A message may arrive during the
-// deletion, and its new Run has a copy of the conversation's history. So deleteRuns repeats its search until no Run
-// remains.
-func (a *API) deleteRuns(r request, of journal.Conversation) error {
-	search := func(kind journal.Kind, status journal.Status) ([]journal.RunInfo, error) {
-		query := journal.Query{
-			Tenant:    of.Scope.Tenant,
-			Principal: of.Scope.Principal,
-			Status:    status,
-			Limit:     maxPageSize,
-		}
-		return a.Runtime.Runs().Search(r.Context(), journal.Filter{Query: query, Conversation: of.ID, Kind: kind})
-	}
-	for newest := ""; ; {
-		// Search for unfinished Runs by status, instead of checking the page of Runs below. That also finds Runs beyond
-		// the first page, and those of sub-agents, which may still be running after their parent has finished.
-		for _, status := range []journal.Status{journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling} {
-			unfinished, err := search("", status)
-			if err != nil {
-				return err
-			}
-			if len(unfinished) > 0 {
-				return failure.New(failure.KindInvalidArguments,
-					"cannot delete the conversation: run "+unfinished[0].RunID+" has not finished; cancel it, or wait for it", errcode.RunUnfinished)
-			}
-		}
-		runs, err := search(journal.KindAgent, "")
-		if len(runs) == 0 {
-			return err
-		}
-		// The previous round did not delete this Run. DeleteRun reports a Run that the caller may not delete as not
-		// found, which the loop below ignores. Stop here instead of looping forever.
-		if runs[0].RunID == newest {
-			return forbidden("only its owner or an admin may delete a conversation")
-		}
-		for _, run := range runs { // a concurrent request may delete one first
-			if err := a.admin(r).DeleteRun(r.Context(), run.RunID); err != nil && codeOf(err) != errcode.RunNotFound {
-				return err
-			}
-		}
-		newest = runs[0].RunID
-	}
+	return response{body: struct{}{}}, a.service(r).DeleteConversation(r.Context(), found.Scope, found.ID)
 }

@@ -3,6 +3,7 @@ package agentrun
 import (
 	"context"
 	"iter"
+	"sync"
 
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/core/warning"
@@ -35,6 +36,8 @@ type Engine struct {
 	Warnings *warning.Reporter
 	// RateLimits holds the model requests that wait for a provider's rate limit.
 	RateLimits *ratelimit.Queues
+	// IgnoredCallbacks lets package psych log only once that an Admit method has received callbacks.
+	IgnoredCallbacks sync.Once
 }
 
 // Events yields a Run's records after a sequence number, together with its streamed text and progress. It implements

@@ -9,11 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/parallel"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -117,17 +115,6 @@ func (s Service) Unfinished(ctx context.Context, thread string) (string, error) 
 		return "", err
 	}
 	return newest.RunID, nil
-}
-
-// Cancel cancels Runs in the given order, and skips those that have finished.
-func (s Service) Cancel(ctx context.Context, runs ...string) error {
-	for _, run := range runs {
-		err := s.Decide(ctx, run, s.Caller.Scope, agentrun.Decision{Action: waitkind.Cancel})
-		if err != nil && failure.KindOf(err) != failure.KindInvalidArguments {
-			return err
-		}
-	}
-	return nil
 }
 
 // Stop cancels a Run because the user has stopped its response. Cancelling a Run that is still queued would remove its

@@ -64,11 +64,20 @@ func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, c
 // OwnLine is like [Line] for one of the scope's conversations. id is the ID of the conversation or of any of its root
 // Runs. The error for another Scope's conversation is the same as for one that does not exist.
 func (s *Service) OwnLine(ctx context.Context, scope messages.Scope, id string) ([]string, error) {
+	head, err := s.Find(ctx, scope, id)
+	if err != nil {
+		return nil, err
+	}
+	return Line(ctx, s.Store, s.Features.Searcher, head.Conversation)
+}
+
+// Find is like [Service.Resolve], but fails with [ErrUnknown] if the scope has no such conversation.
+func (s *Service) Find(ctx context.Context, scope messages.Scope, id string) (*journal.RunInfo, error) {
 	head, err := s.Resolve(ctx, scope, id)
 	if head == nil {
 		return nil, cmp.Or(err, unknown(id))
 	}
-	return Line(ctx, s.Store, s.Features.Searcher, head.Conversation)
+	return head, nil
 }
 
 // Newest returns the newest root Run of a conversation in scope, or nil if there is none. Unlike [Service.Resolve], it

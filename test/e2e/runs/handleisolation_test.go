@@ -33,12 +33,14 @@ func argumentsFor(t testing.TB, method reflect.Type, version psych.Version, id s
 			choices = []any{"a message"}
 		case parameter.Kind() == reflect.String:
 			choices = []any{""} // selects the only waiting call
+		case parameter.Kind() == reflect.Int:
+			choices = []any{1} // a score
 		case parameter == reflect.TypeFor[json.RawMessage]():
 			choices = []any{json.RawMessage(handleAnswer)}
 		case parameter == reflect.TypeFor[[]psych.DecisionOption]():
 			choices = []any{psych.Seen(0)}
 		case parameter == reflect.TypeFor[[]psych.StartOption]() && hasID:
-			choices = []any{psych.Following(id), psych.Steer(), psych.Interrupt(), psych.Key("a key")}
+			choices = []any{psych.Following(id), psych.Replacing(id), psych.Steer(), psych.Interrupt(), psych.Key("a key")}
 		case parameter == reflect.TypeFor[[]psych.StartOption]():
 			choices = []any{psych.Following(id)}
 		case parameter == reflect.TypeFor[journal.Filter]():
@@ -145,7 +147,11 @@ func TestHandles_TreatOtherScopesAsAbsent(t *testing.T) {
 		for instead, handle := range entitled {
 			for method, call := range reflect.ValueOf(handle).Methods() {
 				// The oldest Run is suspended or has finished, so no method blocks on it.
-				if got := describeCalls(t, call, d.version, ids[len(ids)-1]); got == absent[instead+method.Name] {
+				id := ids[len(ids)-1]
+				if method.Name == "DeleteConversation" { // the other methods still need that Run
+					id = ids[0]
+				}
+				if got := describeCalls(t, call, d.version, id); got == absent[instead+method.Name] {
 					t.Errorf("%s does not reach Ann's Runs for anyone, so it was not tested:\n%s", method.Name, got)
 				}
 			}

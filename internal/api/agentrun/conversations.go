@@ -1,0 +1,116 @@
+package agentrun
+
+import (
+	"context"
+	"errors"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// deletePage is how many Runs [Service.DeleteConversation] lists at a time.
+const deletePage = 1000
+
+// Replace makes a message take the place of the one with which the Run id started, as an edit does. Once the message is
+// admitted, the conversation's unfinished Runs are cancelled. message.Newest must be the result of [Service.Resolve].
+// imports reports whether the message comes with imported history.
+func (s Service) Replace(ctx context.Context, message *conversation.Message, id string, imports bool) error {
+	newest := message.Newest
+	if newest.WaitsFor == journal.DependencyConversation { // the new branch would lack the queued message
+		return failure.New(failure.KindInvalidArguments,
+			"cannot replace a message while another is queued; cancel the unfinished Runs, or wait for them", errcode.RunUnfinished)
+	}
+	found, err := s.Resolve(ctx, id)
+	if err != nil {
+		return err
+	}
+	if found == nil || found.Conversation != newest.Conversation {
+		return Invalid("the message to replace must be that of a Run of this conversation")
+	}
+	replaced, err := s.Runs().Started(ctx, id)
+	for err == nil && replaced != nil && replaced.Retries != "" { // a retry has no message of its own
+		replaced, err = s.Runs().Started(ctx, replaced.Retries)
+	}
+	switch {
+	case err != nil:
+		return err
+	case replaced == nil:
+		return Invalid("the message to replace has been deleted")
+	case replaced.Follows == "" && replaced.Imported > 0 && !imports:
+		return Invalid("the message to replace came with history; send that again, or start a new conversation")
+	}
+	message.Conversation = newest.Conversation
+	message.Branch = true
+	message.Follows = replaced.Follows
+	message.Choices = append(message.Choices, "replaces "+id)
+	message.ThreadName = runlog.ThreadOf(replaced).Name // a first message follows no Run from which to inherit it
+	unfinished, err := s.Runs().Unfinished(ctx, *newest)
+	if len(unfinished) > 0 {
+		message.Supersede = func(ctx context.Context) error { return s.Cancel(ctx, unfinished...) }
+	}
+	return err
+}
+
+// Cancel cancels Runs of the caller in the given order, and skips those that have finished.
+func (s Service) Cancel(ctx context.Context, runs ...string) error {
+	for _, run := range runs {
+		err := s.Decide(ctx, run, s.Caller.Scope, Decision{Action: waitkind.Cancel})
+		if err != nil && failure.KindOf(err) != failure.KindInvalidArguments {
+			return err
+		}
+	}
+	return nil
+}
+
+// DeleteConversation deletes every Run of a conversation whose Scope is owner, newest first. It fails if one is unfinished,
+// or if the caller may not delete it. id must be the conversation's own ID.
+//
+// A message may arrive during the deletion, and its new Run has a copy of the conversation's history. So
+// DeleteConversation repeats its search until no Run remains.
+func (s Service) DeleteConversation(ctx context.Context, owner messages.Scope, id string) error {
+	search := func(kind journal.Kind, status journal.Status) ([]journal.RunInfo, error) {
+		query := journal.Query{
+			Tenant:    owner.Tenant,
+			Principal: owner.Principal,
+			Status:    status,
+			Limit:     deletePage,
+		}
+		return s.Runs().Search(ctx, journal.Filter{Query: query, Conversation: id, Kind: kind})
+	}
+	admin := s.Engine.Admin.As(s.Caller)
+	for newest := ""; ; {
+		// Search for unfinished Runs by status, instead of checking the page of Runs below. That also finds Runs beyond
+		// the first page, and those of sub-agents, which may still be running after their parent has finished.
+		for _, status := range []journal.Status{journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling} {
+			unfinished, err := search("", status)
+			if err != nil {
+				return err
+			}
+			if len(unfinished) > 0 {
+				return failure.New(failure.KindInvalidArguments,
+					"cannot delete the conversation: run "+unfinished[0].RunID+" has not finished; cancel it, or wait for it", errcode.RunUnfinished)
+			}
+		}
+		runs, err := search(journal.KindAgent, "")
+		if len(runs) == 0 {
+			return err
+		}
+		// The previous round did not delete this Run. DeleteRun reports a Run that the caller may not delete as not
+		// found, which the loop below ignores. Stop here instead of looping forever.
+		if runs[0].RunID == newest {
+			return denied("only its owner or an admin may delete a conversation")
+		}
+		for _, run := range runs { // a concurrent request may delete one first
+			err := admin.DeleteRun(ctx, run.RunID)
+			if err != nil && !errors.Is(err, errcode.RunNotFound) && !errors.Is(err, runlog.ErrUnknownRun) {
+				return err
+			}
+		}
+		newest = runs[0].RunID
+	}
+}
