@@ -3131,6 +3131,10 @@ components:
       properties:
         type: {const: run_continued}
         owner: {type: string}
+        unknown:
+          type: array
+          description: In a sub-agent's Run, the unknown calls of other Runs under the same root that it did not know yet
+          items: {$ref: "#/components/schemas/UnknownWrite"}
     RunFinished:
       allOf: [{$ref: "#/components/schemas/RecordHeader"}]
       type: object

@@ -3578,6 +3578,8 @@ export interface components {
             /** @constant */
             type: "run_continued";
             owner: string;
+            /** @description In a sub-agent's Run, the unknown calls of other Runs under the same root that it did not know yet */
+            unknown?: components["schemas"]["UnknownWrite"][];
         } & components["schemas"]["RecordHeader"];
         /** @description The last record of every Run */
         RunFinished: {

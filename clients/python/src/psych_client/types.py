@@ -1283,6 +1283,7 @@ class RunContinued(TypedDict):
     at: str
     type: Literal["run_continued"]
     owner: str
+    unknown: NotRequired[list[UnknownWrite]]
 
 
 IncompleteText: TypeAlias = str
