@@ -185,10 +185,10 @@ func TestTranscript_ApprovalShowsTheMetadataThatWillBeSent(t *testing.T) {
 		CallID:   "a",
 		Name:     "desk__drop",
 		Class:    "write",
-		Metadata: map[string]string{"workspace": "w  1", "page": "a\n\u202eb"},
+		Metadata: map[string]string{"workspace": "w  1", "page": "a\n\u202e&b"},
 	}
 	const want = `waits    for approval of desk__drop (write, call a)
-sends    {"page":"a\n\u202eb","workspace":"w  1"} (metadata, set by the caller)`
+sends    {"page":"a\n\u202e&b","workspace":"w  1"} (metadata, set by the caller)`
 	if got := strings.Join(NewTranscript(false, 100).Lines(journal.Record{Entry: wait}), "\n"); got != want {
 		t.Errorf("transcript:\n%s", got)
 	}

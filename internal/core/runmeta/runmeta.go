@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/plainjson"
 )
 
 // Limits of a Run's metadata. The sizes are in bytes, and keep a key with its value small enough for a database index.
@@ -74,12 +74,8 @@ func Select(metadata map[string]string, keys []string) map[string]string {
 
 // JSON returns metadata as a JSON object with sorted keys. A server receives this text, and an approver reads it.
 func JSON(metadata map[string]string) []byte {
-	object := []byte{'{'}
-	for _, key := range slices.Sorted(maps.Keys(metadata)) {
-		object = rawjson.AppendMember(object, key, nil)
-		object = rawjson.AppendQuoted(object, metadata[key])
-	}
-	return append(object, '}')
+	encoded, _ := plainjson.Marshal(metadata) // strings always encode
+	return encoded
 }
 
 func invalid(format string, args ...any) error {

@@ -63,7 +63,7 @@ func newProductFixture(t testing.TB, options ...mcptest.Option) *productFixture 
 		Model:     psych.UseModel(harness.ScriptFollower{}),
 		MCP:       &psych.MCP{Elicitation: true},
 		Sandbox:   walkSandbox{},
-		Approvals: approval.Rules{Selectors: []string{}, Always: []string{"shop__refund"}},
+		Approvals: approval.Rules{Selectors: []string{}, Always: []string{"shop__refund", "shop__list_resources"}},
 	})
 	api := httpapi.New(httpapi.Options{
 		Runtime: f.runtime,
@@ -200,6 +200,18 @@ func TestSendMetadata_ApprovalShowsWhatIsThenSent(t *testing.T) {
 				f.await(run, "completed")
 				f.wantSent(test.want)
 			})
+		})
+	}
+}
+
+func TestSendMetadata_ApprovalShowsNothingThatIsNotSent(t *testing.T) {
+	for metadata, call := range map[string]string{allMetadata: "shop__list_resources {}", `{"plan":"pro"}`: "shop__refund {}"} {
+		harness.Virtual(t, func(t testing.TB) {
+			f := newProductFixture(t)
+			wait := f.await(f.start(metadata, call), "suspended").Get("waits.0")
+			if wait.Get("kind").Str != "approval" || wait.Get("metadata").Exists() {
+				t.Errorf("got %s", wait)
+			}
 		})
 	}
 }
