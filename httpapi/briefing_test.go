@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -175,4 +178,19 @@ func TestBriefing_CoversTheCallOfASubAgent(t *testing.T) {
 	root := s.do("cho", "GET", "/v1/runs/"+id, nil)
 	s.checkBriefing(id, path, `["no","helper",`+root.Get("waits.0.call_id").Raw+`]`)
 	s.checkBriefing(root.Get("children.0.run_id").Str, path, `["no","helper","c7"]`)
+}
+
+func TestBriefing_ReportsThatTheWritesCannotBeRead(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	id, path := s.suspendedConversation()
+	s.deliver(path+"/messages", object{"input": "no"})
+	idle := idleAPI{t: t, store: s.store}
+	runtime := idle.newRuntime(psych.Options{})
+	agentrun.EngineOf(runtime).HistoryLimit = 1
+	idle.api = httpapi.New(httpapi.Options{Runtime: runtime, Access: callers})
+	_, run := idle.do("GET", "/v1/runs/"+id, "")
+	if got := run.Get("[waits.#,later_messages.0.input,earlier_writes_unavailable]").Raw; got != `[1,"no",true]` {
+		t.Errorf("got %s", run.Raw)
+	}
 }
