@@ -221,6 +221,7 @@ func (s *fixture) Generate(ctx context.Context, request model.Request, onText fu
 		return model.Response{ToolCalls: callsIn(last.Text), Usage: usage}, nil
 	}
 	if strings.HasPrefix(last.Text, "ramble") {
+		usage.Output = new(int64(1000)) // the runtime takes a round number for an output limit, and not for a full context window
 		return model.Response{Text: "Once upon a", Cut: provider.CutLength, Usage: usage}, nil
 	}
 	if strings.HasPrefix(last.Text, "ponder") {

@@ -57,7 +57,7 @@ export async function continueLongAnswer(page, given) {
   const exchange = page.locator(".exchange").nth(2);
   await exchange.getByText("too long, so this answer is incomplete").waitFor();
   assert.equal(await exchange.getByText("Once upon a").count(), 1);
-  assert.doesNotMatch(await exchange.innerText(), /could not answer|failed|Try again/);
+  assert.doesNotMatch(await exchange.innerText(), /could not answer|did not work|failed|Try again/);
   await capture(page, given, "too-long");
   await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
   await exchange.getByRole("button", { name: "Copy the answer" }).click();
