@@ -118,6 +118,11 @@ func TestBreaker_StaysClosedIfAnyProbeHasResponse(t *testing.T) {
 		if o.sent.Load() != 41 || o.listed.Load() != 3*40/5 {
 			t.Errorf("the server got %d calls and %d listings", o.sent.Load(), o.listed.Load())
 		}
+		o.server.set(func() {
+			if o.server.previousEtag != "acme" {
+				t.Errorf("a probe had the ETag %q, and not the catalog's", o.server.previousEtag)
+			}
+		})
 	})
 }
 

@@ -44,6 +44,8 @@ type server struct {
 	slow chan struct{}
 	// listErr, if not nil, fails every listing.
 	listErr error
+	// previousEtag is the argument of the latest listing.
+	previousEtag string
 	// list, if not nil, is called for each listing, which fails with its error.
 	list func(ctx context.Context, of *session) error
 	// call handles tool calls. If it is nil, they succeed immediately.
@@ -108,8 +110,9 @@ func (*session) ProtocolVersion() string { return "2026-07-28" }
 
 func (*session) Instructions() string { return "" }
 
-func (s *session) ListTools(ctx context.Context, _, _ string) (*messages.Listing, error) {
+func (s *session) ListTools(ctx context.Context, _, previousEtag string) (*messages.Listing, error) {
 	s.server.mu.Lock()
+	s.server.previousEtag = previousEtag
 	slow := s.server.slow
 	list := s.server.list
 	s.server.mu.Unlock()

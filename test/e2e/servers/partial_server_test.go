@@ -92,6 +92,26 @@ func TestFirstListing_IsRetriedAfterSessionStreamIsCut(t *testing.T) {
 	})
 }
 
+func TestFirstListing_IsNotRetriedForGatewayCall(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		s := newSite(t, 1, 0)
+		s.serve(uncached)
+		s.serveThroughGateway()
+		s.modelFail = func(string) error { // the chat has its tools by now, and the gateway's list expires
+			s.server.On("tools/list", mcptest.Status(http.StatusServiceUnavailable, "", ""))
+			time.Sleep(time.Second)
+			return nil
+		}
+		s.start()
+		c := s.startChat(s.version, []string{"write"})
+		s.running.Wait()
+		if !strings.Contains(c.problem, "503") || c.took > 4*time.Second {
+			t.Errorf("after %s, the chat's problem is %q", c.took, c.problem)
+		}
+	})
+}
+
 // countProblems starts a chat at each interval, and counts the chats by the outcome of their call.
 func countProblems(s *site, chats int, interval time.Duration) (unknown, unsent int) {
 	first := len(s.chats)
