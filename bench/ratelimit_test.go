@@ -51,10 +51,10 @@ func measureRateLimit(tb testing.TB, _ effort) []row {
 			if got.failed > 0 && !*measuring {
 				t.Errorf("%s: %d Runs failed", name, got.failed)
 			}
-			waits = append(waits, atMost(name, got.wait.Seconds(), 2, "s").with("%d chats", got.chats))
-			batches = append(batches, atMost(name, got.took.Seconds()/got.ideal.Seconds(), 1.25, times).
+			waits = append(waits, atMost(name, got.wait.Seconds(), 4, "s").with("%d chats", got.chats))
+			batches = append(batches, atMost(name, got.took.Seconds()/got.ideal.Seconds(), 1.3, times).
 				with("%.0f s against %.0f", got.took.Seconds(), got.ideal.Seconds()))
-			rejections = append(rejections, atMost(name, float64(got.rejected)/float64(got.served), 0.2, "requests").
+			rejections = append(rejections, atMost(name, float64(got.rejected)/float64(got.served), 0.6, "requests").
 				with("%d for %d", got.rejected, got.served))
 			failed += got.failed
 		}

@@ -187,7 +187,7 @@ func (m *machine) onDeadline() []effect {
 		cause = errParentDeadline
 	}
 	message := cause.Error()
-	if last := m.waits.lastRetry; last.Dependency == journal.DependencyAgent {
+	if last := m.waits.latestWait(); last.Dependency == journal.DependencyAgent {
 		message += " while " + last.Because
 	} else if last.Dependency == journal.DependencyTask {
 		message += "; last task status: " + last.Because

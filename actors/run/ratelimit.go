@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
@@ -89,6 +90,24 @@ func (w *waiter) onQueueDone(done queueDone, now time.Time) []effect {
 	return w.suspend()
 }
 
+// latestWait returns the latest recorded retry. If the Run waits in a queue, that record may be missing, as in a Run
+// without a store, or be older than the provider's first rejection in the Run's Scope. The result then has that rejection.
+func (w *waiter) latestWait() journal.RetryScheduled {
+	last := w.lastRetry
+	if w.queueReason == nil {
+		return last
+	}
+	reason := w.queueReason()
+	switch {
+	case reason == "" || strings.Contains(last.Because, reason):
+	case last.Attempt == 0:
+		return journal.RetryScheduled{Dependency: journal.DependencyModel, Because: reason, Attempt: 1}
+	default:
+		last.Because += "; later, " + reason
+	}
+	return last
+}
+
 // keepPermit saves a permit for the next model step.
 func (t *turnRunner) keepPermit(permit ratelimit.Permit) { t.permit = &permit }
 
@@ -127,8 +146,15 @@ func (r *run) queueClient() *ratelimit.Client {
 		own.Root = parent.Root
 		own.RootStarted = rootStarted(r.deps.Store, own, started)
 	}
-	r.queue = r.deps.Budgets.RateLimits.NewClient(own)
-	return r.queue
+	client := r.deps.Budgets.RateLimits.NewClient(own)
+	r.machine.waits.queueReason = func() string {
+		if !client.IsWaiting() {
+			return ""
+		}
+		return client.LastReason()
+	}
+	r.queue = client
+	return client
 }
 
 // rootStarted returns a function that reads once when a sub-agent's root Run started. That only orders its requests, so

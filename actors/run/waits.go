@@ -33,6 +33,8 @@ type waiter struct {
 	lastRetry journal.RetryScheduled
 	// queued, if not nil, is the Run's wait in the queues of rate limits, which replaces the timer of a retry.
 	queued *awaitQueue
+	// queueReason, if not nil, returns the provider's reason while the Run waits in such a queue, and otherwise "".
+	queueReason func() string
 	// handingOver means that the Run is being released to another process. No new work starts, and the actor
 	// stops once nothing is in flight.
 	handingOver bool

@@ -10,8 +10,12 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// ErrFull reports that a request has left its queue, because its tenant or user has too many there.
-var ErrFull = errors.New("too many requests wait for the rate limit")
+var (
+	// ErrFull reports that a request has left its queue, because its tenant or user has too many there.
+	ErrFull = errors.New("too many requests wait for the rate limit")
+	// ErrExhausted reports that a request has not waited, because the endpoint keeps requesting delays of over a minute.
+	ErrExhausted = errors.New("the rate limit is exhausted")
+)
 
 // Run identifies the sender of requests.
 type Run struct {
@@ -30,16 +34,23 @@ type Request struct {
 	Bytes int
 }
 
+// Rejection describes an endpoint's response to a request that has met a rate limit.
+type Rejection struct {
+	// RetryAfter is the delay that the endpoint has requested, if any.
+	RetryAfter time.Duration
+	// Reason is the text of the error. Only Runs of the same Scope get to see it.
+	Reason string
+}
+
 // Permit allows one attempt at a request. It need not be used or released.
 type Permit struct {
 	Request
-	// queue is nil if the request has passed directly. number is its number in the queue's pace, and ownNumber that in
-	// its tenant's own pace, if there is one.
-	queue             *queue
-	number, ownNumber uint64
+	// queue is nil if the model has none. number is the request's number in the queue's pace, or 0 if it has bypassed that.
+	queue  *queue
+	number uint64
 }
 
-// IsDirect reports whether the request has passed no queue. Only its rejection then needs to be reported.
+// IsDirect reports whether the request's model has no queue. Only its rejection then needs to be reported.
 func (p Permit) IsDirect() bool { return p.queue == nil }
 
 // Client gives one Run access to the queues. It is safe for concurrent use.
@@ -48,6 +59,8 @@ type Client struct {
 	run    Run
 	// waiting counts the calls of Await that are blocked.
 	waiting atomic.Int32
+	// latest is the queue that the Run has last entered, or been rejected at. [Queues.mu] guards it.
+	latest *queue
 }
 
 // NewClient returns the Client of a Run.
@@ -64,6 +77,8 @@ type Options struct {
 	Timeout time.Duration
 	// MayLeave allows the error [ErrFull]. Without it, the request stays even in a full queue.
 	MayLeave bool
+	// HasFallback allows the error [ErrExhausted].
+	HasFallback bool
 	// BeforeWait, if not nil, is called if the request cannot be sent immediately.
 	BeforeWait func()
 }
@@ -75,6 +90,7 @@ type wait struct {
 	since       time.Time
 	mayLeave    bool
 	hasTimeout  bool
+	hasFallback bool
 	waiters     []*waiter
 
 	finished bool
@@ -104,7 +120,7 @@ func (c *Client) Await(ctx context.Context, options Options, requests ...Request
 	}
 	w, direct := c.enter(ctx, options, requests)
 	if w == nil {
-		return Permit{Request: direct}, nil
+		return direct, nil
 	}
 	select {
 	case <-w.done:
@@ -133,15 +149,18 @@ func (c *Client) awaitTurn(ctx context.Context, w *wait) {
 	}
 }
 
-// enter adds the requests to their queues, and returns their wait. If one of them has no queue, it returns that request
-// instead.
-func (c *Client) enter(ctx context.Context, options Options, requests []Request) (_ *wait, direct Request) {
+// enter adds the requests to their queues, and returns their wait. If one of them need not enter a queue, it returns that
+// request's permit instead.
+func (c *Client) enter(ctx context.Context, options Options, requests []Request) (*wait, Permit) {
 	qs := c.queues
 	keys := make([]key, len(requests))
 	for i, request := range requests {
 		k, found := qs.keyOf(ctx, &c.run, request, true)
 		if !found {
-			return nil, request
+			return nil, Permit{Request: request}
+		}
+		if q, bypasses := qs.bypasses(k, c.run.Scope); bypasses {
+			return nil, Permit{Request: request, queue: q}
 		}
 		keys[i] = k
 	}
@@ -151,6 +170,7 @@ func (c *Client) enter(ctx context.Context, options Options, requests []Request)
 		since:       time.Now(),
 		mayLeave:    options.MayLeave,
 		hasTimeout:  options.Timeout != 0,
+		hasFallback: options.HasFallback,
 		done:        make(chan struct{}),
 	}
 	qs.mu.Lock()
@@ -158,28 +178,40 @@ func (c *Client) enter(ctx context.Context, options Options, requests []Request)
 	for i, request := range requests {
 		q := qs.find(keys[i])
 		if q == nil {
-			return nil, request
+			return nil, Permit{Request: request}
 		}
 		w.waiters = append(w.waiters, &waiter{wait: w, queue: q, request: request})
 	}
+	c.latest = w.waiters[0].queue
 	qs.enter(w)
-	return w, Request{}
+	return w, Permit{}
+}
+
+// LastReason returns the [Rejection.Reason] with which the model that the Run waits for has last rejected it, or else
+// another Run of its Scope. It returns "" if there is none.
+func (c *Client) LastReason() string {
+	c.queues.mu.Lock()
+	defer c.queues.mu.Unlock()
+	if c.latest == nil {
+		return ""
+	}
+	return c.latest.senders.lastReason(&c.run)
 }
 
 // Accepted reports that the endpoint has started a response to the request.
 func (c *Client) Accepted(permit Permit) {
 	c.update(permit, func(q *queue) {
-		q.blame.accept(c.run.Scope)
-		q.pass(c.run.Scope.Tenant, permit, time.Now())
+		q.senders.accept(c.run.Scope, q.pace.wasPaced(permit.number))
+		if w := q.nextSpared(c.run.Scope); w != nil {
+			c.queues.finish(w.wait, Permit{Request: w.request, queue: q}, nil)
+		}
 	})
 }
 
-// Finished reports that the request has succeeded, or has failed for another reason than a rate limit.
+// Finished reports that the request has succeeded, or has failed for another reason than a rate limit. That is known later
+// than its acceptance, because some endpoints report a rate limit within the response.
 func (c *Client) Finished(permit Permit) {
-	c.update(permit, func(q *queue) {
-		q.blame.clear(c.run.ID)
-		q.pass(c.run.Scope.Tenant, permit, time.Now())
-	})
+	c.update(permit, func(q *queue) { delete(q.senders.runs, c.run.ID) })
 }
 
 func (c *Client) update(permit Permit, change func(*queue)) {
@@ -189,15 +221,19 @@ func (c *Client) update(permit Permit, change func(*queue)) {
 	c.queues.mu.Lock()
 	defer c.queues.mu.Unlock()
 	change(permit.queue)
+	permit.queue.pace.pass(permit.number)
 	c.queues.dispatch(permit.queue)
 }
 
-// Rejected reports that a rate limit has rejected the request, and the delay that the endpoint has requested, if any.
-func (c *Client) Rejected(ctx context.Context, permit Permit, retryAfter time.Duration) {
+// Rejected reports that a rate limit has rejected the request.
+//
+// The queue searches for the limit by exceeding it. Rejected returns true if the request may have been rejected only for
+// that reason. The attempt should then not count against the Run.
+func (c *Client) Rejected(ctx context.Context, permit Permit, rejection Rejection) (isExcused bool) {
 	qs := c.queues
 	k, found := c.keyOfPermit(ctx, permit)
 	if !found {
-		return
+		return false
 	}
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
@@ -207,36 +243,22 @@ func (c *Client) Rejected(ctx context.Context, permit Permit, retryAfter time.Du
 	}
 	if q != permit.queue {
 		permit.number = 0
-		permit.ownNumber = 0
 	}
 	defer qs.dispatch(q)
 	now := time.Now()
 	q.pressedAt = now
-	if permit.number > 0 {
-		q.repeatTurn(c.run.Scope)
-	}
-	tenant := c.run.Scope.Tenant
-	if q.blame.reject(&c.run, retryAfter, now) {
-		q.pass(tenant, permit, now)
-		return
-	}
-	hadOwnPace := q.ownLimits.paceOf(tenant, now) != nil
-	if own := q.ownLimits.reject(tenant, permit.number, &q.pace, now); own != nil {
-		if !hadOwnPace {
-			k.tenant = tenant
-			qs.Logger.Info("a tenant seems to have its own rate limit; its rejections no longer slow other tenants", k.fields()...)
-		}
-		own.weigh(permit.Bytes)
-		own.reject(permit.ownNumber, permit.Bytes, retryAfter, now)
-		q.pace.pass(permit.number)
-		return
-	}
+	c.latest = q
 	wasPacing := q.pace.isPacing()
-	q.pace.weigh(permit.Bytes)
-	q.pace.reject(permit.number, permit.Bytes, retryAfter, now)
+	isExcused = wasPacing && permit.number > 0 && !q.pace.isTest(permit.number)
+	if isOwn := q.senders.reject(&c.run, rejection, q.pace.wasPaced(permit.number), now); isOwn {
+		q.pace.pass(permit.number)
+		return false
+	}
+	q.pace.reject(permit.number, q.senders.sizeOf(&c.run, permit.Bytes), rejection.RetryAfter, now)
 	if q.pace.isPacing() && !wasPacing {
 		qs.Logger.Warn("a model has reached its rate limit; its requests wait in a queue", k.fields()...)
 	}
+	return isExcused
 }
 
 func (c *Client) keyOfPermit(ctx context.Context, permit Permit) (_ key, found bool) {

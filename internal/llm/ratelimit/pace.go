@@ -1,6 +1,9 @@
 package ratelimit
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// maxPause limits how long rejections stop a queue or a user, whatever the endpoint requests. They may concern only
@@ -14,64 +17,57 @@ const (
 	// timerSlack is how late a request may be sent without lowering the rate.
 	timerSlack = 10 * time.Millisecond
 
-	// rejectionsToAct is the number of rejections in close succession at which pacing starts, or a paced queue pauses.
-	rejectionsToAct = 3
-	// pressureRelief is the part of a rejection that each further request cancels before pacing starts.
-	pressureRelief = 0.1
-	// The phase [rising] ends at a second rejection within closeRequests requests. The phase [falling] lasts while
-	// rejections are at most fallRequests requests apart.
-	closeRequests, fallRequests = 5, 3
-	// minStartRate is the lowest rate at which pacing starts.
-	minStartRate = 4
+	// Each rejection adds 1 to the pressure, and each request subtracts tolerance. So the pressure grows only while more
+	// than that fraction of the requests is rejected.
+	tolerance = 0.6
+	// Pacing starts at the pressure maxEvidence, which random rejections practically never reach. From then on, the pressure
+	// minEvidence lowers the rate by the fraction cut. That threshold doubles whenever a lower rate has not helped.
+	minEvidence, maxEvidence = 2, 10
+	cut                      = 0.7
+	// startRate is the rate at which pacing starts.
+	startRate = 4
+	// If rejections continue at the fraction futile of the peak rate, the rate is not their cause. The peak follows a
+	// higher rate by at most the fraction peakIncrease for each request.
+	futile, peakIncrease = 0.4, 0.01
 
 	// The rate changes in steps. A request is one step if its interval is from shortStep to longStep, a part of one if that
 	// is shorter, and up to maxSteps if it is longer. [steps] gives the reasons.
 	shortStep, longStep = 50 * time.Millisecond, 100 * time.Millisecond
 	maxSteps            = 5
-	// A rejection lowers the rate by the fraction decrease. sharpDecrease applies instead when the rate is far too high:
-	// in the phase [falling], and before a pause.
-	decrease, sharpDecrease = 0.1, 0.3
-	// Each step without a rejection raises the rate by the fractions steadyIncrease and calmIncrease. After calmSteps, the
-	// latter grows with the square of the steps. A decrease is then reverted in about 55 steps. A provider that rejects
-	// one request in 40 at random, whatever their rate, leaves enough longer gaps for the rate to rise.
-	steadyIncrease, calmIncrease = 0.0005, 0.0004
-	calmSteps                    = 20
-	// reliefSteps is the number of steps that are left out after a rejection. See [pace.relieve].
-	reliefSteps = 5
+	// A rejection lowers the rate by the fraction decrease, and each step raises it by the fraction increase. After
+	// calmSteps without a rejection, the increase grows with the square of the steps.
+	decrease, increase = 0.1, 0.001
+	calmSteps          = 20
 )
 
 // phase is how far a [pace] is in its search for the limit.
 type phase int
 
 const (
-	// watching delays nothing, and measures the rate. It ends after several rejections.
+	// watching delays nothing. It ends when most requests are rejected.
 	watching phase = iota
-	// rising raises the rate quickly, until rejections return.
+	// rising raises the rate quickly, and ignores single rejections. It too ends when most requests are rejected.
 	rising
-	// falling lowers the rate quickly, until rejections become rare.
-	falling
-	// steady changes the rate in small steps.
+	// steady follows the limit in small steps. It ends if the rate has fallen far and the rejections continue.
 	steady
 )
 
 // pace estimates an endpoint's limit from its rejections, and spaces requests accordingly. It does no I/O.
 //
-// Consecutive rejections pause it, and a single request then tests the limit.
+// Some providers reject a part of the requests whatever their rate. Slowing down at each rejection would then end in an
+// outage. So only the phase [steady] does that, and the pace leaves that phase if slowing down does not help.
 type pace struct {
 	phase phase
-	// rate is the permitted cost per second, or 0 while watching.
-	rate  float64
-	costs costs
+	// rate is the permitted cost per second, or 0 while watching. peak is the highest rate in the phase [steady].
+	rate, peak float64
+	costs      costs
 	// calm counts the steps since the latest rejection. A request counts as at least one.
 	calm float64
-
-	// While watching, pressure counts the recent rejections, and each request lowers it a little. accepted is the cost of
-	// the requests that were sent, and not rejected, since the pressure was last 0.
-	pressure float64
-	accepted float64
-	since    time.Time
-	// watched is the length of that period when pacing started.
-	watched time.Duration
+	// pressure is described at [tolerance], and was last updated at pressureAt. The pace acts when it reaches evidence.
+	pressure, evidence float64
+	pressureAt         time.Time
+	// unpressed is the rate at which the pressure began to grow.
+	unpressed float64
 
 	// sentAt is when the latest request was sent, and usedUntil is the end of the time that the sent requests have used up.
 	sentAt, usedUntil time.Time
@@ -82,20 +78,17 @@ type pace struct {
 	// Requests are numbered from 1, and sent is the latest number. The requests up to stale were sent before the latest
 	// pause, so their rejections are no news. The request stale+1 tests the limit.
 	sent, stale uint64
-	// rejected is the number of the latest rejected request, and streak counts the consecutive numbers that end with it.
-	rejected uint64
-	streak   int
 	// lowered is the value of sent at the latest decrease. The requests up to it were sent at the earlier rate.
 	lowered uint64
 }
 
-func newPace() pace { return pace{costs: costs{byteWeight: firstByteWeight}} }
+func newPace() pace { return pace{evidence: maxEvidence, costs: costs{byteWeight: firstByteWeight}} }
 
 func (p *pace) isPacing() bool { return p.phase != watching }
 
-// interval returns the time that a request uses up.
-func (p *pace) interval(cost float64) time.Duration {
-	return time.Duration(min(cost/p.rate, maxInterval.Seconds()) * float64(time.Second))
+// interval returns the time that a request of the given size uses up.
+func (p *pace) interval(bytes int) time.Duration {
+	return time.Duration(min(p.costs.of(bytes)/p.rate, maxInterval.Seconds()) * float64(time.Second))
 }
 
 // readyAt returns the earliest time at which a request may be sent. A request waits for its interval beforehand, because
@@ -107,7 +100,7 @@ func (p *pace) readyAt(bytes int, overtakes bool) time.Time {
 	if !p.isPacing() {
 		return time.Time{}
 	}
-	interval := p.interval(p.costs.of(bytes))
+	interval := p.interval(bytes)
 	ready := later(p.pausedUntil, p.usedUntil.Add(interval))
 	if overtakes {
 		return later(ready, p.sentAt.Add(2*interval))
@@ -115,27 +108,16 @@ func (p *pace) readyAt(bytes int, overtakes bool) time.Time {
 	return ready
 }
 
-// afterSpareTurn returns the earliest time at which a request may be sent if a turn is left out before it.
-func (p *pace) afterSpareTurn(bytes int) time.Time {
-	if !p.isPacing() {
-		return time.Time{}
-	}
-	interval := p.interval(p.costs.of(bytes))
-	return p.usedUntil.Add(min(interval, maxPause) + interval)
-}
-
 // send records that a request is sent, and returns its number. The rate rises now, and not after the response, which
 // may take minutes. A rejection more than reverts that.
 func (p *pace) send(bytes int, overtakes bool, now time.Time) uint64 {
-	cost := p.costs.of(bytes)
 	p.costs.observe(bytes)
 	p.sent++
+	p.press(-tolerance, now)
 	if !p.isPacing() {
-		p.pressure = max(p.pressure-pressureRelief, 0)
-		p.accepted += cost
 		return p.sent
 	}
-	interval := p.interval(cost)
+	interval := p.interval(bytes)
 	p.sentAt = now
 	p.usedUntil = p.usedUntil.Add(interval)
 	if overtakes || now.Sub(p.usedUntil) <= timerSlack {
@@ -149,6 +131,17 @@ func (p *pace) send(bytes int, overtakes bool, now time.Time) uint64 {
 	return p.sent
 }
 
+// press changes the pressure. A burst of requests makes it negative, which offsets those of them that are rejected a moment
+// later. That credit soon fades, because earlier successes must not hide a limit that has just been reached.
+func (p *pace) press(change float64, now time.Time) {
+	if p.pressure <= 0 {
+		p.unpressed = p.rate
+		p.pressure *= math.Exp(-now.Sub(p.pressureAt).Seconds() / minPause.Seconds())
+	}
+	p.pressure += change
+	p.pressureAt = now
+}
+
 // raise increases the rate after a request with the given interval.
 func (p *pace) raise(interval time.Duration) {
 	quick := min(interval.Seconds(), 0.25) // it about triples the rate in a second
@@ -159,9 +152,13 @@ func (p *pace) raise(interval time.Duration) {
 	// Many steps without a rejection suggest that the rate is far below the limit.
 	taken := steps(interval)
 	p.calm += max(taken, 1)
+	if p.calm > calmSteps {
+		p.evidence = minEvidence
+	}
 	acceleration := max(p.calm/calmSteps, 1)
-	perStep := steadyIncrease + calmIncrease*acceleration*acceleration
-	p.rate *= 1 + min(taken*perStep, quick)
+	p.rate *= 1 + min(taken*increase*acceleration*acceleration, quick, decrease)
+	// The provider's allowance lets the rate exceed the limit for a few requests. That must not count as a peak.
+	p.peak = max(p.peak, min(p.rate, p.peak*(1+peakIncrease)))
 }
 
 // steps returns how much a request with the given interval counts when the rate changes.
@@ -176,6 +173,9 @@ func steps(interval time.Duration) float64 {
 	return min(max(interval.Seconds()/longStep.Seconds(), 1), maxSteps)
 }
 
+// wasPaced reports whether a request has waited for the pace, and was sent after the latest pause.
+func (p *pace) wasPaced(number uint64) bool { return p.isPacing() && number > p.stale }
+
 func (p *pace) isTest(number uint64) bool { return p.isPacing() && number == p.stale+1 }
 
 // pass records that a request was not rejected because of the shared limit.
@@ -185,119 +185,83 @@ func (p *pace) pass(number uint64) {
 	}
 }
 
-// weigh learns from the size of a rejected request how much sizes matter. The rate of a typical request stays the same.
-func (p *pace) weigh(bytes int) {
-	if p.phase == falling || p.phase == steady {
-		p.rate *= p.costs.reject(bytes)
-	}
-}
-
-// reject records that the shared limit has rejected a request. Its number is 0 if the pace did not send it.
+// reject records that the shared limit may have rejected the request with the given number.
 func (p *pace) reject(number uint64, bytes int, retryAfter time.Duration, now time.Time) {
-	cost := p.costs.of(bytes)
-	switch {
-	case !p.isPacing():
-		p.watchRejection(number, cost, retryAfter, now)
-	case number == 0:
-	case number <= p.stale && p.phase == rising && p.rejected == 0: // it was in flight when pacing started, and was counted as accepted
-		p.accepted -= cost
-		p.rate = min(p.rate, p.startRate(cost))
-	case number <= p.stale:
-	case p.isTest(number):
+	if number <= p.stale {
+		return
+	}
+	if p.isTest(number) {
 		p.stop(max(retryAfter, 2*p.pause), now)
-	default:
-		p.slowDown(number, cost, retryAfter, now)
-	}
-}
-
-func (p *pace) watchRejection(number uint64, cost float64, retryAfter time.Duration, now time.Time) {
-	if p.pressure == 0 {
-		p.since = now
-		p.accepted = 0
-	} else if number > 0 {
-		p.accepted -= cost
-	}
-	p.pressure++
-	if p.pressure <= rejectionsToAct-1 {
 		return
 	}
-	p.watched = max(now.Sub(p.since), shortStep)
-	p.rate = p.startRate(cost)
-	p.phase = rising
-	p.stop(retryAfter, now)
-}
-
-// startRate returns the rate that was measured while watching, or else one that lets a request of that cost through each second.
-func (p *pace) startRate(cost float64) float64 {
-	return max(p.accepted/p.watched.Seconds(), cost, minStartRate)
-}
-
-func (p *pace) slowDown(number uint64, cost float64, retryAfter time.Duration, now time.Time) {
-	// A single rejection may be random, so the quick rise ends only at a second one soon after it.
-	endsRise := p.phase == rising && p.rejected > 0 && number <= p.rejected+closeRequests
-	if endsRise {
-		p.phase = falling
-	} else if p.phase == falling && number > p.rejected+fallRequests {
-		p.phase = steady
-	}
-	if number != p.rejected+1 {
-		p.streak = 0
-	}
-	p.rejected = number
-	p.streak++
-	p.calm = 0
-
-	interval := p.interval(cost)
-	step := min(steps(interval), 1)
+	p.press(1, now)
 	switch {
-	case endsRise, p.streak == rejectionsToAct:
-		p.lower(sharpDecrease, cost)
-	case number <= p.lowered: // it was sent before the latest decrease, which may already be enough
-	case p.phase == falling:
-		p.lower(sharpDecrease*step, cost)
-	default:
-		p.lower(decrease*step, cost)
-	}
-	if p.streak == rejectionsToAct {
+	case p.pressure < p.evidence && p.phase == steady:
+		p.slowDown(number, bytes, retryAfter, now)
+	case p.pressure < p.evidence:
+	case p.isPacing():
+		p.rate = min(p.rate, p.unpressed)
+		p.lower(cut, bytes)
+		if p.phase == rising {
+			p.peak = p.rate
+		}
+		p.phase = steady
 		p.stop(retryAfter, now)
+	default:
+		p.phase = rising
+		p.rate = max(p.costs.of(bytes), startRate)
+		p.evidence = minEvidence
+		p.stop(retryAfter, now)
+	}
+}
+
+// slowDown handles a single rejection in the phase [steady].
+func (p *pace) slowDown(number uint64, bytes int, retryAfter time.Duration, now time.Time) {
+	// The rejected size shows how much sizes matter. The rate of a typical request stays the same.
+	factor := p.costs.reject(bytes)
+	p.rate *= factor
+	p.peak *= factor
+	p.calm = 0
+	interval := p.interval(bytes)
+	if number > p.lowered { // otherwise it was sent before the latest decrease, which may already be enough
+		p.lower(decrease*min(steps(interval), 1), bytes)
+	}
+	if p.rate < futile*p.peak {
+		p.rate = p.peak
+		p.phase = rising
+		p.evidence = min(2*p.evidence, maxEvidence)
 		return
 	}
-	p.relieve(interval, now)
+	p.relieve(interval, retryAfter, now)
 }
 
 // relieve leaves a gap of at most maxPause after the rejection of a request with the given interval.
 //
 // Some providers count a rejected request too, and the next request should not pay for that, so each rejection adds a
-// turn. But a process that resumed after one turn would keep the provider's allowance near zero. Many of another process's
-// requests would then be rejected, however few it sent, until that process had no share left. So the gap has several steps.
-func (p *pace) relieve(interval time.Duration, now time.Time) {
-	turns := max(p.usedUntil.Sub(now), 0) + interval
-	gap := max(turns, reliefSteps*min(interval, longStep))
+// turn. A further step lets the provider's allowance recover, so that the requests that bypass the queue are accepted. If
+// the provider has requested a delay, other processes may have to share that allowance, and the gap has more steps.
+func (p *pace) relieve(interval, retryAfter time.Duration, now time.Time) {
+	step := min(interval, longStep)
+	gap := max(p.usedUntil.Sub(now), 0) + interval + step
+	if retryAfter > 0 {
+		gap += (maxSteps - 1) * step
+	}
 	p.usedUntil = now.Add(min(gap, maxPause))
 }
 
-// lower reduces the rate, but not below one request of the given cost per maxInterval.
-func (p *pace) lower(fraction, cost float64) {
-	p.rate = min(p.rate, max(p.rate*(1-fraction), cost/maxInterval.Seconds()))
+// lower reduces the rate, but not below one request of the given size per maxInterval.
+func (p *pace) lower(fraction float64, bytes int) {
+	p.rate = min(p.rate, max(p.rate*(1-fraction), p.costs.of(bytes)/maxInterval.Seconds()))
 	p.lowered = p.sent
 }
 
-// split returns a pace for a tenant that has a limit of its own. That tenant has used only a part of the rate, so its pace
-// starts to fall. Its rejections no longer hold the others back, so p starts to rise.
-func (p *pace) split() *pace {
-	own := *p
-	own.phase = falling
-	own.rejected = own.sent
-	p.phase = rising
-	return &own
-}
-
-// stop starts a pause.
+// stop starts a pause, after which a single request tests the limit.
 func (p *pace) stop(length time.Duration, now time.Time) {
 	p.pause = min(max(length, minPause), maxPause)
 	p.pausedUntil = now.Add(p.pause)
 	p.usedUntil = now
 	p.stale = p.sent
+	p.pressure = 0
 	p.calm = 0
 }
 

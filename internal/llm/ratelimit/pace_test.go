@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func steadyPace(rate float64) *pace { return &pace{phase: steady, rate: rate} }
+func steadyPace(rate float64) *pace { return &pace{phase: steady, rate: rate, evidence: maxEvidence} }
 
 // sendAtFullRate sends a request as early as possible, and returns its number.
 func (p *pace) sendAtFullRate() uint64 { return p.send(0, false, p.readyAt(0, false)) }
@@ -46,6 +46,7 @@ func TestPace_LateRejectionsDoNotAddUpToALongPause(t *testing.T) {
 		p.sendAtFullRate()
 	}
 	now := p.usedUntil
+	p.evidence = 100
 	for number := uint64(2); number < 100; number += 2 {
 		p.reject(number, 0, 0, now)
 	}
@@ -59,7 +60,7 @@ func TestPace_RejectionLetsTheAllowanceRecover(t *testing.T) {
 	p.sendAtFullRate()
 	number := p.sendAtFullRate()
 	now := p.usedUntil
-	p.reject(number, 0, 0, now)
+	p.reject(number, 0, time.Millisecond, now)
 	if gap := p.usedUntil.Sub(now); gap < 400*time.Millisecond {
 		t.Errorf("at 10 per second, the gap after a rejection is %v", gap)
 	}

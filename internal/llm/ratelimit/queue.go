@@ -12,11 +12,10 @@ import (
 
 // queue holds the requests that wait for one rate limit. [Queues.mu] guards it.
 type queue struct {
-	key       key
-	pace      pace
-	blame     blame
-	ownLimits ownLimits
-	tenants   fair.Turns[tenant]
+	key     key
+	pace    pace
+	senders senders
+	tenants fair.Turns[tenant]
 	// pressedAt is when a request was last rejected, or last had a long wait.
 	pressedAt time.Time
 	// timer fires when the next request may be sent, or when the empty queue is to be removed.
@@ -93,21 +92,19 @@ func (q *queue) remove(w *waiter) {
 	}
 }
 
-// repeatTurn is called after a rejection. At twice the provider's rate, every second request is rejected, so that would
-// always be one of a user's oldest Runs, or always one of the newest. [blame] would then take those Runs for the cause, and
-// the queue would not slow down. So the side that was rejected gets another turn.
-func (q *queue) repeatTurn(scope messages.Scope) {
+// holds reports whether a user's next request must enter the queue. It must if the user or their tenant is being rejected,
+// or if it would overtake their waiting requests. A tenant counts only if many of its users wait, as when each Run of a
+// batch has its own principal.
+func (q *queue) holds(scope messages.Scope, now time.Time) bool {
+	if q.senders.isHeld(scope, now) {
+		return true
+	}
 	t := q.tenants.Find(scope.Tenant)
-	if t == nil {
-		return
-	}
-	if u := t.users.Find(scope.Principal); u != nil {
-		u.newestNext = !u.newestNext
-	}
+	return t != nil && (t.users.Find(scope.Principal) != nil || t.users.Len() >= manyRejections)
 }
 
 func (q *queue) appendStalled(ids []string) []string {
-	for id, run := range q.blame.runs {
+	for id, run := range q.senders.runs {
 		if run.rejections > 1 {
 			ids = append(ids, id, run.root)
 		}
@@ -129,7 +126,7 @@ func (q *queue) appendStalled(ids []string) []string {
 //
 // A small request may be ready before a large one whose turn it is; see [pace.readyAt]. It goes first only if its tenant, or
 // within a tenant its user, has no more requests waiting. A chat thus passes a batch of long documents, but a batch of
-// short questions does not pass a long chat. The users of a tenant that has its own pace never pass each other.
+// short questions does not pass a long chat.
 func (q *queue) next(now time.Time) (_ *waiter, overtakes bool, soonest time.Time) {
 	fewestOfTenant := math.MaxInt
 	for t := range q.tenants.All() {
@@ -142,13 +139,8 @@ func (q *queue) next(now time.Time) (_ *waiter, overtakes bool, soonest time.Tim
 				continue
 			}
 			w := u.next()
-			bytes := q.blame.sizeOf(w.run, w.request.Bytes)
-			pausedUntil := q.blame.users[w.run.Scope].pausedUntil
-			ownReady, hasOwnPace := q.ownLimits.readyAt(w.run.Scope.Tenant, bytes, now)
-			ready := later(q.pace.readyAt(bytes, overtakes), later(pausedUntil, ownReady))
-			if q.blame.needsSpareTurn(w.run) {
-				ready = later(ready, q.pace.afterSpareTurn(bytes))
-			}
+			pausedUntil := q.senders.users[w.run.Scope].pausedUntil
+			ready := later(q.pace.readyAt(q.senders.sizeOf(w.run, w.request.Bytes), overtakes), pausedUntil)
 			if !ready.After(now) {
 				return w, overtakes, now
 			}
@@ -158,17 +150,32 @@ func (q *queue) next(now time.Time) (_ *waiter, overtakes bool, soonest time.Tim
 			if pausedUntil.After(now) {
 				continue
 			}
-			if !ownReady.After(now) {
-				overtakes = true
-				fewestOfTenant = t.waiters
-			}
-			if hasOwnPace {
-				break
-			}
+			overtakes = true
+			fewestOfTenant = t.waiters
 			fewestOfUser = len(u.waiters)
 		}
 	}
 	return nil, false, soonest
+}
+
+// nextSpared returns a request of the user, or of their tenant, that need not wait for the pace, or nil.
+//
+// Tenants and users take turns, so one who has a low limit of their own would hold all others in the queue to that limit.
+// So each accepted request of a spared sender releases one more, until they have none waiting or are rejected too.
+func (q *queue) nextSpared(scope messages.Scope) *waiter {
+	t := q.tenants.Find(scope.Tenant)
+	if t == nil {
+		return nil
+	}
+	if q.senders.isSpared(q.senders.tenants[scope.Tenant]) {
+		for u := range t.users.All() {
+			return u.next()
+		}
+	}
+	if u := t.users.Find(scope.Principal); u != nil && q.senders.isSpared(q.senders.users[scope]) {
+		return u.next()
+	}
+	return nil
 }
 
 // serve ends the turn of a request's tenant and user, and returns the request's permit.
@@ -181,17 +188,6 @@ func (q *queue) serve(w *waiter, overtakes bool, now time.Time) Permit {
 	if now.Sub(w.since) > maxPause {
 		q.pressedAt = now
 	}
-	bytes := q.blame.sizeOf(w.run, w.request.Bytes)
-	permit := Permit{Request: w.request, queue: q}
-	permit.ownNumber = q.ownLimits.send(scope.Tenant, bytes, &q.pace, now)
-	permit.number = q.pace.send(bytes, overtakes, now)
-	return permit
-}
-
-// pass records that a request was not rejected because of a limit that a pace follows.
-func (q *queue) pass(tenant string, permit Permit, now time.Time) {
-	q.pace.pass(permit.number)
-	if own := q.ownLimits.paceOf(tenant, now); own != nil {
-		own.pass(permit.ownNumber)
-	}
+	number := q.pace.send(q.senders.sizeOf(w.run, w.request.Bytes), overtakes, now)
+	return Permit{Request: w.request, queue: q, number: number}
 }

@@ -2,15 +2,15 @@
 //
 // A provider limits the requests or the tokens of each key and model. The limit is not configured, and other processes
 // may use part of it, so it is estimated from the provider's rejections. A queue exists only from a rejection until the
-// pressure has ended, and requests pass directly while there is none.
+// pressure has ended. Even then, only those who are rejected repeatedly enter it, and it delays them only once most of their
+// requests are rejected.
 //
-//	queues.go    the queues of a process, and the limits on their size
-//	client.go    how a Run waits, and reports what became of its request
-//	queue.go     which request is next
-//	pace.go      when it may be sent
-//	cost.go      how much of the limit it uses
-//	blame.go     which rejections concern only one Run or user
-//	ownlimit.go  which tenants have a limit of their own
+//	queues.go   the queues of a process, and the limits on their size
+//	client.go   how a Run waits, and reports what became of its request
+//	senders.go  whose requests enter a queue
+//	queue.go    which request is next
+//	pace.go     when it may be sent
+//	cost.go     how much of the limit it uses
 package ratelimit
 
 import (
@@ -24,6 +24,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -107,6 +108,14 @@ func (qs *Queues) hasQueue(to target) bool {
 	return len(qs.queues[to]) > 0
 }
 
+// bypasses reports whether a user's request may be sent without entering a limit's queue. It also returns that, or nil.
+func (qs *Queues) bypasses(k key, scope messages.Scope) (*queue, bool) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	q := qs.find(k)
+	return q, q == nil || !q.holds(scope, time.Now())
+}
+
 // The methods below need qs.mu.
 
 func (qs *Queues) find(k key) *queue { return qs.queues[k.target][k.identity] }
@@ -119,7 +128,7 @@ func (qs *Queues) create(k key) *queue {
 	if qs.queues[k.target] == nil {
 		qs.queues[k.target] = map[string]*queue{}
 	}
-	q := &queue{key: k, pace: newPace(), blame: newBlame(), ownLimits: newOwnLimits(), pressedAt: time.Now()}
+	q := &queue{key: k, pace: newPace(), senders: newSenders(), pressedAt: time.Now()}
 	q.timer = time.AfterFunc(openAfter, func() {
 		qs.mu.Lock()
 		defer qs.mu.Unlock()
@@ -173,7 +182,7 @@ func (qs *Queues) dispatch(q *queue) {
 }
 
 // enter adds a wait's requests to their queues, and grants one if it may be sent now. If the Run must wait and there is no
-// capacity for it, this or another of its user's waits ends with [ErrFull].
+// capacity for it, this or another of its user's waits ends with [ErrFull]. It may also end with [ErrExhausted].
 func (qs *Queues) enter(w *wait) {
 	scope := w.run.Scope
 	users := cmp.Or(qs.byUser[scope.Tenant], &fair.Counter{})
@@ -187,7 +196,12 @@ func (qs *Queues) enter(w *wait) {
 	for _, one := range w.waiters {
 		qs.dispatch(one.queue)
 	}
-	if first := w.waiters[0]; !fits && w.mayLeave && !w.finished {
+	first := w.waiters[0]
+	switch {
+	case w.finished:
+	case w.hasFallback && first.queue.senders.isExhausted(scope):
+		qs.withdraw(w, ErrExhausted)
+	case !fits && w.mayLeave:
 		qs.withdraw(first.queue.userOf(scope).surplus(first).wait, ErrFull)
 	}
 }

@@ -54,11 +54,33 @@ func newClient(qs *Queues, user messages.Scope) *Client {
 	return qs.NewClient(Run{ID: id, Scope: user, Root: id, RootStarted: func(context.Context) time.Time { return time.Unix(number, 0) }})
 }
 
-// pause rejects requests of the user until their queue pauses for maxPause.
-func pause(t *testing.T, qs *Queues, user messages.Scope) {
-	for range rejectionsToAct {
-		newClient(qs, user).Rejected(t.Context(), Permit{Request: request}, time.Hour)
+// reject sends a new Run's request, and reports its rejection.
+func reject(t *testing.T, qs *Queues, user messages.Scope, r Request, rejection Rejection) {
+	t.Helper()
+	_, permit := delay(t, qs, user, r)
+	newClient(qs, user).Rejected(t.Context(), permit, rejection)
+}
+
+// pauseFor rejects requests of the first user until their queue pauses. It then rejects the other users until they must
+// enter it too.
+func pauseFor(t *testing.T, qs *Queues, r Request, length time.Duration, users ...messages.Scope) {
+	t.Helper()
+	rejection := Rejection{RetryAfter: length}
+	k, _ := qs.keyOf(t.Context(), &Run{Scope: users[0]}, r, false)
+	for qs.find(k) == nil || !qs.find(k).pace.isPacing() {
+		reject(t, qs, users[0], r, rejection)
 	}
+	for _, user := range users[1:] {
+		for range fewRejections {
+			newClient(qs, user).Rejected(t.Context(), Permit{Request: r}, rejection)
+		}
+	}
+}
+
+// pause makes the users' requests wait for maxPause.
+func pause(t *testing.T, qs *Queues, users ...messages.Scope) {
+	t.Helper()
+	pauseFor(t, qs, request, time.Minute, users...)
 }
 
 // line records in which order requests leave the queue.
@@ -94,7 +116,7 @@ func (l *line) expect(want string) {
 func TestQueue_TenantsAndUsersTakeTurns(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
-		pause(t, qs, ann)
+		pause(t, qs, ann, amy, bob)
 		l := &line{t: t}
 		for _, user := range []messages.Scope{ann, ann, ann, amy, amy, bob, bob, bob} {
 			l.join(newClient(qs, user), user.Principal)
@@ -109,7 +131,7 @@ func TestQueue_TenantsAndUsersTakeTurns(t *testing.T) {
 func TestQueue_AlternatesBetweenOldestAndNewestRoot(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
-		pause(t, qs, ann)
+		pause(t, qs, ann, amy, bob)
 		l := &line{t: t}
 		var roots []*Client
 		for range 5 {
@@ -131,7 +153,7 @@ func TestQueue_FullQueueKeepsCapacityForOthersAndItsEnds(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
 		qs.RunsPerTenant = 8
-		pause(t, qs, ann)
+		pause(t, qs, ann, amy, bob, messages.Scope{Tenant: "acme"})
 		l := &line{t: t}
 		var batch []*Client
 		for range 5 {
@@ -154,7 +176,7 @@ func TestQueue_TenantsLeaveCapacityForAnother(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
 		qs.Runs = 6
-		pause(t, qs, ann)
+		pause(t, qs, ann, amy, bob)
 		l := &line{t: t}
 		for _, user := range []messages.Scope{ann, ann, amy, bob} {
 			l.join(newClient(qs, user), user.Principal)
@@ -195,6 +217,9 @@ func TestQueues_AreSeparateForEachEndpointKeyAndModel(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				qs := newQueues()
 				pause(t, qs, test.limited)
+				for range fewRejections {
+					newClient(qs, test.user).Rejected(t.Context(), Permit{Request: test.request}, Rejection{})
+				}
 				if got, _ := delay(t, qs, test.user, test.request); got != test.want {
 					t.Errorf("waited %v, want %v", got, test.want)
 				}
@@ -206,13 +231,13 @@ func TestQueues_AreSeparateForEachEndpointKeyAndModel(t *testing.T) {
 func TestQueue_TestsTheLimitWithOneRequestAndThenOpens(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
-		pause(t, qs, ann)
+		pause(t, qs, bob)
 		for range 100 {
 			waited, permit := delay(t, qs, bob, request)
 			if waited != maxPause {
 				t.Fatalf("a test waited %v, want %v", waited, maxPause)
 			}
-			newClient(qs, bob).Rejected(t.Context(), permit, time.Hour)
+			newClient(qs, bob).Rejected(t.Context(), permit, Rejection{RetryAfter: time.Hour})
 		}
 		delay(t, qs, bob, request)
 		if waited, _ := delay(t, qs, bob, request); waited != testTimeout {
@@ -225,40 +250,143 @@ func TestQueue_TestsTheLimitWithOneRequestAndThenOpens(t *testing.T) {
 	})
 }
 
-// Without a longer gap, the Run might have had the turns that the shared limit rejects, and would be blamed for them.
-func TestQueue_LeavesAGapBeforeARunThatWasRejectedTwice(t *testing.T) {
-	var waits [2]time.Duration
-	for rejections := range waits {
-		testenv.Bubble(t, func(t *testing.T) {
-			qs := newQueues()
-			c := newClient(qs, bob)
-			for range rejections + 1 {
-				c.Rejected(t.Context(), Permit{Request: request}, 0)
-			}
-			pause(t, qs, ann)
-			_, test := delay(t, qs, ann, request)
-			newClient(qs, ann).Accepted(test)
-			delay(t, qs, ann, request)
-			started := time.Now()
-			if _, err := c.Await(t.Context(), Options{}, request); err != nil {
-				t.Fatal(err)
-			}
-			waits[rejections] = time.Since(started)
+func TestQueue_IsEnteredOnlyByThoseWhoAreRejected(t *testing.T) {
+	for name, test := range map[string]struct {
+		// rejected are the users of the requests that are rejected after Ann's.
+		rejected population
+		count    int
+		user     messages.Scope
+		enters   bool
+	}{
+		"a colleague":                    {nil, 0, amy, false},
+		"another tenant":                 {nil, 0, bob, false},
+		"a user with two rejections":     {only(bob), fewRejections - 1, bob, false},
+		"a user with three":              {only(bob), fewRejections, bob, true},
+		"a tenant whose users have some": {usersOf(100, bob.Tenant), manyRejections - 1, bob, false},
+		"a tenant whose users have many": {usersOf(100, bob.Tenant), manyRejections, bob, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
+				qs := newQueues()
+				pause(t, qs, ann)
+				for i := range test.count {
+					reject(t, qs, test.rejected(i), request, Rejection{})
+				}
+				if waited, _ := delay(t, qs, test.user, request); (waited > 0) != test.enters {
+					t.Errorf("waited %v", waited)
+				}
+			})
 		})
 	}
-	if waits[1] < waits[0]*3/2 || waits[0] == 0 {
-		t.Errorf("the Run waited %v after one rejection, and %v after two", waits[0], waits[1])
+}
+
+func TestAwait_LeavesAnExhaustedLimitForAFallback(t *testing.T) {
+	for name, test := range map[string]struct {
+		exhausted   []messages.Scope
+		isAccepted  bool
+		user        messages.Scope
+		hasFallback bool
+		want        error
+	}{
+		"the user's own limit":       {[]messages.Scope{ann}, false, ann, true, ErrExhausted},
+		"another user's limit":       {[]messages.Scope{ann, ann}, false, bob, true, nil},
+		"the limit of several users": {[]messages.Scope{ann, amy}, false, bob, true, ErrExhausted},
+		"a limit that has ended":     {[]messages.Scope{ann, amy}, true, bob, true, nil},
+		"no fallback":                {[]messages.Scope{ann, amy}, false, bob, false, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Bubble(t, func(t *testing.T) {
+				qs := newQueues()
+				pause(t, qs, ann, bob)
+				for _, user := range test.exhausted {
+					newClient(qs, user).Rejected(t.Context(), Permit{Request: request}, Rejection{RetryAfter: 2 * time.Hour})
+				}
+				if test.isAccepted {
+					other := messages.Scope{Tenant: "other"}
+					_, permit := delay(t, qs, other, request)
+					newClient(qs, other).Accepted(permit)
+				}
+				c := newClient(qs, test.user)
+				options := Options{HasFallback: test.hasFallback}
+				started := time.Now()
+				if _, err := c.Await(t.Context(), options, request); !errors.Is(err, test.want) || (time.Since(started) == 0) != (err != nil) {
+					t.Errorf("got %v after %v, want %v", err, time.Since(started), test.want)
+				}
+				time.Sleep(maxPause)
+				if _, err := c.Await(t.Context(), options, request); err != nil {
+					t.Errorf("no request tests the limit after the pause: %v", err)
+				}
+			})
+		})
 	}
+}
+
+func TestClient_SeesOnlyTheRejectionsOfItsScope(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		qs := newQueues()
+		pause(t, qs, ann, amy, bob)
+		rejected := newClient(qs, ann)
+		rejected.Rejected(t.Context(), Permit{Request: request}, Rejection{Reason: "this Run's"})
+		newClient(qs, ann).Rejected(t.Context(), Permit{Request: request}, Rejection{Reason: "Ann's"})
+		for c, want := range map[*Client]string{rejected: "this Run's", newClient(qs, ann): "Ann's", newClient(qs, amy): "", newClient(qs, bob): ""} {
+			if _, err := c.Await(t.Context(), Options{Timeout: time.Millisecond}, request); err == nil || c.LastReason() != want {
+				t.Errorf("%v got %v with the reason %q, want %q", c.run.Scope, err, c.LastReason(), want)
+			}
+		}
+	})
+}
+
+// A Run without a store has only six attempts, which the search for the limit must not use up.
+func TestRejected_ExcusesOnlyAPacedRequest(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		qs := newQueues()
+		pause(t, qs, ann)
+		isExcused := func(user messages.Scope) bool {
+			_, permit := delay(t, qs, user, request)
+			return newClient(qs, user).Rejected(t.Context(), permit, Rejection{})
+		}
+		if isExcused(bob) || isExcused(ann) {
+			t.Error("a request that bypassed the queue, or tested the limit, was excused")
+		}
+		_, test := delay(t, qs, ann, request)
+		newClient(qs, ann).Accepted(test)
+		if !isExcused(ann) {
+			t.Error("a paced request was not excused")
+		}
+	})
+}
+
+// A new queue would not know who is being rejected.
+func TestQueue_LastsWhileOneRunIsRejected(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		qs := newQueues()
+		c := newClient(qs, ann)
+		for i := range 5 {
+			c.Rejected(t.Context(), Permit{Request: request}, Rejection{})
+			time.Sleep(openAfter * 2 / 3)
+			if qs.count.Load() != 1 {
+				t.Fatalf("the queue was removed after rejection %d", i+1)
+			}
+		}
+		time.Sleep(openAfter)
+		if qs.count.Load() != 0 {
+			t.Error("the queue has outlasted the rejections")
+		}
+	})
 }
 
 func TestQueue_DoesNotWaitForTheIntervalOfAHopelessRequest(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
-		pause(t, qs, ann)
+		pause(t, qs, ann, bob)
 		huge := Request{Model: "m", Bytes: 1 << 20}
 		c := newClient(qs, bob)
 		var waited time.Duration
-		for range runRejections + 1 {
+		for range fewRejections + 1 {
+			for range fewRejections { // their holds would expire during the long intervals
+				newClient(qs, ann).Rejected(t.Context(), Permit{Request: request}, Rejection{})
+				newClient(qs, bob).Rejected(t.Context(), Permit{Request: request}, Rejection{})
+			}
 			_, other := delay(t, qs, ann, request)
 			newClient(qs, ann).Accepted(other)
 			started := time.Now()
@@ -267,7 +395,7 @@ func TestQueue_DoesNotWaitForTheIntervalOfAHopelessRequest(t *testing.T) {
 				t.Fatal(err)
 			}
 			waited = time.Since(started)
-			c.Rejected(t.Context(), permit, 0)
+			c.Rejected(t.Context(), permit, Rejection{})
 		}
 		if waited > time.Second {
 			t.Errorf("the last attempt took up %v of the queue's time", waited)
@@ -297,10 +425,8 @@ func TestAwait_TakesTheFirstOfSeveralModels(t *testing.T) {
 		qs := newQueues()
 		pause(t, qs, ann)
 		fallback := Request{Model: "fallback"}
-		for range rejectionsToAct {
-			newClient(qs, ann).Rejected(t.Context(), Permit{Request: fallback}, time.Second)
-		}
-		permit, err := newClient(qs, bob).Await(t.Context(), Options{}, request, fallback)
+		pauseFor(t, qs, fallback, time.Second, ann)
+		permit, err := newClient(qs, ann).Await(t.Context(), Options{}, request, fallback)
 		if err != nil || permit.Request != fallback || qs.Waiting() != 0 {
 			t.Errorf("got %+v, %v, and %d Runs still wait", permit.Request, err, qs.Waiting())
 		}

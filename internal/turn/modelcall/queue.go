@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/llm/ratelimit"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -100,7 +101,7 @@ func (q *Queue) await(ctx context.Context, request *model.Request, leaveAt time.
 		q.Permit = nil
 		return *granted, nil
 	}
-	options := ratelimit.Options{NotBefore: m.retry.At, MayLeave: q.runWaits && !m.stays}
+	options := ratelimit.Options{NotBefore: m.retry.At, MayLeave: q.runWaits && !m.stays, HasFallback: m.hasFallback && !m.stays}
 	options.BeforeWait = func() {
 		memory.From(ctx).Reset()
 		if q.Release != nil {
@@ -129,14 +130,18 @@ func (q *Queue) await(ctx context.Context, request *model.Request, leaveAt time.
 	m.left = true
 	m.request = new(queued)
 	m.isFull = errors.Is(err, ratelimit.ErrFull)
-	return permit, rateLimitError(queued)
+	return permit, rateLimitError(queued, q.Client.LastReason())
 }
 
 // rateLimitError returns the error of a request that has left a queue. It has the status with which the endpoint has
-// rejected other requests.
-func rateLimitError(request ratelimit.Request) error {
+// rejected other requests. lastReason is the text of an earlier rejection in the same Scope, or "".
+func rateLimitError(request ratelimit.Request, lastReason string) error {
 	message := fmt.Sprintf("model %q at the endpoint %s has reached its rate limit", request.Model, cmp.Or(request.Endpoint, "default"))
-	return failure.New(failure.KindModelError, message, &model.Unavailable{Err: provider.ParseRejection(http.StatusTooManyRequests, nil)})
+	earlier := ""
+	if lastReason != "" {
+		earlier = "; earlier, " + lastReason
+	}
+	return modeltext.Failure(failure.KindModelError, message, earlier, &model.Unavailable{Err: provider.ParseRejection(http.StatusTooManyRequests, nil)})
 }
 
 // send makes one attempt, and reports its result to the queue.
@@ -163,18 +168,22 @@ func (q *Queue) send(ctx context.Context, permit ratelimit.Permit, request model
 // report passes the result of an attempt to its queue.
 func (q *Queue) report(ctx context.Context, permit ratelimit.Permit, err error) {
 	m := q.current
-	if unavailable, ok := errors.AsType[*model.Unavailable](err); ok && provider.IsRateLimit(err) {
-		q.Client.Rejected(ctx, permit, unavailable.RetryAfter)
+	unavailable, isUnavailable := errors.AsType[*model.Unavailable](err)
+	var retryAfter time.Duration
+	switch {
+	case isUnavailable && provider.IsRateLimit(err):
+		retryAfter = unavailable.RetryAfter
+	case err != nil && !m.retry.At.IsZero():
+		// A program's own port may wrap a built-in client, and replace its errors. That client has still left the retry to us.
+	default:
+		q.Client.Finished(permit)
+		m.retry = provider.Retry{}
+		m.stays = true
 		return
 	}
-	// A program's own port may wrap a built-in client, and replace its errors. That client has still left the retry to us.
-	if err != nil && !m.retry.At.IsZero() {
-		q.Client.Rejected(ctx, permit, 0)
-		return
+	if isExcused := q.Client.Rejected(ctx, permit, ratelimit.Rejection{RetryAfter: retryAfter, Reason: err.Error()}); isExcused {
+		m.retry.Attempts = max(m.retry.Attempts-1, 0)
 	}
-	q.Client.Finished(permit)
-	m.retry = provider.Retry{}
-	m.stays = true
 }
 
 // retries reports whether the latest attempt has met a rate limit, and is to be repeated in this call.

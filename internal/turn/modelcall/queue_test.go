@@ -42,8 +42,12 @@ func TestQueue_OnlyTheFirstRequestOfAStepLeaves(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			for id := range 3 {
-				newClient(id).Rejected(t.Context(), ratelimit.Permit{}, time.Minute)
+			for { // until the queue pauses
+				permit, err := newClient(1).Await(t.Context(), ratelimit.Options{Timeout: time.Nanosecond}, ratelimit.Request{})
+				if err != nil {
+					break
+				}
+				newClient(1).Rejected(t.Context(), permit, ratelimit.Rejection{RetryAfter: time.Minute})
 			}
 			go func() { _, _ = newClient(1).Await(t.Context(), ratelimit.Options{}, ratelimit.Request{}) }()
 			synctest.Wait()

@@ -2,10 +2,12 @@ package models_test
 
 import (
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/ratelimited"
 )
 
 func TestRateLimit_OnlyALongWaitGoesToTheFallback(t *testing.T) {
@@ -63,6 +65,39 @@ func TestRateLimit_QueuedRunUsesAFallbackThatRecovers(t *testing.T) {
 			completeAll(t, r.batch(30, withFallback))
 			if took := time.Since(started); options.Store != nil && took > 40*time.Second {
 				t.Errorf("after status %d, the batch took %v", down.status, took)
+			}
+		}
+	})
+}
+
+// The provider has reached its daily limit. A fallback that waited for a turn in the queue would respond after 3 s.
+func TestRateLimit_ExhaustedLimitGoesToTheFallbackAtOnce(t *testing.T) {
+	eachStore(t, func(t testing.TB, options psych.Options) {
+		exhausted := &rejecting{status: http.StatusTooManyRequests, retryAfter: "7200"}
+		recovered := perSecond(1000)
+		var hasEnded atomic.Bool
+		options.Models = map[string]psych.Model{"other": serveModel(t, perSecond(1000))}
+		r := newLimitedRuntime(t, http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+			if hasEnded.Load() {
+				recovered.ServeHTTP(w, request)
+			} else {
+				exhausted.ServeHTTP(w, request)
+			}
+		}), options)
+		users := []psych.Scope{batchUser, otherTenant}
+		for i := range 100 {
+			if took := r.chat(users[i%2], withFallback); took != ratelimited.ResponseTime {
+				t.Fatalf("chat %d took %v", i+1, took)
+			}
+		}
+		if got := exhausted.requests.Load(); got > 60 {
+			t.Errorf("%d of 100 requests tested the limit", got)
+		}
+		hasEnded.Store(true)
+		time.Sleep(3 * time.Second)
+		for _, user := range users {
+			if result := completed(t, r.start(user, withFallback, "hello")); len(result.Warnings) > 0 {
+				t.Errorf("after the limit has ended: %q", result.Warnings)
 			}
 		}
 	})

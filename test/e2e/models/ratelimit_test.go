@@ -37,6 +37,9 @@ var (
 
 const withFallback = "model: {model: m, fallback: [{endpoint: other, model: f}]}\n"
 
+// rejectionsToStart is about how many rejections it takes until a queue delays requests.
+const rejectionsToStart = 35
+
 func perSecond(requests float64) *ratelimited.Provider {
 	return &ratelimited.Provider{Style: ratelimited.Seconds, PerSecond: requests, Burst: requests}
 }
@@ -96,6 +99,22 @@ func (r limitedRuntime) batch(count int, fields string) (runs []*psych.Run) {
 	return runs
 }
 
+// startQueue starts Runs until the provider has rejected so many that the next one has to wait. It cancels them all.
+func (r limitedRuntime) startQueue() {
+	r.t.Helper()
+	var runs []*psych.Run
+	for r.queued() == 0 {
+		if len(runs) == 100 {
+			r.t.Fatal("no Run waits in a queue")
+		}
+		runs = append(runs, r.batch(1, plain)...)
+	}
+	for _, run := range runs {
+		run.Cancel()
+	}
+	time.Sleep(100 * time.Millisecond)
+}
+
 // chat returns how long a Run takes to complete.
 func (r limitedRuntime) chat(user psych.Scope, fields string) time.Duration {
 	r.t.Helper()
@@ -141,7 +160,7 @@ func TestRateLimit_BatchDoesNotStallChats(t *testing.T) {
 			t.Errorf("only %d Runs are in the queue", r.queued())
 		}
 		completeAll(t, runs)
-		if served, rejected := provider.Counts(); served != 83 || rejected > 40 {
+		if served, rejected := provider.Counts(); served != 83 || rejected > 40+rejectionsToStart {
 			t.Errorf("the provider served %d requests and rejected %d", served, rejected)
 		}
 	})
@@ -152,7 +171,7 @@ func TestRateLimit_QueuedRunShowsItsWaitAndCanEnd(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		provider := perSecond(1)
 		r := newLimitedRuntime(t, provider, psych.Options{Store: harness.NewStore(t)})
-		r.batch(15, plain)
+		r.batch(55, plain)
 		cancelled := r.start(batchUser, plain, "go")
 		late := r.start(batchUser, plain+"limits: {deadline: 8s}", "go")
 		time.Sleep(time.Millisecond)
@@ -173,8 +192,8 @@ func TestRateLimit_QueuedRunShowsItsWaitAndCanEnd(t *testing.T) {
 		if _, err := late.Wait(t.Context()); failure.KindOf(err) != failure.KindDeadlineExceeded || !strings.Contains(err.Error(), "rate limit") {
 			t.Errorf("the Run with a deadline ended with %v", err)
 		}
-		time.Sleep(time.Minute)
-		if served, _ := provider.Counts(); served != 30 || r.queued() != 0 {
+		time.Sleep(2 * time.Minute)
+		if served, _ := provider.Counts(); served != 70 || r.queued() != 0 {
 			t.Errorf("the provider served %d requests, and %d still wait", served, r.queued())
 		}
 	})
@@ -195,6 +214,7 @@ func TestRateLimit_DoesNotDelayADrain(t *testing.T) {
 				provider := perSecond(1)
 				options := psych.Options{Store: harness.NewStore(t), DrainTime: 30 * time.Second}
 				r := newLimitedRuntime(t, provider, options)
+				r.startQueue()
 				runs := r.batch(20, plain)
 				var background sync.WaitGroup
 				t.Cleanup(background.Wait)
@@ -255,7 +275,7 @@ func TestRateLimit_FurtherRunsWaitInTheStore(t *testing.T) {
 		for _, id := range ids {
 			must(r.Wait(t.Context(), id))
 		}
-		if served, rejected := provider.Counts(); served != 51 || rejected > 35 {
+		if served, rejected := provider.Counts(); served != 51 || rejected > 2*served {
 			t.Errorf("the provider served %d requests and rejected %d", served, rejected)
 		}
 	})
@@ -266,8 +286,7 @@ func TestRateLimit_DisplacedRunMovesToTheStore(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		r := newLimitedRuntime(t, &rejecting{status: http.StatusTooManyRequests, retryAfter: "600"}, psych.Options{Store: harness.NewStore(t), MaxRunsPerTenant: 12})
-		r.batch(3, plain) // their rejections start the queue
-		time.Sleep(100 * time.Millisecond)
+		r.startQueue()
 		runs := r.batch(5, plain)
 		time.Sleep(4 * time.Second) // the oldest has tested the limit
 		runs = append(runs, r.batch(2, plain)...)
@@ -284,8 +303,7 @@ func TestRateLimit_QueuedRunsLeaveMemoryForOtherUsers(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		r := newLimitedRuntime(t, &rejecting{status: http.StatusTooManyRequests, retryAfter: "600"}, psych.Options{Store: harness.NewStore(t), MemoryBytes: 32 << 20})
-		r.batch(3, plain)
-		time.Sleep(100 * time.Millisecond)
+		r.startQueue()
 		for range 24 {
 			r.start(batchUser, plain, strings.Repeat("word ", 40_000))
 			time.Sleep(10 * time.Millisecond)
@@ -442,7 +460,8 @@ func TestRateLimit_OwnKeyAndReadinessProbeBypassTheQueue(t *testing.T) {
 			Tenants: map[string]psych.Tenant{"acme": {}, "beta": {ModelCredentials: map[string]string{"default": "key"}}},
 			MCP:     &psych.MCP{Secrets: harness.Secrets{"beta": {"key": "own"}}},
 		})
-		r.batch(10, plain)
+		r.startQueue()
+		r.batch(7, plain)
 		if took := r.chat(otherTenant, plain); took != ratelimited.ResponseTime || r.queued() != 7 {
 			t.Errorf("the tenant with its own key took %v, while %d Runs were queued", took, r.queued())
 		}
@@ -468,6 +487,7 @@ func TestRateLimit_SubAgentHasThePositionOfItsRoot(t *testing.T) {
 		}}
 		provider := perSecond(1)
 		r := newLimitedRuntime(t, provider, psych.Options{Store: harness.NewStore(t), Models: map[string]psych.Model{"other": psych.UseModel(delegating)}})
+		r.startQueue()
 		r.batch(20, plain)
 		root := r.start(batchUser, "model: {endpoint: other, model: f}\nagents: [{name: helper, description: Helps., spec: {name: helper, model: {model: m}}}]", "go")
 		time.Sleep(time.Millisecond)
