@@ -3114,6 +3114,7 @@ components:
         type: {const: cancel_requested}
         by: {type: string}
         by_tenant: {type: string, description: "The tenant of by, if it is known"}
+        provider_stop: {type: string, description: "Present if a model's provider has stopped a sub-agent's conversation. The Run then fails with this message"}
     TakeoverStarted:
       allOf: [{$ref: "#/components/schemas/RecordHeader"}]
       type: object

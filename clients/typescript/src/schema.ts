@@ -3565,6 +3565,8 @@ export interface components {
             by: string;
             /** @description The tenant of by, if it is known */
             by_tenant?: string;
+            /** @description Present if a model's provider has stopped a sub-agent's conversation. The Run then fails with this message */
+            provider_stop?: string;
         } & components["schemas"]["RecordHeader"];
         /** @description A process is claiming a Run whose owner's lease has expired */
         TakeoverStarted: {

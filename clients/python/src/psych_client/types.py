@@ -1266,6 +1266,7 @@ class CancelRequested(TypedDict):
     type: Literal["cancel_requested"]
     by: str
     by_tenant: NotRequired[str]
+    provider_stop: NotRequired[str]
 
 
 class TakeoverStarted(TypedDict):
