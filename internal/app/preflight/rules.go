@@ -118,9 +118,11 @@ func matchesPublicName(tool gate.Tool, pattern string) bool {
 	return narrow.Match(pattern, tool.Public)
 }
 
-// RuleWarnings describes the rules, labels and approval patterns of a configuration that cannot work with its Specs.
+// RuleWarnings describes the rules, labels and approval patterns of a configuration that cannot work with its Specs. It
+// is for a process that has started a runtime, so it omits the warnings that the runtime has logged itself.
 func RuleWarnings(deployed config.Config, specs []spec.Version) []string {
-	return ruleWarnings(deployed, specs, stored{})
+	logged := rulecheck.Overridden(deployed.ApprovalRules())
+	return slices.DeleteFunc(ruleWarnings(deployed, specs, stored{}), func(warning string) bool { return slices.Contains(logged, warning) })
 }
 
 func ruleWarnings(deployed config.Config, files []spec.Version, found stored) []string {
