@@ -6,6 +6,7 @@ TestFunctions in test/e2e/clients runs it in an empty directory, with the manual
 import base64
 import contextlib
 import importlib
+import json
 import os
 import re
 import socket
@@ -84,6 +85,42 @@ def inherits_no_key() -> None:
         assert "OPENAI_API_KEY" in str(error), error
 
 
+def written(config: dict[str, Any], *endpoints: str) -> Any:
+    """Returns the runtime's configuration. A stand-in prints it and exits, so a mistake here cannot reach a provider."""
+    Path("print-config").write_text("#!/bin/sh\ncat runtime.json\n")
+    Path("print-config").chmod(0o700)
+    try:
+        with mock.patch.dict(os.environ, PSYCH_RUNTIME="./print-config"), serve(SPEC, [], endpoints=endpoints, config=config):
+            raise AssertionError("the runtime has started")
+    except psych_client.PsychError as error:
+        return json.loads(str(error).partition("\n")[2])
+
+
+def keeps_the_scripted_model() -> None:
+    prices = {"prices": {"m": {"input": 1, "output": 2}}}
+    free = {"api": "scripted", "script": "script.json", "prices": {"*": {"input": 0, "output": 0}}}
+    own = {"a": {"api": "anthropic"}, "b": {"base_url": "http://127.0.0.1:1"}, "c": {"credential": "key"}, "d": {"auth": "aws"}}
+    models = {**own, "priced": prices, "empty": {"api": None, "base_url": ""}}
+    merged = written({"model": prices, "models": models}, "listed", "priced")
+    assert merged["model"] == free | prices, merged
+    assert merged["models"] == {**own, "listed": free, "priced": free | prices, "empty": free}, merged
+    assert written({"http": {"public_url": "https://own.invalid"}})["identity_issuer"] == "https://own.invalid"
+
+
+def serves_a_sub_agent_with_a_cost_limit_and_identity() -> None:
+    helper = {"name": "helper", "description": "Helps.", "spec": {"name": "research", "model": "m"}}
+    turns: dict[str, list[dict[str, Any]]] = {
+        "agent": [{"tool_calls": [{"name": "helper", "arguments": {"task": "Look."}}]}, {"expect": "Found.", "text": "Done."}],
+        "helper": [{"text": "Found."}],
+    }
+    with serve({**SPEC, "limits": {"max_cost": 1}, "agents": [helper]}, turns) as client:
+        first = client.runs.start("agent", "Hi")
+        assert first.result().text == "Done."
+        assert client.conversations.send(first.id, "Hello", replaces=first.id).result().text == "Done."
+        assert httpx.get(f"{client.url}/.well-known/openid-configuration", trust_env=False).json()["issuer"] == client.issuer
+        assert len(httpx.get(client.jwks_url, trust_env=False).json()["keys"]) == 1
+
+
 def passes_the_unit_test() -> None:
     Path("agent.yaml").write_text("{name: agent, model: gpt-6.2-sol, client_tools: true}")
     Path("test_agent.py").write_text(example("guides/testing-agents.md", "psych_client.testing"))
@@ -148,5 +185,7 @@ sys.path.insert(0, os.getcwd())
 Path("shop.py").write_text(SHOP)
 explains_why_it_cannot_start()
 inherits_no_key()
+keeps_the_scripted_model()
+serves_a_sub_agent_with_a_cost_limit_and_identity()
 passes_the_unit_test()
 serves_the_backend()

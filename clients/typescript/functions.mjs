@@ -144,6 +144,26 @@ async function finishesAWriteWhoseCallerAborts() {
   }
 }
 
+async function passesTheCallersSignalOnlyToARead() {
+  for (const readOnly of [true, false]) {
+    const caller = new AbortController();
+    let signalled;
+    const tools = [tool({
+      name: "step",
+      readOnly,
+      execute(_, { signal }) {
+        caller.abort();
+        signalled = signal.aborted;
+        return "finished";
+      },
+    })];
+    const { id } = await client.runs.start("agent", calls(["step", {}]), { tools });
+    if (!readOnly) await approved(client.runs.get(id));
+    await assert.rejects(client.runs.get(id, { tools }).result({ signal: caller.signal }), { name: "AbortError" });
+    assert.deepEqual([signalled, await outcomes(id)], [readOnly, ["ok"]]);
+  }
+}
+
 async function knowsItsUser() {
   const who = tool({ name: "who", readOnly: true, execute: (_, { tenant, principal, signal }) => [{ tenant, principal }, signal.aborted] });
   const { text, data } = await (await client.runs.start("agent", calls(["who", {}]), { tools: [who] })).result();
@@ -239,6 +259,7 @@ if (killedRun) {
   for (const scenario of [
     usesAStandardSchema, changesNoValue, knowsItsUser, isSuspendedAfterAReadBesideAHeldWrite, signalsACancellation,
     omitsWhatHasOnlyGetters, finishesAWriteWhoseCallerAborts, reportsErrors, runsABlockingWriteOnce, continuesAfterKill,
+    passesTheCallersSignalOnlyToARead,
   ]) {
     executed.length = 0;
     await scenario();

@@ -95,6 +95,13 @@ assert.deepEqual(await all(client.runs.list()), []);
 
 /** It is only compiled. */
 export async function invalid() {
+  await client.conversations.send(run.id, "Edited", { replaces: run.id });
+  await client.request("get", "/v1/stats", { query: { "metadata.ticket": "7", group_by: "version" } });
+  client.runs.list({ "metadata.ticket": "7" });
+  // @ts-expect-error the filter is misspelled
+  await client.request("get", "/v1/stats", { query: { "metdata.ticket": "7" } });
+  // @ts-expect-error the route has no such filter
+  await client.request("get", "/v1/usage", { query: { "metadata.ticket": "7" } });
   // @ts-expect-error the body is required
   await client.request("post", "/v1/runs", {});
   // @ts-expect-error the route has no such method

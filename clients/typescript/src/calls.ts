@@ -96,7 +96,8 @@ export class Executor {
       idempotencyKey: `${run.run_id}/${callId}`,
       tenant: run.scope.tenant,
       principal: run.scope.principal,
-      signal: either(cancellation, signal),
+      // The caller may abort just because a browser tab has closed. That must not stop a write halfway.
+      signal: tool.definition.read_only ? either(cancellation, signal) : cancellation.signal,
     };
     let finished = false;
     const finish = () => {

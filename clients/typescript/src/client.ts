@@ -1,12 +1,12 @@
 import { Run } from "./run.js";
 import type { operations, paths } from "./schema.js";
 import { definitionsOf, type Tool } from "./tools.js";
-import { Transport, type ClientOptions, type Input, type Method, type Output, type PathOf, type Schemas } from "./transport.js";
+import { Transport, type ClientOptions, type Input, type LabelsOf, type Method, type Output, type PathOf, type Schemas } from "./transport.js";
 
 /** The options of a message. Pass an idempotencyKey only if your own program may repeat the call, as after a crash. */
 export type MessageOptions = Omit<Schemas["UserInput"], "input" | "wait" | "stream" | "tools"> & { idempotencyKey?: string; tools?: readonly Tool[] };
 
-type Filters<Name extends keyof operations> = NonNullable<operations[Name]["parameters"]["query"]>;
+type Filters<Name extends keyof operations> = NonNullable<operations[Name]["parameters"]["query"]> & LabelsOf<operations[Name]["parameters"]>;
 
 /** Returns an element of a message's attachments. A File supplies its own name and media type. */
 export async function attachment(content: Blob | Uint8Array, { name = "", mediaType = "" } = {}): Promise<Schemas["Attachments"][number]> {
@@ -59,8 +59,11 @@ export class Client {
   };
 
   readonly conversations = {
-    /** Sends a message, and returns the Run that receives it. The ID of any of its Runs names a conversation. */
-    send: async (conversation: string, input: string, options: MessageOptions & { mode?: "queue" | "steer" | "interrupt" } = {}): Promise<Run> => {
+    /**
+     * Sends a message, and returns the Run that receives it. The ID of any of its Runs names a conversation.
+     * replaces is the ID of the Run whose message the user has edited. It excludes mode.
+     */
+    send: async (conversation: string, input: string, options: MessageOptions & { mode?: "queue" | "steer" | "interrupt"; replaces?: string } = {}): Promise<Run> => {
       const { idempotencyKey, tools, ...others } = options;
       const body = { ...others, input, tools: definitionsOf(tools) };
       const header = { "Idempotency-Key": idempotencyKey };

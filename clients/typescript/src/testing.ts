@@ -5,7 +5,10 @@ import { PsychError } from "./errors.js";
 export interface ServeOptions {
   /** The model endpoints that the Spec names, which follow the script too. */
   endpoints?: readonly string[];
-  /** Replaces top-level fields of the configuration. */
+  /**
+   * Replaces top-level fields of the configuration. But its model, and each of its models, is merged into the scripted
+   * endpoint unless it sets api, base_url, credential or auth.
+   */
   config?: Record<string, unknown>;
   /** The secrets of the tenant "test". */
   secrets?: Record<string, string>;
@@ -17,6 +20,10 @@ export interface ServeOptions {
 export interface ServedClient extends Client {
   readonly url: string;
   readonly token: string;
+  /** The issuer of identity tokens, for an MCP server to verify. */
+  readonly issuer: string;
+  /** The URL of the keys that sign identity tokens. */
+  readonly jwksUrl: string;
   /** Stops the runtime and deletes its files. Otherwise that happens when the process exits. */
   close(): Promise<void>;
 }
@@ -32,6 +39,17 @@ interface Child {
 /** The runtime gets only these variables from the test's environment, so that it has no provider's key and no proxy. */
 const inherited = ["PATH", "SYSTEMROOT"];
 
+/** The price lets a Spec have max_cost. */
+const scripted = { api: "scripted", script: "script.json", prices: { "*": { input: 0, output: 0 } } };
+
+/** An endpoint that sets one of these fields is the test's own, and is not scripted. */
+const ownEndpoint = ["api", "base_url", "credential", "auth"];
+
+/** The runtime needs its issuer before it has chosen a port, so that cannot be its URL. This name never resolves. */
+const defaultIssuer = "https://runtime.invalid";
+
+const tokenKeyName = "test-token-key";
+
 const startMs = 60_000;
 const stopMs = 5000;
 
@@ -39,14 +57,20 @@ const stopMs = 5000;
 const load = (module: string) => import(/* webpackIgnore: true */ /* @vite-ignore */ `node:${module}`);
 
 /**
- * Starts "runtime serve" with a Spec's path or fields and the turns of a scripted model.
+ * Starts "runtime serve" with a Spec's path or fields and the turns of a scripted model: one list, or a list for each agent by name.
  * The client is a delegate and an approver of the tenant "test".
  */
-export async function serve(spec: string | object, turns: readonly object[], options: ServeOptions = {}): Promise<ServedClient> {
+export async function serve(
+  spec: string | object,
+  turns: readonly object[] | Record<string, readonly object[]>,
+  options: ServeOptions = {},
+): Promise<ServedClient> {
   const [{ spawn }, crypto, fs, os, path, { default: process }] = await Promise.all(["child_process", "crypto", "fs", "os", "path", "process"].map(load));
   const token = `psych_${crypto.randomUUID()}`;
   const digest = crypto.createHash("sha256").update(token).digest("hex");
-  const files = filesOf(typeof spec === "string" ? path.resolve(spec) : spec, turns, digest, options);
+  const tokenKey = crypto.randomBytes(32).toString("base64");
+  const config = complete(options);
+  const files = filesOf(typeof spec === "string" ? path.resolve(spec) : spec, turns, { digest, tokenKey }, { ...options, config });
   const directory = fs.mkdtempSync(path.join(os.tmpdir(), "psych-"));
   for (const [name, content] of Object.entries(files)) fs.writeFileSync(path.join(directory, name), JSON.stringify(content), { mode: 0o600 });
 
@@ -75,31 +99,51 @@ export async function serve(spec: string | object, turns: readonly object[], opt
     const url = await waitForURL(child, named);
     child.unref(); // a test that forgets close() must still exit
     child.stderr.unref();
-    return Object.assign(new Client(url, token, { retryForMs: 3000 }), { url, token, close });
+    const identity = { issuer: config.identity_issuer, jwksUrl: `${url}/.well-known/jwks.json` };
+    return Object.assign(new Client(url, token, { retryForMs: 3000 }), { url, token, ...identity, close });
   } catch (error) {
     await close();
     throw error;
   }
 }
 
+/** Returns the test's configuration with its model endpoints and its issuer filled in. */
+function complete({ endpoints = [], config = {} }: ServeOptions) {
+  const models = { ...Object.fromEntries(endpoints.map((name) => [name, {}])), ...(config.models as object | undefined) };
+  const publicURL = (config.http as { public_url?: string } | undefined)?.public_url;
+  return {
+    ...config,
+    model: endpointOf(config.model),
+    models: Object.fromEntries(Object.entries(models).map(([name, fields]) => [name, endpointOf(fields)])),
+    identity_issuer: String(config.identity_issuer || publicURL || defaultIssuer),
+  };
+}
+
+/**
+ * Merges an endpoint's fields into the scripted endpoint, unless they select another. An empty value, as from a missing
+ * environment variable, selects none. The runtime would use a provider's public endpoint for it.
+ */
+function endpointOf(fields: unknown = {}): unknown {
+  if (typeof fields !== "object" || fields === null || ownEndpoint.some((name) => Reflect.get(fields, name))) return fields;
+  const others = Object.entries(fields).filter(([name, value]) => value !== undefined && !ownEndpoint.includes(name));
+  return { ...scripted, ...Object.fromEntries(others) };
+}
+
 /** Returns the content of each file of the deployment, by name. */
-function filesOf(spec: string | object, turns: readonly object[], digest: string, options: ServeOptions): Record<string, unknown> {
-  const { endpoints = [], config, secrets = {} } = options;
-  const model = { api: "scripted", script: "script.json" };
+function filesOf(spec: string | object, turns: object, keys: { digest: string; tokenKey: string }, options: ServeOptions): Record<string, unknown> {
+  const { config, secrets = {} } = options;
   return {
     "runtime.json": {
       store: "sqlite:psych.db",
       specs: typeof spec === "string" ? spec : "spec.json",
-      model,
-      models: Object.fromEntries(endpoints.map((name) => [name, model])),
-      secrets: { file: "secrets.json" },
+      secrets: { file: "secrets.json", token_key: tokenKeyName },
       http: { listen: "127.0.0.1:0", tokens: "tokens.json" },
       egress: { allow_cidrs: ["127.0.0.1/32"], allow_http: true },
       ...config,
     },
-    "script.json": { turns },
-    "secrets.json": { test: { "*": secrets } },
-    "tokens.json": [{ sha256: digest, tenant: "test", principal: "backend", roles: ["delegate", "approver"] }],
+    "script.json": Array.isArray(turns) ? { turns } : { agents: turns },
+    "secrets.json": { test: { "*": secrets }, "*": { "*": { [tokenKeyName]: keys.tokenKey } } },
+    "tokens.json": [{ sha256: keys.digest, tenant: "test", principal: "backend", roles: ["delegate", "approver"] }],
     ...(typeof spec === "string" ? {} : { "spec.json": spec }),
   };
 }

@@ -15,7 +15,10 @@ export interface ToolCall {
   tenant?: string;
   /** The Run's user. */
   principal?: string;
-  /** Is aborted if the Run is cancelled or no longer waits for this call, and with the signal that was passed to events() or result(). */
+  /**
+   * Is aborted if the Run is cancelled or no longer waits for this call. The signal that was passed to events() or result()
+   * aborts it only for a read-only function, so a write needs its own timeout.
+   */
   signal?: AbortSignal;
 }
 

@@ -22,8 +22,15 @@ export type PathOf<M extends Method> = { [P in keyof paths]: paths[P] extends Re
 
 type JSONOf<T> = T extends { content: { "application/json": infer Value } } ? Value : Uint8Array | string;
 
+/** A query that has the filter metadata also accepts it as it appears in a URL, such as "metadata.ticket". */
+export type LabelsOf<Parameters> = Parameters extends { query?: infer Query }
+  ? "metadata" extends keyof NonNullable<Query> ? { [label: `metadata.${string}`]: string | undefined } : unknown
+  : unknown;
+
+type WithLabels<Parameters> = { [Place in keyof Parameters]: Place extends "query" ? Parameters[Place] & LabelsOf<Parameters> : Parameters[Place] };
+
 /** The parameters and the body of an operation. */
-export type Input<Operation> = (Operation extends { parameters: infer Parameters } ? Omit<Parameters, "cookie"> : never) &
+export type Input<Operation> = (Operation extends { parameters: infer Parameters } ? WithLabels<Omit<Parameters, "cookie">> : never) &
   (Operation extends { requestBody: infer Body } ? { body: JSONOf<Body> }
     : Operation extends { requestBody?: infer Body } ? { body?: JSONOf<NonNullable<Body>> } : never) & { signal?: AbortSignal };
 

@@ -432,13 +432,21 @@ class Conversations:
         input: str,
         *,
         mode: Literal["queue", "steer", "interrupt"] = "queue",
+        replaces: str | None = None,
         tools: Tools = (),
         idempotency_key: str | None = None,
         **options: Unpack[MessageOptions],
     ) -> Run:
-        """Sends a message, and returns the Run that receives it. The ID of any of its Runs names a conversation."""
+        """Sends a message, and returns the Run that receives it. The ID of any of its Runs names a conversation.
+
+        replaces is the ID of the Run whose message the user has edited. It excludes another mode.
+        """
         functions = Functions(tools)
         body = cast(types.SendMessageRequest, {"input": input, "mode": mode, **options, **functions.fields()})
+        if replaces is not None:
+            body["replaces"] = replaces
+            if mode == "queue":  # the server rejects even the default mode beside replaces
+                del body["mode"]
         received = self._client.api.send_message(conversation, body, idempotency_key=idempotency_key)
         return Run(received["run_id"], self._client, functions)
 

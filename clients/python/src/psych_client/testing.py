@@ -1,5 +1,6 @@
 """Runs an agent in a test, with the real runtime and a scripted model."""
 
+import base64
 import hashlib
 import json
 import os
@@ -24,22 +25,33 @@ _INHERITED = ("PATH", "SYSTEMROOT")
 # The seconds for which the runtime may start, and stop.
 _START = 60
 _STOP = 5
-_SCRIPTED = {"api": "scripted", "script": "script.json"}
+# The price lets a Spec have max_cost.
+_SCRIPTED = {"api": "scripted", "script": "script.json", "prices": {"*": {"input": 0, "output": 0}}}
+# An endpoint that sets one of these fields is the test's own, and is not scripted.
+_OWN_ENDPOINT = ("api", "base_url", "credential", "auth")
+# The runtime needs its issuer before it has chosen a port, so that cannot be its URL. This name never resolves.
+_ISSUER = "https://runtime.invalid"
+_TOKEN_KEY = "test-token-key"
 
 
 class ServedClient(Client):
-    """The client that serve yields. url and token let you connect your own, such as an AsyncClient."""
+    """The client that serve yields. url and token let you connect your own, such as an AsyncClient.
 
-    def __init__(self, url: str, token: str) -> None:
+    An MCP server verifies identity tokens with issuer, and with the keys at jwks_url.
+    """
+
+    def __init__(self, url: str, token: str, issuer: str = _ISSUER) -> None:
         super().__init__(url, token, retry_for=3)
         self.url = url
         self.token = token
+        self.issuer = issuer
+        self.jwks_url = f"{url}/.well-known/jwks.json"
 
 
 @contextmanager
 def serve(
     spec: str | os.PathLike[str] | Mapping[str, Any],
-    turns: Sequence[Mapping[str, Any]],
+    turns: Sequence[Mapping[str, Any]] | Mapping[str, Sequence[Mapping[str, Any]]],
     *,
     endpoints: Sequence[str] = (),
     config: Mapping[str, Any] | None = None,
@@ -48,13 +60,14 @@ def serve(
 ) -> Iterator[ServedClient]:
     """Runs "runtime serve" for a with block, with a Spec's path or fields and the turns of a scripted model.
 
-    The client is a delegate and an approver of the tenant "test". endpoints lists the model endpoints that the Spec names,
-    which follow the script too. config replaces top-level fields of the configuration, secrets are that tenant's, and env
-    adds environment variables.
+    turns is one list, or a list for each agent by name. The client is a delegate and an approver of the tenant "test", secrets
+    are that tenant's, and env adds environment variables. endpoints lists the model endpoints that the Spec names, which follow
+    the script too. config replaces top-level fields of the configuration. But its model, and each of its models, is merged into
+    the scripted endpoint unless it sets api, base_url, credential or auth.
     """
     binary = _find_binary()
     token = f"psych_{uuid.uuid4().hex}"
-    config = {"models": dict.fromkeys(endpoints, _SCRIPTED), **(config or {})}
+    config = _complete(config or {}, endpoints)
     with tempfile.TemporaryDirectory(prefix="psych-") as directory:
         for name, content in _files(spec, turns, token, config, secrets or {}).items():
             Path(directory, name).touch(0o600)
@@ -66,7 +79,7 @@ def serve(
         with log.open("wb") as output:
             process = subprocess.Popen(command, cwd=directory, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
         try:
-            with ServedClient(_wait_for_url(process, log), token) as client:
+            with ServedClient(_wait_for_url(process, log), token, config["identity_issuer"]) as client:
                 yield client
         finally:
             _stop(process)
@@ -81,22 +94,44 @@ def _find_binary() -> str:
     return os.path.abspath(found)
 
 
+def _complete(config: Mapping[str, Any], endpoints: Sequence[str]) -> dict[str, Any]:
+    """Returns the test's configuration with its model endpoints and its issuer filled in."""
+    models: dict[str, object] = {name: {} for name in endpoints} | dict(config.get("models") or {})
+    public_url = (config.get("http") or {}).get("public_url")
+    return {
+        **config,
+        "model": _endpoint(config.get("model", {})),
+        "models": {name: _endpoint(fields) for name, fields in models.items()},
+        "identity_issuer": config.get("identity_issuer") or public_url or _ISSUER,
+    }
+
+
+def _endpoint(fields: object) -> object:
+    """Merges an endpoint's fields into the scripted endpoint, unless they select another.
+
+    An empty value, as from a missing environment variable, selects none. The runtime would use a provider's public endpoint for it.
+    """
+    if not isinstance(fields, Mapping) or any(fields.get(name) for name in _OWN_ENDPOINT):
+        return fields
+    return _SCRIPTED | {name: value for name, value in fields.items() if name not in _OWN_ENDPOINT}
+
+
 def _files(spec: object, turns: object, token: str, config: Mapping[str, Any], secrets: Mapping[str, str]) -> dict[str, object]:
     """Returns the content of each file of the deployment, by name."""
     path = os.path.abspath(spec) if isinstance(spec, str | os.PathLike) else None
     digest = hashlib.sha256(token.encode()).hexdigest()
+    token_key = base64.b64encode(os.urandom(32)).decode()
     files: dict[str, object] = {
         "runtime.json": {
             "store": "sqlite:psych.db",
             "specs": path or "spec.json",
-            "model": _SCRIPTED,
-            "secrets": {"file": "secrets.json"},
+            "secrets": {"file": "secrets.json", "token_key": _TOKEN_KEY},
             "http": {"listen": "127.0.0.1:0", "tokens": "tokens.json"},
             "egress": {"allow_cidrs": ["127.0.0.1/32"], "allow_http": True},
             **config,
         },
-        "script.json": {"turns": turns},
-        "secrets.json": {"test": {"*": dict(secrets)}},
+        "script.json": {"agents": dict(turns)} if isinstance(turns, Mapping) else {"turns": turns},
+        "secrets.json": {"test": {"*": dict(secrets)}, "*": {"*": {_TOKEN_KEY: token_key}}},
         "tokens.json": [{"sha256": digest, "tenant": "test", "principal": "backend", "roles": ["delegate", "approver"]}],
     }
     return files if path else files | {"spec.json": spec}
