@@ -48,7 +48,8 @@ type Spec struct {
 	// ShowReasoning requests the model's reasoning from its provider, and shows it to everyone who may read the Run.
 	// Reasoning can quote the instructions and the results of tools.
 	ShowReasoning bool `yaml:"show_reasoning"`
-	// ShowTools names each tool call in the reasoning_content of the OpenAI protocol, without arguments or results.
+	// ShowTools names each tool call in the reasoning_content of the OpenAI protocol, and the calls of direct sub-agents in
+	// every chat protocol, without arguments or results.
 	ShowTools bool `yaml:"show_tools"`
 	// Files offers the file tools on /files, which holds the conversation's attachments, the files in tool results, and
 	// what the agent writes.

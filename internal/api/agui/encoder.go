@@ -148,6 +148,17 @@ func (e *encoder) Result(result chat.Result) {
 	e.transcript.addResult(result)
 }
 
+// ReportProgress implements [chat.ProgressReporter]. A client replaces the activity message that has the same ID, and does
+// not send it back.
+func (e *encoder) ReportProgress(progress chat.Progress) {
+	e.events.Add(chat.Object{
+		"type":         "ACTIVITY_SNAPSHOT",
+		"messageId":    progress.Run + "-progress",
+		"activityType": "psych.subagent",
+		"content":      progress,
+	})
+}
+
 func (*encoder) Decided(chat.ID, journal.Resumed) {}
 
 func (e *encoder) End(end chat.End) {

@@ -194,6 +194,11 @@ func (e *encoder) Result(result chat.Result) {
 	}
 }
 
+// ReportProgress implements [chat.ProgressReporter]. A transient part reaches onData, and is not added to the message.
+func (e *encoder) ReportProgress(progress chat.Progress) {
+	e.events.Add(chat.Object{"type": "data-subagent", "id": progress.Run, "data": progress, "transient": true})
+}
+
 // Decided gives a result, such as "Approved by ann", to a placeholder call. addWaits and addApprovals send such calls
 // to represent a question, or an approval that cannot be attached to a real call. Without a result, the client would
 // show the placeholder as pending forever.

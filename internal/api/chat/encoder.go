@@ -41,7 +41,7 @@ type Encoder interface {
 // ToolReporter is an [Encoder] whose protocol has no place for the calls that a Run makes, but can show a line of text
 // about each.
 type ToolReporter interface {
-	// ReportTool is called when a call starts, if the Spec has show_tools.
+	// ReportTool is called when a call of the Run or of one of its sub-agents starts, if the Spec has show_tools.
 	ReportTool(line string)
 }
 

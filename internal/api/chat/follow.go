@@ -19,10 +19,10 @@ func (s Service) Follow(ctx context.Context, at Cursor, encoder Encoder, flush f
 	encoder.Start(at.Run)
 	flush(false)
 	t := newTranslator(at.Run, at.Known, encoder)
-	if tools, ok := encoder.(ToolReporter); ok && s.Version.Spec().ShowTools {
-		t.tools = tools
+	waits, err := s.translate(ctx, t, flush)
+	if len(waits) > 0 {
+		t.suspend(waits)
 	}
-	err := s.watch(ctx, t, flush)
 	if t.ended {
 		err = errors.Join(err, s.addFiles(ctx, t))
 	}
@@ -48,40 +48,50 @@ func (e End) size() int64 {
 	return int64(size)
 }
 
-// watch passes the Run's events to t. If the Run is suspended only for a backend's functions, the client has nothing to
-// do, so watch waits for the Run to continue.
-func (s Service) watch(ctx context.Context, t *translator, flush func(delta bool)) error {
+// translate passes the Run's events to t, with the progress of its sub-agents if the Spec has show_tools. If it stops
+// because the Run needs the client, it returns the waits.
+func (s Service) translate(ctx context.Context, t *translator, flush func(delta bool)) (waits []Wait, err error) {
+	if !s.Version.Spec().ShowTools {
+		return s.watch(ctx, t, func(event live.Event) {
+			t.apply(event)
+			flush(live.IsDelta(event.Type))
+		})
+	}
+	t.tools, _ = t.encoder.(ToolReporter)
+	agents := &subAgents{runs: s.Runs(), flush: flush, t: t}
+	defer func() { err = errors.Join(err, agents.close(ctx)) }()
+	return s.watch(ctx, t, func(event live.Event) { agents.apply(ctx, event) })
+}
+
+// watch calls apply with the Run's events until t has ended, or until the Run has the waits that watch returns. If the Run
+// is suspended only for a backend's functions, the client has nothing to do, so watch waits for the Run to continue.
+func (s Service) watch(ctx context.Context, t *translator, apply func(live.Event)) ([]Wait, error) {
 	var after int64
 	for {
-		suspendedAt, err := s.watchUntilSuspended(ctx, t, after, flush)
-		if suspendedAt == 0 || t.ended {
-			return err
+		waits, suspendedAt, err := s.watchUntilSuspended(ctx, t, after, apply)
+		if suspendedAt == 0 || len(waits) > 0 {
+			return waits, err
 		}
 		after = suspendedAt
 	}
 }
 
-// watchUntilSuspended passes the events that follow the record after to t. If it stops because the Run is suspended, it
-// returns the sequence number of the Run's last record, and otherwise 0.
-func (s Service) watchUntilSuspended(ctx context.Context, t *translator, after int64, flush func(delta bool)) (int64, error) {
+// watchUntilSuspended calls apply with the events that follow the record after. If it stops because the Run is suspended,
+// it returns the waits that concern the client, and the sequence number of the Run's last record.
+func (s Service) watchUntilSuspended(ctx context.Context, t *translator, after int64, apply func(live.Event)) ([]Wait, int64, error) {
 	for step, err := range s.Watch(ctx, t.run, after, t.encoder.Detail()) {
 		if err != nil {
-			return 0, err
+			return nil, 0, err
 		}
-		t.apply(step.Event)
+		apply(step.Event)
 		if t.ended {
-			return 0, nil
+			break
 		}
-		flush(live.IsDelta(step.Type))
-		if step.Suspended == nil {
-			continue
+		if step.Suspended != nil {
+			return waitsOf(step.Suspended), step.Suspended.Seq, nil
 		}
-		if waits := waitsOf(step.Suspended); len(waits) > 0 {
-			t.suspend(waits)
-		}
-		return step.Suspended.Seq, nil
 	}
-	return 0, nil
+	return nil, 0, nil
 }
 
 // addFiles sets t.end.Files to the files that the Run has produced, if the Run has finished.

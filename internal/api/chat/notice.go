@@ -109,7 +109,7 @@ func (a *alignment) atNotice(ctx context.Context) (Cursor, error) {
 	waiting := len(waits) > 0 && summary.Cancelled == nil
 	isCurrent := waiting && strings.HasSuffix(strings.TrimSpace(a.Messages[at.message].Text), Notice(at.RunID, waits))
 	if isCurrent {
-		at.known = Known{Run: at.RunID, Turn: summary.Turn}
+		at.known = Known{Run: at.RunID, Turn: summary.Turn, NoticeSeq: summary.Seq}
 	}
 	switch {
 	case at.message > a.last:

@@ -103,6 +103,8 @@ type Known struct {
 	// then come from the wait's ID. The client is assumed to have every call of Turn, although Announced does not list
 	// them.
 	Implied bool
+	// NoticeSeq is the Run's last record if the client has the [Notice] of its current waits, and otherwise 0.
+	NoticeSeq int64
 }
 
 // Add records that the client has a call or wait, and whether it has the result.

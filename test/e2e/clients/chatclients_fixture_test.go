@@ -136,6 +136,9 @@ func (f *chatFixture) awaitRelease(ctx context.Context) {
 
 // respond is the model. Certain user messages make it call a tool, and it repeats any other message.
 func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
+	if answer, ok := respondInSteps(request); ok {
+		return answer
+	}
 	call := func(name, arguments string) mcptest.ModelCall { // the IDs repeat, as those of some real models do
 		return mcptest.ModelCall{ID: "call_" + name, Name: name, Arguments: arguments}
 	}

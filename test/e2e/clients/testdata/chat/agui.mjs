@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import { HttpAgent } from "@ag-ui/client";
 import { bearer, drain, first, reaches, read, release, runsWith, second } from "./common.mjs";
 
@@ -65,6 +66,31 @@ test("requires the approver role to approve, but not to deny", async () => {
   await assert.rejects(agent.resolve({ yes: true }), { status: 400 });
   await agent.resolve({ approved: false, reason: "too risky" });
   assert.match(agent.lines.at(-1), /I read: .*too risky/);
+});
+
+test("shows a sub-agent's progress, also after a reconnection, and never sends it back", async () => {
+  const agent = new Agent();
+  const progress = () => agent.messages.filter(({ role }) => role === "activity").map(({ content }) => content.calls);
+  const working = [{ name: "shop__find", outcome: "ok" }, { name: "shop__slow" }];
+  const onSlow = (act) => ({
+    onActivitySnapshotEvent({ event }) {
+      if (isDeepStrictEqual(event.content.calls, working)) act();
+    },
+  });
+  agent.headers["Psych-Disconnect"] = "continue";
+  await agent.say("delegate steps shop__find shop__slow shop__drop", {}, onSlow(() => agent.abortRun()));
+  agent.events.length = 0;
+  agent.url = second + path;
+  await agent.runAgent({}, onSlow(release));
+  assert.deepEqual(agent.of("ACTIVITY_SNAPSHOT")[0].content.calls, working);
+  assert.equal(agent.of("ACTIVITY_SNAPSHOT")[0].content.tool_call_id, agent.messages[1].toolCalls[0].id);
+  await agent.resolve({ approved: false });
+  assert.deepEqual(progress(), [[working[0], { name: "shop__slow", outcome: "ok" }, { name: "shop__drop", outcome: "refused" }]]);
+  await agent.say("history");
+  assert.equal(agent.lines.at(-1), "delegate steps shop__find shop__slow shop__drop|null|Reported.|I read: Reported.|history");
+  assert.deepEqual([progress().length, await runsWith(agent.runID)], [1, 2]);
+  const { messages } = await read(`${path}/${agent.threadId}/messages`);
+  assert.deepEqual(messages.map(({ role }) => role), ["user", "assistant", "tool", "assistant", "user", "assistant"]);
 });
 
 test("approves the call of a sub-agent", async () => {

@@ -73,6 +73,28 @@ test("approves on another node, and denies", async () => {
   await ai.validateUIMessages({ messages: chat.messages });
 });
 
+test("shows a sub-agent's progress, also after a reconnection, and never stores it", async () => {
+  let calls = [];
+  const chat = new Chat({ headers: { "Psych-Disconnect": "continue" }, onData: ({ data }) => (calls = data.calls) });
+  const showsSlow = async () => {
+    while (calls.length < 2) await setTimeout(10);
+    assert.deepEqual(calls, [{ name: "shop__find", outcome: "ok" }, { name: "shop__slow" }]);
+  };
+  const sent = chat.sendMessage({ text: "delegate steps shop__find shop__slow" });
+  await showsSlow();
+  await Promise.all([chat.stop(), sent]);
+  calls = [];
+  chat.target.node = second;
+  const resumed = chat.sendMessage();
+  await showsSlow();
+  await Promise.all([release(), resumed]);
+  assert.deepEqual(calls.map(({ outcome }) => outcome), ["ok", "ok"]);
+  await chat.sendMessage({ text: "history" });
+  assert.doesNotMatch(JSON.stringify(chat.messages), /subagent|"calls"/);
+  assert.equal(chat.lines.at(-1), "delegate steps shop__find shop__slow|null|Reported.|I read: Reported.|history");
+  assert.equal(await runsWith(chat.lastMessage.id), 2);
+});
+
 test("requires the approver role", async () => {
   const chat = new Chat({ token: "ann" });
   await chat.sendMessage({ text: "drop" });
