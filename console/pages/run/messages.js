@@ -9,6 +9,7 @@ import { badge, runBadge, statusBadge } from "../ui/status.js";
 import { block, code, exact, facts, text, time } from "../ui/text.js";
 import { decisionNote } from "./decision.js";
 import { attachments, producedFiles } from "./parts.js";
+import { subAgentProgress } from "./subagents.js";
 
 /** @import { Files } from "./parts.js" */
 /** @import { LiveRun } from "./stream.js" */
@@ -198,7 +199,10 @@ function ending(run, { trace: { records, finished, spans }, draft, reasoning }, 
   const unsuccessful = finished && finished.state !== "completed" && stateBadge({ ...run, status: finished.state, waits_for: undefined });
   return [
     ...spans.filter((span) => span.kind === "tool" && !span.end)
-      .map((span) => h(Call, { name: span.name, title: titleOf(span.callID, records), status: "running", input: span.arguments })),
+      .flatMap((span) => [
+        h(Call, { name: span.name, title: titleOf(span.callID, records), status: "running", input: span.arguments }),
+        subAgentProgress(run, span, spans, inWords),
+      ]),
     reasoningOf(reasoning, !draft && !collapsed),
     draft && h(Markdown, { source: draft, files }),
     !finished && run.status === "running" && !isQueued(run) && h("span", { class: "typing", role: "img", "aria-label": "The agent is working" }),
