@@ -1,0 +1,28 @@
+// The product's backend, with the chat page's route and the MCP server.
+import { Hono } from "hono";
+import { relayChat, type Runtime } from "./chat.js";
+import { toolsHandler, type Identity, type Workspace } from "./tools.js";
+
+export function sampleWorkspaces(): Map<string, Workspace> {
+  return new Map([
+    ["design", { members: ["ann"], tasks: [{ id: 1, title: "Draw the logo", closed: false }] }],
+    ["payroll", { members: ["bob"], tasks: [{ id: 1, title: "Pay the salaries", closed: false }] }],
+  ]);
+}
+
+/** This stands for your own login, such as a session cookie. It trusts a header, so never deploy it. */
+function signedInUser(request: Request): string | null {
+  return request.headers.get("Demo-User");
+}
+
+export function createApp(workspaces: Map<string, Workspace>, runtime: Runtime, identity: Identity): Hono {
+  const tools = toolsHandler(workspaces, identity);
+  const app = new Hono();
+  app.all("/mcp", (context) => tools(context.req.raw));
+  app.post("/workspaces/:workspace/chat", (context) => {
+    const user = signedInUser(context.req.raw);
+    if (!user) return context.text("Sign in first.", 401);
+    return relayChat(context.req.raw, runtime, user, context.req.param("workspace"));
+  });
+  return app;
+}
