@@ -69,7 +69,7 @@ func (w *walkWorld) checkBriefings() {
 		before := w.now()
 		shown := w.do("ops", "GET /v1/runs/"+id.Str, "")
 		isStable := w.now() == before // in real time, a Run may still be working
-		if isStable && shown.Get("waits.0").Exists() {
+		if isStable && shown.Get(`waits.#(kind=="approval")`).Exists() { // a question has no approver
 			w.checkBriefing(id.Str, shown.Result)
 		}
 	}

@@ -137,7 +137,11 @@ func (w *walkWorld) checkResults() {
 	for _, run := range w.runs {
 		for part := run; part != nil && run.finished != never && run.deleting == never; part = w.runs[part.start.Retries] {
 			for _, call := range w.calls {
-				if call.run.root == part && call.outcome == journal.OutcomeUnknown {
+				switch {
+				case call.run.root != part:
+				case call.run.finished > part.finished: // the Run never got this sub-agent's report
+					want[run.id] = append(want[run.id], call.run.start.Parent.CallID)
+				case call.outcome == journal.OutcomeUnknown:
 					want[run.id] = append(want[run.id], call.id)
 				}
 			}
@@ -193,7 +197,7 @@ func (l *walkLog) lostBefore(call *walkCall) (lost []*walkCall) {
 		maker := earlier.run.root
 		isKnown := earlier.finished < run.sent || run.continues(maker) || (maker.stopped < run.started && run.replaces && maker.sent < run.sent)
 		if maker == run {
-			isKnown = earlier.finished < call.asked
+			isKnown = earlier.finished < call.asked && (earlier.run == call.run || earlier.finished < call.informed)
 		}
 		if isKnown && earlier.outcome == journal.OutcomeUnknown && earlier.started < call.asked && maker.deleting == never {
 			lost = append(lost, earlier)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -41,6 +42,8 @@ type walkLog struct {
 	approvals map[string][]string
 	// chatApprovals holds the number of approvals in each request of the AI SDK.
 	chatApprovals []int
+	// strandedUntil is the time until which sub-agents cannot write to the store.
+	strandedUntil time.Time
 	// edits maps the ID of a message to that of the one which it replaces.
 	edits map[string]string
 	// workspaces maps the ID of a message to the workspace that the user has sent with it, if any.
@@ -68,6 +71,9 @@ type walkRun struct {
 	sent, started, turn, responded, stopped, finished tick
 	// deleting is when the user asked to delete the Run, and deleted is when that was confirmed.
 	deleting, deleted tick
+	// informed is when a sub-agent's task was written, or its wait was last decided. It must know the writes that its
+	// siblings had lost by then. It is never for a root, which knows them all.
+	informed tick
 }
 
 // walkCall is a refund.
@@ -82,6 +88,8 @@ type walkCall struct {
 	// decided is when the call was last approved, and showsTotal whether its last wait named the total.
 	decided    tick
 	showsTotal bool
+	// informed is that of the call's Run when the call reached the gate.
+	informed tick
 }
 
 // walkDraft is the start of a response that stalls until released is closed. moment and restarts are as they were then.
@@ -284,11 +292,13 @@ func (l *walkLog) startRun(id string, started journal.RunStarted) {
 		finished: never,
 		deleting: never,
 		deleted:  never,
+		informed: never,
 	}
 	l.runs[id] = run
 	run.root = run
 	if started.Parent != nil {
 		run.root = l.runs[started.Parent.Root]
+		run.informed = run.root.responded
 	}
 	if started.Retries == "" {
 		run.messages = []string{messageID(started.Input)}
@@ -333,6 +343,9 @@ func (l *walkLog) apply(run *walkRun, entry journal.Entry) {
 			}
 		}
 	case journal.Resumed:
+		if run.root != run {
+			run.informed = l.clock
+		}
 		for _, call := range l.calls {
 			if call.run == run && call.id == entry.CallID {
 				call.decided = l.clock
@@ -367,6 +380,7 @@ func (l *walkLog) call(run *walkRun, id, program string) *walkCall {
 		}
 	}
 	call := &walkCall{run: run, id: id, asked: run.responded, held: never, started: never, received: never, finished: never}
+	call.informed = run.informed
 	if program != "" {
 		call.asked = l.clock
 	}

@@ -25,6 +25,9 @@ type walkShape struct {
 // walkStalls names the shapes whose final response stalls after its first words, so that the user can stop it.
 var walkStalls = []string{"stream", "report"}
 
+// walkAsk is the shape of a sub-agent's task that makes it ask the user, and refund once it has the answer.
+const walkAsk = "ask"
+
 var walkShapes = []walkShape{
 	{"stream", func(walkTask) []model.ToolCall { return nil }},
 	{"report", func(task walkTask) []model.ToolCall { return task.refunds(task.id + "a") }},
@@ -33,6 +36,11 @@ var walkShapes = []walkShape{
 	{"parallel", func(task walkTask) []model.ToolCall { return task.refunds(task.id+"a", task.id+"b") }},
 	{"delegate", func(task walkTask) []model.ToolCall {
 		return walkCallOf("helper", `{"task":"%s parallel %s"}`, task.id, task.note)
+	}},
+	{"siblings", func(task walkTask) []model.ToolCall {
+		return slices.Concat(
+			walkCallOf("helper", `{"task":"%s parallel %s"}`, task.id, task.note),
+			walkCallOf("helper", `{"task":"%s %s %s"}`, task.id, walkAsk, task.note))
 	}},
 	{"program", func(task walkTask) []model.ToolCall {
 		return walkCallOf("run_code", `{"code":"%[1]sa %[1]sb %[1]sc"}`, task.id)
@@ -82,7 +90,9 @@ type walkReading struct {
 	cutOff []string
 	// isNew means that the model has not responded to the last message.
 	isNew bool
-	text  string
+	// isAnswered means that the model's last response was a question to the user.
+	isAnswered bool
+	text       string
 }
 
 func readWalkRequest(request model.Request) (r walkReading) {
@@ -94,6 +104,7 @@ func readWalkRequest(request model.Request) (r walkReading) {
 		case message.Role == model.RoleAssistant:
 			r.isNew = false
 			r.lost = nil
+			r.isAnswered = len(message.ToolCalls) > 0 && message.ToolCalls[0].Name == "ask_user"
 			if text, note, _ := strings.Cut(message.Text, "\n\n"); strings.Contains(note, "cut off") {
 				r.cutOff = append(r.cutOff, text)
 			}
@@ -145,7 +156,12 @@ func (m walkModel) Generate(ctx context.Context, request model.Request, onText f
 		task.note = walkSecret
 	}
 	response := model.Response{ToolCalls: task.refunds(read.lost...)}
-	if read.isNew {
+	switch {
+	case read.isAnswered:
+		response.ToolCalls = task.refunds(task.id + "c")
+	case read.isNew && read.shape == walkAsk:
+		response.ToolCalls = walkCallOf("ask_user", `{"question":%q}`, "Refund it?")
+	case read.isNew:
 		response.ToolCalls = shapeNamed(read.shape).calls(task)
 	}
 	for i := range response.ToolCalls {

@@ -35,6 +35,8 @@ var walkActions = []struct {
 	{"approve-all", 2, takenStep.approveAll},
 	{"take-back", 2, takenStep.takeBack},
 	{"deny", 2, takenStep.deny},
+	{"answer", 4, takenStep.answer},
+	{"strand", 3, takenStep.strand},
 	{"vouch", 1, takenStep.vouch},
 	{"self-approve", 1, takenStep.selfApprove},
 	{"raise", 2, func(s takenStep) { s.correct(walkTotal - 20) }},
@@ -197,13 +199,16 @@ func (s takenStep) post(earlier []gjson.Result, last, trigger string) walkRespon
 }
 
 // wait returns the newest Run that waits for an approver, and one of its waits.
-func (s takenStep) wait() (run walkResponse, wait gjson.Result) {
+func (s takenStep) wait() (run walkResponse, wait gjson.Result) { return s.waitOf("approval") }
+
+// waitOf is like wait for any kind of wait.
+func (s takenStep) waitOf(kind string) (run walkResponse, wait gjson.Result) {
 	for _, listed := range s.runs() {
 		if listed.Get("status").Str != "suspended" {
 			continue
 		}
 		run = s.world.do("ann", "GET /v1/runs/"+listed.Get("run_id").Str, "")
-		if wait = s.choose(run.Get("waits").Array()); wait.Exists() {
+		if wait = s.choose(run.Get(fmt.Sprintf("waits.#(kind==%q)#", kind)).Array()); wait.Exists() {
 			break
 		}
 	}

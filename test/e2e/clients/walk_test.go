@@ -23,6 +23,7 @@ import (
 //   - model: the model and the sandbox.
 //   - log: what the store, the server and the model have seen.
 //   - checks: what must hold after any walk.
+//   - agents: the actions that concern sub-agents.
 //   - briefing: what an approver must be shown after any step, and the actions that depend on it.
 
 const (
@@ -67,29 +68,32 @@ func TestWalk_RandomOnPostgres(t *testing.T) {
 func TestWalk_KnownFaults(t *testing.T) {
 	t.Parallel()
 	for name, steps := range map[string]string{
-		"a stopped program":                 "send program respond respond hang; cancel; send single",
-		"an interrupted program":            "send program respond hang; interrupt single",
-		"a retried program":                 "send program respond hang; cancel; retry",
-		"a program in a crash":              "send program respond hang; restart",
-		"a stopped response":                "send stream; cancel; send chat; send ai-sdk chat",
-		"an interrupted response":           "send report; steer chat; interrupt stream; send ag-ui chat",
-		"a retry of a stopped response":     "send stream; cancel; send stream; cancel; retry; cancel; retry; release; send chat",
-		"a replaced stopped response":       "send stream; cancel; send stream; regenerate ai-sdk; restart; cancel; edit chat",
-		"two lost writes":                   "send parallel drop drop; approve; deny; send single",
-		"a repeat that hangs":               "send single drop; approve hang; regenerate ai-sdk",
-		"a write that Regenerate cuts off":  "send single hang; regenerate; approve; send single",
-		"two edits":                         "send chat; send chat; edit single drop + edit single; send single",
-		"two edits of the first message":    "send chat; edit ai-sdk single drop + edit ag-ui single; send single",
-		"two follow-ups":                    "send chat; follow single drop + follow single drop; deny; deny; send single",
-		"an edit of a steering message":     "send single hang; steer chat; release; edit ai-sdk chat",
-		"an edit of a queued message":       "send single hang; queue chat; edit ai-sdk chat",
-		"a total that was not shown":        "send single drop; self-approve; raise; raise; vouch; approve",
-		"messages behind a waiting call":    "send single drop; steer chat; queue chat; queue chat; cancel; take-back single; approve-all",
-		"writes besides a waiting call":     "send chat; send parallel drop; follow delegate 1; approve-all; regenerate; delete 1",
-		"a retry":                           "send single hang; cancel; retry; deny",
-		"a deleted Run":                     "send chat; send single drop; edit chat; delete 1; edit single 1",
-		"a message behind a deleted Run":    "send single drop; deny; send single; queue chat; cancel; cancel 1; delete 1; follow single",
-		"a write that finishes on a branch": "send chat; send single hang; follow chat 1; release; send single",
+		"a stopped program":                    "send program respond respond hang; cancel; send single",
+		"an interrupted program":               "send program respond hang; interrupt single",
+		"a retried program":                    "send program respond hang; cancel; retry",
+		"a program in a crash":                 "send program respond hang; restart",
+		"a stopped response":                   "send stream; cancel; send chat; send ai-sdk chat",
+		"an interrupted response":              "send report; steer chat; interrupt stream; send ag-ui chat",
+		"a retry of a stopped response":        "send stream; cancel; send stream; cancel; retry; cancel; retry; release; send chat",
+		"a replaced stopped response":          "send stream; cancel; send stream; regenerate ai-sdk; restart; cancel; edit chat",
+		"two lost writes":                      "send parallel drop drop; approve; deny; send single",
+		"a repeat that hangs":                  "send single drop; approve hang; regenerate ai-sdk",
+		"a write that Regenerate cuts off":     "send single hang; regenerate; approve; send single",
+		"two edits":                            "send chat; send chat; edit single drop + edit single; send single",
+		"two edits of the first message":       "send chat; edit ai-sdk single drop + edit ag-ui single; send single",
+		"two follow-ups":                       "send chat; follow single drop + follow single drop; deny; deny; send single",
+		"an edit of a steering message":        "send single hang; steer chat; release; edit ai-sdk chat",
+		"an edit of a queued message":          "send single hang; queue chat; edit ai-sdk chat",
+		"a total that was not shown":           "send single drop; self-approve; raise; raise; vouch; approve",
+		"messages behind a waiting call":       "send single drop; steer chat; queue chat; queue chat; cancel; take-back single; approve-all",
+		"writes besides a waiting call":        "send chat; send parallel drop; follow delegate 1; approve-all; regenerate; delete 1",
+		"a sibling's lost write":               "send siblings drop; answer; approve-all",
+		"a sub-agent that outlives its parent": "send delegate respond hang; strand; send single; regenerate",
+		"a retry without a sub-agent's report": "send siblings respond hang; strand; retry; send chat",
+		"a retry":                              "send single hang; cancel; retry; deny",
+		"a deleted Run":                        "send chat; send single drop; edit chat; delete 1; edit single 1",
+		"a message behind a deleted Run":       "send single drop; deny; send single; queue chat; cancel; cancel 1; delete 1; follow single",
+		"a write that finishes on a branch":    "send chat; send single hang; follow chat 1; release; send single",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

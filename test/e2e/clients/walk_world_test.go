@@ -83,7 +83,10 @@ func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkW
 	))
 	shop.On(mcptest.CallOf("refund"), mcptest.Do("meet its fate", w.refund))
 	server := spec.Server{Name: "shop", URL: shop.URL(), SendMetadata: []string{"workspace"}}
-	helper := harness.Agent(t, func(agent *spec.Spec) { agent.Name = "helper" }, server).Spec()
+	helper := harness.Agent(t, func(agent *spec.Spec) {
+		agent.Name = "helper"
+		agent.AskUser = true
+	}, server).Spec()
 	w.version = harness.Agent(t, func(agent *spec.Spec) {
 		agent.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
 		agent.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
@@ -133,6 +136,7 @@ func (p *walkProcess) Append(ctx context.Context, id string, expected int64, rec
 	if expected == 0 {
 		time.Sleep(10 * time.Millisecond) // a simultaneous message then reads the conversation without this one
 	}
+	time.Sleep(p.log.strandedFor(id, records))
 	if p.crashed.Load() {
 		return errWalkCrash
 	}
