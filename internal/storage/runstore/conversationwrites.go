@@ -3,6 +3,7 @@ package runstore
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
@@ -27,6 +28,9 @@ func ConversationWrites(ctx context.Context, store journal.Store, id string, too
 		writes = append(writes, message.Writes...)
 	}
 	writes = append(writes, next.BranchWrites...)
+	for i, write := range writes { // a history lists the writes of an unreported sub-agent under that sub-agent's own ID
+		writes[i].RunID, _, _ = strings.Cut(write.RunID, childSeparator)
+	}
 
 	// The history gets a turn's writes only when all of its calls have finished, so read the Run's own from its records.
 	writes = slices.DeleteFunc(writes, func(write model.Write) bool { return write.RunID == id })

@@ -12,7 +12,7 @@ import (
 // sub-agent's node was down. The history then shows an unknown outcome for the sub-agent's call, but not the calls that
 // the sub-agent has made. So the next Run must read such a sub-agent like a Run on another branch.
 func (f *Followed) unreported(ctx context.Context, store journal.Store) ([]string, error) {
-	if f.Children == 0 || len(f.UnknownCalls) == 0 {
+	if f.Finished == nil || f.Children == 0 || len(f.UnknownCalls) == 0 {
 		return nil, nil
 	}
 	run, err := readWrites(ctx, store, f.Started.Scope, f.RunID)
