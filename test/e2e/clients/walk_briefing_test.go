@@ -69,7 +69,8 @@ func (w *walkWorld) checkBriefings() {
 		before := w.now()
 		shown := w.do("ops", "GET /v1/runs/"+id.Str, "")
 		isStable := w.now() == before // in real time, a Run may still be working
-		if isStable && shown.Get(`waits.#(kind=="approval")`).Exists() { // a question has no approver
+		hasApprover := shown.Get(`waits.#(kind=="approval")`).Exists()
+		if isStable && hasApprover {
 			w.checkBriefing(id.Str, shown.Result)
 		}
 	}

@@ -129,6 +129,9 @@ func TestHandles_SufficeForAWholeChat(t *testing.T) {
 		if err != nil || string(attachment.Data) != string(handleReceipt.Data) || listed.Data != nil {
 			t.Errorf("the attachment is listed as %+v, and read as %+v, %v", listed, attachment, err)
 		}
+		if stolen, err := d.runtime.As(bobScope).ReadAttachment(ctx, first, listed.Digest); err == nil {
+			t.Errorf("another user has read %+v", stolen)
+		}
 		if _, err := ann.ReadAttachment(ctx, edited, "other"); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("reading a missing attachment returned %v", err)
 		}
