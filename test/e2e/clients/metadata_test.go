@@ -381,6 +381,19 @@ func TestMetadataHeader_ApprovalFromAnotherPageKeepsTheRunsValues(t *testing.T) 
 		approval := fmt.Sprintf(`,{"id":%q,"role":"assistant","parts":[{"type":"dynamic-tool","toolName":"shop__refund","toolCallId":%s,`+
 			`"state":"approval-responded","input":{},"approval":{"id":%s,"approved":true}}]}`,
 			waiting.run, request.Get("toolCallId").Raw, request.Get("approvalId").Raw)
+		// Admission checks the metadata of a new Run again. This request starts none, so only the header's own checks apply.
+		for header, want := range map[string]string{
+			"psych.thread=other":               "are reserved",
+			"page=" + strings.Repeat("a", 513): "at most 512 bytes",
+			numberedEntries(17):                "metadata has 17 entries",
+		} {
+			got := f.do(aiSDK, message(approval), header)
+			if got.status != http.StatusBadRequest || !strings.Contains(got.body, want) {
+				t.Errorf("an approval with %.40q: got %d %.200s, want %q", header, got.status, got.body, want)
+			}
+		}
+		f.wantSent()
+
 		if got := f.do(aiSDK, message(approval), "workspace=w_2"); got.status != http.StatusOK || got.run != waiting.run {
 			t.Fatalf("the approval got %+v", got)
 		}
