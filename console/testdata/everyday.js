@@ -6,7 +6,7 @@ import { capture, messageBox, press, say, see, visit } from "./helpers.js";
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
 
-/** @param {Page} page @param {[name: string, content: string | Buffer][]} files */
+/** @param {Page} page @param {[name: string, content: string][]} files */
 const attach = (page, files) => page.locator(".composer [type=file]")
   .setInputFiles(files.map(([name, content]) => ({ name, mimeType: "text/plain", buffer: Buffer.from(content) })));
 
@@ -81,15 +81,19 @@ export async function escapeEditor(page) {
 
 /** @type {Scenario} */
 export async function explainUploadLimits(page) {
-  const half = Buffer.alloc(11 << 20);
-  /** @type {[files: [string, string | Buffer][], error: string][]} */
+  /** @type {[files: [name: string, size: number][], error: string][]} */
   const cases = [
-    [[["film.txt", Buffer.alloc((20 << 20) + 1)]], "film.txt is larger than 20 MB."],
-    [[["a.txt", half], ["b.txt", half]], "Together, the files are larger than 20 MB."],
-    [[["blank.txt", ""]], "blank.txt is empty."],
+    [[["film.txt", (20 << 20) + 1]], "film.txt is larger than 20 MB."],
+    [[["a.txt", 11 << 20], ["b.txt", 11 << 20]], "Together, the files are larger than 20 MB."],
+    [[["blank.txt", 0]], "blank.txt is empty."],
   ];
   for (const [files, error] of cases) {
-    await attach(page, files);
+    // Passing this much data to the browser would take many seconds, so the page creates the files.
+    await messageBox(page).evaluate((box, sizes) => {
+      const dataTransfer = new DataTransfer();
+      for (const [name, size] of sizes) dataTransfer.items.add(new File([new Uint8Array(size)], name));
+      box.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true, cancelable: true }));
+    }, files);
     await say(page, "read this");
     await page.getByRole("alert").getByText(error).waitFor();
     assert.equal(await messageBox(page).inputValue(), "read this");
