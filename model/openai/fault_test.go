@@ -235,3 +235,9 @@ func TestGenerate_RejectsKeyWithControlCharacter(t *testing.T) {
 		t.Errorf("the message %q contains the key", err)
 	}
 }
+
+func TestGenerate_RedactsKeyFragmentInStop(t *testing.T) {
+	e := serve(t, respondStatus(403, `{"error":{"code":"misalignment_policy_violation","message":"Review the use of sk-a...wxyz today"}}`))
+	_, err := e.model(t, withKey("sk-abcdefwxyz")).Generate(t.Context(), question, nil)
+	wantFailure(t, err, failure.KindModelError, "stopped the conversation", "Review the use of [redacted] today")
+}

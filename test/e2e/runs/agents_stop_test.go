@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -110,6 +111,76 @@ func TestStop_OfASubAgentRecordsWriteInFlightAndStartsQueuedMessage(t *testing.T
 		result, err := f.Wait(harness.Timeout(t, time.Minute), queued)
 		if err != nil || !strings.Contains(result.Text, "paid") || !strings.Contains(result.Text, "review its actions") {
 			t.Errorf("the next message read %s (%v)", result.Text, err)
+		}
+	})
+}
+
+// slowToCancel is a store that takes a second to store the cancellation of a root.
+type slowToCancel struct{ journal.Store }
+
+func (s slowToCancel) Unwrap() journal.Store { return s.Store }
+
+func (s slowToCancel) Append(ctx context.Context, id string, expected int64, records []journal.Record) error {
+	if runstore.ParentID(id) == "" && records[0].Entry.Type() == journal.TypeCancelRequested {
+		time.Sleep(time.Second)
+	}
+	return s.Store.Append(ctx, id, expected, records)
+}
+
+// If the sub-agent ended first, its parent would read an ordinary failure and continue.
+func TestStop_OfASubAgentIsRecordedAfterTheCancellationOfItsRoot(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		port := &monitored{}
+		f := newFixtureWithModel(t, port, psych.Options{Store: slowToCancel{harness.NewStore(t)}}, nil)
+		f.checkStopped(f.start("child:halt"), port)
+	})
+}
+
+func TestStop_OfASubAgentEndsItIfItsRootHasFinished(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		store := harness.NewStore(t)
+		f := newFixtureWithModel(t, &monitored{}, psych.Options{Store: store}, nil)
+		root := f.start("crm__write,child:halt")
+		f.wait(root, psych.StateSuspended)
+
+		// Finish only the root, and leave its child running.
+		records, err := store.Read(t.Context(), root.ID(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		state, err := journal.Fold(slices.Values(records))
+		if err != nil {
+			t.Fatal(err)
+		}
+		end := runstore.Numbered(root.ID(), state.Seq, time.Now(), journal.Settle(state, runstore.Cancelled)...)
+		if err := store.Append(t.Context(), root.ID(), state.Seq, end); err != nil {
+			t.Fatal(err)
+		}
+
+		time.Sleep(4 * time.Second)
+		if got := f.statuses(); !slices.Equal(got, []string{"aborted", "failed"}) {
+			t.Errorf("the Runs are %v", got)
+		}
+	})
+}
+
+func TestStop_OfASubAgentEndsARootInAnotherProcess(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		work := psych.NewTool("work", "Works.", func(ctx context.Context, _ messages.Scope, _ struct{}) (string, error) {
+			<-ctx.Done()
+			return "", ctx.Err()
+		})
+		withTool := func(s *spec.Spec) { s.Tools = []string{"work"} }
+		// The root keeps the only slot of its process while the tool runs, so the other process executes the child.
+		options := psych.Options{Store: harness.NewStore(t), Approvals: harness.NoApprovals, Tools: []psych.HostTool{work}, MaxRunsPerTenant: 1}
+		rootPort := &monitored{}
+		childPort := &monitored{}
+		f := newFixtureWithModel(t, rootPort, options, withTool)
+		newFixtureWithModel(t, childPort, options, withTool).claimRuns()
+
+		f.checkStopped(f.start("work,child:halt"), childPort)
+		if rootPort.stopped.Load() || !childPort.stopped.Load() {
+			t.Error("the child did not execute in the other process")
 		}
 	})
 }
