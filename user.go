@@ -193,7 +193,8 @@ func budgetPeriodOf(period *budget.PeriodRemainder) *BudgetPeriod {
 	if period == nil {
 		return nil
 	}
-	// The pointers in period.Allowance are those of the policy in force, which the caller must not be able to change.
+	// period.Allowance points into the tenant's current policy. Copy its values, so that the caller cannot change the
+	// policy.
 	var limit model.Allowance
 	if period.MaxTokens != nil {
 		limit.MaxTokens = new(*period.MaxTokens)

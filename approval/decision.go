@@ -26,7 +26,8 @@ type Decision struct {
 	Seen int64
 	// By names the user.
 	By string
-	// Caller is the Scope of By, if it is known. Otherwise By is compared with the Run's principal by name.
+	// Caller is the Scope of By, if it is known. It shows whether the Run's own user has decided. If it is empty, the
+	// name in By is compared with the Run's principal instead.
 	Caller messages.Scope
 	// DecidedBy is the person for whom By, a backend, claims to approve or deny the call. It may be empty.
 	DecidedBy string
@@ -78,7 +79,8 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 	}, nil
 }
 
-// decider returns whether an approval or a denial is that of the Run's own user. It is "" for any other decision.
+// decider returns who has approved or denied a call: the Run's own user, or someone else. It returns "" for any other
+// kind of decision.
 func (d Decision) decider(state *journal.State) journal.Decider {
 	if d.Reason != journal.ReasonApproval || state.Started == nil {
 		return ""

@@ -9,8 +9,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// The audit log has no index by Spec, so a request for a Spec's history reads at most its newest maxAuditBatches times
-// auditBatch records.
+// The audit log has no index by Spec, so a request for a Spec's history has to scan it. The scan starts at the newest
+// record, and stops after maxAuditBatches batches of auditBatch records.
 const (
 	maxAuditBatches = 20
 	auditBatch      = 500

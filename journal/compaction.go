@@ -17,9 +17,10 @@ type Compaction struct {
 	// Shortened is an object that limits single messages, which a model did not accept whole. For example, {"3":2000} limits
 	// each text and text file of the third message to about 2000 bytes, and replaces its images and PDFs with placeholders.
 	Shortened JSON `json:"shortened,omitempty"`
-	// Blocked shortens nothing. It has the form of Shortened, and a limit of 0 for each user message of a Run that a content
-	// filter has rejected, and for each partial response that may be the cause. If the filter rejects a later Run too, that
-	// Run tries a request with these limits.
+	// Blocked marks the messages that may have caused a content filter's rejection: the user messages of the rejected
+	// Run, and each partial response that is a suspect. It has the form of Shortened, with a limit of 0 for each marked
+	// message, but does not itself shorten them. If the filter rejects a later Run too, that Run tries a request with
+	// these limits.
 	Blocked JSON `json:"blocked,omitempty"`
 	// A request lists the writes that it omits; see [model.Message.Writes]. WriteBytes, if not 0, lowers the limit on those
 	// that it shows with their arguments. The writes of the first CountedWrites messages are only counted.

@@ -20,7 +20,7 @@ const (
 
 // EarlierCall is one of the calls of an [UnknownWrite]. It is open until an approval clears it.
 type EarlierCall struct {
-	// RunID, Turn and CallID identify the call. Turn, or both it and CallID, are absent if an older release recorded it.
+	// RunID, Turn and CallID identify the call. If an older release recorded it, Turn is absent, and CallID may be too.
 	RunID  string `json:"run_id,omitempty"`
 	Turn   int    `json:"turn,omitempty"`
 	CallID string `json:"call_id,omitempty"`
@@ -58,8 +58,8 @@ func (u UnknownWrite) EarlierCalls() (calls []EarlierCall) {
 	return []EarlierCall{{RunID: u.RunID, CallID: u.CallID, At: u.At, Arguments: u.Arguments}}
 }
 
-// WithEarlierCalls returns u with another list of calls. If the list exceeds its limits, the cleared calls and then the
-// oldest open ones lose their arguments, or are only counted.
+// WithEarlierCalls returns u with another list of calls. If there are too many calls, some are only counted. If their
+// arguments are too large, some lose their arguments. Both affect the cleared calls first, and then the oldest open ones.
 func (u UnknownWrite) WithEarlierCalls(calls []EarlierCall) UnknownWrite {
 	u.ClearedBefore = u.clearedBefore()
 	calls = append([]EarlierCall{}, calls...)
@@ -154,8 +154,9 @@ func (u UnknownWrite) merge(other UnknownWrite) UnknownWrite {
 	calls := uniteCalls(u.EarlierCalls(), other.EarlierCalls())
 	hasUnlisted := func(entry UnknownWrite) bool { return entry.UnlistedOpen > 0 && !entry.At.Before(merged.ClearedBefore) }
 	if hasUnlisted(u) || hasUnlisted(other) {
-		// One entry may list calls that the other only counts, so their counts cannot be added. But the numbers of all calls
-		// and of the cleared ones only ever grow, so the larger of each is the later.
+		// One entry may list calls that the other only counts, so adding their counts could count a call twice. But the
+		// number of all calls and the number of cleared calls never decrease. For each of the two, the larger value is
+		// therefore the more recent one.
 		open, cleared := countCalls(calls)
 		ownOpen, ownCleared := u.count()
 		otherOpen, otherCleared := other.count()
@@ -225,9 +226,14 @@ func pairCalls(calls, others []EarlierCall) []int {
 	return pairs
 }
 
-// Approve returns u after an approved call of its tool has started with the given arguments. shown is the entry in that call's
-// wait. The approval clears at most one open call that shown lists or counts: the one with equal arguments, none if only a
-// cleared one has them, and otherwise the oldest. A wait that 0.7.0 stored clears them all.
+// Approve returns u after an approved call of its tool has started with the given arguments. shown is the entry in that
+// call's wait. The approval clears at most one of the open calls that shown lists or counts:
+//
+//   - If an open call has equal arguments, it clears that call.
+//   - If only a cleared call has equal arguments, it clears none.
+//   - Otherwise it clears the oldest open call.
+//
+// The approval of a wait that 0.7.0 stored clears all calls.
 func (u UnknownWrite) Approve(shown UnknownWrite, arguments []byte) UnknownWrite {
 	if shown.Calls == "" {
 		return u.merge(shown.Clear())
@@ -282,8 +288,8 @@ func (u UnknownWrite) ShownFor(arguments []byte) UnknownWrite {
 	if repeated, _ := repeatedCall(calls, arguments); repeated >= 0 {
 		shown = shown.naming(calls[repeated])
 	}
-	// Release 0.7.0 reads an approval as clearing the whole tool, unless the tool has an entry that is newer than the one in
-	// the wait. So make the wait's look older if a call will stay open.
+	// When release 0.7.0 reads an approval, it clears all calls of the tool, unless the tool's entry is newer than the
+	// entry in the wait. If a call is to stay open, prevent that by backdating the entry in the wait.
 	if !shown.Approve(shown, arguments).Cleared && !shown.At.IsZero() {
 		shown.At = shown.At.Add(-time.Nanosecond)
 	}

@@ -19,8 +19,9 @@ type UnknownWrite struct {
 	Name   string `json:"name"`
 	Server string `json:"server,omitempty"`
 	Tool   string `json:"tool,omitempty"`
-	// RunID, CallID and Arguments are those of one open call, as in [EarlierCall]: the newest, or in a wait the one that
-	// the held call most likely repeats. At orders the entries of a tool, for releases that ignore Calls.
+	// RunID, CallID and Arguments describe one open call, as in [EarlierCall]. That is normally the newest. In a wait, it
+	// is the call that the held call most likely repeats. At orders the entries of a tool, for releases that ignore
+	// Calls.
 	RunID     string    `json:"run_id,omitempty"`
 	CallID    string    `json:"call_id,omitempty"`
 	At        time.Time `json:"at,omitzero"`
@@ -43,9 +44,9 @@ func (u UnknownWrite) Clear() UnknownWrite {
 	return UnknownWrite{Name: u.Name, At: u.At, Cleared: true}
 }
 
-// MergeUnknown returns a list with one entry for each tool in list and more, which has the calls of all its entries. A call
-// is cleared if it is in any of them. The order of merging therefore does not matter, and branches and sub-agents can be
-// merged in any. MergeUnknown does not modify list.
+// MergeUnknown combines the entries of list and more into one entry for each tool. A call that is cleared in any entry is
+// cleared in the result. So the entries of branches and sub-agents can be merged in any order. MergeUnknown does not
+// modify list.
 func MergeUnknown(list []UnknownWrite, more ...UnknownWrite) []UnknownWrite {
 	for _, entry := range more {
 		i := indexOfUnknown(list, entry.Name)

@@ -209,8 +209,9 @@ func (s *State) isUnknownWrite(finished ToolCallFinished) bool {
 	return isWrite
 }
 
-// hasOnlyInherited reports whether a warning is about an unknown write, and the Run has no such call of that tool except those of
-// the Run that it retries. The metrics have not counted that warning for this Run, so its own call must record it again.
+// hasOnlyInherited reports whether a warning is about a tool's unknown write, and the Run has only inherited such writes
+// of that tool from the Run that it retries. The metrics do not count an inherited warning. So if the Run loses a write
+// of its own, it must record the warning again.
 func (s *State) hasOnlyInherited(one model.Warning) bool {
 	if s.Started == nil || warning.Code(one.Code) != warning.WriteUnknown {
 		return false

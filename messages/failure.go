@@ -69,8 +69,9 @@ func (f *Failure) Err() error {
 	return failure.New(failure.Kind(f.GetKind()), f.GetMessage(), modeltext.Cause(f.GetMessage(), f.forModel(), cause))
 }
 
-// forModel returns the message as a model reads it. An older node sends no such wording, so the phrases of its release
-// are removed instead, unless the message has the words of a tool, a server or an approver.
+// forModel returns the message as a model reads it. An older node sends only the operator's message, so forModel removes
+// the advice that older releases are known to add. It leaves a message unchanged if that may quote a tool, a server or an
+// approver.
 func (f *Failure) forModel() string {
 	if f.GetModelMessage() != "" {
 		return f.GetModelMessage()

@@ -20,8 +20,8 @@ type Server struct {
 	Person bool `json:"person"`
 }
 
-// serverID returns the opaque ID of a URL from [displayURL]. It needs no key, so that all nodes agree on it: the masked
-// segments of a URL are too long to guess, and the query is not a part of it.
+// serverID returns the opaque ID of a URL from [displayURL]. It is a hash without a secret key, so all nodes agree on it.
+// That reveals nothing: the URL has no query, and its masked segments are too long to guess.
 func serverID(shown string) string {
 	digest := sha256.Sum256([]byte(shown))
 	return hex.EncodeToString(digest[:12])

@@ -9,8 +9,8 @@ func (t *turnRunner) observe(entry journal.Entry) {
 	}
 }
 
-// withIncompleteText adds the text of the unrecorded response, if there is one, to the last record of a cancelled Run.
-// The response may even have arrived whole, if the cancellation was stored ahead of it.
+// withIncompleteText completes the last record of a cancelled Run. If the model was responding at that time, it adds the
+// text so far. That may be the whole response, if the cancellation was stored before the response could be.
 func (t *turnRunner) withIncompleteText(end journal.RunFinished) journal.RunFinished {
 	if end.State == journal.StateAborted {
 		end.IncompleteText = t.streamed.Answer()

@@ -66,8 +66,8 @@ func (w *waiter) scheduleModelRetry(down *modelcall.Outage, now time.Time) {
 	w.nextRetry.Attempt = max(w.lastRetry.Attempt, 1) // no request has failed, so later delays must not grow
 }
 
-// leavesMemory reports whether the tenant's other users can still start Runs if this one stays in memory for a long wait.
-// That needs an eighth of the memory for the tenant's histories to be free.
+// leavesMemory reports whether this Run may stay in memory during a long wait. The tenant's other users must still be
+// able to start Runs, so an eighth of the memory for the tenant's histories must remain free.
 func (w *waiter) leavesMemory() bool {
 	return w.rules.hasRoom == nil || w.rules.hasRoom(w.chargedBytes-w.rules.maxBytes/8)
 }
@@ -157,8 +157,9 @@ func (r *run) queueClient() *ratelimit.Client {
 	return client
 }
 
-// rootStarted returns a function that reads once when a sub-agent's root Run started. That only orders its requests, so
-// if the store fails, the result is started, the sub-agent's own time.
+// rootStarted returns a function that returns the start time of a sub-agent's root Run. The function reads the store on
+// its first call only. The time merely orders requests in a queue, so if that read fails, the sub-agent's own start time,
+// started, takes its place.
 func rootStarted(store journal.Store, child ratelimit.Run, started time.Time) func(context.Context) time.Time {
 	var once sync.Once
 	return func(ctx context.Context) time.Time {

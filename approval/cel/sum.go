@@ -21,8 +21,8 @@ func sumFunction() []celgo.EnvOption {
 	return []celgo.EnvOption{celgo.Function("sum", celgo.MemberOverload("list_sum", list, celgo.DynType, celgo.UnaryBinding(sum)))}
 }
 
-// sum adds up a list. It fails on a negative item, because a tool may ignore that item or take its absolute value, while
-// the sum would hide another item of the same size.
+// sum adds up a list, and fails on a negative item. For example, the amounts 900 and -900 add up to 0 and would pass any
+// limit, although a tool may ignore the second amount or take its absolute value.
 func sum(list ref.Val) ref.Val {
 	var whole int64
 	var rest float64

@@ -27,7 +27,8 @@ type list struct {
 type levelCount struct {
 	// items is the number of items since the level last started.
 	items int
-	// start is the number of the first of those, if a list has overridden it. The other lists then continue from it too.
+	// If isOverridden is set, a list has restarted the level at the number start. The other lists that share the level
+	// then continue from that number too.
 	start        int
 	isOverridden bool
 }

@@ -15,8 +15,8 @@ import (
 
 const (
 	waitTimeout = 2 * time.Minute
-	// long is a lease that outlives a test, and short is one that a test lets expire. A test renews a medium lease
-	// before it lets that expire, and a busy machine may pause the test between two renewals.
+	// A long lease outlives a test, and a short one expires during it. A medium lease is one that a test first renews and
+	// then lets expire. It must survive the pause that a busy machine may cause between two renewals.
 	long   = 2 * time.Hour
 	medium = 5 * time.Second
 	short  = time.Second

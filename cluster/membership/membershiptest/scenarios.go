@@ -12,8 +12,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
-// scenarioLease outlasts a brief outage. A node allows a sixth of its lease for each renewal, and a busy machine can take
-// over a second for one. So even the scenarios that wait for a lease to expire do not use a shorter one.
+// scenarioLease is the lease of all scenarios, and outlasts a brief outage. A shorter lease would speed up the scenarios
+// that wait for it to expire. But each renewal times out after a sixth of the lease, and on a busy machine a renewal can
+// take over a second.
 const scenarioLease = 12 * time.Second
 
 // Store describes a real store for [Stories]. All scenarios share its server.

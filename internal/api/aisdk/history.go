@@ -54,7 +54,8 @@ func (e historyEncoder) Result(result chat.Result) {
 	})
 }
 
-// End marks a message whose text was cut off. A live client learns that from the event "abort", which no message keeps.
+// End marks a stored message as incomplete if its text was cut off. A live stream indicates that with the event "abort",
+// but a message that is loaded later has no such event, and needs metadata instead.
 func (e historyEncoder) End(end chat.End) {
 	if end.Incomplete {
 		e.events.Add(chat.Object{"type": "message-metadata", "messageMetadata": chat.Object{"psych": chat.Object{"incomplete": true}}})

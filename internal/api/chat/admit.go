@@ -251,9 +251,9 @@ func (a *alignment) previousRun(ctx context.Context) (*journal.RunInfo, error) {
 	return &responses[max(0, i)], nil
 }
 
-// indexByText returns the index of the Run whose response a client shows, or -1. A final answer must match whole. The
-// text of a stopped response is weaker evidence, so it counts only if no answer matches, and then the closest one does.
-// Runs that cannot be read are skipped.
+// indexByText returns the index of the Run whose response a client shows, or -1. It prefers a Run whose whole final
+// answer ends the shown text. If there is none, it selects the Run whose stopped response is closest to that text. It
+// skips Runs that cannot be read.
 func (s Service) indexByText(ctx context.Context, runs []journal.RunInfo, shown Message) int {
 	text := strings.TrimSpace(shown.Text)
 	stopped := -1
@@ -288,8 +288,8 @@ const (
 	sameText
 )
 
-// matchStopped compares the end of text with a stopped response. Blank lines separate that from the text of the Run's
-// earlier turns.
+// matchStopped compares the end of text with a stopped response. text may start with the responses of the Run's earlier
+// turns, each followed by a blank line, so the comparison is repeated after every blank line.
 func matchStopped(text, response string) stoppedMatch {
 	response = strings.TrimSpace(response)
 	best := unrelatedText

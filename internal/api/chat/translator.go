@@ -222,8 +222,9 @@ func (t *translator) addResponse(entry journal.ModelCallFinished) {
 	}
 }
 
-// addIncomplete sends what the client lacks of a response that a cancellation has ended. If the client has other text that
-// cannot be retracted, it keeps that, because its stream ends with the cancellation in any case.
+// addIncomplete handles the text of a cancelled response, and sends the part that the client lacks. The client may have
+// different text that its protocol cannot retract. That is no error here, because the stream ends with the cancellation
+// in any case.
 func (t *translator) addIncomplete(text string) {
 	t.end.Incomplete = text != ""
 	if t.end.Incomplete && !t.hasText() {

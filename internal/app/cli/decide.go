@@ -108,8 +108,9 @@ func (p *program) approve(ctx context.Context, by string, made agentrun.Decision
 	return func(runs psych.Runs, id string) error {
 		deployed, options, err := p.load()
 		if err != nil && len(made.Arguments) == 0 {
-			// The default store can be opened even if the configuration beside it is unusable. An approval without an edit
-			// needs only by_other from that file, so the setting under which the Run started applies instead.
+			// The configuration is unusable, but the default store beside it has been opened. An approval without an edit
+			// needs only by_other from the configuration. So record the approval under the value that by_other had when
+			// the Run started.
 			return agentrun.Recorder{Store: runs.Store(), By: by}.Record(ctx, id, made)
 		}
 		if err != nil {

@@ -206,7 +206,8 @@ var policyActions = map[journal.Verdict]approval.Action{
 	journal.VerdictDeny:  approval.Deny,
 }
 
-// withPolicy returns input with the Go policy. Without one, a verdict that a policy has given is assumed to stay.
+// withPolicy returns input with the Go policy. The replay may have no Go policy, although one decided the original call.
+// It then assumes that this policy would give the same verdict again.
 func (r *replay) withPolicy(ctx context.Context, c *call, input gate.Call) gate.Call {
 	if r.Policy == nil && c.old.Rule == gate.ByPolicy {
 		input.Policy = func() approval.Verdict { return approval.Verdict{Action: policyActions[c.old.Verdict]} }

@@ -31,8 +31,9 @@ func (t *tester) remember(id string, final inherited) {
 	t.finalLabels[id] = final
 }
 
-// lacksUnknown reports whether the rules need the unknown outcomes that a Run has inherited, and its first record may lack
-// some. The gate finds those of an older release in the Run's history, which the replay does not read.
+// lacksUnknown reports whether the replay has to read a Run's history to find the unknown outcomes that the Run has
+// inherited. An older release did not list them all in the Run's first record. They matter only if a rule or the Go
+// policy can read them.
 func (t *tester) lacksUnknown(started *journal.RunStarted) bool {
 	isUsed := t.Policy != nil || t.Gate(started.Scope.Tenant).UsesUnknown()
 	return isUsed && started.Guard < writelist.StoppedRules

@@ -26,8 +26,9 @@ func (w *worded) Unwrap() error { return w.cause }
 // With returns an error that wraps err and has the same message. [Of] returns text for it.
 func With(err error, text string) error { return Cause(err.Error(), text, err) }
 
-// Cause returns the cause for an error whose message contains phrase, which a model reads as text. It wraps cause, which
-// may be nil. If the two wordings are the same, it returns cause itself.
+// Cause returns an error to use as the cause of another error. Where that other error's message contains phrase, a model
+// reads text instead. The result wraps cause, which may be nil. If phrase and text are the same, Cause returns cause
+// itself.
 func Cause(phrase, text string, cause error) error {
 	if phrase == text {
 		return cause

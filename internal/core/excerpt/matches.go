@@ -54,8 +54,8 @@ func ShortenSearch(result, grep, handle string, limit int) (shortened string, ok
 		header, omitted, narrow.ReadToolOutput, handle, kept.String(), notes.String()), true
 }
 
-// fairWidth returns the most bytes of each line with which all lines and their labels fit in limit, but at least
-// minMatchBytes.
+// fairWidth returns how many bytes of each line can be shown, so that all lines and their labels together fit in limit.
+// The result is at least minMatchBytes, even if the lines then do not fit.
 func fairWidth(labels, lines []string, limit int) int {
 	const ellipsesAndLineBreak = len("……\n")
 	width := maxLineBytes

@@ -36,8 +36,9 @@ type Call struct {
 	// Sources looks up where a value came from in the conversation, for conditions that call the function trusted. If
 	// it is nil, such a condition fails.
 	Sources Sources
-	// Lost holds the unknown outcomes of the conversation. Unknown, if not nil, returns the open ones in their place, as
-	// for a gateway client. It is called only if a rule or the policy uses the list.
+	// Lost holds the unknown outcomes of the conversation. A gateway client's are stored elsewhere, so Unknown may be set
+	// to load the open ones, and its result is then used instead of Lost. Unknown is called only if a rule or the policy
+	// uses the list.
 	Lost    []journal.UnknownWrite
 	Unknown func() []Unknown
 	// Policy returns the verdict of the application's [approval.Policy]; it is nil without one. It is called at

@@ -22,8 +22,9 @@ type ClientNotes interface {
 	NotesWithPrefix(ctx context.Context, scope messages.Scope, prefix string) ([]journal.Note, error)
 }
 
-// ClientUnknown stores the unknown outcomes of a gateway client's calls. Each call is a separate Run, and no conversation
-// ends the entries, so each is a note that lasts an hour. Clients are identified as in [ClientLabels].
+// ClientUnknown stores the unknown outcomes of a gateway client's calls. Each call is a separate Run, so there is no
+// conversation that could hold the entries or end them. Each entry is therefore a note that expires after an hour.
+// Clients are identified as in [ClientLabels].
 //
 // Notes are never replaced. Clearing a call adds another note, and [journal.MergeUnknown] combines them, so concurrent
 // calls cannot lose each other's entries.
@@ -126,7 +127,8 @@ func (c ClientUnknown) Join(ctx context.Context, own []journal.UnknownWrite) ([]
 	if err != nil {
 		return nil, err
 	}
-	// Only an approval in the conversation itself clears a call of the conversation, and that call does not expire.
+	// The client's notes may repeat a call of this conversation. A note expires, and an approval elsewhere can clear it,
+	// but neither may happen to a conversation's own open call. So use only the conversation's copy of such a call.
 	ownOpen := OpenUnknown(own)
 	for i, entry := range shared {
 		if inConversation := EarlierCall(ownOpen, entry.Name); inConversation != nil {

@@ -91,7 +91,8 @@ func (r Rules) Decide(call Call) Decision {
 	facts := &Facts{Call: call}
 	decision := r.check(facts)
 	if decision.Verdict == journal.VerdictAsk && r.UsesUnknown() {
-		// An approval clears an earlier call, so the approver must see those whichever check has asked.
+		// Approving this call would also clear an earlier call whose outcome is unknown. So show the approver those
+		// earlier calls, even if the check that asks has nothing to do with them.
 		decision.Because += call.explainUnknown(r.ReadsUnknown(decision.Rule))
 	}
 	if decision.Verdict == journal.VerdictDeny || !r.HasTotals() {
@@ -100,7 +101,8 @@ func (r Rules) Decide(call Call) Decision {
 	return decision.withCharges(call.Tool.Public, r.charges(facts))
 }
 
-// ExplainUnknown adds the earlier calls of the same tool to a decision on which a Go policy has consulted [Call.Unknown].
+// ExplainUnknown completes a decision for which a Go policy has read [Call.Unknown]. It adds the earlier calls of the
+// same tool to the decision's message.
 func (r Rules) ExplainUnknown(call Call, decision Decision) Decision {
 	switch {
 	case decision.Verdict == journal.VerdictAsk && !r.UsesUnknown(): // otherwise Decide has added it

@@ -7,8 +7,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/totals"
 )
 
-// RuleOf returns the rule that adds to a stored total at the time now. It is nil if that rule has been removed, or now
-// has another per or period.
+// RuleOf returns the rule that adds to a stored total at the time now. It returns nil if the rule has been removed, if
+// its field per has changed, or if its current period is not that of the total.
 func (r Rules) RuleOf(id totals.ID, now time.Time) *approval.Rule {
 	list := r.Tenant
 	if id.TopLevel {

@@ -189,8 +189,9 @@ func (c Charge) held() *journal.HeldTotal {
 	return &journal.HeldTotal{TopLevel: c.topLevel, Per: total.Per, Period: total.Period, Max: *total.Max, Amount: c.amount.Float()}
 }
 
-// lifts reports whether the approval of a wait with the given reasons lets a call exceed the total of a rule. The waits of
-// 0.7.0 have no reasons, and their approval lifts every total.
+// lifts reports whether an approval lets a call exceed the total of a rule. It does if the approver was shown that total,
+// that is, if the wait's reasons, shown, name it. Release 0.7.0 stored waits without reasons, and the approval of such a
+// wait lifts every total.
 func lifts(shown []journal.HoldReason, rule string, total *journal.HeldTotal) bool {
 	return len(shown) == 0 || slices.ContainsFunc(shown, func(reason journal.HoldReason) bool {
 		named := reason.Total
@@ -198,15 +199,16 @@ func lifts(shown []journal.HoldReason, rule string, total *journal.HeldTotal) bo
 	})
 }
 
-// LiftsTotals reports whether the approval of a wait with the reasons shown lifts every total among the reasons needed.
+// LiftsTotals reports whether an approval covers every total that a call would exceed. shown holds the reasons that the
+// approver saw, and needed holds the reasons for which the call would be held now.
 func LiftsTotals(shown, needed []journal.HoldReason) bool {
 	return !slices.ContainsFunc(needed, func(reason journal.HoldReason) bool {
 		return reason.Total != nil && !lifts(shown, reason.Rule, reason.Total)
 	})
 }
 
-// applying returns the decision for a call to which the rule of a charge applies, in addition to the checks that have led
-// to d. The approver is given each reason.
+// applying returns d after one more rule, that of charge, has been found to apply to the call. A denial takes precedence.
+// If several checks ask, the approver gets the reason of each.
 func (d Decision) applying(tool string, charge Charge, why explanation) Decision {
 	r := charge.rule
 	switch {
@@ -245,8 +247,8 @@ type Tally struct {
 	// Call identifies the call among all calls of the Scope, and Tool is its public name.
 	Call, Tool string
 	Now        time.Time
-	// Approved means that an approver has let the call through, and Shown holds the reasons of that wait. The call may
-	// exceed the totals that they name, if their rules ask.
+	// Approved means that an approver has approved the call, and Shown holds the reasons that the approver saw. The call
+	// may exceed a total that is among those reasons, provided that its rule asks rather than denies.
 	Approved bool
 	Shown    []journal.HoldReason
 	// CheckOnly means that the call will not be sent yet, whatever its verdict.

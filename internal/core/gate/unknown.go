@@ -14,7 +14,8 @@ import (
 // maxShownArguments limits how many characters of an earlier call's arguments the message of a decision quotes.
 const maxShownArguments = 400
 
-// MaxShownCalls limits the open calls of a tool that such a message quotes, and likewise the cleared ones.
+// MaxShownCalls limits how many open calls of a tool the message of a decision quotes. The same limit applies to the
+// cleared calls.
 const MaxShownCalls = 10
 
 // Unknown is a tool that has an open call: one whose outcome is unknown, and that no approval has cleared.
@@ -102,8 +103,8 @@ func (c *Call) explainUnknown(orOthers bool) string {
 	return text.String()
 }
 
-// explain describes the open calls of a tool. It adds the cleared ones, because the approval of a reworded repeat may have
-// cleared the wrong one.
+// explain describes the open calls of a tool, followed by the cleared ones. If a model repeats a call with other
+// arguments, the approval of that repeat may clear the wrong call, so the approver needs to see both kinds.
 func (u Unknown) explain() string {
 	var open, cleared []journal.EarlierCall
 	for _, call := range u.EarlierCalls() {

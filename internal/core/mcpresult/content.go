@@ -80,7 +80,8 @@ func render(content []byte, result *messages.ToolResult) (structuredAdds bool) {
 	return structuredAdds
 }
 
-// holdsContent reports whether a block that is rendered as a placeholder had more to show. A link and an empty block do not.
+// holdsContent reports whether a reader loses content if a block is rendered as a placeholder. That is false for a link
+// and for an empty block.
 func holdsContent(raw []byte) bool {
 	b, _ := readBlock(raw)
 	isEmpty := rawjson.Absent(raw) || b.kind == "text" || (b.kind == "resource" && rawjson.Absent(b.resource))

@@ -20,8 +20,8 @@ const MaxBytes = 4 << 10
 // and its history has no writes of earlier Runs.
 const Rules = 3
 
-// StoppedRules is the next value, from which a Run's requests also list the writes of a program that was stopped. Each such
-// Run starts with a complete journal.RunStarted.Unknown.
+// StoppedRules is the guard.Rules value that follows [Rules]. From this value on, a Run's requests also list the writes
+// of a program that was stopped, and its journal.RunStarted.Unknown is complete.
 const StoppedRules = 4
 
 // Of describes one call, without its outcome. It reports false if the call's tool is read-only. The arguments

@@ -69,7 +69,7 @@ var ErrOwnApproval = failure.New(failure.KindAccessDenied,
 	"someone other than the run's user must approve this call (approvals.by_other); the run continues to wait, and its user may deny the call", nil)
 
 // checkByOther enforces approvals.by_other. A program that has only opened the store, or has no configuration file, does
-// not know the current setting. So it applies the one under which the Run started.
+// not know the current value of that setting. In that case checkByOther uses the value that applied when the Run started.
 func (e DecisionChecks) checkByOther(run *journal.RunStarted, resumed *journal.Resumed) error {
 	if !resumed.Approved || resumed.Decider != journal.DeciderUser {
 		return nil

@@ -24,8 +24,8 @@ import (
 // are none.
 
 const (
-	// maxSeenRuns limits [journal.Branches.SeenRuns]. A Run stays unnoticed only if this many others are stored after it, and
-	// yet commit before it.
+	// maxSeenRuns limits [journal.Branches.SeenRuns], from which a later Run detects Runs that were admitted
+	// simultaneously. It misses one only if this many newer Runs commit before that one does.
 	maxSeenRuns = 8
 	// seenIDLength is how much of the end of an ID that field keeps. It need only tell a conversation's newest Runs apart.
 	seenIDLength = 8
@@ -173,7 +173,7 @@ type writeUpdate struct {
 	next  *journal.HistoryJoined
 	// related holds the IDs of the Runs in the thread's other conversations that the history may not list yet.
 	related []string
-	// exists reports whether a root Run is stored. It lacks the Runs that have been neither listed nor looked up.
+	// exists caches, by ID, whether a root Run is stored. A Run has an entry once it has been listed or looked up.
 	exists map[string]bool
 	// unknownOf holds the unknown outcomes of each Run that has been read.
 	unknownOf map[string][]journal.UnknownWrite

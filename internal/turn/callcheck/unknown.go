@@ -47,8 +47,8 @@ func (c Checker) loadUnknown(ctx context.Context, request Request) ([]gate.Unkno
 	return list, err
 }
 
-// withArguments fills in the arguments of the newest calls of an entry, which a client's notes lack. They only inform the
-// approver, so it does not matter if their Run is gone.
+// withArguments fills in the arguments of an entry's newest calls. A gateway client's notes store no arguments, so it
+// reads them from the calls' Runs. The arguments only inform the approver, so it skips a Run that cannot be read.
 func (c Checker) withArguments(ctx context.Context, entry journal.UnknownWrite) journal.UnknownWrite {
 	calls := entry.EarlierCalls()
 	for i := max(0, len(calls)-2*gate.MaxShownCalls); i < len(calls); i++ {

@@ -130,8 +130,9 @@ func (g *Guards) Observe(log *journal.State) {
 	g.Err = g.Ledger.Exhausted()
 }
 
-// ErrorForModel returns the message of a call's Error, which must not be nil, as a model reads it. That is usually the
-// call's result. A tool's or a program's result has more than its error, and that error names no settings.
+// ErrorForModel returns the message of a call's Error, which must not be nil, as a model reads it. Usually the call's
+// result is exactly that message. But if a tool or a program has failed, the result also holds its output. Such an error
+// names no settings, so its own message is returned.
 func ErrorForModel(finished journal.ToolCallFinished) string {
 	kind := finished.Error.Kind
 	hasOwnResult := kind == failure.KindMcpToolError || kind == failure.KindProgramError

@@ -31,7 +31,8 @@ type History struct {
 	ListsStopped bool
 	// FirstWording selects the truncation marks of 0.6.0 and earlier releases, to rebuild their requests; see marks.go.
 	FirstWording bool
-	// CutsMatches shortens the result of a search like any other, to rebuild the requests of 0.7.0 and earlier releases.
+	// CutsMatches makes the history shorten the result of a search as it does any other result, instead of keeping the
+	// matches. Releases up to 0.7.0 did that, so it is set to rebuild their requests.
 	CutsMatches bool
 	// WithFileText, if not nil, returns a message's text with that of its attachments, for a transcript to summarize.
 	WithFileText func(model.Message) (string, error)

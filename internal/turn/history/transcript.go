@@ -17,8 +17,9 @@ type Transcript []string
 // String returns the whole text.
 func (t Transcript) String() string { return strings.Join(t, "") }
 
-// BytesPerCharacter estimates the size of a character in a summary of t, which is about 3 for Chinese. A summary is usually
-// in the user's language, even if most of t is JSON. So the result is at least the average of the user's messages.
+// BytesPerCharacter estimates how many bytes a character takes in a summary of t. For Chinese, that is about 3. A summary
+// is usually in the user's language, even if most of t is JSON. So it returns the average of t or that of the user's
+// messages, whichever is larger.
 func (t Transcript) BytesPerCharacter() float64 {
 	isOther := func(message string) bool { return !strings.HasPrefix(message, "["+string(model.RoleUser)+"]") }
 	return max(t.averageBytes(), slices.DeleteFunc(slices.Clone(t), isOther).averageBytes())

@@ -58,7 +58,8 @@ func (a *attempt) tryWithoutBlocked(ctx context.Context, candidates []spec.Fallb
 		case a.response.Refusal != "" || isEmpty(&a.response):
 			a.discardResponse()
 		default:
-			// The refusals of this model and the later ones did not make a fallback answer, so they only cost tokens.
+			// This model has responded after all, so no fallback has replaced it. Its earlier refusal, and those of the
+			// models after it, therefore count only as discarded usage.
 			for _, refusal := range a.refusals[at:] {
 				a.discard(refusal.Endpoint, refusal.Model, refusal.Usage)
 			}

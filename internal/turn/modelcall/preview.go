@@ -53,9 +53,10 @@ func replaceWithStart(part *model.Part, path string, warnings *content.Warnings)
 	return true
 }
 
-// preview returns the whole lines in start, which is the start of text, after a notice. A model that meets the notice only
-// after the rows may already have taken them for the whole table, and a divided number looks like a smaller one. But if the
-// whole lines are only a small part of start, as when one long line follows <?xml …?>, preview returns all of start.
+// preview returns a notice, followed by the whole lines in start, which is the start of text. The notice comes first,
+// because a model may otherwise take the rows for the whole table. A partial last line is dropped, because a truncated
+// number looks like a smaller one. But if that line is most of start, as when one long line follows <?xml …?>, preview
+// keeps it.
 func preview(text, start []byte, path string) string {
 	lineBreak := []byte("\n")
 	lines := bytes.Count(bytes.TrimSuffix(text, lineBreak), lineBreak) + 1

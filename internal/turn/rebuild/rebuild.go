@@ -195,7 +195,8 @@ func (r *replay) advance(ctx context.Context, turn int) (*Turn, error) {
 		case journal.RunFinished:
 			return r.request(ctx, nil)
 		case journal.ContextCompacted:
-			// The omission of blocked messages is recorded after its request has succeeded, so it has added no tool to that.
+			// A compaction normally adds the tool read_tool_output to the turn's request. One that only omits blocked
+			// messages is recorded after the request has succeeded, so that request did not have the tool.
 			isOmission := slices.Contains(r.guards.History(&r.log).OmitBlocked(), entry.Compaction)
 			r.compacted = r.compacted || !isOmission
 		case journal.RunContinued:

@@ -61,8 +61,8 @@ func (a arrangement) arrange(tools []model.Tool, recorded []journal.OfferedTool)
 	}
 }
 
-// readToolOutput returns the definition that a compaction has added to the tools of a turn with the given
-// [tooldefs.Set.Wording]. That is 0 up to release 0.6.0, and 1 in 0.7.0.
+// readToolOutput returns the definition of read_tool_output, which a compaction adds to the tools of a turn. Its text has
+// changed between releases, and wording is the turn's [tooldefs.Set.Wording]: 0 up to release 0.6.0, and 1 in 0.7.0.
 func readToolOutput(wording int) model.Tool {
 	const description = "Read a truncated tool result: a byte range, or the lines that match a regular expression (RE2). Offset and limit are in bytes"
 	tool := new(offer.Offer).WithOutputs().Shown[0]

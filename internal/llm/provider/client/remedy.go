@@ -144,7 +144,8 @@ var (
 	omitTextWithCalls = NewRule(NoTextWithCalls, "omit the text beside tool calls", `^(unprocessable \w+)? *$`).Warns(warning.HistoryOmitted)
 )
 
-// costlyGuesses are the quirks of those guesses that take something from the model or the user.
+// costlyGuesses are the quirks that the client may try as a guess, and that have a cost: the model or the user gets less
+// information, as with a simplified schema or without reasoning summaries.
 const costlyGuesses = simpleSchemas | NoSummaries | NoTextWithCalls
 
 var (

@@ -62,9 +62,9 @@ type plan struct {
 	change string
 	// shared holds the quirks to remember for all tenants.
 	shared Quirk
-	// guess holds the quirks that the most recent change has added, if that was a guess. unproven holds the costly guesses
-	// after which the request was rejected again. They stay in this call, in case there are two causes, but are not
-	// remembered.
+	// guess holds the quirks that the most recent change has added, if that change was a guess. unproven holds the costly
+	// guesses after which the endpoint rejected the request again. This call keeps those, because the rejection may have
+	// two causes. Later calls do not inherit them.
 	guess, unproven Quirk
 	// triedFileForm is set if sending PDFs with [FilesAsImages] has been tried and rejected, so that it is not tried
 	// again.
