@@ -100,11 +100,11 @@ def keeps_the_scripted_model() -> None:
     prices = {"prices": {"m": {"input": 1, "output": 2}}}
     free = {"api": "scripted", "script": "script.json", "prices": {"*": {"input": 0, "output": 0}}}
     own = {"a": {"api": "anthropic"}, "b": {"base_url": "http://127.0.0.1:1"}, "c": {"credential": "key"}, "d": {"auth": "aws"}}
-    models = {**own, "priced": prices, "empty": {"api": None, "base_url": ""}}
+    models = {**own, "priced": prices, "empty": {"api": None, "base_url": ""}, "none": None}
     merged = written({"model": prices, "models": models}, "listed", "priced")
     assert merged["model"] == free | prices, merged
-    assert merged["models"] == {**own, "listed": free, "priced": free | prices, "empty": free}, merged
-    assert written({"http": {"public_url": "https://own.invalid"}})["identity_issuer"] == "https://own.invalid"
+    assert merged["models"] == {**own, "listed": free, "priced": free | prices, "empty": free, "none": free}, merged
+    assert written({"http": {"public_url": "https://own.invalid/"}})["identity_issuer"] == "https://own.invalid"
 
 
 def serves_a_sub_agent_with_a_cost_limit_and_identity() -> None:

@@ -42,11 +42,11 @@ async function written(options) {
 const prices = { m: { input: 1, output: 2 } };
 const free = { api: "scripted", script: "script.json", prices: { "*": { input: 0, output: 0 } } };
 const own = { a: { api: "anthropic" }, b: { base_url: "http://127.0.0.1:1" }, c: { credential: "key" }, d: { auth: "aws" } };
-const models = { ...own, priced: { prices }, empty: { api: undefined, base_url: "", credential: null, prices: undefined } };
+const models = { ...own, priced: { prices }, empty: { api: undefined, base_url: "", credential: null, prices: undefined }, none: null };
 const merged = await written({ endpoints: ["listed", "priced"], config: { model: { prices }, models } });
 assert.deepEqual(merged.model, { ...free, prices });
-assert.deepEqual(merged.models, { ...own, listed: free, priced: { ...free, prices }, empty: free });
-assert.equal((await written({ config: { http: { public_url: "https://own.invalid" } } })).identity_issuer, "https://own.invalid");
+assert.deepEqual(merged.models, { ...own, listed: free, priced: { ...free, prices }, empty: free, none: free });
+assert.equal((await written({ config: { http: { public_url: "https://own.invalid/" } } })).identity_issuer, "https://own.invalid");
 
 const helper = { name: "helper", description: "Helps.", spec: { name: "research", model: "m" } };
 const team = await serve({ ...spec, limits: { max_cost: 1 }, agents: [helper] }, {

@@ -110,11 +110,12 @@ export async function serve(
 /** Returns the test's configuration with its model endpoints and its issuer filled in. */
 function complete({ endpoints = [], config = {} }: ServeOptions) {
   const models = { ...Object.fromEntries(endpoints.map((name) => [name, {}])), ...(config.models as object | undefined) };
-  const publicURL = (config.http as { public_url?: string } | undefined)?.public_url;
+  const http = config.http as { public_url?: string } | undefined;
+  const publicURL = http?.public_url?.replace(/\/+$/, ""); // as the runtime does for its default issuer
   return {
     ...config,
     model: endpointOf(config.model),
-    models: Object.fromEntries(Object.entries(models).map(([name, fields]) => [name, endpointOf(fields)])),
+    models: Object.fromEntries(Object.entries(models).map(([name, fields]) => [name, endpointOf(fields ?? {})])),
     identity_issuer: String(config.identity_issuer || publicURL || defaultIssuer),
   };
 }

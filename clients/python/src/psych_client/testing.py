@@ -97,11 +97,12 @@ def _find_binary() -> str:
 def _complete(config: Mapping[str, Any], endpoints: Sequence[str]) -> dict[str, Any]:
     """Returns the test's configuration with its model endpoints and its issuer filled in."""
     models: dict[str, object] = {name: {} for name in endpoints} | dict(config.get("models") or {})
-    public_url = (config.get("http") or {}).get("public_url")
+    http = config.get("http") or {}
+    public_url = (http.get("public_url") or "").rstrip("/")  # as the runtime does for its default issuer
     return {
         **config,
         "model": _endpoint(config.get("model", {})),
-        "models": {name: _endpoint(fields) for name, fields in models.items()},
+        "models": {name: _endpoint(fields or {}) for name, fields in models.items()},
         "identity_issuer": config.get("identity_issuer") or public_url or _ISSUER,
     }
 
