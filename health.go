@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/cluster/control"
-	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -37,11 +37,6 @@ func (r *Runtime) ChecksWithoutModel(ctx context.Context) []Check {
 	return []Check{{"runtime", r.Ready().Why}, {"store", errorText(r.checkStore(ctx))}}
 }
 
-// readinessQueue is a made-up tenant name under which the check of the store waits for a database connection. Tenants take
-// turns, so the check gets the next free connection. Under the empty name, it would wait behind all reads that have no
-// tenant, and time out although the store is only busy.
-const readinessQueue = "\x00readiness"
-
 // checkStore checks that recent writes succeeded, and then that the store can be read. A read alone is not
 // enough: a store with a full disk or a locked records table can still list Runs.
 func (r *Runtime) checkStore(ctx context.Context) error {
@@ -50,7 +45,7 @@ func (r *Runtime) checkStore(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err := r.Runs().List(fair.WithTenant(ctx, readinessQueue), journal.Query{Limit: 1})
+	_, err := r.Runs().List(connshare.ForReadiness(ctx), journal.Query{Limit: 1})
 	return err
 }
 

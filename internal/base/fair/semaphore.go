@@ -93,6 +93,8 @@ type Hold struct {
 	lasting   bool
 	// urgent means that the hold's requests go before the other requests of its tenant.
 	urgent bool
+	// foremost means that the hold's tenant goes before the other tenants that have not had a turn either.
+	foremost bool
 	// amount and released are guarded by the semaphore's mutex.
 	amount   int64
 	released bool
@@ -111,6 +113,11 @@ func (s *Semaphore) NewLastingHold(tenant string) *Hold {
 // NewUrgentHold returns an empty hold whose requests go to the front of its tenant's queue. The order of tenants is unchanged.
 func (s *Semaphore) NewUrgentHold(tenant string) *Hold {
 	return &Hold{semaphore: s, tenant: tenant, urgent: true}
+}
+
+// NewForemostHold returns an empty hold whose request is the next to be granted, provided that its tenant holds nothing.
+func (s *Semaphore) NewForemostHold(tenant string) *Hold {
+	return &Hold{semaphore: s, tenant: tenant, foremost: true}
 }
 
 // Delay is how a hold affects the waiting requests.
@@ -235,7 +242,11 @@ func (h *Hold) enqueue(amount int64) *waiter {
 		return nil
 	}
 	w := &waiter{hold: h, amount: amount, granted: make(chan struct{})}
-	if len(a.waiters) == 0 {
+	switch {
+	case len(a.waiters) > 0:
+	case h.foremost:
+		s.queue = slices.Insert(s.queue, 0, a)
+	default:
 		s.queue = append(s.queue, a)
 	}
 	if h.urgent {

@@ -19,7 +19,7 @@ type policy struct {
 
 const shortWait, longWait = 30 * time.Second, 5 * time.Minute
 
-// priority is a query's position among those of its tenant. It never affects the turns of the tenants.
+// priority is a query's position among those of its tenant. Only foremost affects the turns of the tenants.
 type priority int
 
 const (
@@ -29,6 +29,8 @@ const (
 	first
 	// limited queries enter the queue only a few at a time; see [ForWatcher].
 	limited
+	// foremost queries go before those of all tenants; see [ForReadiness].
+	foremost
 )
 
 // The kinds of caller. A function below selects each one but the first. The kind travels in the context, because it passes
@@ -37,6 +39,7 @@ var (
 	ordinary     = policy{priority: normal, timeout: shortWait}
 	watcher      = policy{priority: limited, timeout: longWait}
 	urgent       = policy{priority: first, timeout: shortWait}
+	readiness    = policy{priority: foremost, timeout: shortWait}
 	withoutRetry = policy{priority: normal, timeout: shortWait, failsIfLocked: true}
 )
 
@@ -91,6 +94,26 @@ func ForWatcher(ctx context.Context) context.Context { return as(ctx, watcher) }
 // first, so that some Runs proceed even if all of them are waiting.
 func Urgent(ctx context.Context) context.Context { return as(ctx, urgent) }
 
+// ForReadiness returns the context for the read of a readiness check, which gets the next free connection. Behind the reads
+// of many tenants it would time out, although the store is only busy.
+func ForReadiness(ctx context.Context) context.Context { return as(ctx, readiness) }
+
+// readinessQueue is the made-up tenant under which readiness checks wait, so that no tenant's limit applies to them.
+const readinessQueue = "\x00readiness"
+
 // WithoutRetry returns the context for a caller that holds something that other tenants need, and so must not wait for
 // locked rows. For example, the webhook dispatcher releases its slot before it retries.
 func WithoutRetry(ctx context.Context) context.Context { return as(ctx, withoutRetry) }
+
+// WaitObserver is notified when a query has to wait for a connection, and again when that wait is over.
+type WaitObserver interface {
+	WaitStarted()
+	WaitEnded()
+}
+
+type observerKey struct{}
+
+// WithWaitObserver returns a context whose queries report their waits to observer.
+func WithWaitObserver(ctx context.Context, observer WaitObserver) context.Context {
+	return context.WithValue(ctx, observerKey{}, observer)
+}

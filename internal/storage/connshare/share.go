@@ -16,7 +16,8 @@ import (
 
 const interruptInterval = 250 * time.Millisecond
 
-var errTimeout = failure.New(failure.KindBusy, "too many requests are waiting for the database; try again later", context.DeadlineExceeded)
+// ErrTimeout reports a query that was not sent, because it waited too long for a connection.
+var ErrTimeout error = failure.New(failure.KindBusy, "too many requests are waiting for the database; try again later", context.DeadlineExceeded)
 
 // Share admits calls to a pool of connections. Waiting tenants take turns, and one tenant leaves a quarter of the
 // pool to the others: of 4 connections, it can use 3. It is safe for concurrent use.
@@ -67,17 +68,25 @@ func (s *Share) Do(ctx context.Context, tenant string, use func() error) error {
 }
 
 func (s *Share) newConnectionHold(tenant string, p priority) *fair.Hold {
-	if p == first {
+	switch p {
+	case first:
 		return s.slots.NewUrgentHold(tenant)
+	case foremost:
+		return s.slots.NewForemostHold(readinessQueue)
+	default:
+		return s.slots.NewHold(tenant)
 	}
-	return s.slots.NewHold(tenant)
 }
 
 func (s *Share) acquire(ctx context.Context, hold *fair.Hold, timeout time.Duration) error {
 	if hold.TryGrow(1) {
 		return nil
 	}
-	timed, stop := context.WithTimeoutCause(ctx, timeout, errTimeout)
+	if observer, ok := ctx.Value(observerKey{}).(WaitObserver); ok {
+		observer.WaitStarted()
+		defer observer.WaitEnded()
+	}
+	timed, stop := context.WithTimeoutCause(ctx, timeout, ErrTimeout)
 	defer stop()
 	waiting, cancel := context.WithCancelCause(timed)
 	defer cancel(nil)
@@ -106,7 +115,7 @@ func (s *Share) outageCheck(ctx context.Context) (interval time.Duration, check 
 		before := succeeded
 		succeeded = s.succeeded.Load()
 		if succeeded == before {
-			return errTimeout
+			return ErrTimeout
 		}
 		return nil
 	}

@@ -3,6 +3,7 @@ package connshare
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -71,12 +72,12 @@ func TestShare_LongWaitLastsWhileTheDatabaseWorks(t *testing.T) {
 		"a stream":                           {startedStream, 20, 0, nil, 20 * each},
 		"a watcher in Go":                    {ForWatcher, 20, 0, nil, 20 * each},
 		"an accepted request":                {acceptedRequest, 20, 0, nil, 20 * each},
-		"a stream in a very long queue":      {startedStream, 50, 0, errTimeout, 5 * time.Minute},
-		"a stream during an outage":          {startedStream, 0, 20, errTimeout, 30 * time.Second},
-		"a stream that an outage interrupts": {startedStream, 1, 20, errTimeout, time.Minute},
-		"a new request":                      {outage.WithRequest, 20, 0, errTimeout, 30 * time.Second},
-		"the watcher of a new request":       {newRequestsWatcher, 20, 0, errTimeout, 30 * time.Second},
-		"another call":                       {otherCall, 20, 0, errTimeout, 30 * time.Second},
+		"a stream in a very long queue":      {startedStream, 50, 0, ErrTimeout, 5 * time.Minute},
+		"a stream during an outage":          {startedStream, 0, 20, ErrTimeout, 30 * time.Second},
+		"a stream that an outage interrupts": {startedStream, 1, 20, ErrTimeout, time.Minute},
+		"a new request":                      {outage.WithRequest, 20, 0, ErrTimeout, 30 * time.Second},
+		"the watcher of a new request":       {newRequestsWatcher, 20, 0, ErrTimeout, 30 * time.Second},
+		"another call":                       {otherCall, 20, 0, ErrTimeout, 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
@@ -150,6 +151,27 @@ func TestShare_CancelledWatchersFreeTheirSlots(t *testing.T) {
 		}
 		if took, err := wait(ForWatcher(t.Context()), share, "acme"); err != nil || took != 15*time.Second {
 			t.Errorf("the next watcher got %v after %v, want a connection after 15s", err, took)
+		}
+	})
+}
+
+func TestShare_ReadinessCheckGetsNextConnection(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		const each = 250 * time.Millisecond
+		share := New(4)
+		var running sync.WaitGroup
+		defer running.Wait()
+		for tenant := range 200 {
+			running.Go(func() {
+				_ = share.Do(t.Context(), strconv.Itoa(tenant), func() error {
+					time.Sleep(each)
+					return nil
+				})
+			})
+		}
+		synctest.Wait()
+		if took, err := wait(ForReadiness(t.Context()), share, ""); err != nil || took > each {
+			t.Errorf("after %s, got %v", took, err)
 		}
 	})
 }

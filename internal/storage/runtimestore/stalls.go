@@ -21,7 +21,8 @@ const (
 )
 
 // stalls detects stalled appends. Lease renewals cannot detect them,
-// because they use another table. An append that waits for one tenant's locked rows is not stalled.
+// because they use another table. An append that waits for one tenant's locked rows is not stalled. Neither is one
+// that has to read first, and waits for a connection of a busy pool.
 type stalls struct {
 	store journal.Store
 
@@ -50,6 +51,16 @@ func (m *stalls) begin() {
 	m.inFlight++
 }
 
+// WaitStarted implements [connshare.WaitObserver]. The append does not count as in flight while it waits.
+func (m *stalls) WaitStarted() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.inFlight--
+}
+
+// WaitEnded implements [connshare.WaitObserver].
+func (m *stalls) WaitEnded() { m.begin() }
+
 func (m *stalls) end(err error) {
 	_, conflict := errors.AsType[*journal.Conflict](err)
 	m.mu.Lock()
@@ -59,7 +70,8 @@ func (m *stalls) end(err error) {
 	case err == nil, conflict:
 		m.since = time.Now()
 		m.failedAt = time.Time{}
-	case !errors.Is(err, context.Canceled) && !errors.Is(err, connshare.ErrLocked):
+	case errors.Is(err, context.Canceled), errors.Is(err, connshare.ErrLocked), errors.Is(err, connshare.ErrTimeout):
+	default:
 		m.failedAt = time.Now()
 	}
 }

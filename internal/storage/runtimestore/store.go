@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/failover"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -17,6 +18,7 @@ type Store struct {
 	// Guard is nil if the store cannot fail over.
 	Guard *failover.Guard
 
+	// stalls is nil in the store through which the guard appends.
 	stalls *stalls
 	before Hook
 }
@@ -28,7 +30,7 @@ type Hook func(ctx context.Context, runID string, expected int64, records []jour
 func New(store journal.Store, wake func(wakeup.Hint), before Hook, options failover.Options) (*Store, error) {
 	hinted := wakeup.Diverted{Store: store, To: wake}
 	// The guard's own appends bypass it, and are not counted twice.
-	guard, err := failover.New(&Store{Diverted: hinted, stalls: &stalls{store: store}, before: before}, options)
+	guard, err := failover.New(&Store{Diverted: hinted, before: before}, options)
 	return &Store{Diverted: hinted, Guard: guard, stalls: &stalls{store: store}, before: before}, err
 }
 
@@ -50,8 +52,11 @@ func WithoutClaims(store journal.Store) journal.Store {
 
 // Append implements [journal.Store].
 func (s *Store) Append(ctx context.Context, runID string, expected int64, records []journal.Record) (err error) {
-	s.stalls.begin()
-	defer func() { s.stalls.end(err) }()
+	if s.stalls != nil {
+		s.stalls.begin()
+		defer func() { s.stalls.end(err) }()
+		ctx = connshare.WithWaitObserver(ctx, s.stalls)
+	}
 	if s.before != nil {
 		if err := s.before(ctx, runID, expected, records); err != nil {
 			return err

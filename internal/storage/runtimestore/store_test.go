@@ -92,3 +92,46 @@ func TestStore_IgnoresLockedTenant(t *testing.T) {
 		}
 	})
 }
+
+// readsFirst uses a pooled connection for each append, as PostgreSQL's journal does after a repeated request.
+type readsFirst struct {
+	scriptedAppends
+	pool *connshare.Share
+}
+
+func (s readsFirst) Append(ctx context.Context, _ string, _ int64, _ []journal.Record) error {
+	return s.pool.Do(ctx, "acme", func() error { return <-s.results })
+}
+
+// ServerID makes the appends pass through the failover guard.
+func (readsFirst) ServerID(context.Context) (int64, error) { return 1, nil }
+
+func TestStore_IgnoresWaitForBusyPool(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		results := make(chan error)
+		pool := connshare.New(1)
+		store := wrap(t, readsFirst{scriptedAppends{results: results}, pool}, nil)
+		if store.Guard == nil {
+			t.Fatal("the store has no guard")
+		}
+		const busyFor = 50 * time.Second
+		go pool.Do(t.Context(), "other", func() error {
+			time.Sleep(busyFor)
+			return nil
+		})
+		synctest.Wait()
+		// The first two appends time out while they wait. The third gets the connection, and then hangs.
+		for _, delay := range []time.Duration{0, 5 * time.Second, 40 * time.Second} {
+			time.AfterFunc(delay, func() { _ = store.Append(t.Context(), "run", 0, nil) })
+		}
+		for started := time.Now(); time.Since(started) <= busyFor+stallAfter; time.Sleep(time.Second) {
+			if err := store.Stalled(); err != nil {
+				t.Errorf("after %s: %v", time.Since(started), err)
+			}
+		}
+		if store.Stalled() == nil {
+			t.Error("an append that hangs with its connection is not stalled")
+		}
+		results <- nil
+	})
+}
