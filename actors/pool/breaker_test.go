@@ -136,6 +136,26 @@ func TestBreaker_ClosesAfterSlowListing(t *testing.T) {
 	})
 }
 
+func TestBreaker_LateProbeFinishesNextCheck(t *testing.T) {
+	slow := func(ctx context.Context, _ *session) error { return backoff.Sleep(ctx, 8*time.Second) }
+	withOutage(t, slow, func(_ *testing.T, o *outage) {
+		o.call("broken", 5)
+		time.Sleep(7500 * time.Millisecond) // the first check has failed, and the next call starts another
+		o.wantSent("find", 500*time.Millisecond)
+	})
+}
+
+func TestBreaker_RejectsListingJustAfterFailure(t *testing.T) {
+	withOutage(t, func(context.Context, *session) error { return errCut }, func(t *testing.T, o *outage) {
+		o.call("broken", 5)
+		o.wantRefused(time.Second)
+		ask[*messages.Catalogue](t, o.harness, &messages.GetCatalogue{RequestId: "fresh", Target: o.target, Fresh: true})
+		if o.listed.Load() != 3 {
+			t.Errorf("the server got %d listings, want only the probes", o.listed.Load())
+		}
+	})
+}
+
 // A probe that fails in this process shows nothing about the server, so calls continue until the next failure.
 func TestBreaker_LocalFailureOfProbeDoesNotOpen(t *testing.T) {
 	local := func(context.Context, *session) error {
@@ -187,7 +207,10 @@ func TestBreaker_ChecksNewSessionAfterLoss(t *testing.T) {
 		o.call("broken", 4)
 		o.server.set(func() {
 			o.server.call = func(context.Context, *messages.CallTool) (*messages.ToolResult, error) {
-				o.server.set(o.server.sessions[0].lose)
+				// The connection watches the session's earlier context, so the check starts before it is notified.
+				exited, exit := context.WithCancel(context.Background())
+				exit()
+				o.server.set(func() { o.server.sessions[0].lost = exited })
 				return nil, errCut
 			}
 		})
