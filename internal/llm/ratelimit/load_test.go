@@ -103,6 +103,23 @@ func checkOwnLimits(t *testing.T, s *simulation, tenants int, style ratelimited.
 	}
 }
 
+// Amy's request is far larger than those of Ann's batch, so the pace is ready for the batch much sooner.
+func TestQueues_UsersOfALimitedTenantTakeTurns(t *testing.T) {
+	eachSeed(t, "a large request", func(t *testing.T, s *simulation) {
+		s.admit = limitOf(&ratelimited.Provider{Style: ratelimited.Seconds, PerSecond: 2, Burst: 2})
+		s.keepBusy(50, only(ann))
+		time.Sleep(30 * time.Second)
+		c := s.newRun(amy)
+		for range fewRejections {
+			c.Rejected(s.ctx, Permit{Request: request}, Rejection{})
+		}
+		permit, err := c.Await(s.ctx, Options{Timeout: 2 * maxInterval}, Request{Model: "m", Bytes: 100_000})
+		if err != nil || permit.number == 0 {
+			t.Errorf("Amy got no turn in the queue: %v", err)
+		}
+	})
+}
+
 // After the outage, the chats take turns with Ann in the queue. Her low limit must not become theirs.
 func TestQueues_AnOutageDoesNotTieOthersToAUsersLimit(t *testing.T) {
 	testenv.Bulky(t)

@@ -65,3 +65,28 @@ func TestPace_RejectionLetsTheAllowanceRecover(t *testing.T) {
 		t.Errorf("at 10 per second, the gap after a rejection is %v", gap)
 	}
 }
+
+// A single rejection must be enough to revert the latest increase, however long the pace has been without one.
+func TestPace_OneRequestRaisesTheRateByAtMostOneDecrease(t *testing.T) {
+	p := steadyPace(2)
+	p.calm = 50 * calmSteps
+	p.sendAtFullRate()
+	if p.rate <= 2 || p.rate > 2*(1+decrease) {
+		t.Errorf("the rate went from 2 to %.2f", p.rate)
+	}
+}
+
+// A provider's allowance accepts a few requests above its limit. If their rate became the peak, the return to the limit
+// would look as if slowing down did not help.
+func TestPace_BriefRiseIsNoPeak(t *testing.T) {
+	p := steadyPace(2)
+	p.peak = p.rate
+	p.calm = 50 * calmSteps
+	p.sent = 1 // the first request would test the limit
+	for range 12 {
+		p.sendAtFullRate()
+	}
+	if p.rate < 2/futile || p.peak <= 2 || p.peak > 2.5 {
+		t.Errorf("the rate went from 2 to %.2f, and the peak to %.2f", p.rate, p.peak)
+	}
+}

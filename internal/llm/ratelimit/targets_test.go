@@ -237,9 +237,9 @@ func TestTargets_ShareALimit(t *testing.T) {
 	for _, style := range ratelimited.Styles {
 		provider := bucket(style, 10, 10, false)
 		check(t, fmt.Sprint("one process, ", style), sharesTheLimit, load{provider: provider}.play)
-		if style != ratelimited.Penalty { // see TestTargets_OtherLimits
-			check(t, fmt.Sprint("two processes, ", style), sharesTheLimit, load{provider: provider, processes: 2}.play)
-		}
+		// Each process needs about 30 rejections before it paces. If rejections count, they use up the limit for 6 s, and
+		// a few seeds after the first 10 miss the target for p95.
+		check(t, fmt.Sprint("two processes, ", style), sharesTheLimit, load{provider: provider, processes: 2}.play)
 		check(t, fmt.Sprint("a principal for each Run, ", style), sharesTheLimit, load{provider: provider, users: usersOf(400, ann.Tenant)}.play)
 	}
 	tenAtATime := averaging(10, func(s *simulation) admitter { return s.concurrent(10, time.Second) })
@@ -264,8 +264,6 @@ func TestTargets_OtherLimits(t *testing.T) {
 			check(t, fmt.Sprint(name, ", ", style), doesNoHarm, l.play)
 		}
 	}
-	// Each process needs about 30 rejections before it paces. Here they use up the limit for 6 s, so p95 can exceed 4 s.
-	check(t, "two processes, and rejections count", doesNoHarm, load{provider: bucket(ratelimited.Penalty, 10, 10, false), processes: 2}.play)
 	fourSlow := averaging(0.8, func(s *simulation) admitter { return s.concurrent(4, 5*time.Second) })
 	check(t, "4 slow requests at a time", doesNoHarm, load{provider: fourSlow, runs: 60, chatsPerSecond: 0.2}.play)
 	resetting := averaging(10, func(s *simulation) admitter { return s.perMinute(600) })
