@@ -2,6 +2,7 @@ package policy_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -200,6 +201,44 @@ func TestUnknown_ReachesASubAgentThatContinues(t *testing.T) {
 			})
 		})
 	}
+}
+
+// warningOutage is a store whose searches for a warning fail until a given time.
+type warningOutage struct {
+	journal.Store
+	journal.Searcher
+
+	until time.Time
+}
+
+func (s warningOutage) Unwrap() journal.Store { return s.Store }
+
+func (warningOutage) SearchesWarnings() {}
+
+func (s warningOutage) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
+	if filter.Warning != "" && time.Now().Before(s.until) {
+		return nil, errors.New("the database is down")
+	}
+	return s.Searcher.Search(ctx, filter)
+}
+
+// The outage lasts longer than one attempt to continue the sub-agent.
+func TestUnknown_ASubAgentContinuesOnlyOnceItCanReadItsSiblings(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newSiblingsTill(t)
+		store := harness.NewStore(t)
+		n := s.start(psych.Options{Store: warningOutage{store, store.(journal.Searcher), time.Now().Add(45 * time.Second)}}, afterUnknown)
+		go n.runtime.Serve(t.Context())
+		calls := []string{viaHelper(lostRefund), viaHelper(`ask_user {"question":"Refund it?"}`, refundOf(2))}
+		id := must(n.runtime.Admit(t.Context(), harness.Acme, s.version, harness.Script(calls)))(t)
+		time.Sleep(3 * time.Second)
+		answer := []byte(`{"question":{"action":"accept","content":{"answer":"Yes."}}}`)
+		check(t, n.runtime.Runs().Answer(t.Context(), id, "", "ann", answer))
+
+		time.Sleep(2 * time.Minute)
+		n.held(id, afterUnknown.Name)
+		s.wantRefunds(1)
+	})
 }
 
 // newSiblingsTill returns a till whose sub-agents can ask the user and delegate. Its server takes a second to lose a
