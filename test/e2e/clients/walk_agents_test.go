@@ -26,20 +26,20 @@ func (s takenStep) answer() {
 // strand cancels a Run whose sub-agent has a refund in flight, while sub-agents cannot reach the store. The Run then ends
 // without learning what the sub-agent has done.
 func (s takenStep) strand() {
-	if id := s.world.strandSubAgents(); id != "" {
+	if id := s.world.strandSubAgents(s.world.stranded); id != "" {
 		s.world.do("ann", "POST /v1/runs/"+id+"/cancel", "{}")
-		time.Sleep(walkStranded)
+		time.Sleep(s.world.stranded)
 	}
 }
 
 // strandSubAgents returns the ID of ann's Run whose sub-agent has a refund in flight. If there is none, it returns "" and
 // changes nothing.
-func (l *walkLog) strandSubAgents() string {
+func (l *walkLog) strandSubAgents(duration time.Duration) string {
 	defer l.lock()()
 	for _, call := range l.calls {
 		root := call.run.root
 		if call.run != root && call.received != never && call.finished == never && root.start.Scope == harness.Acme {
-			l.strandedUntil = time.Now().Add(walkStranded)
+			l.strandedUntil = time.Now().Add(duration)
 			return root.id
 		}
 	}

@@ -57,7 +57,13 @@ func TestWalk_RandomOnPostgres(t *testing.T) {
 			store, err := postgres.Open(t.Context(), server.Database())
 			check(t, err)
 			t.Cleanup(func() { _ = store.Close() })
-			broken = newWalkWorld(t, store, 150*time.Millisecond).walk(steps)
+			world := newWalkWorld(t, store, 150*time.Millisecond)
+			// A sub-agent needs half a minute to outlive its parent. The usual run leaves that to the walks in virtual
+			// time, and only delays the sub-agent.
+			if os.Getenv(walkCount) == "" {
+				world.stranded = time.Second
+			}
+			broken = world.walk(steps)
 		})
 		return broken
 	}

@@ -62,6 +62,8 @@ type walkWorld struct {
 	client  *http.Client
 	// quiet is how long nothing must happen before the next step is taken.
 	quiet time.Duration
+	// stranded is how long the action strand keeps sub-agents from the store.
+	stranded time.Duration
 
 	process    atomic.Pointer[walkProcess]
 	restarting sync.Mutex
@@ -70,11 +72,12 @@ type walkWorld struct {
 
 func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkWorld {
 	w := &walkWorld{
-		walkLog: newWalkLog(),
-		t:       t,
-		store:   store,
-		client:  &http.Client{Transport: nettest.Transport(t)},
-		quiet:   quiet,
+		walkLog:  newWalkLog(),
+		t:        t,
+		store:    store,
+		client:   &http.Client{Transport: nettest.Transport(t)},
+		quiet:    quiet,
+		stranded: walkStranded,
 	}
 	shop := mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "refund", InputSchema: `{"type":"object"}`},
