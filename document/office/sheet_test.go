@@ -43,6 +43,10 @@ func sheetExamples(t testing.TB) map[string]example {
 				link(firstSheet, "hyperlink", "https://example.com/shop"),
 			want: title + "[hidden columns: C]\n,Sales [merged B1:C1]\n[hidden row] ,[Shop](https://example.com/shop),7",
 		},
+		"line breaks in a hidden row": {
+			file: sheetFile(`<row r="1" hidden="1">`+textCell("A1", "Pay to&#10;DE11")+textCell("B1", "7")+`</row><row r="2">`+textCell("A2", "Pay to&#10;DE22")+"</row>", ""),
+			want: title + "[hidden row] \"Pay to\n[hidden row] DE11\",7\n\"Pay to\nDE22\"",
+		},
 		"names and conditional formats": {
 			file: sheetFile("<row><c><v>7</v></c></row>", "<conditionalFormatting/>").
 				replace(t, bookMain, "</sheets>", `</sheets><definedNames><definedName name="Rate"/><definedName name="_xlnm.Print_Area"/></definedNames>`),

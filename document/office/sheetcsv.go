@@ -64,14 +64,16 @@ func (s *sheetReader) writeCells() {
 	}
 }
 
-// writeRow writes one line. Empty fields keep each cell under its heading, as long as they are few or an earlier row
+const hiddenRowMark = "[hidden row] "
+
+// writeRow writes one row. Empty fields keep each cell under its heading, as long as they are few or an earlier row
 // has that many cells. After a longer gap, a cell has its address instead, as in "[XFD1] total".
 func (s *sheetReader) writeRow(cells []cell, widestRow int) {
 	const maxGap = 26
 	const maxTableWidth = 256
 	s.writeText("\n")
 	if cells[0].inHiddenRow {
-		s.writeText("[hidden row] ")
+		s.writeText(hiddenRowMark)
 	}
 	column := 1
 	for i, one := range cells {
@@ -86,7 +88,18 @@ func (s *sheetReader) writeRow(cells []cell, widestRow int) {
 		if strings.ContainsAny(text, ",\"\r\n") {
 			text = `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 		}
-		s.writeText(strings.Repeat(",", commas) + text)
+		s.writeField(strings.Repeat(",", commas)+text, one.inHiddenRow)
 		column = one.column
+	}
+}
+
+// writeField writes the text of a cell. A cell may have several lines, and grep returns each without its neighbors. So in a
+// hidden row, each line repeats the mark.
+func (s *sheetReader) writeField(text string, inHiddenRow bool) {
+	for part := range strings.Lines(text) {
+		s.writeText(part)
+		if inHiddenRow && strings.HasSuffix(part, "\n") {
+			s.writeText(hiddenRowMark)
+		}
 	}
 }
