@@ -127,9 +127,7 @@ func (a *attempt) makeRoom(ctx context.Context) (journal.Entry, error) {
 			return entry, err
 		}
 	}
-	return nil, failure.New(failure.KindModelError, fmt.Sprintf("the request exceeds the model's context window and was not sent: "+
-		"it needs about %d tokens even with a compacted history, and context_tokens is %d; "+
-		"shorten the input or instructions, offer fewer tools, or raise context_tokens", tokens, window), errExceedsWindow)
+	return nil, tooLargeToSend(tokens, window)
 }
 
 // filledWindow reports whether the response stopped because the context window was full. Servers rarely say so: most
@@ -250,4 +248,12 @@ func tooLarge(err error) error {
 	const advice = " or instructions, offer fewer tools, lower max_output_tokens, or use a larger model"
 	message := fmt.Sprintf("the request exceeds the model's context window and its history cannot be compacted further; shorten the input%s: %v", advice, err)
 	return failure.New(failure.KindModelError, message, modeltext.Cause(advice, "", err))
+}
+
+// tooLargeToSend returns the error for a request whose estimated tokens exceed the window that context_tokens sets.
+func tooLargeToSend(tokens, window int) error {
+	const what = "the request exceeds the model's context window and was not sent: it needs about %d tokens even with a compacted history"
+	message := fmt.Sprintf(what+", and context_tokens is %d; shorten the input or instructions, offer fewer tools, or raise context_tokens", tokens, window)
+	forModel := fmt.Sprintf(what+", and the limit is %d; shorten the input", tokens, window)
+	return failure.New(failure.KindModelError, message, modeltext.Cause(message, forModel, errExceedsWindow))
 }

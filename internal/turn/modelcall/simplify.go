@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -279,12 +280,20 @@ func (s *simplification) afterLastRequest(ctx context.Context) (journal.Entry, e
 			return nil, err
 		}
 		if err == nil {
-			return nil, failure.New(failure.KindModelError, fmt.Sprintf("the model responds to a short message, but not to this one, "+
-				"which probably exceeds its context window; shorten the input or use a larger model: %v", s.cause), nil)
+			return nil, probablyTooLarge(s.cause)
 		}
 	}
 	if len(s.tried) == 0 {
 		return nil, s.cause
 	}
 	return nil, s.giveUp(fmt.Sprintf("%s (%s)", simplerFailed, strings.Join(s.tried, "; ")))
+}
+
+// probablyTooLarge returns the error for a long message that the endpoint fails with cause, although it answers a probe.
+// The result does not wrap cause, because the Run would then wait for the end of an outage.
+func probablyTooLarge(cause error) error {
+	const advice = " or use a larger model"
+	message := fmt.Sprintf("the model responds to a short message, but not to this one, "+
+		"which probably exceeds its context window; shorten the input%s: %v", advice, cause)
+	return failure.New(failure.KindModelError, message, modeltext.Cause(advice, "", modeltext.Quoting(cause, nil)))
 }

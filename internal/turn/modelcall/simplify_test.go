@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
@@ -129,6 +130,34 @@ func TestSimplify_TellsLongMessageFromOutage(t *testing.T) {
 		})
 		if got := outcome(err); got != want {
 			t.Errorf("%s: %s, error %v", name, got, err)
+		}
+	}
+}
+
+// The model of a sub-agent's parent reads these errors. It can shorten the task, but cannot change a setting.
+func TestTooLongMessage_AdvisesOnlyTheOperatorOfSettings(t *testing.T) {
+	for advice, test := range map[string]struct {
+		contextTokens int
+		err           error
+	}{
+		"input or use a larger model": {0, statusError(500, "nope")},
+		"lower max_output_tokens":     {0, &model.ContextOverflow{}},
+		"raise context_tokens":        {1024, nil},
+	} {
+		step := Step{Spec: &spec.Spec{Model: spec.Model{ContextTokens: test.contextTokens}}, Attempts: 1}
+		step.History.Messages = []model.Message{{Role: model.RoleUser, Text: strings.Repeat("x ", 25_000)}}
+		_, _, err := do(&step, func(request model.Request) (model.Response, error) {
+			if history.Size(request.Messages...) < 1000 {
+				return model.Response{Text: "ok"}, nil
+			}
+			return model.Response{}, test.err
+		})
+		if err == nil || !strings.Contains(err.Error(), advice) {
+			t.Fatalf("the operator reads %v, want %q", err, advice)
+		}
+		forModel := modeltext.Of(err)
+		if !strings.Contains(forModel, "shorten the input") || strings.Contains(forModel, "larger model") || strings.Contains(forModel, "_tokens") {
+			t.Errorf("a model reads %q", forModel)
 		}
 	}
 }
