@@ -46,7 +46,7 @@ func (p *Policy) Escalations(process approval.Rules, tenant string, settings Ten
 	// tenant's own Specs.
 	for _, name := range keysOf(now.bindings) {
 		if _, bound := old.binding(name); !bound && len(now.bindings[name]) > 0 {
-			c.add("credentials.%s would let the tenant's Specs send the operator's secrets to these URLs", name)
+			c.add("%s would let the tenant's Specs send the operator's secrets to these URLs", credentialField(name))
 		}
 	}
 	reserved := old.reservations()

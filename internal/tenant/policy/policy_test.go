@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -109,5 +110,30 @@ func TestEscalations_ListsALimitedNumberOfURLs(t *testing.T) {
 	}
 	if got, err := p.Escalations(approval.Rules{}, "acme", now); err != nil || len(got.Widened) < maxURLChanges || len(got.Widened) > 2*maxURLChanges {
 		t.Errorf("Escalations returned %d changes (%v), want about %d", len(got.Widened), err, maxURLChanges)
+	}
+}
+
+func TestEscalations_HideASecretThatIsPastedAsAName(t *testing.T) {
+	const pasted = "123e4567-e89b-42d3-a456-426614174000"
+	mistaken := Tenant{ModelCredentials: map[string]string{DefaultModel: pasted}, Credentials: map[string][]string{pasted: {urlA}}}
+	moved := Tenant{Credentials: map[string][]string{pasted: {urlB}}}
+	corrected := Tenant{ModelCredentials: map[string]string{DefaultModel: "model-key"}}
+	for _, change := range []struct {
+		old, now Tenant
+		want     string
+	}{
+		{corrected, mistaken, `model_credentials.default changed from "model-key" to [hidden`},
+		{mistaken, moved, "now permits " + urlB},
+		{mistaken, corrected, "now permits every URL"},
+	} {
+		p, err := New(map[string]Tenant{"acme": change.old})
+		if err != nil {
+			t.Fatal(err)
+		}
+		escalations, err := p.Escalations(approval.Rules{}, "acme", change.now)
+		got := strings.Join(escalations.Widened, "; ")
+		if err != nil || strings.Contains(got, pasted) || !strings.Contains(got, change.want) {
+			t.Errorf("the changes are %q, %v; want %q and no secret", got, err, change.want)
+		}
 	}
 }

@@ -117,12 +117,12 @@ func (c *changes) credentials(old, now *rules) {
 			continue
 		}
 		if !bound {
-			c.add("credentials.%s now permits every URL", name)
+			c.add("%s now permits every URL", credentialField(name))
 		}
 		// All names can share the URLs of "*", so the pairs could far outnumber the entries.
 		for i := 0; i < len(urls) && len(*c) < maxURLChanges; i++ {
 			if !hasSorted(oldURLs, urls[i]) {
-				c.add("credentials.%s now permits %s", name, secretname.Address(urls[i]))
+				c.add("%s now permits %s", credentialField(name), secretname.Address(urls[i]))
 			}
 		}
 	}
@@ -130,10 +130,14 @@ func (c *changes) credentials(old, now *rules) {
 		from := old.modelCredentials[endpoint]
 		to := now.modelCredentials[endpoint]
 		if from != to {
-			c.add("model_credentials.%s changed from %q to %q", endpoint, from, to)
+			c.add("model_credentials.%s changed from %s to %s", endpoint, secretname.Quote(from), secretname.Quote(to))
 		}
 	}
 }
+
+// credentialField names an entry of the setting credentials. An admin may paste a secret in place of its name, and the
+// description of a change stays in the audit log after the policy is corrected. So such a name is hidden.
+func credentialField(name string) string { return "credentials." + secretname.Hide(name, name) }
 
 // names adds a description of each pattern in the new grant that matches a name that the old grant did not
 // permit.
