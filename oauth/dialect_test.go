@@ -102,6 +102,10 @@ func TestDiscovery_AdvisesOnlyTheOperator(t *testing.T) {
 		_, err := c.DiscoverServer(t.Context(), issuer, "")
 		return err
 	}
+	confirm := func(c *Client) error {
+		_, err := c.confirmIssuer(t.Context(), Server{Issuer: issuer}, issuer)
+		return err
+	}
 	register := func(c *Client) error {
 		_, err := c.Register(t.Context(), Server{Issuer: issuer}, Registration{})
 		return err
@@ -116,6 +120,7 @@ func TestDiscovery_AdvisesOnlyTheOperator(t *testing.T) {
 		"has the issuer":                {discoverServer, `{"issuer":"https://other.example"}`},
 		"names no token_endpoint":       {discoverServer, `{"issuer":"https://as.example"}`},
 		"confirms the Spec's issuer":    {discover, ""},
+		`the Spec's issuer "https`:      {confirm, ""},
 		"has no resource field":         {discover, `{}`},
 		"describes":                     {discover, `{"resource":"https://other.example"}`},
 		"names no authorization server": {discover, `{"resource":"https://mcp.example/a-key-in-the-path"}`},

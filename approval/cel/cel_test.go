@@ -59,6 +59,10 @@ func TestCondition_Holds(t *testing.T) {
 		{`double(args.price) * 1.5 == 3.0 && args.price % 2 == 0`, `{"price":2.0}`, "true"},
 		{`args.missing > 1 || true`, `{}`, "true"},
 		{`args.items.map(i, i.amount).sum() == 12.5`, `{"items":[{"amount":10},{"amount":2.5},{"amount":0}]}`, "true"},
+		// map and filter append in place, which must not change a list that is used again.
+		{`[args.l.map(x, x)].all(a, a + [3] == [1, 2, 3] && a + [4] == [1, 2, 4] && a == [1, 2])`, `{"l":[1,2]}`, "true"},
+		{`[args.l.filter(x, x > 2)].all(a, a + [3] == [3] && a + [4] == [4] && a == [])`, `{"l":[1,2]}`, "true"},
+		{`args.l.map(x, args.l.filter(y, y <= x)) == [[1], [1, 2]] && args.l == [1, 2]`, `{"l":[1,2]}`, "true"},
 		{`args.items.sum() == 0 && [].sum() == 0`, `{"items":[]}`, "true"},
 		{`args.items.sum() <= 0.3 && args.items.sum() >= 0.3`, `{"items":[0.1,0.2]}`, "true"},
 		{`args.items.sum() == 9007199254740993`, `{"items":[9007199254740992,1]}`, "true"},
