@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"database/sql"
 	"io"
 	"net/http"
 	"os"
@@ -122,6 +123,35 @@ func TestServe_WarnsOfAnOverriddenApprovalAtTheStartAndOnReload(t *testing.T) {
 		if err := s.Process.Signal(step.next); err != nil {
 			t.Fatal(err)
 		}
+	}
+	s.awaitLine("stopping")
+	if err := s.Wait(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestServe_ReportsThatItWaitsForAnotherMigration(t *testing.T) {
+	dir := directoryOf(t, map[string]string{
+		"runtime.yaml": "store: 'sqlite:runs.db'\nmodel: {api: scripted, script: script.yaml}",
+		"script.yaml":  "turns: [{text: done}]",
+	})
+	other, err := sql.Open("sqlite", filepath.Join(dir, "runs.db")+"?_txlock=immediate&_pragma=journal_mode(WAL)")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	migration, err := other.BeginTx(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := launchServe(t, dir)
+	s.awaitLine("waiting for another process that has locked")
+	if err := migration.Rollback(); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitLine("serving")
+	if err := s.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
 	}
 	s.awaitLine("stopping")
 	if err := s.Wait(); err != nil {
