@@ -152,7 +152,11 @@ func (x *peerExchange) readCard(ctx context.Context, at *url.URL) (a2abridge.Car
 	}
 	card, err := a2abridge.ParseCard(raw, x.target)
 	if err != nil {
-		return card, x.malformed("has an agent card that "+excerpt(x.redactor.message(err.Error())), nil)
+		fault = x.malformed("has an agent card that "+excerpt(x.redactor.message(err.Error())), nil)
+		if errors.Is(err, a2abridge.ErrOtherOrigin) {
+			fault = fault.withAdvice("; correct the card or the peer's url")
+		}
+		return card, fault
 	}
 	return card, nil
 }

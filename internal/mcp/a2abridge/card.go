@@ -51,6 +51,9 @@ type Card struct {
 	Tools []byte
 }
 
+// ErrOtherOrigin is wrapped by the error for a card whose interface does not have the peer's origin.
+var ErrOtherOrigin = errors.New("which is not the peer's origin")
+
 // ParseCard reads the agent card of the peer at the given URL. Every interface that this client could prefer must have
 // the peer's origin, because requests to it carry the peer's credential. The card's other URLs are never contacted.
 // An error is a phrase such as "has ...".
@@ -125,7 +128,7 @@ func (i agentInterface) locate(peer *url.URL) (*url.URL, error) {
 	case err != nil || at.Host == "" || at.User != nil:
 		return nil, errors.New("has an interface whose URL is not absolute or contains a user name")
 	case !hostname.SameOrigin(at, peer):
-		return nil, fmt.Errorf("names an interface at %s, which is not the peer's origin; correct the card or the peer's url", hostname.Origin(at))
+		return nil, fmt.Errorf("names an interface at %s, %w", hostname.Origin(at), ErrOtherOrigin)
 	default:
 		return at, nil
 	}
