@@ -93,6 +93,16 @@ func TestApprover_DecidesSeveralCallsTogether(t *testing.T) {
 	}
 }
 
+func TestApprover_IsStoppedByAFailedCheckAndByARepeat(t *testing.T) {
+	s := newFixture(t)
+	given := object{"run": s.start("ann", "support", `shop__drop {"order":7} && shop__drop {"order":7}`)}
+	page := s.signIn("cho", drive.Look{})
+	scenario(t, page, "briefing.js", "approveWithoutCheck", given, nil)
+	s.checkCalled("drop")
+	scenario(t, page, "briefing.js", "approveAfterEqualCall", given, nil)
+	s.checkCalled("drop", `{"order":7}`)
+}
+
 func TestChat_HelpsWithEverydayProblems(t *testing.T) {
 	s := newFixture(t)
 	s.publish(spec.Spec{Name: "writer", Files: true})

@@ -38,7 +38,8 @@ interface Run extends Summary {
   earlier_answers?: { text: string; messages_read: number }[];
   warning_details?: RunWarning[]; unknown_calls?: { run_id: string; call_id: string; name: string }[];
   files?: RunFile[]; feedback?: FeedbackCounts; draft?: boolean; reached_length_limit?: boolean;
-  later_messages?: LaterMessage[]; later_messages_omitted?: boolean; earlier_writes?: EarlierWrite[]; earlier_writes_unavailable?: boolean;
+  later_messages?: LaterMessage[]; later_messages_omitted?: boolean; later_messages_unavailable?: boolean;
+  earlier_writes?: EarlierWrite[]; earlier_writes_unavailable?: boolean;
 }
 
 interface LaterMessage {

@@ -1,13 +1,19 @@
 package httpapi_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/tidwall/gjson"
+
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -157,18 +163,24 @@ func TestBriefing_KeepsAnEqualWriteAmongMany(t *testing.T) {
 	s.checkBriefing(id, "earlier_writes.#.times", "[1,1,2]")
 }
 
+// publishLead publishes the agent lead, whose sub-agent helper has the shop's tools.
+func (s *fixture) publishLead() {
+	s.t.Helper()
+	const definition = "name: lead\nmodel: gpt-5\nagents: [{name: helper, description: Helps., spec: {model: gpt-5, mcp_servers: [{name: shop, url: %q}]}}]"
+	version, err := spec.Parse("lead", fmt.Appendf(nil, definition, s.server.URL()))
+	if err == nil {
+		_, err = s.runtime.Admin().PutSpec(s.t.Context(), "acme", version, "")
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
 func TestBriefing_CoversTheCallOfASubAgent(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	s.dropOrders()
-	const definition = "name: lead\nmodel: gpt-5\nagents: [{name: helper, description: Helps., spec: {model: gpt-5, mcp_servers: [{name: shop, url: %q}]}}]"
-	version, err := spec.Parse("lead", fmt.Appendf(nil, definition, s.server.URL()))
-	if err == nil {
-		_, err = s.runtime.Admin().PutSpec(t.Context(), "acme", version, "")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	s.publishLead()
 	first := s.deliver("/v1/runs", object{"spec": "lead", "input": "delegate drop 7"})
 	s.approveAll(first)
 	route := "/v1/conversations/" + first + "/messages"
@@ -193,4 +205,71 @@ func TestBriefing_ReportsThatTheWritesCannotBeRead(t *testing.T) {
 	if got := run.Get("[waits.#,later_messages.0.input,earlier_writes_unavailable]").Raw; got != `[1,"no",true]` {
 		t.Errorf("got %s", run.Raw)
 	}
+}
+
+// damagedStore cannot read the records of one Run.
+type damagedStore struct {
+	journal.Store
+	journal.Searcher
+
+	unreadable string
+}
+
+func (s damagedStore) Read(ctx context.Context, id string, after int64) ([]journal.Record, error) {
+	if id == s.unreadable {
+		return nil, errors.New("the records are damaged")
+	}
+	return s.Store.Read(ctx, id, after)
+}
+
+// readThrough returns a Run as another node reads it from the given store.
+func (s *fixture) readThrough(store journal.Store, id string) gjson.Result {
+	idle := idleAPI{t: s.t, store: store}
+	idle.api = httpapi.New(httpapi.Options{Runtime: idle.newRuntime(psych.Options{}), Access: callers})
+	_, run := idle.do("GET", "/v1/runs/"+id, "")
+	return run
+}
+
+func TestBriefing_ReportsThatAMessageCannotBeRead(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	id, path := s.suspendedConversation()
+	s.deliver(path+"/messages", object{"input": "readable"})
+	damaged := s.deliver(path+"/messages", object{"input": "damaged"})
+	run := s.readThrough(damagedStore{s.store, s.store.(journal.Searcher), damaged}, id)
+	if got := run.Get("[waits.#,later_messages.#.input,later_messages_unavailable]").Raw; got != `[1,["readable"],true]` {
+		t.Errorf("got %s", run.Raw)
+	}
+}
+
+// unlistingStore cannot list a conversation's Runs: it has no search, and ignores the request for them in a read's context.
+type unlistingStore struct{ journal.Store }
+
+func (s unlistingStore) Read(ctx context.Context, id string, after int64) ([]journal.Record, error) {
+	return s.Store.Read(runlog.WithRoster(ctx, nil), id, after)
+}
+
+// Without a list of the conversation's Runs, as in a very long conversation, each write's Run must be looked up.
+func TestBriefing_OmitsADeletedWriteWithoutSearch(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.dropOrders()
+	first := s.deliver("/v1/runs", object{"spec": "support", "input": "drop 6"})
+	s.approveAll(first)
+	route := "/v1/conversations/" + first + "/messages"
+	s.approveAll(s.deliver(route, object{"input": "drop 7"}))
+	id := s.deliver(route, object{"input": "drop 8", "wait": true})
+	s.do("ann", "DELETE", "/v1/runs/"+first, nil)
+	run := s.readThrough(unlistingStore{s.store}, id)
+	if got := run.Get("earlier_writes.#.arguments.@fromstr.order").Raw; got != "[7]" {
+		t.Errorf("got %s", run.Raw)
+	}
+}
+
+func TestBriefing_LetsTheCallsOfASubAgentBeApprovedTogether(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.dropOrders()
+	s.publishLead()
+	s.approveAll(s.deliver("/v1/runs", object{"spec": "lead", "input": "delegate drop 1 2 3 4 5", "wait": true}))
 }

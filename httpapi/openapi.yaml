@@ -2418,6 +2418,7 @@ components:
           items: {$ref: "#/components/schemas/LaterMessage"}
           description: "The user's newest 64 messages that the model had not read when it made the held calls, oldest first. Only readRun returns them"
         later_messages_omitted: {type: boolean, description: later_messages may lack the oldest ones}
+        later_messages_unavailable: {type: boolean, description: "Some of later_messages could not be read, so there may be more"}
         earlier_writes:
           type: array
           items: {$ref: "#/components/schemas/EarlierWrite"}

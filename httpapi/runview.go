@@ -144,8 +144,8 @@ func (a *API) readRun(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	result.Briefing, err = agentrun.EngineOf(a.Runtime).Brief(r.Context(), result.started, result.RunID, result.Waits)
-	return a.runResponse(r, &result), err
+	result.Briefing = agentrun.EngineOf(a.Runtime).Brief(r.Context(), result.started, result.RunID, result.Waits)
+	return a.runResponse(r, &result), nil
 }
 
 func (a *API) runResponse(r request, described *run) response {

@@ -180,3 +180,39 @@ export async function decideTogether(page, given) {
   await see(page, /Denied by.*Not these/);
   await see(page, "Download as a case");
 }
+
+/** @type {Scenario} */
+export async function approveWithoutCheck(page, given) {
+  await page.clock.setFixedTime(Date.now()); // only an approval then reads the Run again
+  await visit(page, "waiting");
+  await see(page, "2 calls of one Run");
+  const route = `**/v1/runs/${given.run}`;
+  await page.route(route, (request) => request.fulfill({ status: 500, json: { error: { message: "The store has failed." } } }));
+  await press(page, "Approve");
+  await see(page, "The store has failed.");
+  await page.unroute(route);
+  /** @type {Record<string, boolean>} */
+  const unavailable = {};
+  await page.route(route, async (request) => request.fulfill({ json: { ...await (await request.fetch()).json(), ...unavailable } }));
+  for (const [field, reason, warning] of [
+    ["later_messages_unavailable", "the check for new messages has failed", "not all messages could be read"],
+    ["earlier_writes_unavailable", "the check for earlier calls has failed", "earlier calls could not be read"],
+  ]) {
+    unavailable[field] = true;
+    await press(page, "Approve");
+    await see(page, reason);
+    await see(page, warning);
+  }
+  await page.unroute(route);
+}
+
+/** @type {Scenario} */
+export async function approveAfterEqualCall(page, given) {
+  await press(page, "Decide several calls together");
+  const dialog = page.getByRole("dialog");
+  await dialog.getByRole("checkbox", { name: /^2\. / }).check();
+  await post(page, "cho", `/runs/${given.run}/approve`, { call_id: "call", wait: true });
+  await press(page, "Approve 1 call");
+  await dialog.getByRole("alert").getByText("a call with the same arguments has just been sent").waitFor();
+  await dialog.getByText("This call was already sent with the same arguments").waitFor();
+}

@@ -2758,6 +2758,8 @@ export interface components {
             later_messages?: components["schemas"]["LaterMessage"][];
             /** @description later_messages may lack the oldest ones */
             later_messages_omitted?: boolean;
+            /** @description Some of later_messages could not be read, so there may be more */
+            later_messages_unavailable?: boolean;
             /** @description The conversation's earlier calls of the tools that wait for approval, on any branch. Only readRun returns them */
             earlier_writes?: components["schemas"]["EarlierWrite"][];
             /** @description earlier_writes could not be read, so there may be some */

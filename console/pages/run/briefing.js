@@ -71,14 +71,16 @@ const laterDetails = ({ run_id: id, at, truncated, attachment_count: files }) =>
  * Returns the messages that the user has sent since the Run's held calls.
  * @param {Run} run
  */
-export function laterMessages({ scope, later_messages: messages = [], later_messages_omitted: hasMore }) {
-  if (messages.length === 0 && !hasMore) return null;
+export function laterMessages({ scope, later_messages: messages = [], later_messages_omitted: hasMore, later_messages_unavailable: isUnavailable }) {
+  const warning = isUnavailable && notice("The user may have written since the call, but not all messages could be read.");
+  if (messages.length === 0 && !hasMore) return warning;
   const user = person(scope, "bare");
   /** @param {boolean} isRelayed */
   const heading = (isRelayed) => (isRelayed ? ["Since the call, another agent has written for ", user] : ["Since the call, ", user, " has written"]);
   return h("div", { class: "stack later", role: "group", "aria-label": "Messages since the call" },
     quoteMessages(messages, heading, laterDetails),
     hasMore && h("p", null, "Older messages are not shown."),
+    warning,
     h("p", null, "The agent made the call without reading this."));
 }
 
@@ -148,6 +150,12 @@ export function newsSince(shown, current, waits) {
   }
   if (waits.some((wait) => countOf(writesRepeatedBy(current, wait)) > countOf(writesRepeatedBy(shown, wait)))) {
     return "Nothing was approved, because a call with the same arguments has just been sent. Check it, and decide again.";
+  }
+  if (current.later_messages_unavailable && !shown.later_messages_unavailable) {
+    return "Nothing was approved, because the check for new messages has failed. Decide again.";
+  }
+  if (current.earlier_writes_unavailable && !shown.earlier_writes_unavailable) {
+    return "Nothing was approved, because the check for earlier calls has failed. Decide again.";
   }
   return "";
 }

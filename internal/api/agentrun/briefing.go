@@ -25,9 +25,9 @@ const (
 	maxLaterMessages = 2 * runstore.MaxQueued
 	// maxTyped and maxPassages limit the two parts of a later message, in bytes.
 	maxTyped, maxPassages = 2 << 10, 1 << 10
-	// earlierWritesTimeout limits the reading of a conversation's writes. That may have to wait for the memory that Runs
-	// use, and an approver must be able to read a Run meanwhile.
-	earlierWritesTimeout = 5 * time.Second
+	// briefingTimeout limits the reading of a conversation's messages and writes. That may have to wait for the memory that
+	// Runs use, and an approver must be able to read a Run meanwhile.
+	briefingTimeout = 5 * time.Second
 )
 
 // Briefing holds what may change an approver's decision, and is not part of a wait. It depends on other Runs, which can be
@@ -37,6 +37,8 @@ type Briefing struct {
 	LaterMessages []LaterMessage `json:"later_messages,omitempty"`
 	// LaterMessagesOmitted means that LaterMessages may lack the oldest ones.
 	LaterMessagesOmitted bool `json:"later_messages_omitted,omitempty"`
+	// LaterMessagesUnavailable means that LaterMessages may lack any message, because a Run could not be read.
+	LaterMessagesUnavailable bool `json:"later_messages_unavailable,omitempty"`
 	// EarlierWrites holds the conversation's calls of the tools that wait for approval. Those with the arguments of a
 	// waiting call come first, and then the newest.
 	EarlierWrites []EarlierWrite `json:"earlier_writes,omitempty"`
@@ -74,27 +76,30 @@ type EarlierWrite struct {
 }
 
 // Brief returns the briefing for the approver of a Run, or the zero value if no call waits for approval. It does not check
-// access. It reads only Runs of the same Scope, which a caller who may see this Run may see too.
-func (e *Engine) Brief(ctx context.Context, run *journal.RunStarted, id string, waits []Wait) (briefing Briefing, err error) {
+// access. It reads only Runs of the same Scope, which a caller who may see this Run may see too. If one of them is
+// unreadable, the briefing reports that, so that this Run can still be read and decided.
+func (e *Engine) Brief(ctx context.Context, run *journal.RunStarted, id string, waits []Wait) (briefing Briefing) {
 	held := slices.DeleteFunc(slices.Clone(waits), func(wait Wait) bool { return wait.Reason != journal.ReasonApproval })
 	if len(held) == 0 || run.Client != "" { // a gateway call has no conversation
-		return Briefing{}, nil
+		return Briefing{}
 	}
 	if run.Parent != nil {
 		id = run.Parent.Root
 	}
+	ctx, cancel := context.WithTimeout(ctx, briefingTimeout)
+	defer cancel()
+	var err error
 	briefing.LaterMessages, briefing.LaterMessagesOmitted, err = e.laterMessages(ctx, id)
-	if err != nil {
-		return Briefing{}, err
-	}
+	briefing.LaterMessagesUnavailable = err != nil
 	briefing.EarlierWrites, err = e.earlierWrites(ctx, id, held)
 	briefing.EarlierWritesUnavailable = err != nil
-	return briefing, nil
+	return briefing
 }
 
 // laterMessages returns the steering messages that a root Run's model has not read, and the messages of the conversation's
 // newer Runs. Those Runs are usually queued behind this one, but a follow-up to an earlier Run is on another branch.
-func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMessage, omitted bool, _ error) {
+// Together with an error, it returns the messages that it could read.
+func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMessage, omitted bool, failed error) {
 	own, err := e.readMessages(ctx, id)
 	if own == nil {
 		return nil, false, err
@@ -107,7 +112,7 @@ func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMes
 		Kind:         journal.KindAgent,
 	})
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) { // a store without search has no queue
-		return nil, false, err
+		failed = err
 	}
 	for i, info := range newest {
 		if info.RunID == id {
@@ -118,16 +123,14 @@ func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMes
 			break
 		}
 		newer, err := e.readMessages(ctx, info.RunID)
-		if err != nil {
-			return nil, false, err
-		}
+		failed = cmp.Or(failed, err)
 		if newer != nil && !newer.withdrawn && info.Scope == scope {
 			later = slices.Concat(newer.messages, later)
 		}
 	}
 	slices.SortStableFunc(later, func(a, b LaterMessage) int { return a.At.Compare(b.At) })
 	excess := max(len(later)-maxLaterMessages, 0)
-	return later[excess:], omitted || excess > 0, nil
+	return later[excess:], omitted || excess > 0, failed
 }
 
 // runMessages holds the user's messages to one Run.
@@ -188,8 +191,6 @@ func (m LaterMessage) withInput(input string, typedFrom int) LaterMessage {
 
 // earlierWrites returns the calls of the held tools in a root Run's conversation, within the limit of the model's own list.
 func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (earlier []EarlierWrite, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, earlierWritesTimeout)
-	defer cancel()
 	account := memory.From(ctx).Sibling("") // the request's own account may draw on the small budget for outlines
 	defer account.Close()
 	ctx = historycache.With(memory.With(ctx, account), e.Histories)

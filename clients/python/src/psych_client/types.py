@@ -652,6 +652,7 @@ class Run(TypedDict):
     waits: list[Wait]
     later_messages: NotRequired[list[LaterMessage]]
     later_messages_omitted: NotRequired[bool]
+    later_messages_unavailable: NotRequired[bool]
     earlier_writes: NotRequired[list[EarlierWrite]]
     earlier_writes_unavailable: NotRequired[bool]
     reached_length_limit: NotRequired[bool]
