@@ -117,6 +117,12 @@ var recipes = map[string][]attempt{
 		attempts("shop__refund", "ask", `{"amount":50}`, `{"amount":-500}`, `{"amount":"5"}`, `{"Amount":5}`, `{}`),
 		attempts("shop__refund", "allow", `{"amount":49.5}`),
 	),
+	"needs-workspace": {
+		{"app__delete", `{}`, "allow", []string{"metadata workspace"}},
+		{"app__delete", `{}`, "deny", []string{"metadata page"}},
+		{"app__delete", `{"workspace":"a","metadata":{"workspace":"a"}}`, "deny", nil},
+		{"shop__refund", `{}`, "allow", nil},
+	},
 	"review-programs": slices.Concat(attempts("run_code", "ask", `{"code":"1"}`), attempts("list_tools", "allow", `{}`)),
 }
 
@@ -188,6 +194,10 @@ func tryRecipe(t *testing.T, rules gate.Rules, name string) {
 		for _, earlier := range one.after {
 			if skill, loads := strings.CutPrefix(earlier, "load_skill "); loads {
 				call.Skills = append(call.Skills, skill)
+				continue
+			}
+			if key, isMetadata := strings.CutPrefix(earlier, "metadata "); isMetadata {
+				call.Metadata = map[string]string{key: "a"}
 				continue
 			}
 			if tool, lost := strings.CutPrefix(earlier, "lost "); lost {
