@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -151,8 +152,9 @@ func (d *diagnosis) giveUp(tried string) error {
 	for name := range gjson.ParseBytes(d.full.ExtraBody).ForEach {
 		members = append(members, name.Str)
 	}
-	if len(members) > 0 {
-		message += fmt.Sprintf("; the cause may be in extra_body (%s), which is always sent as it is", strings.Join(members, ", "))
+	if len(members) == 0 {
+		return failure.New(failure.KindModelError, message, d.cause)
 	}
-	return failure.New(failure.KindModelError, message, d.cause)
+	advice := fmt.Sprintf("; the cause may be in extra_body (%s), which is always sent as it is", strings.Join(members, ", "))
+	return failure.New(failure.KindModelError, message+advice, modeltext.Cause(advice, "", d.cause))
 }

@@ -162,6 +162,18 @@ func TestTooLongMessage_AdvisesOnlyTheOperatorOfSettings(t *testing.T) {
 	}
 }
 
+func TestGiveUp_NamesExtraBodyOnlyToTheOperator(t *testing.T) {
+	step := Step{Spec: &spec.Spec{Model: spec.Model{ExtraBody: `{"seed":1}`}}, Attempts: 1}
+	step.History.Messages = []model.Message{{Role: model.RoleUser, Text: "hello"}}
+	_, _, err := do(&step, func(model.Request) (model.Response, error) { return model.Response{}, statusError(400, "nope") })
+	if err == nil || !strings.Contains(err.Error(), "extra_body (seed)") {
+		t.Fatalf("the operator reads %v", err)
+	}
+	if forModel := modeltext.Of(err); !strings.Contains(forModel, "nope") || strings.Contains(forModel, "extra_body") {
+		t.Errorf("a model reads %q", forModel)
+	}
+}
+
 // A proxy gives no reason for a large request, and the model's window is below the shortest history.
 func TestSimplify_CompactsAfterOverflowOfShortestHistory(t *testing.T) {
 	for _, status := range []int{200, 400, 500} {
