@@ -47,9 +47,9 @@ func (s *simulation) checkWrites(ctx context.Context, request model.Request) {
 		return // the request is abandoned, so the journal may be ahead of it
 	}
 	for _, violation := range writeViolations(request.Messages, writes) {
-		s.t.Errorf("%s: in run %s, %s:\n%s", knowsWrites, run.ID, violation, writeList(request.Messages))
+		s.t.Errorf("%s: in run %s, %s:\n%s", knowsWrites, run.ID, violation, allWriteLists(request.Messages))
 	}
-	list := writeList(request.Messages)
+	list := allWriteLists(request.Messages)
 	isPrivate := func(label journal.Label) bool { return label.Name == "private" }
 	if len(run.Started.BranchWrites) > 0 && strings.Contains(list, `"tainted":true`) && !slices.ContainsFunc(run.Started.Labels, isPrivate) {
 		s.t.Errorf("%s: run %s reads a write that may quote a secret, but has no label", obeysRules, run.ID)
@@ -92,11 +92,24 @@ func (s *simulation) writesOf(ctx context.Context, runID string) (writes []madeW
 	return writes
 }
 
+// allWriteLists returns the lists in all messages of a request. There can be several, as when a branch starts after a
+// program that was stopped.
+func allWriteLists(sent []model.Message) string {
+	var lists strings.Builder
+	for _, message := range sent {
+		for _, rest := range strings.Split(message.Text, writelist.Prefix)[1:] {
+			list, _, _ := strings.Cut(rest, "</calls>")
+			lists.WriteString(list)
+		}
+	}
+	return lists.String()
+}
+
 // writeViolations describes the writes that a request neither shows, lists nor counts, and the listed ones that were not made.
 func writeViolations(sent []model.Message, writes []madeWrite) (found []string) {
 	listed := map[string]bool{}
 	counted := map[string]int64{}
-	for line := range strings.Lines(writeList(sent)) {
+	for line := range strings.Lines(allWriteLists(sent)) {
 		entry := gjson.Parse(line)
 		counted[entry.Get("tool").Str] += entry.Get("unlisted_calls").Int()
 		if raw := entry.Get("arguments").Raw; raw != "" {
@@ -173,6 +186,7 @@ func TestChecker_RejectsForgottenAndInventedWrites(t *testing.T) {
 		want int
 	}{
 		"listed":          {[]model.Message{list(first, second)}, 0},
+		"in two lists":    {[]model.Message{list(first), list(second)}, 0},
 		"shown":           {[]model.Message{list(first), {CallID: "c2"}}, 0},
 		"counted":         {[]model.Message{list(count, second)}, 0},
 		"no list":         {nil, 2},

@@ -26,6 +26,7 @@ var testedElsewhere = map[string]string{
 	"run childPolled":     "agents_*_test.go",
 	"run childrenStopped": "agents_*_test.go",
 	"run pauseDue":        "agents_*_test.go",
+	"run rootStopped":     "test/e2e/runs/agents_stop_test.go",
 	// This message occurs only while a client executes a function.
 	"run resultPollDue": "test/e2e/policy/functions_test.go",
 	// A scenario in real time produces this message only by chance.

@@ -116,13 +116,18 @@ var scenarios = []scenario{
 			s.start(faultAnn, ownSession, "crm__pay")
 		}},
 	{name: "a durable run waits for a rate limit", durable: true, options: rateLimitedFor(5 * time.Second), play: func(s *faultFixture) {
-		// The first Runs are rejected, which pauses the queue. Of the next ones, only one is sent to test the limit.
-		for range 2 {
-			for range 3 {
-				s.start(faultAnn, nil, "crm__pay")
-			}
-			time.Sleep(time.Second)
+		// It takes about 30 rejections to pause the queue. Of the later Runs, only one is sent to test the limit.
+		for range 40 {
+			s.start(faultAnn, nil, "crm__pay")
+			time.Sleep(20 * time.Millisecond)
 		}
+	}},
+	{name: "a server fails until it is checked", play: func(s *faultFixture) {
+		s.server.On(mcptest.CallOf("pay"), mcptest.Status(502, "", "").Times(5))
+		s.start(faultAnn, nil, "crm__pay", "crm__pay", "crm__pay", "crm__pay", "crm__pay")
+		s.checking.Wait()
+		time.Sleep(3 * time.Second) // the check's timer fires even if a listing has had a response
+		s.start(faultAnn, nil, "crm__pay")
 	}},
 	{name: "a task reports progress and is cancelled", durable: true, play: func(s *faultFixture) {
 		const task = `"taskId":"t","status":"working","statusMessage":"busy","pollIntervalMs":1}`

@@ -276,7 +276,10 @@ func TestIdentityURLs_AreCheckedOnEachUse(t *testing.T) {
 		before := len(server.Requests("tools/call"))
 		for _, n := range []*lifecycleNode{p.a, p.b} {
 			for spec, tool := range map[string]string{"own": "shop__write", "nested": "helper"} {
-				if run := n.call("user0", spec, tool); !strings.Contains(run.Raw, "identity_urls") {
+				// The text of the nested Run is what its model has read, and a model is not given the setting's name.
+				run := n.call("user0", spec, tool)
+				namesSetting := strings.Contains(run.Raw, "identity_urls")
+				if !strings.Contains(run.Raw, "may not receive the users' identity") || namesSetting != (spec == "own") {
 					t.Errorf("after the URL was removed, the Run of %s is %s", spec, run)
 				}
 			}
