@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -41,7 +41,7 @@ func (l *progressLog) ReportProgress(progress Progress) {
 // A poller that outlives close would use the encoder while the stream writes its last events. The stream's context is
 // not yet cancelled then.
 func TestSubAgents_FollowsTheChildOfAProgramUntilClosed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		store := &workingChild{}
 		engine := &agentrun.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{}}}
 		engine.Store = store
