@@ -118,8 +118,13 @@ func TestFollowing_InheritsHistory(t *testing.T) {
 		playing := harness.Play(
 			harness.Ask(harness.Call("a", "crm__read", `{}`), harness.Call("p", "lookup", `{}`)), harness.Say("first"),
 			harness.Ask(harness.Call("a", "read_tool_output", `{"handle":"p","grep":"the end"}`)), harness.Say("second"))
+		mayFinish := make(chan struct{})
+		lookup := func(context.Context, messages.Scope, struct{}) (string, error) {
+			<-mayFinish
+			return large, nil
+		}
 		runtime := newDurableRuntime(t, open(), psych.UseModel(playing), func(o *psych.Options) {
-			o.Tools = []psych.HostTool{psych.NewTool("lookup", "Look.", func(context.Context, messages.Scope, struct{}) (string, error) { return large, nil }).ReadOnly()}
+			o.Tools = []psych.HostTool{psych.NewTool("lookup", "Look.", lookup).ReadOnly()}
 		})
 		version := harness.Agent(t, func(s *spec.Spec) { s.Tools = []string{"lookup"} }, harness.ServerSpec(server.Server))
 		first, err := runtime.Start(t.Context(), harness.Acme, version, "go")
@@ -129,6 +134,7 @@ func TestFollowing_InheritsHistory(t *testing.T) {
 		if _, err := runtime.Start(t.Context(), harness.Acme, version, "x", psych.Following(first.ID())); failure.KindOf(err) != failure.KindInvalidArguments {
 			t.Errorf("following an unfinished Run: %v", err)
 		}
+		close(mayFinish)
 		if _, err := first.Wait(t.Context()); err != nil {
 			t.Fatal(err)
 		}
