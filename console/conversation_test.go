@@ -32,6 +32,11 @@ func TestConversation_AcceptsMessagesAtAnyTimeAndNamesBranches(t *testing.T) {
 	}
 	given["id"] = delivery.RunID
 	scenario(t, page, "conversation.js", "returnClientResult", given, nil)
+	var differences []string
+	scenario(t, page, "conversation.js", "renderInAnySteps", given, &differences)
+	for _, difference := range differences {
+		t.Errorf("two renders differ from one: %s", difference)
+	}
 
 	given["id"] = s.storeSteeredRun(t)
 	scenario(t, page, "conversation.js", "showBothAnswers", given, nil)

@@ -82,3 +82,55 @@ export async function showBothAnswers(page, given) {
   const texts = await page.locator(".message :is(.verbatim, .markdown)").allInnerTexts();
   assert.deepEqual(texts.map((one) => one.trim()), ["Report.", "The report.", "Thanks.", "You are welcome.", "Next.", "I read: Next."]);
 }
+
+/**
+ * Which records arrive between two renders depends on timing, and the Run's status is loaded separately. So this renders
+ * a finished Run's messages for every such pair of moments, and returns the pairs whose result differs from a first render.
+ * @type {Scenario}
+ */
+export function renderInAnySteps(page, given) {
+  return page.evaluate(async (id) => {
+    const main = document.querySelector("script[type=module]")?.getAttribute("src") ?? "";
+    const load = (/** @type {string} */ name) => import(new URL(name, new URL(main, location.href)).href);
+    /** @type {typeof import("../pages/lib/preact.js")} */
+    const { h, render } = await load("lib/preact.js");
+    /** @type {typeof import("../pages/api.js")} */
+    const { get, getRun, path } = await load("api.js");
+    /** @type {typeof import("../pages/run/messages.js")} */
+    const { responses } = await load("run/messages.js");
+    /** @type {typeof import("../pages/run/parts.js")} */
+    const { filesOf } = await load("run/parts.js");
+    /** @type {typeof import("../pages/run/stream.js")} */
+    const { LiveRun } = await load("run/stream.js");
+
+    const { signal } = new AbortController();
+    const run = await getRun(id, signal);
+    /** @type {{records: RunRecord[]}} */
+    const { records } = await get(path`/runs/${id}/records`, signal);
+    const statuses = /** @type {const} */ (["running", "suspended"]);
+    const moments = records.flatMap((_, i) => statuses.map((status) => ({ count: i + 1, status })));
+
+    /** @param {typeof moments} steps */
+    function htmlAfter(steps) {
+      const host = document.createElement("div");
+      try {
+        for (const { count, status } of steps) {
+          const live = new LiveRun();
+          for (const record of records.slice(0, count)) live.apply(record);
+          render(h("div", null, responses({ ...run, status }, live, { files: filesOf([run]) })), host);
+        }
+        return [...host.querySelectorAll("*")].map((element) => `${element.localName}: ${element.textContent}`).join("\n");
+      } catch (error) {
+        return String(error);
+      } finally {
+        render(null, host);
+      }
+    }
+    if (!htmlAfter(moments.slice(-1)).includes(run.text ?? "")) return ["the answer is not rendered"];
+    return moments.flatMap((later) => {
+      const expected = htmlAfter([later]);
+      return moments.filter((earlier) => earlier.count <= later.count && htmlAfter([earlier, later]) !== expected)
+        .map((earlier) => `${JSON.stringify([earlier, later])}: ${htmlAfter([earlier, later])}`);
+    });
+  }, given.id);
+}

@@ -1,6 +1,6 @@
 // Buttons, form fields, dialogs and notifications.
 import { complaintOf, refresh, useAction, useEvent } from "../hooks.js";
-import { Fragment, h, render, useEffect, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
+import { Fragment, h, render, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { setParams } from "../router.js";
 import { editors, mayDiscardEdits } from "../unsaved.js";
 import { errorBox, focusTitle, icon } from "./layout.js";
@@ -68,7 +68,8 @@ export function Search({ label, value = "", change = (q) => setParams({ q }) }) 
   useLayoutEffect(() => {
     if (value !== applied.current) setDraft(applied.current = value);
   }, [value]);
-  useEffect(() => {
+  // The cleanup of a plain effect runs only after the next paint. Until then, the timer could change the next page's URL.
+  useLayoutEffect(() => {
     const timer = setTimeout(() => draft !== applied.current && change(applied.current = draft), typingDelayMS);
     return () => clearTimeout(timer);
   }, [draft]);
