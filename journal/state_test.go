@@ -75,6 +75,7 @@ func TestFold_ReportsContradictingRecord(t *testing.T) {
 		"a gap":                 {gap, 5},
 		"another Run's record":  {foreign, 3},
 		"duplicate call ID":     {withDuplicateCallID(), 3},
+		"unreadable writes":     {numbered(run[0].Entry, journal.RunContinued{Owner: "q", Unknown: `{"name":"refund"}`}), 2},
 	} {
 		_, err := journal.Fold(slices.Values(test.records))
 		var contradiction *journal.Contradiction

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -89,11 +88,6 @@ func (s *State) trackUnknown(record Record) {
 	case HistoryJoined:
 		s.Unknown = MergeUnknown(s.Unknown, entry.Unknown...)
 		s.addUnknownOfHistory()
-	case RunContinued:
-		var learned []UnknownWrite
-		if entry.Unknown != "" && json.Unmarshal([]byte(entry.Unknown), &learned) == nil {
-			s.Unknown = MergeUnknown(s.Unknown, learned...)
-		}
 	case ToolCallStarted:
 		if approval := s.Call(entry.CallID).Approval; approval != nil && approval.Unknown != nil {
 			s.approveRepeat(*approval.Unknown, entry.Arguments)

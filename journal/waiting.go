@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -103,6 +104,11 @@ func (s *State) cancel(entry CancelRequested) string {
 // that waited for consent, or has received its input, will be retried and is from then on treated like any
 // other started call. A suspended program will be replayed.
 func (s *State) continueRun(at time.Time, entry RunContinued) string {
+	var learned []UnknownWrite
+	if entry.Unknown != "" && json.Unmarshal([]byte(entry.Unknown), &learned) != nil {
+		return "its list of unknown writes cannot be read" // without that list, a lost write could be repeated unapproved
+	}
+	s.Unknown = MergeUnknown(s.Unknown, learned...)
 	switch {
 	case !s.restingSince.IsZero():
 		s.Rested += at.Sub(s.restingSince)
