@@ -227,8 +227,9 @@ func (c *Client) update(permit Permit, change func(*queue)) {
 
 // Rejected reports that a rate limit has rejected the request.
 //
-// The queue searches for the limit by exceeding it. Rejected returns true if the request may have been rejected only for
-// that reason. The attempt should then not count against the Run.
+// The queue searches for the limit by exceeding it, and leaves little of it to the requests that bypass the queue. Rejected
+// returns true if the request may have been rejected only for these reasons. The attempt should then not count against the
+// Run. A Run that keeps bypassing the queue is excused only a few times, so that it still runs out of attempts.
 func (c *Client) Rejected(ctx context.Context, permit Permit, rejection Rejection) (isExcused bool) {
 	qs := c.queues
 	k, found := c.keyOfPermit(ctx, permit)
@@ -249,7 +250,11 @@ func (c *Client) Rejected(ctx context.Context, permit Permit, rejection Rejectio
 	q.pressedAt = now
 	c.latest = q
 	wasPacing := q.pace.isPacing()
-	isExcused = wasPacing && permit.number > 0 && !q.pace.isTest(permit.number)
+	if permit.number > 0 {
+		isExcused = wasPacing && !q.pace.isTest(permit.number)
+	} else {
+		isExcused = wasPacing && q.senders.runs[c.run.ID].rejections < fewRejections
+	}
 	if isOwn := q.senders.reject(&c.run, rejection, q.pace.wasPaced(permit.number), now); isOwn {
 		q.pace.pass(permit.number)
 		return false

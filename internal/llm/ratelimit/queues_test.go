@@ -337,16 +337,25 @@ func TestClient_SeesOnlyTheRejectionsOfItsScope(t *testing.T) {
 }
 
 // A Run without a store has only six attempts, which the search for the limit must not use up.
-func TestRejected_ExcusesOnlyAPacedRequest(t *testing.T) {
+func TestRejected_ExcusesWhatTheQueueMayHaveCaused(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
+		if newClient(qs, ann).Rejected(t.Context(), Permit{Request: request}, Rejection{}) {
+			t.Error("a request was excused although no queue was pacing")
+		}
 		pause(t, qs, ann)
 		isExcused := func(user messages.Scope) bool {
 			_, permit := delay(t, qs, user, request)
 			return newClient(qs, user).Rejected(t.Context(), permit, Rejection{})
 		}
-		if isExcused(bob) || isExcused(ann) {
-			t.Error("a request that bypassed the queue, or tested the limit, was excused")
+		if isExcused(ann) {
+			t.Error("a request that tested the limit was excused")
+		}
+		bypassing := newClient(qs, bob)
+		for i, want := range []bool{true, true, true, false, false} {
+			if got := bypassing.Rejected(t.Context(), Permit{Request: request}, Rejection{}); got != want {
+				t.Errorf("rejection %d of a Run that bypassed the queue: excused is %v", i+1, got)
+			}
 		}
 		_, test := delay(t, qs, ann, request)
 		newClient(qs, ann).Accepted(test)

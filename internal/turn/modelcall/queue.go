@@ -48,7 +48,9 @@ type Queue struct {
 // queuedModel is the state of a step's requests to one model.
 type queuedModel struct {
 	// retry is what the model client has reported about the latest attempt.
-	retry       provider.Retry
+	retry provider.Retry
+	// isExcused reports that the queue's own requests may have caused the rejection of the latest attempt.
+	isExcused   bool
 	hasFallback bool
 	// stays reports that requests wait for as long as it takes.
 	stays bool
@@ -181,7 +183,8 @@ func (q *Queue) report(ctx context.Context, permit ratelimit.Permit, err error) 
 		m.stays = true
 		return
 	}
-	if isExcused := q.Client.Rejected(ctx, permit, ratelimit.Rejection{RetryAfter: retryAfter, Reason: err.Error()}); isExcused {
+	m.isExcused = q.Client.Rejected(ctx, permit, ratelimit.Rejection{RetryAfter: retryAfter, Reason: err.Error()})
+	if m.isExcused {
 		m.retry.Attempts = max(m.retry.Attempts-1, 0)
 	}
 }
@@ -195,8 +198,11 @@ func (q *Queue) retries(request *model.Request, leaveAt time.Time) bool {
 	case m.hasFallback && request.Attempts > 0:
 		m.left = m.retry.At.After(leaveAt)
 		return !m.left
+	case request.Attempts == 1:
+		// A durable Run normally records each failure, and doubles its delay. An excused attempt must not add to that delay.
+		return m.isExcused && !m.retry.At.After(leaveAt)
 	default:
-		return request.Attempts != 1
+		return true
 	}
 }
 

@@ -162,6 +162,36 @@ func TestRateLimit_BatchDoesNotStallChats(t *testing.T) {
 	})
 }
 
+// Each recorded retry doubles a durable Run's delay. The chat is rejected only because the batch uses up the limit.
+func TestRateLimit_ChatBesideABatchRetriesWithoutBackingOff(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		limited := perSecond(2)
+		unlimited := perSecond(1000)
+		full := &rejecting{status: http.StatusTooManyRequests}
+		r := newLimitedRuntime(t, http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+			body := must(io.ReadAll(request.Body))
+			request.Body = io.NopCloser(bytes.NewReader(body))
+			switch {
+			case !bytes.Contains(body, []byte("hello")):
+				limited.ServeHTTP(w, request)
+			case full.requests.Load() < 2:
+				full.ServeHTTP(w, request)
+			default:
+				unlimited.ServeHTTP(w, request)
+			}
+		}), psych.Options{Store: harness.NewStore(t)})
+		runs := r.batch(80, plain)
+		time.Sleep(10 * time.Second)
+		chat := r.start(otherTenant, plain, "hello")
+		completed(t, chat)
+		if retries := r.retries(chat); len(retries) > 0 || full.requests.Load() != 2 {
+			t.Errorf("after %d rejections, the chat has recorded the retries %+v", full.requests.Load(), retries)
+		}
+		completeAll(t, runs)
+	})
+}
+
 func TestRateLimit_QueuedRunShowsItsWaitAndCanEnd(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
