@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -30,6 +31,9 @@ const (
 	ownSecret    = "PSYCH_TEST_SECRET"
 	secretOfHost = "the secret of the host"
 )
+
+// runTimeout ends a program that no other limit has stopped.
+const runTimeout = 2 * time.Minute
 
 // usable returns a working sandbox. If there is none, it skips the test, or fails it in CI.
 func usable(t *testing.T, options bubblewrap.Options) *bubblewrap.Sandbox {
@@ -61,10 +65,13 @@ func asUsers(t *testing.T, test func(t *testing.T)) {
 		again.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: ordinary, Gid: ordinary}}
 		output, err := again.CombinedOutput()
 		if err != nil || !strings.Contains(string(output), "--- PASS: "+name) {
-			t.Errorf("%v\n%s", err, output)
+			t.Errorf("%v\n%s", err, progressLines.ReplaceAll(output, nil))
 		}
 	})
 }
+
+// progressLines matches the lines of a verbose test that would bury its failures.
+var progressLines = regexp.MustCompile(`(?m)^ *(=== (RUN|PAUSE|CONT)|--- PASS).*\n`)
 
 // copyTestBinary copies the test binary to where an unprivileged user can run it.
 func copyTestBinary(t *testing.T) string {
@@ -125,7 +132,7 @@ func run(t *testing.T, in *bubblewrap.Sandbox, code string, bindings ...string) 
 
 func runWith(t *testing.T, in *bubblewrap.Sandbox, code string, calls *caller, bindings ...string) sandbox.Result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), runTimeout)
 	defer cancel()
 	result, err := in.Run(ctx, sandbox.Program{Code: code, Bindings: bindings}, calls.ask)
 	if err != nil {
