@@ -103,6 +103,13 @@ func TestApprover_IsStoppedByAFailedCheckAndByARepeat(t *testing.T) {
 	s.checkCalled("drop", `{"order":7}`)
 }
 
+func TestApprover_LearnsThatLongTextsWereNotComparedInFull(t *testing.T) {
+	s := newFixture(t)
+	call := func(ending string) string { return `shop__drop {"note":"` + strings.Repeat("word ", 60) + ending + `"}` }
+	given := object{"run": s.start("ann", "support", call("yes")+" && "+call("not"))}
+	scenario(t, s.signIn("cho", drive.Look{}), "briefing.js", "seePossibleRepeat", given, nil)
+}
+
 func TestChat_HelpsWithEverydayProblems(t *testing.T) {
 	s := newFixture(t)
 	s.publish(spec.Spec{Name: "writer", Files: true})

@@ -48,6 +48,7 @@ interface LaterMessage {
 
 interface EarlierWrite {
   tool: string; run_id?: string; arguments?: string; outcome: string; times: number; via?: string; branch?: boolean; same_as?: string[];
+  approximate?: boolean;
 }
 
 interface Feedback { by: Scope; score: number; comment?: string; at: string }

@@ -147,6 +147,18 @@ func TestBriefing_HasTheWritesOfAllBranches(t *testing.T) {
 	s.checkBriefing(id, orders, "[7,9,6]")
 }
 
+func TestBriefing_MarksAMatchOfShortenedTexts(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.dropOrders()
+	long := func(ending string) string { return `"` + strings.Repeat(`word\u0020`, 60) + ending + `"` }
+	const short = `"<a\u0020b>"` // the list spells it differently, but keeps all of it
+	first := s.deliver("/v1/runs", object{"spec": "support", "input": "drop " + long("yes") + " " + short})
+	s.approveAll(first)
+	id := s.deliver("/v1/conversations/"+first+"/messages", object{"input": "drop " + long("not") + " " + short})
+	s.checkBriefing(id, "earlier_writes.#.[same_as.#,approximate]", "[[1],[1,true]]")
+}
+
 func TestBriefing_KeepsAnEqualWriteAmongMany(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)

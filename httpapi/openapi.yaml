@@ -2462,6 +2462,7 @@ components:
         via: {type: string, description: "The sub-agent, or run_code, if that made the calls"}
         branch: {type: boolean, description: "The calls are on another branch, as after Regenerate"}
         same_as: {type: array, items: {type: string}, description: The call_id of each wait with the same tool and arguments}
+        approximate: {type: boolean, description: "The calls in same_as may still differ, because a long text was compared only by its start and its length"}
     Wait:
       type: object
       required: [kind, reason, call_id, expires_at]

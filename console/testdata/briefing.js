@@ -216,3 +216,12 @@ export async function approveAfterEqualCall(page, given) {
   await dialog.getByRole("alert").getByText("a call with the same arguments has just been sent").waitFor();
   await dialog.getByText("This call was already sent with the same arguments").waitFor();
 }
+
+/** @type {Scenario} */
+export async function seePossibleRepeat(page, given) {
+  await visit(page, "run/" + given.run);
+  await press(page, "Approve");
+  await see(page, "This call may already have been sent");
+  await see(page, "possibly the same arguments");
+  assert.equal(await page.getByText("This call was already sent").count(), 0);
+}

@@ -2817,6 +2817,8 @@ export interface components {
             branch?: boolean;
             /** @description The call_id of each wait with the same tool and arguments */
             same_as?: string[];
+            /** @description The calls in same_as may still differ, because a long text was compared only by its start and its length */
+            approximate?: boolean;
         };
         Wait: {
             /**

@@ -99,6 +99,10 @@ export function repeatWarning(run, wait) {
   if (repeated.length === 0) return null;
   const times = countOf(repeated) === 1 ? "" : ` ${number(countOf(repeated))} times`;
   const outcomes = [...new Set(repeated.map((write) => write.outcome))].join(", ");
+  if (repeated.some((write) => write.approximate)) {
+    return notice(h("strong", null, `This call may already have been sent${times}`),
+      ` (outcome: ${outcomes}). Its long texts were compared only by their start and length, and all other arguments are the same.`);
+  }
   return notice(h("strong", null, `This call was already sent${times} with the same arguments`), ` (outcome: ${outcomes}).`);
 }
 
@@ -115,7 +119,7 @@ export function earlierWrites(run, waits) {
   const isRepeated = (write) => waits.some((wait) => write.same_as?.includes(wait.call_id));
   /** @param {EarlierWrite} write */
   const show = (write) => h("li", { class: "stack" },
-    facts([statusBadge(write.outcome), isRepeated(write) && [" ", badge("same arguments", "warn")]],
+    facts([statusBadge(write.outcome), isRepeated(write) && [" ", badge(write.approximate ? "possibly the same arguments" : "same arguments", "warn")]],
       write.times > 1 && plural(write.times, "call"),
       write.branch && "on another branch",
       write.via && ["through ", code(write.via)],

@@ -73,6 +73,9 @@ type EarlierWrite struct {
 	Branch    bool   `json:"branch,omitempty"`
 	// SameAs holds the IDs of the waiting calls that have the same tool and arguments.
 	SameAs []string `json:"same_as,omitempty"`
+	// Approximate means that the calls in SameAs may still differ. Arguments keeps only the start and the length of a long
+	// text, so the rest of that text was not compared.
+	Approximate bool `json:"approximate,omitempty"`
 }
 
 // Brief returns the briefing for the approver of a Run, or the zero value if no call waits for approval. It does not check
@@ -195,26 +198,18 @@ func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 	defer account.Close()
 	ctx = historycache.With(memory.With(ctx, account), e.Histories)
 
-	type call struct{ tool, arguments string }
 	var tools []string
-	waiting := map[call][]string{}
 	for _, wait := range held {
 		tools = append(tools, wait.Name)
-		if arguments := rawjson.Canonical([]byte(writelist.ShortenArguments(wait.Arguments))); arguments != "" {
-			key := call{wait.Name, arguments}
-			waiting[key] = append(waiting[key], wait.CallID)
-		}
 	}
-	sameAs := func(write model.Write) []string {
-		return waiting[call{write.Tool, rawjson.Canonical([]byte(write.Arguments))}]
-	}
+	waiting := indexByArguments(held)
 	writes, err := runstore.ConversationWrites(ctx, e.Store, id, tools, e.HistoryLimit)
 	if err != nil {
 		return nil, err
 	}
 	var same, others []model.Write
 	for _, write := range writes {
-		if len(sameAs(write)) > 0 {
+		if len(waiting.equalTo(write).callIDs) > 0 {
 			same = append(same, write)
 		} else {
 			others = append(others, write)
@@ -222,18 +217,53 @@ func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 	}
 	// Fit keeps the arguments of the last calls, so put those last that a waiting call would repeat.
 	for _, write := range slices.Backward(fitAcrossRuns(slices.Concat(others, same))) {
+		equal := waiting.equalTo(write)
 		earlier = append(earlier, EarlierWrite{
-			Tool:      write.Tool,
-			RunID:     write.RunID,
-			Arguments: write.Arguments,
-			Outcome:   write.Outcome,
-			Times:     write.Times,
-			Via:       write.Via,
-			Branch:    write.Branch,
-			SameAs:    sameAs(write),
+			Tool:        write.Tool,
+			RunID:       write.RunID,
+			Arguments:   write.Arguments,
+			Outcome:     write.Outcome,
+			Times:       write.Times,
+			Via:         write.Via,
+			Branch:      write.Branch,
+			SameAs:      equal.callIDs,
+			Approximate: equal.isShortened,
 		})
 	}
 	return earlier, nil
+}
+
+type (
+	// heldCalls holds waiting calls by their tool, and by their arguments as a list of writes would show them.
+	heldCalls map[heldKey]equalCalls
+	heldKey   struct{ tool, arguments string }
+	// equalCalls describes the waiting calls with one key. isShortened reports whether the key lacks a part of any of them.
+	equalCalls struct {
+		callIDs     []string
+		isShortened bool
+	}
+)
+
+func indexByArguments(held []Wait) heldCalls {
+	index := heldCalls{}
+	for _, wait := range held {
+		listed := rawjson.Canonical([]byte(writelist.ShortenArguments(wait.Arguments)))
+		if listed == "" {
+			continue
+		}
+		key := heldKey{wait.Name, listed}
+		equal := index[key]
+		equal.callIDs = append(equal.callIDs, wait.CallID)
+		if !rawjson.Absent(wait.Arguments) && listed != rawjson.Canonical(wait.Arguments) {
+			equal.isShortened = true
+		}
+		index[key] = equal
+	}
+	return index
+}
+
+func (h heldCalls) equalTo(write model.Write) equalCalls {
+	return h[heldKey{write.Tool, rawjson.Canonical([]byte(write.Arguments))}]
 }
 
 // fitAcrossRuns is like [writelist.Fit], but the calls without arguments become one count for each tool and outcome, instead

@@ -589,6 +589,7 @@ class EarlierWrite(TypedDict):
     via: NotRequired[str]
     branch: NotRequired[bool]
     same_as: NotRequired[list[str]]
+    approximate: NotRequired[bool]
 
 
 class RunWarning(TypedDict):
