@@ -153,7 +153,8 @@ export function newsSince(shown, current, waits) {
     return "Nothing was approved, because the user has sent a new message. Read it, and decide again.";
   }
   if (waits.some((wait) => countOf(writesRepeatedBy(current, wait)) > countOf(writesRepeatedBy(shown, wait)))) {
-    return "Nothing was approved, because a call with the same arguments has just been sent. Check it, and decide again.";
+    const isCertain = waits.flatMap((wait) => writesRepeatedBy(current, wait)).every((write) => !write.approximate);
+    return `Nothing was approved, because a call with ${isCertain ? "the same" : "similar"} arguments has just been sent. Check it, and decide again.`;
   }
   if (current.later_messages_unavailable && !shown.later_messages_unavailable) {
     return "Nothing was approved, because the check for new messages has failed. Decide again.";

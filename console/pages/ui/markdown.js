@@ -140,8 +140,14 @@ function parse(source, files) {
   }
 }
 
+/** @param {{source: string, files?: Files}} props */
+function Parsed({ source, files }) {
+  return h("div", { class: "markdown" }, parse(source, files) ?? h("p", { class: "verbatim" }, text(source)));
+}
+
 /** @param {{source: string, files?: Files}} props Besides other sites, the text can link only to files. */
 export function Markdown({ source, files }) {
   const version = source.includes("/files/") ? files?.version : "";
-  return useMemo(() => h("div", { class: "markdown" }, parse(source, files) ?? h("p", { class: "verbatim" }, text(source))), [source, version]);
+  // While an answer streams, the page renders all earlier ones too. Preact skips an unchanged node only if that is a component.
+  return useMemo(() => h(Parsed, { source, files }), [source, version]);
 }
