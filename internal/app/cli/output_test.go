@@ -13,6 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/memory"
+	"github.com/psych-systems/psych-go/journal/storetest"
 )
 
 type fullWriter struct{}
@@ -57,5 +59,28 @@ func TestListRuns_ShowsRetryTime(t *testing.T) {
 	err := (&program{out: &list}).listRuns([]journal.RunInfo{{Summary: journal.Summary{Standing: journal.Standing{WaitsFor: journal.DependencyModel, RetryAt: at}}}})
 	if err != nil || !strings.Contains(list.String(), "model (retry at 2026-08-02 12:00:00)") {
 		t.Errorf("got %q, %v", list.String(), err)
+	}
+}
+
+func TestShowRun_GivesSeenWhileTheRunIsSuspended(t *testing.T) {
+	steered := []journal.Entry{
+		journal.RunStarted{Spec: "support"},
+		journal.Suspended{Reason: journal.ReasonApproval, CallID: "c"},
+		journal.MessageReceived{Input: "Wait."},
+		journal.Resumed{CallID: "c"},
+	}
+	for count, want := range map[int]string{1: "", 2: "2", 3: "3", 4: ""} {
+		store := memory.New(0)
+		if err := store.Append(t.Context(), "run", 0, storetest.Numbered("run", 0, steered[:count]...)); err != nil {
+			t.Fatal(err)
+		}
+		var shown strings.Builder
+		if err := (&program{out: &shown, width: func() int { return 80 }}).showRun(t.Context(), store, "run"); err != nil {
+			t.Fatal(err)
+		}
+		_, hint, _ := strings.Cut(shown.String(), "--seen ")
+		if seen, _, _ := strings.Cut(hint, " "); seen != want {
+			t.Errorf("after %d records, --seen is %q, want %q", count, seen, want)
+		}
 	}
 }

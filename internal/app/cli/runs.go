@@ -72,27 +72,32 @@ func (p *program) showCommand() *cobra.Command {
 		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return p.withRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
-				transcript := terminal.NewTranscript(terminal.ColorFor(p.out), p.width())
-				transcript.Whole = true
-				var last journal.Record
-				for record, err := range runstore.Each(cmd.Context(), runs.Store(), id, 0) {
-					if err != nil {
-						return err
-					}
-					if record.Entry.Type() != journal.TypeCallClaimed {
-						last = record
-					}
-					for _, line := range transcript.Lines(record) {
-						fmt.Fprintln(p.out, line)
-					}
-				}
-				if last.Entry.Type() == journal.TypeSuspended {
-					fmt.Fprintln(p.out, transcript.DecisionHint(last.Seq))
-				}
-				return nil
+				return p.showRun(cmd.Context(), runs.Store(), id)
 			})
 		},
 	})
+}
+
+// showRun prints a Run's transcript. If the Run is suspended, it adds the value for a decision's --seen.
+func (p *program) showRun(ctx context.Context, store journal.Store, id string) error {
+	transcript := terminal.NewTranscript(terminal.ColorFor(p.out), p.width())
+	transcript.Whole = true
+	var standing journal.Standing
+	var seen int64
+	for record, err := range runstore.Each(ctx, store, id, 0) {
+		if err != nil {
+			return err
+		}
+		standing, _ = standing.After([]journal.Record{record})
+		seen = record.Seq
+		for _, line := range transcript.Lines(record) {
+			fmt.Fprintln(p.out, line)
+		}
+	}
+	if standing.Status == journal.StatusSuspended {
+		fmt.Fprintln(p.out, transcript.DecisionHint(seen))
+	}
+	return nil
 }
 
 func (p *program) recordsCommand() *cobra.Command {
