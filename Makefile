@@ -31,10 +31,12 @@ RACE_PACKAGES = $(shell go list ./test/... ./... | grep -vxFf <(go list $(NO_RAC
 # isolation, the walks, the simulation and faults. If it finds a race in another test at night, add that test's file.
 E2E_PACKAGES = $(filter $(shell go list ./test/e2e/...),$(RACE_PACKAGES))
 RACE_E2E := $(addprefix test/e2e/,runs/isolation_test.go runs/handleisolation_test.go runs/faults_*_test.go runs/stress_test.go \
-	clients/walk_test.go clients/chatclients_requests_test.go models/simulation_test.go models/endpoints_test.go \
-	servers/authorization_chaos_test.go servers/authorization_adoption_test.go)
+	clients/walk_test.go clients/walk_agents_test.go clients/chatclients_requests_test.go models/simulation_test.go \
+	models/endpoints_test.go servers/peers_fault_test.go servers/authorization_chaos_test.go servers/authorization_adoption_test.go)
 
-PROPERTY_TESTS = $(shell find . -name '*_test.go' -not -path './bench/*' -not -path './.cache/*' -exec grep -lF '"pgregory.net/rapid"' {} +)
+# The stores' property tests are part of their contract in storetest. The memory stores run that quickly enough to repeat it.
+PROPERTY_TESTS = $(shell find . -name '*_test.go' -not -path './bench/*' -not -path './.cache/*' -exec grep -lF '"pgregory.net/rapid"' {} +) \
+	./journal/memory/contract_test.go ./tokenstore/memory/store_test.go
 
 # SQLite is C that was translated to Go. Instrumenting it raises the CPU time of a test that uses it by about 65%.
 # Only these two packages can be left out: the other modernc packages share generic code with ours, and cause false reports.
