@@ -20,7 +20,7 @@ import (
 // tight holds limits that attacks reach quickly. On a busy machine, a program may need far longer than 2 seconds to use that
 // much CPU time. No attack is about the wall time, so that limit must not come first.
 var tight = sandbox.Limits{
-	Wall: runTimeout, CPU: 2 * time.Second, Memory: 256 << 20, Disk: 8 << 20, Output: 64 << 10,
+	Wall: 2 * time.Minute, CPU: 2 * time.Second, Memory: 256 << 20, Disk: 8 << 20, Output: 64 << 10,
 	Processes: 16, Files: 64, Calls: 100, Arguments: 1 << 20, Results: 4 << 20,
 }
 

@@ -32,8 +32,8 @@ const (
 	secretOfHost = "the secret of the host"
 )
 
-// runTimeout ends a program that no other limit has stopped.
-const runTimeout = 2 * time.Minute
+// runTimeout ends a program that no limit has stopped.
+const runTimeout = 3 * time.Minute
 
 // usable returns a working sandbox. If there is none, it skips the test, or fails it in CI.
 func usable(t *testing.T, options bubblewrap.Options) *bubblewrap.Sandbox {
