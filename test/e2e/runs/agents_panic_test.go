@@ -14,11 +14,12 @@ import (
 )
 
 // withPanic returns options under which a Run's actor panics on the first message of a type. The test fails unless
-// that happens.
-func withPanic(t testing.TB, what faults.What, message string) psych.Options {
-	plan := faults.New(t, faults.Fault{What: what, Where: "run", On: message, When: faults.Nth(1)})
+// that happens. more holds further faults.
+func withPanic(t testing.TB, what faults.What, message string, more ...faults.Option) psych.Options {
+	panics := faults.Fault{What: what, Where: "run", On: message, When: faults.Nth(1)}
+	plan := faults.New(t, append(more, panics)...)
 	t.Cleanup(func() {
-		if len(plan.Hits()) != 1 {
+		if !slices.ContainsFunc(plan.Hits(), func(hit faults.Hit) bool { return hit.Fault == panics }) {
 			t.Errorf("the actor did not panic on %s", message)
 		}
 	})
@@ -37,7 +38,9 @@ func TestParent_SurvivesPanicOnEachMessageAboutChildren(t *testing.T) {
 		})
 		t.Run("childrenStopped/"+string(what), func(t *testing.T) {
 			harness.Virtual(t, func(t testing.TB) {
-				f := newTreeFixture(t, withPanic(t, what, "childrenStopped"), nil)
+				// If the child records its end immediately, the scheduler finishes the waiting parent without starting its actor.
+				slowStop := faults.Fault{What: faults.Slow, Where: faults.Journal, On: "Append", When: faults.OneIn(1), For: time.Second}
+				f := newTreeFixture(t, withPanic(t, what, "childrenStopped", slowStop), nil)
 				run := f.start("child:hang")
 				time.Sleep(time.Minute)
 				run.Cancel()
