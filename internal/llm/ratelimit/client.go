@@ -48,6 +48,9 @@ type Permit struct {
 	// queue is nil if the model has none. number is the request's number in the queue's pace, or 0 if it has bypassed that.
 	queue  *queue
 	number uint64
+	// BesideQueue reports that the request bypasses a queue which delays others. Those use up most of the limit, so a
+	// rejection says little about this request.
+	BesideQueue bool
 }
 
 // IsDirect reports whether the request's model has no queue. Only its rejection then needs to be reported.
@@ -159,8 +162,8 @@ func (c *Client) enter(ctx context.Context, options Options, requests []Request)
 		if !found {
 			return nil, Permit{Request: request}
 		}
-		if q, bypasses := qs.bypasses(k, c.run.Scope); bypasses {
-			return nil, Permit{Request: request, queue: q}
+		if permit, granted := qs.bypass(k, c.run.Scope, request); granted {
+			return nil, permit
 		}
 		keys[i] = k
 	}
@@ -227,9 +230,8 @@ func (c *Client) update(permit Permit, change func(*queue)) {
 
 // Rejected reports that a rate limit has rejected the request.
 //
-// The queue searches for the limit by exceeding it, and leaves little of it to the requests that bypass the queue. Rejected
-// returns true if the request may have been rejected only for these reasons. The attempt should then not count against the
-// Run. A Run that keeps bypassing the queue is excused only a few times, so that it still runs out of attempts.
+// The queue searches for the limit by exceeding it. Rejected returns true if the request may have been rejected only for
+// that reason. The attempt should then not count against the Run.
 func (c *Client) Rejected(ctx context.Context, permit Permit, rejection Rejection) (isExcused bool) {
 	qs := c.queues
 	k, found := c.keyOfPermit(ctx, permit)
@@ -250,11 +252,7 @@ func (c *Client) Rejected(ctx context.Context, permit Permit, rejection Rejectio
 	q.pressedAt = now
 	c.latest = q
 	wasPacing := q.pace.isPacing()
-	if permit.number > 0 {
-		isExcused = wasPacing && !q.pace.isTest(permit.number)
-	} else {
-		isExcused = wasPacing && q.senders.runs[c.run.ID].rejections < fewRejections
-	}
+	isExcused = wasPacing && permit.number > 0 && !q.pace.isTest(permit.number)
 	if isOwn := q.senders.reject(&c.run, rejection, q.pace.wasPaced(permit.number), now); isOwn {
 		q.pace.pass(permit.number)
 		return false

@@ -108,12 +108,15 @@ func (qs *Queues) hasQueue(to target) bool {
 	return len(qs.queues[to]) > 0
 }
 
-// bypasses reports whether a user's request may be sent without entering a limit's queue. It also returns that, or nil.
-func (qs *Queues) bypasses(k key, scope messages.Scope) (*queue, bool) {
+// bypass returns a permit, if a user's request may be sent without entering a limit's queue.
+func (qs *Queues) bypass(k key, scope messages.Scope, request Request) (_ Permit, granted bool) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	q := qs.find(k)
-	return q, q == nil || !q.holds(scope, time.Now())
+	if q == nil {
+		return Permit{Request: request}, true
+	}
+	return Permit{Request: request, queue: q, BesideQueue: q.pace.isPacing()}, !q.holds(scope, time.Now())
 }
 
 // The methods below need qs.mu.

@@ -337,30 +337,36 @@ func TestClient_SeesOnlyTheRejectionsOfItsScope(t *testing.T) {
 }
 
 // A Run without a store has only six attempts, which the search for the limit must not use up.
-func TestRejected_ExcusesWhatTheQueueMayHaveCaused(t *testing.T) {
+func TestRejected_ExcusesOnlyAPacedRequest(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		qs := newQueues()
-		if newClient(qs, ann).Rejected(t.Context(), Permit{Request: request}, Rejection{}) {
-			t.Error("a request was excused although no queue was pacing")
-		}
 		pause(t, qs, ann)
 		isExcused := func(user messages.Scope) bool {
 			_, permit := delay(t, qs, user, request)
 			return newClient(qs, user).Rejected(t.Context(), permit, Rejection{})
 		}
-		if isExcused(ann) {
-			t.Error("a request that tested the limit was excused")
-		}
-		bypassing := newClient(qs, bob)
-		for i, want := range []bool{true, true, true, false, false} {
-			if got := bypassing.Rejected(t.Context(), Permit{Request: request}, Rejection{}); got != want {
-				t.Errorf("rejection %d of a Run that bypassed the queue: excused is %v", i+1, got)
-			}
+		if isExcused(bob) || isExcused(ann) {
+			t.Error("a request that bypassed the queue, or tested the limit, was excused")
 		}
 		_, test := delay(t, qs, ann, request)
 		newClient(qs, ann).Accepted(test)
 		if !isExcused(ann) {
 			t.Error("a paced request was not excused")
+		}
+	})
+}
+
+// A queue exists from the first rejection. Until it delays requests, each rejected request must back off by itself.
+func TestAwait_ReportsBypassingOnlyAQueueThatDelaysOthers(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		qs := newQueues()
+		newClient(qs, ann).Rejected(t.Context(), Permit{Request: request}, Rejection{})
+		_, early := delay(t, qs, bob, request)
+		pause(t, qs, ann)
+		_, beside := delay(t, qs, bob, request)
+		_, paced := delay(t, qs, ann, request)
+		if early.BesideQueue || !beside.BesideQueue || paced.BesideQueue {
+			t.Errorf("BesideQueue is %v before pacing, %v beside it, and %v within it", early.BesideQueue, beside.BesideQueue, paced.BesideQueue)
 		}
 	})
 }

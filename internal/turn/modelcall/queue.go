@@ -48,9 +48,7 @@ type Queue struct {
 // queuedModel is the state of a step's requests to one model.
 type queuedModel struct {
 	// retry is what the model client has reported about the latest attempt.
-	retry provider.Retry
-	// isExcused reports that the queue's own requests may have caused the rejection of the latest attempt.
-	isExcused   bool
+	retry       provider.Retry
 	hasFallback bool
 	// stays reports that requests wait for as long as it takes.
 	stays bool
@@ -86,7 +84,7 @@ func (q *Queue) Generate(ctx context.Context, request model.Request, onText func
 		}
 		response, err = q.send(ctx, permit, request, onText)
 		extra = extra.Add(response.ExtraUsage)
-		if !q.retries(&request, leaveAt) {
+		if !q.retries(&request, permit, leaveAt) {
 			response.ExtraUsage = extra
 			return response, err
 		}
@@ -183,14 +181,13 @@ func (q *Queue) report(ctx context.Context, permit ratelimit.Permit, err error) 
 		m.stays = true
 		return
 	}
-	m.isExcused = q.Client.Rejected(ctx, permit, ratelimit.Rejection{RetryAfter: retryAfter, Reason: err.Error()})
-	if m.isExcused {
+	if isExcused := q.Client.Rejected(ctx, permit, ratelimit.Rejection{RetryAfter: retryAfter, Reason: err.Error()}); isExcused {
 		m.retry.Attempts = max(m.retry.Attempts-1, 0)
 	}
 }
 
 // retries reports whether the latest attempt has met a rate limit, and is to be repeated in this call.
-func (q *Queue) retries(request *model.Request, leaveAt time.Time) bool {
+func (q *Queue) retries(request *model.Request, permit ratelimit.Permit, leaveAt time.Time) bool {
 	m := q.current
 	switch {
 	case m.retry.At.IsZero():
@@ -199,8 +196,9 @@ func (q *Queue) retries(request *model.Request, leaveAt time.Time) bool {
 		m.left = m.retry.At.After(leaveAt)
 		return !m.left
 	case request.Attempts == 1:
-		// A durable Run normally records each failure, and doubles its delay. An excused attempt must not add to that delay.
-		return m.isExcused && !m.retry.At.After(leaveAt)
+		// A durable Run records each failed step, and doubles its delay. A chat beside a batch is often rejected a few times
+		// before it enters the queue, and those rejections must not add to that delay.
+		return permit.BesideQueue && !m.retry.At.After(leaveAt)
 	default:
 		return true
 	}
