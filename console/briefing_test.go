@@ -105,7 +105,9 @@ func TestApprover_IsStoppedByAFailedCheckAndByARepeat(t *testing.T) {
 
 func TestApprover_LearnsThatLongTextsWereNotComparedInFull(t *testing.T) {
 	s := newFixture(t)
-	call := func(ending string) string { return `shop__drop {"note":"` + strings.Repeat("word ", 60) + ending + `"}` }
+	call := func(ending string) string {
+		return `shop__drop {"note":"` + strings.Repeat("word ", 60) + ending + `"}`
+	}
 	given := object{"run": s.start("ann", "support", call("yes")+" && "+call("not"))}
 	scenario(t, s.signIn("cho", drive.Look{}), "briefing.js", "seePossibleRepeat", given, nil)
 }
