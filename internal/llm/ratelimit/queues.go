@@ -116,7 +116,10 @@ func (qs *Queues) bypass(k key, scope messages.Scope, request Request) (_ Permit
 	if q == nil {
 		return Permit{Request: request}, true
 	}
-	return Permit{Request: request, queue: q, BesideQueue: q.pace.isPacing()}, !q.holds(scope, time.Now())
+	if q.holds(scope, time.Now()) {
+		return Permit{}, false
+	}
+	return Permit{Request: request, queue: q, BesideQueue: q.pace.isPacing()}, true
 }
 
 // The methods below need qs.mu.
