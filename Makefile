@@ -16,9 +16,13 @@ export CGO_ENABLED := 0
 export RAPID_SEED := $(or $(SEED),$(RAPID_SEED),1)
 export PSYCH_CHAOS_SEED := $(or $(SEED),$(PSYCH_CHAOS_SEED),1)
 
+# Go's cache of results does not notice a change of time zone, but it does notice GODEBUG, in which programs ignore unknown
+# settings. Naming the zone there gives each zone its own results.
+ZONE_KEY := GODEBUG="$${GODEBUG:+$$GODEBUG,}testzone=$${TZ:-$$(date +%z)}"
+
 # Most tests wait on sockets and timers, so more packages run at a time than there are cores.
 # Go's cache of results does not notice a change of RAPID_SEED, so it is used only with the default seed.
-GOTEST := GOGC=400 go test -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter-out 1,$(RAPID_SEED)),-count=1) $(TESTFLAGS)
+GOTEST := $(ZONE_KEY) GOGC=400 go test -vet=off -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) $(if $(filter-out 1,$(RAPID_SEED)),-count=1) $(TESTFLAGS)
 
 # The tests of these packages mostly compute or run other programs, where the race detector finds little.
 # test-slow and test-console run them without it, and test-race-all runs all other packages with it.
@@ -73,8 +77,11 @@ docs: python-tools ## build the manual as a site in .cache/site/html, and check 
 
 # The tag "quick" leaves out the tests that import the OpenAI and Anthropic SDKs, which would nearly double the time to
 # compile the dependencies. ./test/... is named first because it takes longest. -short divides RAPID_CHECKS by five.
+QUICKTEST = RAPID_CHECKS=$${RAPID_CHECKS:-375} $(GOTEST) -tags=grpcnotrace,quick$(TAGS) -short -parallel 8
+QUICK_PACKAGES = $(or $(PACKAGES),./test/... ./...)
+
 test: ## run the quick tests, which need only Go (PACKAGES=./spec, TESTFLAGS=-v, SEED=n)
-	RAPID_CHECKS=$${RAPID_CHECKS:-375} $(GOTEST) -tags=grpcnotrace,quick$(TAGS) -short -parallel 8 $(or $(PACKAGES),./test/... ./...)
+	$(QUICKTEST) $(QUICK_PACKAGES)
 	@echo 'SKIPPED: slow tests and those that need Node.js, PostgreSQL, etcd, Kubernetes, a model server, a browser, bwrap or root.'
 	@echo '"make test TESTFLAGS=-v" names them; "make test-all" and "make test-peers" run them.'
 
@@ -105,33 +112,37 @@ test-race-all: ## like test-race, but with all of test/e2e; this runs every nigh
 	@$(MAKE) test-race PACKAGES='$(RACE_PACKAGES)'
 
 test-e2e: peers ## run the tests in test/e2e that test-race does not select, without the detector
-	@tests=$$(tools/tests-in $(RACE_E2E)); RAPID_CHECKS=$${RAPID_CHECKS:-25} $(GOTEST) -parallel 4 -timeout 30m -skip "$$tests" $(E2E_PACKAGES)
+	@tests=$$(tools/tests-in $(RACE_E2E)); RAPID_CHECKS=$${RAPID_CHECKS:-25} $(GOTEST) -parallel 4 -skip "$$tests" $(E2E_PACKAGES)
 
 test-slow: peers ## run all tests of the packages that test-race-all leaves out, such as conformance, except the console
-	RAPID_CHECKS=$${RAPID_CHECKS:-75} $(GOTEST) -parallel 4 -timeout 30m $(filter-out ./console,$(NO_RACE))
+	RAPID_CHECKS=$${RAPID_CHECKS:-75} $(GOTEST) -parallel 4 $(filter-out ./console,$(NO_RACE))
 
 # The packages of test-slow keep dozens of threads runnable, and beside them a page can miss its deadline. So these tests run alone.
 test-console: peers ## test the console in a browser
-	$(GOTEST) -parallel 4 -timeout 30m ./console
+	$(GOTEST) -parallel 4 ./console
 
 test-cluster: peers ## inject faults into a three-node cluster; needs root (FORM=outages, SEED=n)
-	$(GOTEST) -count=1 -timeout 3h -v -run '^TestCluster$$' ./test/clustertest -cluster $(or $(FORM),short) -seed $(or $(SEED),0)
+	$(GOTEST) -count=1 -timeout 3h -v -run '^TestCluster$$' ./test/clustertest -cluster $(or $(FORM),short) -seed $(PSYCH_CHAOS_SEED)
 
 # Files in a tmpfs would count toward the caps, and /var/tmp is on a disk.
 test-memory: ## measure runtime serve under memory caps; needs a writable memory cgroup
 	TMPDIR=/var/tmp $(GOTEST) -count=1 -v -parallel 8 ./test/memory -memory
 
 test-bench: peers ## check the benchmarks' responses and counts on small inputs
-	go test -C bench -vet=off $(TESTFLAGS) ./...
+	$(ZONE_KEY) go test -C bench -vet=off $(TESTFLAGS) ./...
 
 test-jitter: ## run "make test" with random delays in the actors' jobs, to find assumptions about their order
 	@$(MAKE) test TAGS=,jitter TESTFLAGS='-count=1 $(TESTFLAGS)'
 
+# With -exec, Go caches no results.
+test-paused: ## run the quick tests uncached, and pause each test process for 1 s about every 5 s (PACKAGES=./spec, TESTFLAGS=-v)
+	$(QUICKTEST) -exec '"$(CURDIR)/tools/with-pauses"' $(QUICK_PACKAGES)
+
 conformance: peers ## run the official MCP conformance suite
 	$(GOTEST) -count=1 -v ./test/conformance
 
-soak: ## inject cluster faults for an hour (SEED=n)
-	@$(MAKE) test-cluster FORM=long
+soak: ## inject cluster faults for an hour, with a new seed (SEED=n)
+	@$(MAKE) test-cluster FORM=long SEED=$(or $(SEED),0)
 
 fuzz: ## fuzz every parser (FUZZTIME=30s each)
 	@tools/fuzz/run
@@ -151,12 +162,12 @@ test-walks: peers ## take many random walks through a conversation, also on Post
 	PSYCH_LARGE_PEERS=1 PSYCH_WALKS=$(or $(WALKS),1000) PSYCH_CHAOS_SEED=$(SEED) $(GOTEST) -count=1 -timeout 60m -run '^TestWalk_Random' ./test/e2e/clients
 
 test-releases: peers ## run rolling upgrades from every release, each built from git history
-	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -parallel 4 -timeout 30m ./test/compat
+	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -parallel 4 ./test/compat
 	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -run '^TestMemory$$/ReleasedRun' ./test/memory -memory
 
 test-python: peers ## run LiteLLM, Open WebUI, markitdown and schemathesis, installed from PyPI
 	@tools/need soffice libreoffice-writer-nogui libreoffice-calc-nogui libreoffice-impress-nogui libreoffice-math-nogui
-	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -timeout 30m -run '^TestLargePeer' ./test/interop
+	PSYCH_LARGE_PEERS=1 $(GOTEST) -count=1 -run '^TestLargePeer' ./test/interop
 
 test-models: ## run agents on Ollama and llama.cpp, also with a trained model; installs them and downloads 6.2 GB
 	@tools/need-model-servers
@@ -169,8 +180,8 @@ test-packages: peers ## build the Helm chart and the client packages of a releas
 
 test-container: peers ## build the image, and follow the Docker guide on an engine of its own; needs root
 	@tools/container/need
-	$(GOTEST) -count=1 -v -timeout 40m -exec '$(CURDIR)/tools/container/engine --online' -run '^TestImage_' ./test/e2e/commands
-	$(GOTEST) -count=1 -v -timeout 20m -exec '$(CURDIR)/tools/container/engine' -run '^TestContainer_' ./test/e2e/commands
+	$(GOTEST) -count=1 -v -timeout 40m -exec '"$(CURDIR)/tools/container/engine" --online' -run '^TestImage_' ./test/e2e/commands
+	$(GOTEST) -count=1 -v -timeout 20m -exec '"$(CURDIR)/tools/container/engine"' -run '^TestContainer_' ./test/e2e/commands
 
 test-kubernetes: peers ## install the Helm chart on a real control plane; installs that with micromamba
 	@tools/need-kubernetes

@@ -30,7 +30,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - uses: ./.github/actions/memory-cgroup
-      - run: make ${{ matrix.target }}
+      - run: tools/with-zone Pacific/Chatham make ${{ matrix.target }}
   vulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
