@@ -1,16 +1,15 @@
 package harness
 
 import (
-	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 const (
 	// ChaosSeed names the environment variable that sets the seed of a randomized test.
-	ChaosSeed = "PSYCH_CHAOS_SEED"
+	ChaosSeed = testenv.SeedVariable
 	// ChaosTenants is the number of tenants in a chaos test.
 	ChaosTenants = 50
 	// ChaosDeadline limits each Run.
@@ -22,21 +21,13 @@ const (
 // Seed returns the seed in the variable [ChaosSeed], or a random one. It logs the seed.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
-	seed := rand.Uint64()
-	if given := os.Getenv(ChaosSeed); given != "" {
-		var err error
-		if seed, err = strconv.ParseUint(given, 10, 64); err != nil {
-			t.Fatalf("invalid %s: %v", ChaosSeed, err)
-		}
-	}
-	t.Logf("%s=%d", ChaosSeed, seed)
-	return seed
+	return testenv.Seed(t)
 }
 
-// Eventually waits up to a minute for a condition and reports an error if it stays false.
+// Eventually waits up to [testenv.HangTimeout] for a condition and reports an error if it stays false.
 func Eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testenv.HangTimeout); !holds(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Errorf("timed out waiting until %s", what)
 			return
@@ -53,7 +44,7 @@ func WaitFor(t testing.TB, holds func() bool) {
 // WaitUntil is like [Eventually], but stops the test if the condition stays false.
 func WaitUntil(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(testenv.HangTimeout); !holds(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting: %s", what)
 		}
