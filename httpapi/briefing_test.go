@@ -175,6 +175,26 @@ func TestBriefing_KeepsAnEqualWriteAmongMany(t *testing.T) {
 	s.checkBriefing(id, "earlier_writes.#.times", "[1,1,2]")
 }
 
+func TestBriefing_CountsTheCallsThatCannotBeCompared(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.dropOrders()
+	input := "drop"
+	for n := range 5 { // the list has space for two
+		input += fmt.Sprintf(" [%d%s]", n, strings.Repeat(",0", 750))
+	}
+	first := s.deliver("/v1/runs", object{"spec": "support", "input": input})
+	for _, wait := range s.awaitStatus("cho", first, "suspended").Get("waits").Array()[:4] {
+		s.do("cho", "POST", "/v1/runs/"+first+"/approve", object{"call_id": wait.Get("call_id").Str, "wait": true})
+	}
+	// The Run's own calls were all compared, although two of them are only counted.
+	s.checkBriefing(first, "earlier_writes.#.[times,uncompared]", "[[1],[1],[2]]")
+	s.approveAll(first)
+
+	id := s.deliver("/v1/conversations/"+first+"/messages", object{"input": input, "replaces": first})
+	s.checkBriefing(id, "[earlier_writes.#.same_as.#,earlier_writes.#.uncompared]", "[[1,1],[3]]")
+}
+
 // publishLead publishes the agent lead, whose sub-agent helper has the shop's tools.
 func (s *fixture) publishLead() {
 	s.t.Helper()

@@ -2298,6 +2298,7 @@ components:
       properties:
         kind: {type: string}
         message: {type: string}
+        provider_stop: {type: boolean, description: "The model provider stopped this Run, or one of its sub-agents, for safety. Do not retry it automatically"}
         budget:
           type: object
           description: The limit on model usage that stopped the Run
@@ -2463,6 +2464,7 @@ components:
         branch: {type: boolean, description: "The calls are on another branch, as after Regenerate"}
         same_as: {type: array, items: {type: string}, description: The call_id of each wait with the same tool and arguments}
         approximate: {type: boolean, description: "The calls in same_as may still differ, because a long text was compared only by its start and its length"}
+        uncompared: {type: integer, description: "How many of the calls that are only counted may have the arguments of a waiting call. The others are known to differ"}
     Wait:
       type: object
       required: [kind, reason, call_id, expires_at]

@@ -2632,6 +2632,8 @@ export interface components {
         Failure: {
             kind: string;
             message: string;
+            /** @description The model provider stopped this Run, or one of its sub-agents, for safety. Do not retry it automatically */
+            provider_stop?: boolean;
             /** @description The limit on model usage that stopped the Run */
             budget?: {
                 /** @description Whose usage is limited: tenant, user or run */
@@ -2819,6 +2821,8 @@ export interface components {
             same_as?: string[];
             /** @description The calls in same_as may still differ, because a long text was compared only by its start and its length */
             approximate?: boolean;
+            /** @description How many of the calls that are only counted may have the arguments of a waiting call. The others are known to differ */
+            uncompared?: number;
         };
         Wait: {
             /**

@@ -76,6 +76,9 @@ type EarlierWrite struct {
 	// Approximate means that the calls in SameAs may still differ. Arguments keeps only the start and the length of a long
 	// text, so the rest of that text was not compared.
 	Approximate bool `json:"approximate,omitempty"`
+	// Uncompared is how many of the calls that are only counted may have the arguments of a waiting call. The others are
+	// known to differ.
+	Uncompared int `json:"uncompared,omitempty"`
 }
 
 // Brief returns the briefing for the approver of a Run, or the zero value if no call waits for approval. It does not check
@@ -216,8 +219,15 @@ func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 		}
 	}
 	// Fit keeps the arguments of the last calls, so put those last that a waiting call would repeat.
-	for _, write := range slices.Backward(fitAcrossRuns(slices.Concat(others, same))) {
+	listed := fitAcrossRuns(slices.Concat(others, same))
+	for _, write := range slices.Backward(listed) {
 		equal := waiting.equalTo(write)
+		uncompared := 0
+		if write.Arguments == "" {
+			// A count includes the calls that were found to differ, and only then lost their arguments.
+			different := waiting.countDifferent(writes, write) - waiting.countDifferent(listed, write)
+			uncompared = write.Times - different
+		}
 		earlier = append(earlier, EarlierWrite{
 			Tool:        write.Tool,
 			RunID:       write.RunID,
@@ -228,6 +238,7 @@ func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 			Branch:      write.Branch,
 			SameAs:      equal.callIDs,
 			Approximate: equal.isShortened,
+			Uncompared:  uncompared,
 		})
 	}
 	return earlier, nil
@@ -264,6 +275,17 @@ func indexByArguments(held []Wait) heldCalls {
 
 func (h heldCalls) equalTo(write model.Write) equalCalls {
 	return h[heldKey{write.Tool, rawjson.Canonical([]byte(write.Arguments))}]
+}
+
+// countDifferent counts the calls with the tool and outcome of like whose arguments are known, and equal no waiting call's.
+func (h heldCalls) countDifferent(writes []model.Write, like model.Write) (count int) {
+	for _, write := range writes {
+		isAlike := write.Tool == like.Tool && write.Outcome == like.Outcome
+		if isAlike && write.Arguments != "" && len(h.equalTo(write).callIDs) == 0 {
+			count += write.Times
+		}
+	}
+	return count
 }
 
 // fitAcrossRuns is like [writelist.Fit], but the calls without arguments become one count for each tool and outcome, instead

@@ -248,6 +248,7 @@ class FailureBudget(TypedDict):
 class Failure(TypedDict):
     kind: str
     message: str
+    provider_stop: NotRequired[bool]
     budget: NotRequired[FailureBudget]
 
 
@@ -590,6 +591,7 @@ class EarlierWrite(TypedDict):
     branch: NotRequired[bool]
     same_as: NotRequired[list[str]]
     approximate: NotRequired[bool]
+    uncompared: NotRequired[int]
 
 
 class RunWarning(TypedDict):
