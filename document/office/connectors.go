@@ -45,8 +45,11 @@ func (d *drawingReader) label(id string) string {
 		for _, shape := range d.root.descendants("sp", "wsp") {
 			var text strings.Builder
 			for _, paragraph := range shape.descendants("p") {
-				for _, piece := range paragraph.descendants("t") {
-					text.Write(piece.data)
+				// The search does not enter an element that it finds, so it skips text that was deleted or moved away.
+				for _, piece := range paragraph.descendants("t", "del", "moveFrom") {
+					if piece.name == "t" {
+						text.Write(piece.data)
+					}
 				}
 				text.WriteByte(' ')
 			}

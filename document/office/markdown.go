@@ -156,6 +156,16 @@ func (m marks) with(layer int, one mark) marks {
 	return m
 }
 
+// over returns m with the marks of outer in its empty layers.
+func (m marks) over(outer marks) marks {
+	for layer, one := range m {
+		outer = outer.with(layer, one)
+	}
+	return outer
+}
+
+func (m marks) has(layer int) bool { return m[layer] != mark{} }
+
 // line builds the text of one paragraph or cell. Word splits text into runs at arbitrary points, even within a number,
 // so a mark stays open for as long as the following pieces have it too.
 //

@@ -184,7 +184,7 @@ func TestRead_SparseSheetsStayShort(t *testing.T) {
 // content of each entry, separated by NUL.
 func FuzzRead(f *testing.F) {
 	for _, examples := range []map[string]example{
-		wordTextExamples(), wordBlockExamples(), wordPropertyExamples(),
+		wordTextExamples(), wordBlockExamples(), wordPropertyExamples(), wordChangeExamples(),
 		slideExamples(f), slidePropertyExamples(f), sheetExamples(f), sheetPropertyExamples(),
 	} {
 		for _, name := range slices.Sorted(maps.Keys(examples)) {

@@ -54,7 +54,20 @@ func (r *reader) omit(kind omission, details ...string) string {
 // unknown returns the placeholder for an element that a walk has no case for. It includes any text of the element.
 func (r *reader) unknown(element *node) string {
 	const maxName = 40
-	return r.omit(unknownElement, "<"+truncate.Marked(element.name, maxName)+">", element.words())
+	words := r.newLine()
+	addWords(words, element, marks{})
+	return r.omit(unknownElement, "<"+truncate.Marked(element.name, maxName)+">", words.finish())
+}
+
+// addWords appends all text within an element, with the marks of its tracked changes.
+func addWords(l *line, element *node, m marks) {
+	m = withChange(m, element)
+	if text := oneLine(string(element.data)); text != "" {
+		l.add(text+" ", m)
+	}
+	for _, child := range element.children {
+		addWords(l, child, m)
+	}
 }
 
 // note returns a remark of ours in brackets, with those details that are not empty.

@@ -183,7 +183,7 @@ func (w *wordReader) paragraph(element *node, m marks) []block {
 	p := &wordParagraph{wordReader: w, line: w.newLine(), style: style, isDropCap: own.isDropCap()}
 	p.inlines(element, m)
 	if !p.isDropCap {
-		w.quote(" ")
+		w.quote(" ", marks{})
 	}
 	w.endSection(properties.child("sectPr"))
 	line := p.line.finish()

@@ -10,12 +10,36 @@ import (
 // field is text that Word computes, such as a page number, a link or a form's check box. A file stores its code, as in
 // `HYPERLINK "https://example.com"`, followed by its latest result, which is ordinary text.
 type field struct {
-	code []byte
+	// Tracked changes can replace a part of the code, such as a link's URL. before is the code without those changes, and
+	// after is the code with them.
+	before, after fieldCode
+	// isInserted means that the whole field is a tracked insertion.
+	isInserted bool
 	// form holds the state of a form field, as text.
 	form string
-	link mark
 	// codeIsComplete means that the result has started, and hasResult that it has any content.
 	codeIsComplete, hasResult bool
+}
+
+// fieldCode is one version of a field's code.
+type fieldCode struct {
+	text []byte
+	// hasWords means that text is more than white space.
+	hasWords bool
+	link     mark
+}
+
+func (c *fieldCode) add(text string) {
+	c.text = append(c.text, text...)
+	c.hasWords = c.hasWords || strings.TrimSpace(text) != ""
+}
+
+// codeFor returns the version of the code that applies to a result with the marks m.
+func (f *field) codeFor(m marks) *fieldCode {
+	if !f.after.hasWords || (m.has(deletionLayer) && f.before.hasWords) {
+		return &f.before
+	}
+	return &f.after
 }
 
 // maxOpenFields limits the nesting of fields. Word's own limit is 20.
@@ -25,7 +49,7 @@ const maxOpenFields = 64
 func (p *wordParagraph) fieldCharacter(element *node, m marks) {
 	switch element.attr("fldCharType") {
 	case "begin":
-		p.startField(formState(element.child("ffData")))
+		p.startField(formState(element.child("ffData")), m)
 	case "separate":
 		p.startResult()
 	case "end":
@@ -35,25 +59,31 @@ func (p *wordParagraph) fieldCharacter(element *node, m marks) {
 
 // simpleField converts a field that is stored as one element.
 func (p *wordParagraph) simpleField(element *node, m marks) {
-	p.startField("")
-	p.addFieldCode(element.attr("instr"))
+	p.startField("", m)
+	p.addFieldCode(element.attr("instr"), m)
 	p.startResult()
 	p.inlines(element, m)
 	p.endField(m)
 }
 
-func (p *wordParagraph) startField(form string) {
+func (p *wordParagraph) startField(form string, m marks) {
 	if len(p.fields) == maxOpenFields { // the oldest field probably lacks its end
 		p.fields = p.fields[1:]
 	}
-	p.fields = append(p.fields, &field{form: form})
+	p.fields = append(p.fields, &field{form: form, isInserted: m.has(insertionLayer)})
 }
 
-func (p *wordParagraph) addFieldCode(code string) {
-	if len(p.fields) > 0 {
-		current := p.fields[len(p.fields)-1]
-		p.retain(len(code))
-		current.code = append(current.code, code...)
+func (p *wordParagraph) addFieldCode(code string, m marks) {
+	if len(p.fields) == 0 {
+		return
+	}
+	current := p.fields[len(p.fields)-1]
+	p.retain(2 * len(code))
+	if current.isInserted || !m.has(insertionLayer) {
+		current.before.add(code)
+	}
+	if !m.has(deletionLayer) {
+		current.after.add(code)
 	}
 }
 
@@ -72,14 +102,21 @@ func (p *wordParagraph) startResult() {
 		return
 	}
 	current.codeIsComplete = true
-	code := string(current.code)
-	if url := linkURL.FindStringSubmatch(code); url != nil {
-		anchor := ""
-		if found := linkAnchor.FindStringSubmatch(code); found != nil {
-			anchor = found[1]
-		}
-		current.link = p.link(url[1]+url[2], anchor)
+	current.before.link = p.fieldLink(string(current.before.text))
+	current.after.link = p.fieldLink(string(current.after.text))
+}
+
+// fieldLink returns the mark for the code of a HYPERLINK field, and the zero mark for any other.
+func (p *wordParagraph) fieldLink(code string) mark {
+	url := linkURL.FindStringSubmatch(code)
+	if url == nil {
+		return mark{}
 	}
+	anchor := ""
+	if found := linkAnchor.FindStringSubmatch(code); found != nil {
+		anchor = found[1]
+	}
+	return p.link(url[1]+url[2], anchor)
 }
 
 // endField shows a field that has no stored result.
@@ -92,7 +129,7 @@ func (p *wordParagraph) endField(m marks) {
 	if current.hasResult {
 		return
 	}
-	code := oneLine(string(current.code))
+	code := oneLine(string(current.codeFor(m).text))
 	if current.form != "" {
 		p.line.add(current.form, m)
 		return

@@ -3,8 +3,6 @@ package office
 import (
 	"slices"
 	"strconv"
-
-	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
 // wordNotes connects footnotes, endnotes and comments with their places in the text. Their IDs are arbitrary, so they
@@ -21,6 +19,8 @@ type wordNotes struct {
 	states map[string]commentState
 	// quoting holds the comments whose range has started, and whose quotation is not complete.
 	quoting map[*comment]bool
+	// boxMarks holds the marks around the current text box. The box is converted without them, but a quotation needs them.
+	boxMarks marks
 }
 
 // noteID identifies a note. Its kind is "footnote" or "endnote".
@@ -43,12 +43,9 @@ func (s commentState) title() string {
 }
 
 type comment struct {
-	label string
-	// quotation is the start of the text to which the comment refers.
-	quotation string
+	label     string
+	quotation quotation
 }
-
-const maxQuotation = 100
 
 func newWordNotes() wordNotes {
 	return wordNotes{
@@ -117,19 +114,6 @@ func (w *wordReader) trackCommentRange(marker *node) {
 	}
 }
 
-// quote adds text to the quotations of the comments that refer to it.
-func (w *wordReader) quote(text string) {
-	if text == "" || len(w.notes.quoting) == 0 {
-		return
-	}
-	for one := range w.notes.quoting {
-		one.quotation = truncate.MarkedBytes(one.quotation+truncate.Bytes(text, 2*maxQuotation), maxQuotation)
-		if len(one.quotation) >= maxQuotation {
-			delete(w.notes.quoting, one)
-		}
-	}
-}
-
 func (w *wordReader) readCommentStates(source *part, root *node) {
 	w.retain(source.size() + len(root.children)*mapEntryBytes)
 	for _, element := range root.all("commentEx") {
@@ -150,8 +134,8 @@ func (w *wordReader) writeComments(root *node) {
 			state = w.notes.states[paragraphs[len(paragraphs)-1].attr("paraId")]
 		}
 		title := state.title() + " " + one.label + by(element.attr("author"))
-		if quotation := oneLine(one.quotation); quotation != "" {
-			title += ` on "` + quotation + `"`
+		if text := w.quotationText(one.quotation); text != "" {
+			title += ` on "` + text + `"`
 		}
 		w.write(block{text: note(title) + " " + joinLines(w.blocks(element, marks{}))})
 	}

@@ -111,7 +111,7 @@ func (p *wordParagraph) run(run *node, m marks) {
 		case "fldChar":
 			p.fieldCharacter(element, m)
 		case "instrText", "delInstrText":
-			p.addFieldCode(element.text())
+			p.addFieldCode(element.text(), m)
 		case "footnoteReference", "endnoteReference":
 			kind := strings.TrimSuffix(element.name, "Reference")
 			p.line.add(p.noteLabel(kind, element.attr("id"), isTrue(element.attr("customMarkFollows"))), unraised)
@@ -131,10 +131,10 @@ func (p *wordParagraph) run(run *node, m marks) {
 func (p *wordParagraph) addText(text, font string, m marks) {
 	for _, open := range p.fields {
 		open.hasResult = true
-		m = m.with(linkLayer, open.link)
+		m = m.with(linkLayer, open.codeFor(m).link)
 	}
 	text = p.decodeSymbols(text, font)
-	p.quote(text)
+	p.quote(text, m)
 	p.line.addText(text, "", m)
 }
 
@@ -154,7 +154,10 @@ func (p *wordParagraph) drawing(element *node, m marks) {
 	}
 	d := &drawingReader{reader: p.reader, part: p.part, root: element}
 	d.wordBlocks = func(content *node) []block { return p.blocks(content, marks{}) }
+	outer := p.notes.boxMarks
+	p.notes.boxMarks = m.over(outer)
 	blocks := d.shape(element, shapeInfo{})
+	p.notes.boxMarks = outer
 	text := joinBlocks(blocks)
 	floats := element.child("anchor") != nil // its place in the text is arbitrary, and may be within a word
 	if !floats && !strings.Contains(text, "\n") {
