@@ -281,6 +281,7 @@ func New(options Options) (*Runtime, error) {
 		Admin:      r.Admin(),
 		Warnings:   r.warnings,
 		RateLimits: r.budgets.RateLimits,
+		Logger:     options.Logger,
 	})
 	r.admin.Start()
 	return r, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/resourcetools"
@@ -175,7 +176,15 @@ func (r *Runtime) budget() int {
 }
 
 // server lists the tools of one server. A server that is closed for the tenant has none.
-func (r *Runtime) server(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string, how listOptions) offer.Server {
+func (r *Runtime) server(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string, how listOptions) (listed offer.Server) {
+	listed = offer.Server{
+		Alias:     server.Name,
+		Kind:      server.Kind(),
+		Spec:      server.Grant(),
+		Preload:   server.Preload,
+		Resources: server.Resources,
+	}
+	defer panics.Recover(r.options.Logger, &listed.Unreachable)
 	snapshot, err := r.catalogueAt(ctx, scope, server, how, func() (*messages.Target, error) {
 		return r.targets.TargetInSpec(ctx, scope, version, server, session)
 	})
@@ -183,17 +192,11 @@ func (r *Runtime) server(ctx context.Context, scope messages.Scope, version spec
 		snapshot = &messages.Snapshot{}
 		err = nil
 	}
-	return offer.Server{
-		Alias:       server.Name,
-		Kind:        server.Kind(),
-		Snapshot:    snapshot,
-		Unreachable: err,
-		Tenant:      r.planes.Grant(scope.Tenant, server.Name),
-		Spec:        server.Grant(),
-		Preload:     server.Preload,
-		Resources:   server.Resources,
-		Description: r.planes.Describe(scope, server.Name),
-	}
+	listed.Tenant = r.planes.Grant(scope.Tenant, server.Name)
+	listed.Description = r.planes.Describe(scope, server.Name)
+	listed.Snapshot = snapshot
+	listed.Unreachable = err
+	return listed
 }
 
 // listOptions holds the flags of a [messages.GetCatalogue].

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/http"
 	"sync"
+
+	"github.com/psych-systems/psych-go/internal/base/panics"
 )
 
 // Identity is a TLS client certificate with a private connection pool. A connection that presented the certificate
@@ -73,8 +75,10 @@ func (id *Identity) routeFor(shared *route) *route {
 }
 
 func (id *Identity) configure(t *http.Transport) {
-	present := func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) { return id.load(request.Context()) }
-	t.TLSClientConfig.GetClientCertificate = present
+	t.TLSClientConfig.GetClientCertificate = func(request *tls.CertificateRequestInfo) (_ *tls.Certificate, err error) {
+		defer panics.Recover(id.egress.options.Logger, &err) // net/http runs the handshake on its own goroutine
+		return id.load(request.Context())
+	}
 	// Make each connection close when the Identity is closed. Calling CloseIdleConnections at that point would not be
 	// enough: an HTTP/2 connection whose last request was just cancelled does not count as idle yet, and would stay
 	// open.

@@ -13,6 +13,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
@@ -271,6 +272,7 @@ func (a *agentCall) elicitUntilChange(ctx context.Context, pending *prompt) erro
 	defer watching.Wait()
 	defer withdraw()
 	watching.Go(func() {
+		defer panics.Recover(a.logger, nil) // the prompt stays open, as it does after an error of the store
 		for event, err := range a.Runtime.Watch(prompting, pending.runID, pending.seen, journal.DetailOutline) {
 			if err == nil && endsWait(event.Record.Entry, pending.waits[0]) {
 				withdraw()

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
@@ -126,7 +127,7 @@ func (v *clientRequest) handleBatch(ctx context.Context, batch []mcpserver.Messa
 
 func (v *clientRequest) handle(ctx context.Context, m *mcpserver.Message) {
 	if !m.IsRequest() {
-		if err := v.deliver(ctx, m); err != nil {
+		if err := panics.Do(v.logger, func() error { return v.deliver(ctx, m) }); err != nil {
 			v.response.Fail(nil, err)
 		}
 		return
@@ -156,7 +157,8 @@ func (v *clientRequest) hideInternal(ctx context.Context, err error) error {
 
 const methodInitialize = "initialize"
 
-func (v *clientRequest) dispatch(ctx context.Context, m *mcpserver.Message) ([]byte, error) {
+func (v *clientRequest) dispatch(ctx context.Context, m *mcpserver.Message) (_ []byte, err error) {
+	defer panics.Recover(v.logger, &err)
 	if err := m.Validate(v.request.Header); err != nil {
 		return nil, err
 	}

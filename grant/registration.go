@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -110,7 +111,8 @@ func identityOf(known *clientJSON) oauth.Identity {
 	}
 }
 
-func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oauthClient *oauth.Client, key tokenstore.Key, server oauth.Server, requested oauth.Registration) (oauth.Identity, error) {
+func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oauthClient *oauth.Client, key tokenstore.Key, server oauth.Server, requested oauth.Registration) (_ oauth.Identity, err error) {
+	defer panics.Recover(panics.LoggerFrom(ctx), &err)
 	known, err := r.load(ctx, key)
 	if err != nil || known.covers(requested.Scopes) {
 		return identityOf(known), err

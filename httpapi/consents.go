@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/api/probetarget"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -137,7 +138,7 @@ func (a *API) probeForPage(ctx context.Context, scope messages.Scope, target psy
 	defer func() { stop(); connecting.Wait() }()
 	connected := make(chan error, 1)
 	connecting.Go(func() {
-		found, err := a.Runtime.Probe(ctx, scope, target)
+		found, err := panics.Call(a.Logger, func() (psych.ProbeReport, error) { return a.Runtime.Probe(ctx, scope, target) })
 		if err == nil && !target.ListOnly && found.Grant != nil && found.Grant.State == "needs-authorization" {
 			err = failure.New(failure.KindAuthorizationRequired, found.Grant.Why, nil)
 		}

@@ -7,6 +7,8 @@ import (
 	"io"
 	"strings"
 	"sync"
+
+	"github.com/psych-systems/psych-go/internal/base/panics"
 )
 
 // The directories in which a program finds its [Files].
@@ -95,7 +97,7 @@ func (c *conversation) writeFiles(ctx context.Context) bool {
 	}
 	for _, file := range c.files.Initial {
 		out := &countingWriter{to: c.conn}
-		err := file.Copy(ctx, out)
+		err := panics.Do(panics.LoggerFrom(ctx), func() error { return file.Copy(ctx, out) })
 		if out.err != nil || ctx.Err() != nil {
 			return false // listen detects the cause
 		}

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/internal/core/userhash"
@@ -271,7 +272,9 @@ func (t *traces) spans(ctx context.Context, one segment) []*trace.Span {
 		}
 		return []*trace.Span{one.span}
 	}
-	records, err := runlog.Load(ctx, t.store, one.runID, 0, journal.DetailAbridged, math.MaxInt64)
+	records, err := panics.Call(t.Logger, func() ([]journal.Record, error) {
+		return runlog.Load(ctx, t.store, one.runID, 0, journal.DetailAbridged, math.MaxInt64)
+	})
 	if err != nil || int64(len(records)) < one.last {
 		t.lost.Inc()
 		t.Logger.Warn("cannot read a Run's records for tracing", zap.String("run", one.runID), zap.Error(err))
@@ -315,6 +318,7 @@ func (t *traces) identify(scope messages.Scope, spans ...*trace.Span) {
 
 // link refers to the span of an earlier Run, if there is one and it is still stored.
 func (t *traces) link(ctx context.Context, runID string) []*trace.Span_Link {
+	defer panics.Recover(t.Logger, nil)
 	if runID == "" {
 		return nil
 	}

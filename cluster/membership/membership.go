@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 )
 
 // Options configures [Start].
@@ -93,7 +94,7 @@ func Start(ctx context.Context, o Options) (*Membership, error) {
 	if err := m.join(ctx); err != nil {
 		return nil, err
 	}
-	m.notifier = newNotifier(o.Changed, o.Lost)
+	m.notifier = newNotifier(o.Changed, o.Lost, m.log)
 	m.alive, m.end = context.WithCancel(context.Background())
 	m.working.Go(m.run)
 	m.working.Go(m.watch)
@@ -116,7 +117,9 @@ func (m *Membership) join(ctx context.Context) error {
 	joining, cancel := context.WithTimeout(ctx, m.rules.lease/2)
 	defer cancel()
 	sent := m.now()
-	self, err := m.options.Leases.Join(joining, m.options.Self, m.rules.lease)
+	self, err := panics.Call(m.log, func() (Member, error) {
+		return m.options.Leases.Join(joining, m.options.Self, m.rules.lease)
+	})
 	if err != nil {
 		if _, taken := errors.AsType[*Taken](err); !taken {
 			m.release(ctx) // the join may have succeeded without a response
@@ -137,7 +140,7 @@ func (m *Membership) join(ctx context.Context) error {
 func (m *Membership) release(ctx context.Context) {
 	releaseCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.rules.timeout())
 	defer cancel()
-	if err := m.options.Leases.Leave(releaseCtx, m.rules.id); err != nil {
+	if err := m.leave(releaseCtx); err != nil {
 		m.log.Warn("cannot release the lease; it will expire", zap.Error(err))
 	}
 }
@@ -205,6 +208,11 @@ func (m *Membership) Drain(ctx context.Context) error {
 // of Changed or Lost.
 func (m *Membership) Leave(ctx context.Context) error {
 	m.Stop()
+	return m.leave(ctx)
+}
+
+func (m *Membership) leave(ctx context.Context) (err error) {
+	defer panics.Recover(m.log, &err)
 	return m.options.Leases.Leave(ctx, m.rules.id)
 }
 

@@ -3,6 +3,10 @@ package membership
 import (
 	"slices"
 	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/base/panics"
 )
 
 // notifier calls Changed and Lost serially on its own goroutine, so that a slow callback does not delay
@@ -10,6 +14,7 @@ import (
 type notifier struct {
 	changed func([]Member)
 	lose    func(error)
+	log     *zap.Logger
 
 	mu sync.Mutex
 	// pending holds the member lists not yet delivered, oldest first.
@@ -20,8 +25,8 @@ type notifier struct {
 	running, ended bool
 }
 
-func newNotifier(changed func([]Member), lose func(error)) *notifier {
-	return &notifier{changed: changed, lose: lose}
+func newNotifier(changed func([]Member), lose func(error), log *zap.Logger) *notifier {
+	return &notifier{changed: changed, lose: lose, log: log}
 }
 
 func (n *notifier) members(list []Member) {
@@ -56,8 +61,13 @@ func (n *notifier) wake() {
 
 func (n *notifier) run() {
 	for call := n.take(); call != nil; call = n.take() {
-		call()
+		n.deliver(call)
 	}
+}
+
+func (n *notifier) deliver(call func()) {
+	defer panics.Recover(n.log, nil)
+	call()
 }
 
 // take returns the next callback, or nil if the goroutine should exit.

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 )
 
 // run feeds timers, renewal results and change hints to the machine until the membership ends.
@@ -72,7 +73,9 @@ func (m *Membership) apply(one effect) {
 func (m *Membership) renew(wanted renew) {
 	ctx, cancel := context.WithTimeout(m.alive, wanted.timeout)
 	defer cancel()
-	members, err := m.options.Leases.Renew(ctx, m.rules.id, m.rules.lease)
+	members, err := panics.Call(m.log, func() ([]Member, error) {
+		return m.options.Leases.Renew(ctx, m.rules.id, m.rules.lease)
+	})
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("the membership store did not respond within %v: %w", wanted.timeout.Round(time.Millisecond), err)
 	}
@@ -119,7 +122,7 @@ func (m *Membership) hint() {
 // read the list.
 func (m *Membership) watch() {
 	for m.alive.Err() == nil {
-		err := m.options.Leases.Watch(m.alive, m.hint)
+		err := panics.Do(m.log, func() error { return m.options.Leases.Watch(m.alive, m.hint) })
 		if m.alive.Err() != nil {
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"iter"
 	"sync"
 
+	"go.uber.org/zap"
+
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -36,6 +38,8 @@ type Engine struct {
 	Warnings *warning.Reporter
 	// RateLimits holds the model requests that wait for a provider's rate limit.
 	RateLimits *ratelimit.Queues
+	// Logger is the runtime's logger.
+	Logger *zap.Logger
 	// IgnoredCallbacks lets package psych log only once that an Admit method has received callbacks.
 	IgnoredCallbacks sync.Once
 }

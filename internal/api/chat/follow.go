@@ -58,7 +58,7 @@ func (s Service) translate(ctx context.Context, t *translator, flush func(delta 
 		})
 	}
 	t.tools, _ = t.encoder.(ToolReporter)
-	agents := &subAgents{runs: s.Runs(), flush: flush, t: t}
+	agents := &subAgents{runs: s.Runs(), logger: s.Engine.Logger, flush: flush, t: t}
 	defer func() { err = errors.Join(err, agents.close(ctx)) }()
 	return s.watch(ctx, t, func(event live.Event) { agents.apply(ctx, event) })
 }

@@ -7,8 +7,11 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
@@ -48,8 +51,9 @@ type ProgressCall struct {
 // subAgents reports the calls of a Run's direct children to the Run's stream. The Run records nothing while they work,
 // so a goroutine polls their journals. That goroutine starts with the first child, and [subAgents.stop] ends it.
 type subAgents struct {
-	runs  agentrun.Runs
-	flush func(delta bool)
+	runs   agentrun.Runs
+	logger *zap.Logger
+	flush  func(delta bool)
 	// stop ends the polling and waits for it. It is nil until polling has started.
 	stop func()
 
@@ -181,20 +185,12 @@ func (a *subAgents) finish(ctx context.Context, c *child) {
 
 // update reads a child's new records, and reports what they change. Two updates of a child may overlap.
 func (a *subAgents) update(ctx context.Context, c *child) {
-	a.mu.Lock()
-	after := c.seq
-	a.mu.Unlock()
-	for record, err := range a.runs.Records(connshare.ForWatcher(ctx), c.Run, after, journal.DetailOutline) {
-		a.mu.Lock()
-		if err == nil {
-			a.add(c, record)
-		} else if ctx.Err() == nil {
-			a.err = cmp.Or(a.err, runstore.Failure(err))
-		}
-		a.mu.Unlock()
-	}
+	err := a.read(ctx, c)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if ctx.Err() == nil {
+		a.err = cmp.Or(a.err, runstore.Failure(err))
+	}
 	if reporter, ok := a.t.encoder.(ProgressReporter); ok && c.changed {
 		reporter.ReportProgress(c.Progress)
 	}
@@ -202,8 +198,25 @@ func (a *subAgents) update(ctx context.Context, c *child) {
 	a.flush(false)
 }
 
+// read applies a child's new records.
+func (a *subAgents) read(ctx context.Context, c *child) (err error) {
+	defer panics.Recover(a.logger, &err)
+	a.mu.Lock()
+	after := c.seq
+	a.mu.Unlock()
+	for record, err := range a.runs.Records(connshare.ForWatcher(ctx), c.Run, after, journal.DetailOutline) {
+		if err != nil {
+			return err
+		}
+		a.add(c, record)
+	}
+	return nil
+}
+
 // add applies a child's record, unless an overlapping update has done so or has finished the child.
 func (a *subAgents) add(c *child, record journal.Record) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	if record.Seq <= c.seq || !slices.Contains(a.working, c) {
 		return
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -152,7 +153,8 @@ func (k Key) settle(ctx context.Context, own claim, receipt *storedReceipt) {
 	}
 }
 
-func (k Key) trySettle(ctx context.Context, own claim, receipt *storedReceipt) error {
+func (k Key) trySettle(ctx context.Context, own claim, receipt *storedReceipt) (err error) {
+	defer panics.Recover(panics.LoggerFrom(ctx), &err)
 	ctx, cancel := context.WithTimeout(ctx, runstore.Timeout)
 	defer cancel()
 	name := k.name(inventory.RequestKey)

@@ -44,6 +44,35 @@ func Redact(value any) any {
 	return fmt.Sprintf("a value of type %T, which is omitted because it may contain a secret", value)
 }
 
+// Recover, when deferred, logs a panic and stores its [Failure] in *err. logger and err may be nil.
+//
+// The embedding program cannot recover on a goroutine or timer that the runtime starts, so a panic of its store or
+// callback would end the process. Recover in the step whose error is already handled, and not at the top of the goroutine,
+// so that a loop continues and a waiter gets its response. Such a step may handle tokens, so the value is redacted.
+func Recover(logger *zap.Logger, err *error) {
+	value := recover()
+	if value == nil {
+		return
+	}
+	value = Redact(value)
+	Log(logger, "a background job panicked", value)
+	if err != nil {
+		*err = Failure(value)
+	}
+}
+
+// Call returns the results of step, or an error if it panics; see [Recover].
+func Call[T any](logger *zap.Logger, step func() (T, error)) (_ T, err error) {
+	defer Recover(logger, &err)
+	return step()
+}
+
+// Do is like [Call], for a step that returns only an error.
+func Do(logger *zap.Logger, step func() error) (err error) {
+	defer Recover(logger, &err)
+	return step()
+}
+
 func describe(value any) string {
 	if value == nil {
 		return "runtime.Goexit was called"
@@ -64,11 +93,18 @@ func WithLogger(ctx context.Context, logger *zap.Logger, owner zap.Field) contex
 	return context.WithValue(ctx, destinationKey{}, &destination{logger: logger, owner: owner})
 }
 
+// LoggerFrom returns the logger of a context, or nil if it has none; see [WithLogger].
+func LoggerFrom(ctx context.Context) *zap.Logger {
+	to, ok := ctx.Value(destinationKey{}).(*destination)
+	if !ok || to.logger == nil {
+		return nil
+	}
+	return to.logger.WithLazy(to.owner)
+}
+
 // LogTo is like [Log], with the logger of a context. It does nothing if the context has none.
 func LogTo(ctx context.Context, message string, value any, fields ...zap.Field) {
-	if to, ok := ctx.Value(destinationKey{}).(*destination); ok {
-		Log(to.logger, message, value, append([]zap.Field{to.owner}, fields...)...)
-	}
+	Log(LoggerFrom(ctx), message, value, fields...)
 }
 
 var extensionID = extensions.NextExtensionID()

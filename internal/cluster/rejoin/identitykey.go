@@ -20,9 +20,7 @@ func (m *Member) start(ctx context.Context, options membership.Options) (*member
 	}
 	// Check before joining, because even a brief membership moves connections to this node. If the store is down,
 	// membership.Start reports that.
-	listing, cancel := m.storeContext()
-	members, _ := m.options.Leases.Members(listing)
-	cancel()
+	members, _ := m.storedMembers()
 	if err := checkKeys(options.Self, members); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 )
 
 const (
@@ -81,13 +82,18 @@ func (m *Member) rejoin() <-chan struct{} {
 // checkReachable fails while the store is down or the member is partitioned. Joining during a
 // partition would assign it connections that its peers cannot reach.
 func (m *Member) checkReachable() error {
-	ctx, cancel := m.storeContext()
-	defer cancel()
-	members, err := m.options.Leases.Members(ctx)
+	members, err := m.storedMembers()
 	if err == nil && !m.reachesMajority(members) {
 		return errMinority
 	}
 	return err
+}
+
+func (m *Member) storedMembers() (_ []membership.Member, err error) {
+	defer panics.Recover(m.options.Logger, &err)
+	ctx, cancel := m.storeContext()
+	defer cancel()
+	return m.options.Leases.Members(ctx)
 }
 
 func (m *Member) release() {

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -135,7 +136,9 @@ func (m *Meter) count(ctx context.Context, of key) time.Duration {
 
 	limited, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	count, err := m.counters[of.quota](limited, of.tenant, limit)
+	count, err := panics.Call(m.logger, func() (int64, error) {
+		return m.counters[of.quota](limited, of.tenant, limit)
+	})
 	took := time.Since(start)
 
 	m.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -143,7 +144,8 @@ func (p *Peers) sendNext(ctx context.Context) bool {
 	p.mu.Lock()
 	hints := p.backlog.take()
 	p.mu.Unlock()
-	if err := notify(ctx, p.channel, p.owner, hints); err != nil {
+	err := panics.Do(p.logger, func() error { return notify(ctx, p.channel, p.owner, hints) })
+	if err != nil {
 		p.logger.Debug("cannot notify other processes; they poll instead", zap.Error(err))
 	}
 	return len(hints) > 0
@@ -151,7 +153,7 @@ func (p *Peers) sendNext(ctx context.Context) bool {
 
 func (p *Peers) listen(ctx context.Context, receiver Receiver) {
 	for attempt := 1; ; attempt++ {
-		err := p.channel.Listen(ctx, func(payload string) {
+		receive := func(payload string) {
 			var received notification[Hint]
 			if payload == "" {
 				attempt = 1
@@ -159,7 +161,8 @@ func (p *Peers) listen(ctx context.Context, receiver Receiver) {
 			} else if json.Unmarshal([]byte(payload), &received) == nil && received.From != p.owner {
 				receiver.Hints(received.Hints)
 			}
-		})
+		}
+		err := panics.Do(p.logger, func() error { return p.channel.Listen(ctx, receive) })
 		if ctx.Err() != nil || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, journal.ErrClosed) {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -88,7 +89,9 @@ func (l *Lease) renew(ctx context.Context, timeout time.Duration) error {
 		ctx = storeext.WithIdleOwner(ctx)
 	}
 	start := time.Now()
-	cancelled, err := l.store.Renew(ctx, l.owner, l.length)
+	cancelled, err := panics.Call(l.logger, func() ([]string, error) {
+		return l.store.Renew(ctx, l.owner, l.length)
+	})
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.err = err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 )
@@ -43,7 +44,9 @@ func (s *Service) Serve(ctx context.Context) {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, storeTimeout)
-		tenants, err := s.Schedules.DueTenants(poll.Mark(limited), time.Now())
+		tenants, err := panics.Call(s.Logger, func() ([]string, error) {
+			return s.Schedules.DueTenants(poll.Mark(limited), time.Now())
+		})
 		cancel()
 		if err != nil && healthy && ctx.Err() == nil {
 			s.Logger.Warn("cannot list the due schedules; their Runs are delayed", zap.Error(err))
@@ -70,7 +73,7 @@ func (s *Service) work(ctx context.Context, tenant string, turns *fair.Semaphore
 		defer release()
 		limited, cancel := context.WithTimeout(ctx, storeTimeout)
 		defer cancel()
-		return do(limited)
+		return panics.Do(s.Logger, func() error { return do(limited) })
 	}
 	for more := true; more && s.Refusal() == nil; {
 		var ids []string

@@ -7,6 +7,9 @@ import (
 	"strconv"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -36,13 +39,17 @@ type subscription struct {
 
 // Subscribe calls deliver at most once, with the message for an address. deliver must not block.
 // The caller must call stop. A request that finishes quickly never reads the store.
-func (s *Sessions) Subscribe(ctx context.Context, to Address, deliver func([]byte)) (stop func()) {
+func (s *Sessions) Subscribe(ctx context.Context, logger *zap.Logger, to Address, deliver func([]byte)) (stop func()) {
+	read := func() []byte {
+		defer panics.Recover(logger, nil)
+		return s.read(ctx, to.Scope, to.note())
+	}
 	own := &subscription{deliver: deliver}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiting[to] = own
 	own.poll = time.AfterFunc(pollInterval, func() {
-		if message := s.read(ctx, to.Scope, to.note()); message != nil {
+		if message := read(); message != nil {
 			s.deliverHere(to, message)
 		}
 		s.mu.Lock()

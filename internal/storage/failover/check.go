@@ -12,6 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
@@ -69,6 +70,7 @@ func (g *Guard) runCheck(ctx context.Context) {
 
 // tryCheck makes one attempt to find and resolve the lost appends. It is safe to retry after an error.
 func (g *Guard) tryCheck(ctx context.Context) (server int64, found findings, err error) {
+	defer panics.Recover(g.options.Logger, &err)
 	if server, err = g.servers.ServerID(ctx); err != nil {
 		return 0, found, err
 	}

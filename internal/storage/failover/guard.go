@@ -22,6 +22,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -269,7 +270,9 @@ func (g *Guard) watch(ctx context.Context) {
 // an outage, however long.
 func (g *Guard) poll(ctx context.Context) {
 	start := time.Now()
-	current, err := g.servers.ServerID(poll.Mark(ctx))
+	current, err := panics.Call(g.options.Logger, func() (int64, error) {
+		return g.servers.ServerID(poll.Mark(ctx))
+	})
 	if err != nil {
 		return // the lease's renewal logs the outage
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
@@ -108,6 +109,7 @@ func (m *Manager) erasureLoop(ctx context.Context) {
 // measured from seen, the time when the caller first saw the erasure, so it does not depend on another
 // machine's clock.
 func (m *Manager) advance(ctx context.Context, scope messages.Scope, seen time.Time) (finished bool, err error) {
+	defer panics.Recover(m.Logger, &err)
 	if _, busy := m.erasing.LoadOrStore(scope, true); busy {
 		return false, nil
 	}
@@ -135,18 +137,23 @@ func (m *Manager) scrub(ctx context.Context) error {
 	if err := store.ClearLog(ctx); err != nil { // so that retries do not fill the log with rebuilds
 		return err
 	}
-	m.rebuilding.Lock()
-	start := time.Now()
-	m.warn(ctx, "cannot rebuild the journal, which may keep fragments of deleted data; run VACUUM", store.Rebuild(ctx))
-	erasurePace.pause(ctx, start)
-	m.rebuilding.Unlock()
+	m.rebuild(ctx)
 	return store.ClearLog(ctx)
+}
+
+func (m *Manager) rebuild(ctx context.Context) {
+	m.rebuilding.Lock()
+	defer m.rebuilding.Unlock()
+	start := time.Now()
+	m.warn(ctx, "cannot rebuild the journal, which may keep fragments of deleted data; run VACUUM", m.Features.Internal.Rebuild(ctx))
+	erasurePace.pause(ctx, start)
 }
 
 // deleteLeftovers deletes data that has a fixed lifetime, and data of erased tenants that the erasure missed because a process
 // was stopped or paused at the time. It also deletes the documents of deleted Runs and empties SQLite's write-ahead log,
 // in case an earlier deletion could not, and removes the sandbox's copies of skills that crashed processes have left.
-func (m *Manager) deleteLeftovers(ctx context.Context) error {
+func (m *Manager) deleteLeftovers(ctx context.Context) (err error) {
+	defer panics.Recover(m.Logger, &err)
 	failed := cmp.Or(m.expireByAge(ctx), skillcopy.RemoveAbandoned())
 	for _, tenant := range m.Planes.Policy().ErasedNames() {
 		scope := messages.Scope{Tenant: tenant}

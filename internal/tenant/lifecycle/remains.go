@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -37,7 +38,8 @@ func (m *Manager) remainsLoop(ctx context.Context) {
 	}
 }
 
-func (m *Manager) deleteRemains(ctx context.Context, checked map[int64]bool) error {
+func (m *Manager) deleteRemains(ctx context.Context, checked map[int64]bool) (err error) {
+	defer panics.Recover(m.Logger, &err)
 	erasures, failed := m.Registry.FinishedErasures(ctx, checked)
 	for _, erasure := range erasures {
 		var err error

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -167,7 +168,8 @@ func unavailable(err error) error {
 	return failure.New(failure.KindBusy, "the journal store is unavailable; try again later", err)
 }
 
-func (r *Registry) load(ctx context.Context) error {
+func (r *Registry) load(ctx context.Context) (err error) {
+	defer panics.Recover(r.logger, &err)
 	number := r.started.Add(1)
 	start := time.Now()
 	known := head{r.revision.Load(), r.headWrite}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
@@ -85,7 +86,8 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	d.running.Wait()
 }
 
-func (d *Dispatcher) poll(ctx, writes context.Context) error {
+func (d *Dispatcher) poll(ctx, writes context.Context) (err error) {
+	defer panics.Recover(d.Logger, &err)
 	limited, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	queues, err := d.Outbox.DueWebhooks(poll.Mark(limited), time.Now())
@@ -151,7 +153,8 @@ func (d *Dispatcher) write(ctx context.Context, operation func(context.Context) 
 	return connshare.RetryLocked(ctx, func() error { return d.writeOnce(connshare.WithoutRetry(ctx), operation) })
 }
 
-func (d *Dispatcher) writeOnce(ctx context.Context, operation func(context.Context) error) error {
+func (d *Dispatcher) writeOnce(ctx context.Context, operation func(context.Context) error) (err error) {
+	defer panics.Recover(d.Logger, &err)
 	release, err := d.slots.Acquire(ctx, 1)
 	if err != nil {
 		return err

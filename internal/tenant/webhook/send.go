@@ -21,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -45,6 +46,7 @@ var errGone = errors.New("the receiver responded with HTTP 410")
 
 // send makes one attempt. Its errors omit the URL's path and query, which may be confidential.
 func (d *Dispatcher) send(ctx context.Context, webhook journal.Webhook, delivery journal.Delivery) (retryAfter time.Duration, err error) {
+	defer panics.Recover(d.Logger, &err)
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	request, err := d.signedRequest(ctx, webhook, delivery)
