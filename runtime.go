@@ -279,6 +279,7 @@ func New(options Options) (*Runtime, error) {
 		Targets:    r.targets,
 		Hub:        &r.events,
 		Admin:      r.Admin(),
+		Data:       r.data,
 		Warnings:   r.warnings,
 		RateLimits: r.budgets.RateLimits,
 		Logger:     options.Logger,

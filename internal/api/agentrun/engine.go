@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/llm/ratelimit"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -34,6 +35,8 @@ type Engine struct {
 	Hub *live.Hub
 	// Admin is the administration API. It acts for no caller yet, so use its As method to get a client for one.
 	Admin admin.Client
+	// Data deletes expired data.
+	Data *lifecycle.Manager
 	// Warnings counts and logs the runtime's losses.
 	Warnings *warning.Reporter
 	// RateLimits holds the model requests that wait for a provider's rate limit.
