@@ -219,7 +219,7 @@ func grantOf(status *messages.GrantStatus) *Grant {
 		Scopes: status.GetScopes(),
 	}
 	if until := status.GetValidUntilUnixMs(); until > 0 {
-		result.ValidUntil = time.UnixMilli(until)
+		result.ValidUntil = time.UnixMilli(until).UTC()
 	}
 	return result
 }

@@ -123,7 +123,7 @@ func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeT
 		Instructions:    snapshot.GetInstructions(),
 		Tools:           snapshot.GetTools(),
 		AppTools:        snapshot.GetAppTools(),
-		FetchedAt:       time.UnixMilli(snapshot.GetFetchedUnixMs()),
+		FetchedAt:       time.UnixMilli(snapshot.GetFetchedUnixMs()).UTC(),
 		Warnings:        offer.Server{Alias: server.Name, Snapshot: snapshot}.Warnings(),
 	}
 	if target.OAuth != nil && found != nil {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -120,6 +121,9 @@ func compile(text string) (*jsonschema.Resolved, error) {
 	return once.(func() (*jsonschema.Resolved, error))()
 }
 
+// localTime matches a JSON member whose value is a time with an offset from UTC.
+var localTime = regexp.MustCompile(`"\w+":"\d{4}-\d\d-\d\dT[\d:.]+[+-]\d\d:\d\d"`)
+
 // check validates a request and its response against the document.
 func (d apiDocument) check(t testing.TB, request *http.Request, sent []byte, response *http.Response, got []byte) {
 	t.Helper()
@@ -130,6 +134,10 @@ func (d apiDocument) check(t testing.TB, request *http.Request, sent []byte, res
 	}
 	if err := d.validate(schema, response.Header.Get("Content-Type"), got); err != nil {
 		t.Errorf("%s %s returned %d, %s, which violates the document: %v", request.Method, request.URL.Path, response.StatusCode, got, err)
+	}
+	// A schedule's times are in its own zone. All others are in UTC, whatever the machine's zone.
+	if member := localTime.Find(got); member != nil && !strings.Contains(request.URL.Path, "/schedules") {
+		t.Errorf("%s %s returned %s, which is not in UTC", request.Method, request.URL.Path, member)
 	}
 	if response.StatusCode < http.StatusBadRequest && len(operation.RequestBody.Content) > 0 && (operation.RequestBody.Required || len(sent) > 0) {
 		if err := d.validate(operation.RequestBody, "application/json", sent); err != nil {

@@ -55,7 +55,7 @@ func (a *API) readGroups(r request) (response, error) {
 		}
 	}
 	if filter.Since.IsZero() {
-		filter.Since = cmp.Or(filter.Until, time.Now()).AddDate(0, 0, -defaultGroupDays)
+		filter.Since = cmp.Or(filter.Until, time.Now()).UTC().AddDate(0, 0, -defaultGroupDays)
 	}
 	groups, err := a.Runtime.Runs().Groups(r.Context(), filter, journal.Grouping(query.Get("group_by")))
 	return listOf("groups", groups), err

@@ -136,7 +136,7 @@ func (r *run) receiveOwn(ctx actor.Context, own any) {
 			return
 		}
 		r.charges.onAppended()
-		r.do(ctx, r.machine.journal.onAppended(message.records))
+		r.do(ctx, r.machine.journal.onAppended(message.records, message.at))
 	case targetDone:
 		r.onTarget(ctx, message)
 	case findAgain:
@@ -435,14 +435,14 @@ func (r *run) append(e appendEntries) {
 		records[i] = journal.Record{
 			RunID: r.drive.RunID,
 			Seq:   e.expected + int64(i) + 1,
-			At:    now,
+			At:    now.UTC(),
 			Entry: r.withWebhooks(entry),
 		}
 	}
 	r.machine.children.markReported(records)
 	store := r.store
 	if buffer := r.drive.Buffer; buffer != nil && buffer(e.expected, records) {
-		r.journal.Tell(appendDone{records: records})
+		r.journal.Tell(appendDone{records: records, at: now})
 		return
 	}
 	remembering := r.memoryAppender()
@@ -463,5 +463,5 @@ func (r *run) append(e appendEntries) {
 			}
 			return runlog.Abridge(store.Shared(), records), nil
 		},
-		func(records []journal.Record, err error) any { return appendDone{records, err} })
+		func(records []journal.Record, err error) any { return appendDone{records, now, err} })
 }

@@ -125,7 +125,7 @@ func TestMachine_ReadsRecordReportedDuringItsAppend(t *testing.T) {
 				cancelled = true
 				w.appendExternal(journal.CancelRequested{By: "ann"})
 				w.take(w.machine.journal.onCancelRequested())
-				w.take(w.machine.journal.onAppended(records))
+				w.take(w.machine.journal.onAppended(records, w.now))
 				return true
 			case askModel: // the model is slow, so no further append would find the cancellation
 				if !slices.ContainsFunc(w.pending, isJournalEffect) {

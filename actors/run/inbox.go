@@ -1,6 +1,8 @@
 package run
 
 import (
+	"time"
+
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/journal"
@@ -58,6 +60,7 @@ type (
 	}
 	appendDone struct {
 		records []journal.Record
+		at      time.Time
 		err     error
 	}
 	othersDone struct {

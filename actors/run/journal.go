@@ -82,7 +82,10 @@ func (j *journalWriter) apply(record journal.Record) error {
 }
 
 // onAppended applies the records of a successful append, and starts the work that waited for them.
-func (j *journalWriter) onAppended(records []journal.Record) []effect {
+//
+// A record's time is in UTC, and the conversion drops the reading of the monotonic clock. at is the same time with that
+// reading, so a call's duration stays correct if the system's clock is adjusted.
+func (j *journalWriter) onAppended(records []journal.Record, at time.Time) []effect {
 	effects := make([]effect, 0, len(records)+2)
 	early := len(j.early)
 	j.early = nil
@@ -104,11 +107,11 @@ func (j *journalWriter) onAppended(records []journal.Record) []effect {
 		effects = append(effects, published{&records[i]})
 		switch entry := record.Entry.(type) {
 		case journal.RunContinued:
-			effects = append(effects, j.onClaimed(record.At, expired)...)
+			effects = append(effects, j.onClaimed(at, expired)...)
 		case journal.ToolCallStarted:
-			effects = append(effects, j.calls.onStartRecorded(entry, record.At)...)
+			effects = append(effects, j.calls.onStartRecorded(entry, at)...)
 		case journal.ToolCallFinished:
-			effects = append(effects, j.programs.onOutcomeRecorded(entry, record.At)...)
+			effects = append(effects, j.programs.onOutcomeRecorded(entry, at)...)
 		case journal.ContextCompacted:
 			j.turn.onCompacted()
 		case journal.RunFinished:

@@ -59,7 +59,7 @@ func (w *waiter) retryEntries() []journal.Entry {
 		Dependency: journal.DependencyLease,
 		Because:    "the run was released with unsent calls",
 		Attempt:    1,
-		RetryAt:    w.journal.claimedAt,
+		RetryAt:    w.journal.claimedAt.UTC(),
 	}
 	switch {
 	case w.nextRetry != nil:

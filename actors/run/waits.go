@@ -108,9 +108,9 @@ func (w *waiter) needsConsent(err error) bool {
 // expiry returns the time at which a wait that starts now expires.
 func (w *waiter) expiry(now time.Time) time.Time {
 	if w.client != nil {
-		return now.Add(min(w.rules.waitTimeout, clientWaitTimeout))
+		return now.Add(min(w.rules.waitTimeout, clientWaitTimeout)).UTC()
 	}
-	return now.Add(w.rules.waitTimeout)
+	return now.Add(w.rules.waitTimeout).UTC()
 }
 
 func (w *waiter) newWait(reason journal.Reason, call *toolCall, because string, now time.Time) journal.Suspended {

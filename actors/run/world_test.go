@@ -317,7 +317,7 @@ func (w *world) complete(one effect) []effect {
 		if e.expected < int64(len(w.journal)) {
 			return w.machine.journal.onAppendFailed(&journal.Conflict{RunID: "run_1", Expected: e.expected, Actual: int64(len(w.journal))}, w.now)
 		}
-		return w.machine.journal.onAppended(w.write(e))
+		return w.machine.journal.onAppended(w.write(e), w.now)
 	case readRecords:
 		return w.machine.journal.onExternalRecords(slices.Clone(w.journal[e.after:]), w.now)
 	case findTarget:

@@ -106,7 +106,7 @@ func (t *translator) emitArtifact(part *a2a.Part, appends, last bool) {
 
 func (t *translator) emitWorking(message *a2a.Message) {
 	t.working = true
-	t.emitStatus(a2a.TaskStatus{State: a2a.TaskStateWorking, Message: message, Timestamp: new(time.Now())}, nil)
+	t.emitStatus(a2a.TaskStatus{State: a2a.TaskStateWorking, Message: message, Timestamp: new(time.Now().UTC())}, nil)
 }
 
 func (t *translator) emitStatus(status a2a.TaskStatus, metadata map[string]any) {

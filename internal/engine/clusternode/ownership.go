@@ -70,7 +70,7 @@ func (c *Node) addOwned(node *control.Member) {
 			Kind:     owned.Kind,
 			Identity: owned.Identity,
 			Epoch:    owned.Epoch,
-			Since:    owned.Since,
+			Since:    owned.Since.UTC(),
 			About:    owned.About,
 		})
 	}

@@ -199,7 +199,7 @@ func write(ctx context.Context, store journal.Store, id string, decide func(*jou
 func Numbered(id string, after int64, at time.Time, entries ...journal.Entry) []journal.Record {
 	records := make([]journal.Record, len(entries))
 	for i, entry := range entries {
-		records[i] = journal.Record{RunID: id, Seq: after + int64(i) + 1, At: at, Entry: entry}
+		records[i] = journal.Record{RunID: id, Seq: after + int64(i) + 1, At: at.UTC(), Entry: entry}
 	}
 	return records
 }

@@ -99,7 +99,7 @@ type AuditWriter func(context.Context, journal.AuditRecord) error
 // AuditTo returns an AuditWriter that writes to the given store.
 func AuditTo(store journal.AdminStore) AuditWriter {
 	return func(ctx context.Context, record journal.AuditRecord) error {
-		record.At = time.Now()
+		record.At = time.Now().UTC()
 		return store.WriteResources(ctx, record)
 	}
 }

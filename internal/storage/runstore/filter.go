@@ -139,7 +139,7 @@ func parseTime(value string, now time.Time) (time.Time, error) {
 	}
 	if days, found := strings.CutSuffix(value, "d"); found {
 		if count, err := strconv.ParseUint(days, 10, 16); err == nil {
-			return clamp(now.AddDate(0, 0, -int(count))), nil
+			return clamp(now.UTC().AddDate(0, 0, -int(count))), nil
 		}
 	}
 	value = strings.ReplaceAll(value, " ", "+") // an unescaped + in a query decodes to a space

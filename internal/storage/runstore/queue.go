@@ -110,7 +110,7 @@ func QueueWait(follows string, retryAt time.Time) journal.RetryScheduled {
 		Dependency: journal.DependencyConversation,
 		Because:    "waiting for run " + follows + " to finish",
 		Attempt:    1,
-		RetryAt:    retryAt,
+		RetryAt:    retryAt.UTC(),
 	}
 }
 
