@@ -60,7 +60,9 @@ func (c *cursor) advance(records []journal.Record, now snapshot) []Event {
 		c.apply(record)
 	}
 	c.deliverReports(now.reports)
-	if c.responding && now.seq == c.ownSeq {
+	// Each record clears the snapshot's text, but a ContextCompacted may be followed by the record of the response that
+	// the watcher already has. So a snapshot replaces that response only once the model has streamed another.
+	if c.responding && now.seq == c.ownSeq && now.hasStreamed() {
 		c.setResponse(wholeRunes(now.reasoning), wholeRunes(now.text))
 	}
 	return c.events

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -232,4 +233,36 @@ func TestEvents_EndAsSoonAsTheContextIsCancelled(t *testing.T) {
 			t.Errorf("the stream ended after %v", took)
 		}
 	})
+}
+
+func TestCursor_ResetsAfterACompactionOnlyIfTheTextWasDiscarded(t *testing.T) {
+	for name, test := range map[string]struct {
+		next func(*localRun)
+		want []journal.Type
+	}{
+		"kept": {
+			func(r *localRun) { r.record(journal.ModelCallFinished{Text: "Hello."}) },
+			[]journal.Type{journal.TypeModelCallFinished},
+		},
+		"replaced":  {func(r *localRun) { r.Text("Bye.") }, []journal.Type{TextReset, TextDelta}},
+		"discarded": {func(r *localRun) { r.Reset() }, []journal.Type{TextReset}},
+	} {
+		r := newLocalRun()
+		position := newCursor(0)
+		expect := func(want ...journal.Type) {
+			var got []journal.Type
+			for _, event := range position.advance(r.log[position.seq:], r.topic.snapshot()) {
+				got = append(got, event.Type)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s: got %v, want %v", name, got, want)
+			}
+		}
+		r.Text("Hello.")
+		expect(journal.TypeTurnStarted, TextDelta)
+		r.record(journal.ContextCompacted{})
+		expect(journal.TypeContextCompacted)
+		test.next(r)
+		expect(test.want...)
+	}
 }

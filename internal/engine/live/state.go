@@ -38,15 +38,18 @@ type state struct {
 
 // snapshot is an immutable view of a state.
 type snapshot struct {
-	seq             int64
+	seq, attempt    int64
 	log             []journal.Record
 	text, reasoning string
 	reports         []*messages.RunProgress
 }
 
 func (s *state) snapshot() snapshot {
-	return snapshot{s.seq, s.log, s.text.String(), s.reasoning.String(), s.reports}
+	return snapshot{s.seq, s.attempt, s.log, s.text.String(), s.reasoning.String(), s.reports}
 }
+
+// hasStreamed reports whether the model has sent anything since the record seq, even if that was discarded.
+func (s snapshot) hasStreamed() bool { return s.attempt > 0 || s.text != "" || s.reasoning != "" }
 
 func (s *state) compare(seq, attempt int64) int {
 	return cmp.Or(cmp.Compare(s.seq, seq), cmp.Compare(s.attempt, attempt))
