@@ -94,7 +94,9 @@ func abridgeError(e *Error) *Error {
 	if e == nil || len(e.Message) <= maxAbridgedError {
 		return e
 	}
-	return &Error{Kind: e.Kind, Message: strings.Clone(truncate.Bytes(e.Message, maxAbridgedError)), Budget: e.Budget}
+	abridged := *e
+	abridged.Message = strings.Clone(truncate.Bytes(e.Message, maxAbridgedError))
+	return &abridged
 }
 
 func abridgeHistory(history []model.Message) []model.Message {

@@ -400,6 +400,8 @@ type Error struct {
 	Message string       `json:"message"`
 	// Budget is set if a limit on model usage caused the failure.
 	Budget failure.BudgetLimit `json:"budget,omitzero"`
+	// ProviderStop is set if the model's provider has stopped the Run or one of its sub-agents; see [failure.ErrProviderStop].
+	ProviderStop bool `json:"provider_stop,omitempty"`
 }
 
 // Type is [TypeRunStarted].
@@ -436,6 +438,9 @@ func (RunFinished) Type() Type { return TypeRunFinished }
 func (e *Error) Err() error {
 	if e == nil {
 		return nil
+	}
+	if e.ProviderStop {
+		return failure.New(e.Kind, e.Message, failure.ErrProviderStop)
 	}
 	if e.Budget != (failure.BudgetLimit{}) {
 		return failure.New(e.Kind, e.Message, new(e.Budget))

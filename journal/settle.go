@@ -8,9 +8,8 @@ import "github.com/psych-systems/psych-go/failure"
 //
 // If the Run was cancelled with [CancelRequested.ProviderStop], Settle records it as failed instead of aborted.
 func Settle(state *State, end RunFinished) []Entry {
-	if end.State == StateAborted && state.Cancelled != nil && state.Cancelled.ProviderStop != "" {
-		end.State = StateFailed
-		end.Error = &Error{Kind: failure.KindModelError, Message: state.Cancelled.ProviderStop}
+	if state.Cancelled != nil && state.Cancelled.ProviderStop != "" {
+		end = stoppedByProvider(end, state.Cancelled.ProviderStop)
 	}
 	var entries []Entry
 	for _, call := range state.Calls {
@@ -23,6 +22,21 @@ func Settle(state *State, end RunFinished) []Entry {
 	state.PrepareWarnings(entries, nil)
 	end.Webhooks = state.webhooks
 	return append(entries, end)
+}
+
+// stoppedByProvider returns the end of a root whose sub-agent was stopped. The root may be failing for another reason at
+// that moment. It then keeps its error, but gets the mark too, so that no program retries it.
+func stoppedByProvider(end RunFinished, reason string) RunFinished {
+	if end.State == StateAborted {
+		end.State = StateFailed
+		end.Error = &Error{Kind: failure.KindModelError, Message: reason}
+	}
+	if end.Error != nil {
+		marked := *end.Error
+		marked.ProviderStop = true
+		end.Error = &marked
+	}
+	return end
 }
 
 // SettlePrograms returns an outcome, as [Settle] does, for each unfinished call of a program.

@@ -327,6 +327,7 @@ func journalError(err error) *journal.Error {
 	}
 	public := messages.FailureOf(err)
 	recorded := &journal.Error{Kind: failure.Kind(public.GetKind()), Message: public.GetMessage()}
+	recorded.ProviderStop = provider.IsStop(err)
 	if limit, ok := errors.AsType[*failure.BudgetLimit](err); ok {
 		recorded.Budget = *limit
 	}

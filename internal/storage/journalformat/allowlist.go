@@ -96,11 +96,11 @@ func (a allowlist) format(value []byte) int {
 // A process that ignores "calls", or the "writes" of a message, starts follow-ups with an older "guard". The next Run of
 // a newer process then reads the writes from the conversation's Runs again.
 // "warning_details", "unknown_calls", "failed_attempts", "sent", "simplified" and "unpriced" only report what a Run has lost.
-// A process that ignores the "budget" of an error finds the same facts in its message.
+// A process that ignores the "budget" or "provider_stop" of an error finds the same facts in its message.
 // "by_tenant", "decided_by" and "decider" describe a decision that has already been checked.
 // A process that ignores the "reasons" of a wait lets its approval lift every total that asks, as it always has.
 // A process that ignores "incomplete_text" starts follow-ups without the text of a stopped response.
-// A process that ignores "provider_stop" still ends the Run, as aborted.
+// A process that ignores the "provider_stop" of a cancellation still ends the Run, as aborted.
 // A process that ignores "diagnosed" or "rate_limited" finds the same fact in "because".
 // A process that ignores "unknown" has no rule that reads it, or the Run's "requires" would hide the Run. The next newer
 // process takes the list from the writes, and at worst holds a call again.

@@ -2,6 +2,7 @@ package runs_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -57,6 +58,9 @@ func (f treeFixture) checkStopped(root *psych.Run, port *monitored) {
 		if end, ok := event.Record.Entry.(journal.RunFinished); ok {
 			err = end.Error.Err()
 		}
+	}
+	if !errors.Is(err, failure.ErrProviderStop) {
+		f.t.Errorf("the root's error is not marked as a stop: %v", err)
 	}
 	if failure.KindOf(err) != failure.KindModelError || !strings.Contains(err.Error(), "was stopped: review its actions") || port.later.Load() > 0 {
 		f.t.Errorf("the root ended with %v, and %d requests followed the stop", err, port.later.Load())
