@@ -29,8 +29,6 @@ type peer struct {
 	// answered records which of the agent's questions have been answered. A task may still show a question after its
 	// answer was sent, and if the agent keeps no message history, nothing else would prevent a second answer.
 	answered taskTable
-	// outage tracks whether endpoint is down.
-	outage peerOutage
 }
 
 var peerHeader = []http1.Field{{Name: fieldAccept, Value: mediaJSON + ", application/a2a+json"}}
@@ -66,9 +64,6 @@ func (p *peer) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 // translate sends the A2A requests that correspond to the MCP request m.
 func (p *peer) translate(ctx context.Context, m *Message) (Reply, *Fault) {
 	if m.Method == methodListTools {
-		if fault := p.checkEndpoint(ctx, m.Credential); fault != nil {
-			return Reply{}, fault
-		}
 		return p.listTools(ctx, m.Credential)
 	}
 	x := &peerExchange{peer: p, message: m, endpoint: *p.endpoint.Load()}
@@ -84,7 +79,6 @@ func (p *peer) translate(ctx context.Context, m *Message) (Reply, *Fault) {
 	default:
 		fault = p.unsupportedByPeer()
 	}
-	p.outage.note(fault)
 	if result != nil {
 		result = x.redactor.result(m.Method, result)
 	}

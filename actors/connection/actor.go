@@ -75,6 +75,8 @@ type connection struct {
 	slots      map[string]*openedSlot
 	// check is the check of a suspect server that is in progress, or nil.
 	check *check
+	// trial is the call to a suspect server for which the other calls wait, or nil.
+	trial *startCall
 	// cancels has the cancel function of each running call. deadlineTimers has the function that stops the
 	// deadline timer of each queued request.
 	cancels, deadlineTimers map[supervision.Asked]func()
@@ -176,19 +178,14 @@ func (c *connection) receiveOwn(ctx actor.Context, own any) {
 		c.active = time.Now()
 		c.applyAll(ctx, c.machine.onDialed(message.slot, message.epoch, message.err, c.active))
 	case callFinished:
-		delete(c.cancels, message.call.asked)
-		c.trackTask(message.call.message, message.result)
-		c.active = time.Now()
-		if transportFailed(message.err) {
-			c.checkIfSuspect()
-		}
-		c.applyAll(ctx, c.machine.onCallFinished(message.call.asked, message.call.attempt, message.result, message.err, wasSent(message.err), c.active))
+		c.onCallFinished(ctx, message)
 	case probeDue:
 		c.onProbeDue(ctx, message.check)
 	case probed:
 		c.onProbed(ctx, message)
 	case checkOverdue:
 		c.finishCheck(ctx, message.check, errNoResponse)
+		c.finishTrial(ctx, message.trial)
 	case tokenObtained:
 		c.onTokenObtained(ctx, message)
 	case retryDue:
@@ -212,11 +209,26 @@ func (c *connection) receiveOwn(ctx actor.Context, own any) {
 	}
 }
 
+func (c *connection) onCallFinished(ctx actor.Context, message callFinished) {
+	delete(c.cancels, message.call.asked)
+	c.trackTask(message.call.message, message.result)
+	c.active = time.Now()
+	if transportFailed(message.err) {
+		c.checkIfSuspect()
+	}
+	c.applyAll(ctx, c.machine.onCallFinished(message.call.asked, message.call.attempt, message.result, message.err, wasSent(message.err), c.active))
+	if !c.breaker.isSuspect() {
+		c.onRecovered(ctx)
+	}
+	c.finishTrial(ctx, message.call)
+}
+
 func (c *connection) start(ctx actor.Context) {
 	c.machine = newMachine(limits{calls: c.deps.MaxCalls, waiting: c.deps.MaxWaiting, callTime: c.deps.CallTimeout})
 	c.work = async.NewGroup(ctx, unlimited)
 	c.breaker = newBreaker()
 	c.check = nil
+	c.trial = nil
 	c.sessions = newSessions(c.deps.Logger)
 	c.authorizer = &authorizer{
 		root:       ctx.ActorSystem().Root,

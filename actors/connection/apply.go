@@ -21,16 +21,24 @@ import (
 
 var connectBackoff = supervision.Backoff{Base: 200 * time.Millisecond, Cap: 30 * time.Second}
 
-// applyAll applies effects, and any further effects that they produce.
+// applyAll applies effects. If calls then wait for a check, it starts a trial if possible.
 func (c *connection) applyAll(ctx actor.Context, effects []effect) {
-	for len(effects) > 0 {
-		next := effects[0]
-		effects = append(effects[1:], c.apply(ctx, next)...)
+	c.applyEach(ctx, effects)
+	if c.check != nil && c.trial == nil {
+		c.applyEach(ctx, c.machine.admitOne(c.breaker.allowsTrial, time.Now()))
 	}
 	if c.machine.staleKey {
 		c.offerClose(ctx)
 	}
 	c.scheduleStatus()
+}
+
+// applyEach applies effects, and any further effects that they produce.
+func (c *connection) applyEach(ctx actor.Context, effects []effect) {
+	for len(effects) > 0 {
+		next := effects[0]
+		effects = append(effects[1:], c.apply(ctx, next)...)
+	}
 }
 
 func (c *connection) apply(ctx actor.Context, one effect) (more []effect) {
@@ -209,19 +217,22 @@ func (c *connection) sessionOf(slot string) *epochSession {
 }
 
 // startCall runs a call on a worker goroutine, using the session of the call's slot. If that session has been lost, or
-// the server is suspect (see [breaker]), it sends nothing, reports that to the machine, and returns the resulting effects.
+// the [breaker] does not allow the call, it sends nothing, reports that to the machine, and returns the resulting effects.
 func (c *connection) startCall(ctx actor.Context, e *startCall) (more []effect) {
 	current := c.sessionOf(e.slot)
 	if current == nil || current.lost() {
 		return c.machine.onNoSession(e.asked, e.attempt, time.Now())
 	}
 	if c.breaker.isSuspect() {
-		if err := c.startCheck(); err != nil {
-			return c.machine.onCallFinished(e.asked, e.attempt, nil, err, false, time.Now())
+		if !c.breaker.allowsTrial(e.message) {
+			return c.holdCall(e)
 		}
-		return c.machine.onPaused(e.asked, e.attempt)
+		c.startTrial(e)
 	}
-	report := c.breaker.track()
+	report, err := c.breaker.trackCall(e.message)
+	if err != nil {
+		return c.machine.onCallFinished(e.asked, e.attempt, nil, err, false, time.Now())
+	}
 	via := caller{current.session, c.authorizer}
 	root := ctx.ActorSystem().Root
 	c.cancels[e.asked] = async.Go(c.work, max(time.Until(e.deadline), 1),

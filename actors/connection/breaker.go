@@ -22,14 +22,23 @@ const (
 	// listingPause is how long after a failure an open breaker rejects tool listings. A listing changes nothing, so it may
 	// test the server sooner than a call. A Run that retries its first listing therefore notices a recovery in time.
 	listingPause = time.Second
+	// trialInterval is the least time between two calls to a suspect server, or two writes to a tool that keeps failing.
+	trialInterval = 5 * time.Second
+	// maxWriteTrials limits the trials that are writes, until the server responds. A long outage would otherwise leave one
+	// write of each tool unknown.
+	maxWriteTrials = 2
 )
 
 // breaker is a circuit breaker. It keeps calls from being sent to a server that is down, where their outcome would be
 // unknown. It is safe for concurrent use.
 //
 // It counts consecutive transport failures, which include a 5xx status without a JSON-RPC error; see [transportFailed].
-// One broken tool causes those too, so they only make the server suspect. No call is sent to a suspect server. A [check]
-// then lists its tools, and only a failed check opens the breaker. A response to a listing closes it.
+// One broken tool causes those too, so they only make the server suspect. A [check] then lists its tools, and only a
+// failed check opens the breaker.
+//
+// A gateway with one dead backend may fail its listings, although the other backends' tools work. So a suspect server
+// still gets an occasional call of a tool that has not failed, which is called a trial. A response to a trial or to a
+// listing closes the breaker.
 type breaker struct {
 	mu sync.Mutex
 	// gate admits the checks, and opens when one fails.
@@ -39,6 +48,10 @@ type breaker struct {
 	// that the breaker rejects.
 	last     error
 	failedAt time.Time
+	tools    toolFailures
+	// trialAt is when the latest trial was sent, and writeTrials counts those that were writes. A response resets both.
+	trialAt     time.Time
+	writeTrials int
 }
 
 func newBreaker() *breaker { return &breaker{gate: newGate()} }
@@ -52,7 +65,7 @@ func newGate() *gobreaker.TwoStepCircuitBreaker[struct{}] {
 	})
 }
 
-// isSuspect reports whether calls must not be sent, because the server has failed repeatedly and passed no check since.
+// isSuspect reports whether the server has failed repeatedly, and has not responded since. Only trials may then be sent.
 func (b *breaker) isSuspect() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,11 +88,61 @@ func (b *breaker) track() (report func(error)) {
 			b.last = err
 			b.failedAt = time.Now()
 		case b.failures < suspectAfter:
-			b.failures = 0
+			b.resetCounts()
 		case wasSuspect:
-			b.failures = 0
+			b.resetCounts()
 			b.gate = newGate() // gobreaker cannot be closed before its timeout
 		}
+	}
+}
+
+// resetCounts is called when the server has responded. The caller holds b.mu.
+func (b *breaker) resetCounts() {
+	b.failures = 0
+	b.trialAt = time.Time{}
+	b.writeTrials = 0
+}
+
+// trackCall is like track, and also counts the failures of the call's tool. It returns an error if the call must not be
+// sent because of those; see [toolFailures].
+func (b *breaker) trackCall(call *messages.CallTool) (report func(error), err error) {
+	reportForServer := b.track()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	count, err := b.tools.allow(call, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	return func(err error) {
+		// The tool comes first. Otherwise the server could be suspect while the tool that has just failed qualifies for a trial.
+		b.mu.Lock()
+		b.tools.record(call, count, err, time.Now())
+		b.mu.Unlock()
+		reportForServer(err)
+	}, nil
+}
+
+// allowsTrial reports whether a call may be sent to a suspect server.
+func (b *breaker) allowsTrial(call *messages.CallTool) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	// A task without an ID exists only in this process, so a request for it can succeed without reaching the server.
+	if task := call.GetTask(); task != nil && task.GetId() == "" {
+		return false
+	}
+	if isWrite(call) && b.writeTrials >= maxWriteTrials {
+		return false
+	}
+	return time.Since(b.trialAt) >= trialInterval && !b.tools.hasFailed(call)
+}
+
+// countTrial records that a call is sent to a suspect server.
+func (b *breaker) countTrial(call *messages.CallTool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.trialAt = time.Now()
+	if isWrite(call) {
+		b.writeTrials++
 	}
 }
 
@@ -92,7 +155,7 @@ func (b *breaker) excuse() {
 }
 
 // allowCheck returns an error if the breaker is open. Otherwise the caller checks the server, and passes the result to
-// finish. An error opens the breaker, unless it is inconclusive or the server has responded to a listing meanwhile.
+// finish. An error opens the breaker, unless it is inconclusive or the server has responded meanwhile.
 func (b *breaker) allowCheck() (finish func(error), err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -120,6 +183,16 @@ func (b *breaker) openError(why error) error {
 	}
 	message := fmt.Sprintf("the circuit breaker is open: %v", b.last)
 	return failure.New(failure.KindMcpServerUnreachable, message, modeltext.Quoting(b.last, why))
+}
+
+// openCause returns the latest transport failure, or nil if the breaker is closed.
+func (b *breaker) openCause() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.gate.State() == gobreaker.StateClosed {
+		return nil
+	}
+	return b.last
 }
 
 func (b *breaker) state() string {

@@ -2,10 +2,12 @@ package connection
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -100,4 +102,56 @@ func TestBreaker_OpenBreakerReportsCauseAndPacesListings(t *testing.T) {
 			t.Errorf("after a listing the breaker is %s", b.state())
 		}
 	})
+}
+
+// failCalls reports that a call has failed several times in sequence.
+func failCalls(t *testing.T, b *breaker, call *messages.CallTool, times int) {
+	t.Helper()
+	for range times {
+		report, err := b.trackCall(call)
+		if err != nil {
+			t.Fatal(err)
+		}
+		report(errRefused)
+	}
+}
+
+func TestBreaker_ForgetsOldestOfTooManyTools(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		b := newBreaker()
+		for i := range maxFailingTools + 1 {
+			failCalls(t, b, &messages.CallTool{Tool: fmt.Sprint(i)}, 1)
+			time.Sleep(time.Second)
+		}
+		if len(b.tools.streaks) != maxFailingTools || b.tools.hasFailed(&messages.CallTool{Tool: "0"}) {
+			t.Errorf("%d tools are counted, or the oldest is among them", len(b.tools.streaks))
+		}
+	})
+}
+
+func TestBreaker_RestrictsNeitherPollsNorResources(t *testing.T) {
+	b := newBreaker()
+	write := &messages.CallTool{Tool: "write"}
+	failCalls(t, b, toolcall.PollTask(write, "task"), 2*restrictAfter)
+	failCalls(t, b, &messages.CallTool{Tool: toolcall.ReadResource, Arguments: toolcall.ForResources([]byte("{}"))}, 2*restrictAfter)
+	if !b.allowsTrial(write) {
+		t.Error("failed polls count as failures of their tool")
+	}
+}
+
+func TestBreaker_LocalTaskIsNoTrial(t *testing.T) {
+	if newBreaker().allowsTrial(toolcall.CancelTask(&messages.CallTool{Tool: "write"}, "")) {
+		t.Error("a request that never reaches the server could close the breaker")
+	}
+}
+
+func TestBreaker_CancelledCallLeavesToolsCount(t *testing.T) {
+	b := newBreaker()
+	write := &messages.CallTool{Tool: "write"}
+	failCalls(t, b, write, 1)
+	report, _ := b.trackCall(write)
+	report(errCancelled)
+	if b.allowsTrial(write) {
+		t.Error("the failure was forgotten")
+	}
 }

@@ -90,14 +90,32 @@ func (m *machine) admit(now time.Time) []effect {
 			effects = append(effects, m.finish(next.asked, responseOf(next.asked, next, nil, errOverdueCall)))
 			skipped = 0
 		default:
-			m.queue.Remove(true)
-			m.waiting.Add(next.tool(), -1)
-			m.running.Add(next.tool(), 1)
-			effects = append(effects, becomeRunning(next.asked, next))
+			effects = append(effects, m.startNext())
 			skipped = 0
 		}
 	}
 	return effects
+}
+
+// admitOne starts at most one queued call, although the machine is paused. It offers each tool's oldest call to allows.
+func (m *machine) admitOne(allows func(*messages.CallTool) bool, now time.Time) []effect {
+	for range m.queue.Tenants() {
+		next := m.queue.Next()
+		if m.hasCapacity(next.tool()) && now.Before(next.deadline) && allows(next.message) {
+			return []effect{m.startNext()}
+		}
+		m.queue.Skip()
+	}
+	return nil
+}
+
+// startNext starts the queued call whose turn it is.
+func (m *machine) startNext() effect {
+	next := m.queue.Next()
+	m.queue.Remove(true)
+	m.waiting.Add(next.tool(), -1)
+	m.running.Add(next.tool(), 1)
+	return becomeRunning(next.asked, next)
 }
 
 // fullReportInterval is the least time between two log entries about a full connection.

@@ -19,7 +19,7 @@ const (
 )
 
 // check finds out whether a suspect server is down; see [breaker]. Calls wait in the machine's queue until it finishes.
-// Its probes are tool listings, never calls.
+// Its probes are tool listings. One of the waiting calls may be sent beside them, as a trial.
 //
 // A probe continues after checkTimeout, and its response still closes the breaker. Otherwise the breaker would stay open
 // forever for a server that always takes longer to list its tools.
@@ -32,9 +32,13 @@ type check struct {
 
 // Messages that the connection sends to itself about a check.
 type (
-	probeDue     struct{ check *check }
-	checkOverdue struct{ check *check }
-	probed       struct {
+	probeDue struct{ check *check }
+	// checkOverdue ends the wait for either a check or a trial.
+	checkOverdue struct {
+		check *check
+		trial *startCall
+	}
+	probed struct {
 		check *check
 		err   error
 	}
@@ -55,7 +59,7 @@ func (c *connection) startCheck() error {
 	c.check = &check{finish: finish, probes: map[string]int{}}
 	c.machine.pause()
 	c.work.Tell(probeDue{c.check})
-	c.work.After(checkTimeout, checkOverdue{c.check})
+	c.work.After(checkTimeout, checkOverdue{check: c.check})
 	return nil
 }
 
@@ -103,7 +107,7 @@ func (c *connection) onProbed(ctx actor.Context, message probed) {
 	wasAbandoned := kind == failure.KindCancelled || kind == failure.KindDeadlineExceeded
 	switch {
 	case !c.breaker.isSuspect():
-		c.finishCheck(ctx, c.check, nil) // even if the probe belongs to an earlier check
+		c.onRecovered(ctx) // even if the probe belongs to an earlier check
 	case message.check != c.check:
 	case transportFailed(message.err) || wasAbandoned:
 		c.check.failed++
@@ -128,5 +132,46 @@ func (c *connection) finishCheck(ctx actor.Context, finished *check, result erro
 	}
 	c.check = nil
 	finished.finish(result)
-	c.applyAll(ctx, c.machine.resume(time.Now()))
+	c.resumeCalls(ctx)
+}
+
+// startTrial is called just before a call is sent to a suspect server. Its response would close the breaker, so the other
+// calls wait for it, for up to checkTimeout, even if the breaker is open.
+func (c *connection) startTrial(call *startCall) {
+	c.breaker.countTrial(call.message)
+	c.trial = call
+	c.machine.pause()
+	c.work.After(checkTimeout, checkOverdue{trial: call})
+	c.checkIfSuspect()
+}
+
+// finishTrial stops waiting for a call, if it is the current trial.
+func (c *connection) finishTrial(ctx actor.Context, call *startCall) {
+	if call == nil || call != c.trial {
+		return
+	}
+	c.trial = nil
+	c.resumeCalls(ctx)
+}
+
+// onRecovered ends the check and the trial, if any, of a server that is not suspect.
+func (c *connection) onRecovered(ctx actor.Context) {
+	c.finishCheck(ctx, c.check, nil)
+	c.finishTrial(ctx, c.trial)
+}
+
+// resumeCalls starts the queued calls, unless they still have to wait for a check or a trial.
+func (c *connection) resumeCalls(ctx actor.Context) {
+	if c.check == nil && c.trial == nil {
+		c.applyAll(ctx, c.machine.resume(time.Now()))
+	}
+}
+
+// holdCall is called instead of sending a call to a suspect server. The call waits for a trial or a check. If there can be
+// neither, because the breaker is open, it fails.
+func (c *connection) holdCall(call *startCall) []effect {
+	if err := c.startCheck(); err != nil && c.trial == nil {
+		return c.machine.onCallFinished(call.asked, call.attempt, nil, err, false, time.Now())
+	}
+	return c.machine.onPaused(call.asked, call.attempt)
 }

@@ -38,7 +38,10 @@
 //
 // After five consecutive transport failures, of calls or listings, calls stay queued for up to two seconds while the
 // connection lists the tools. If the server responds, they are sent. Otherwise the breaker opens, and calls fail
-// immediately. Five seconds later, the next call waits for such a check again. See breaker.go and check.go.
+// immediately. Five seconds later, the next call waits for such a check again. Meanwhile, one call of a tool that has
+// not failed may pass every five seconds, and its response closes the breaker too. See breaker.go and check.go.
+//
+// After ten consecutive failures of one tool, only one of its writes is sent every five seconds. See toolfailures.go.
 //
 // # Outcomes
 //

@@ -46,7 +46,7 @@ type machine struct {
 	// waiting counts the calls that have not started, whether they wait in queue or for their session to open. The tools
 	// share limits.waiting. Beyond its tool's share, a new call is rejected unless it can start immediately.
 	waiting fair.Counter
-	// paused is true while no call may start, because the server is being checked.
+	// paused is true while only [machine.admitOne] may start a call, because the server is being checked.
 	paused bool
 	// reportedFull is the time of the last reportFull effect.
 	reportedFull time.Time

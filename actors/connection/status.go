@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
+	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
@@ -27,6 +28,9 @@ type status struct {
 	bytes int64
 	// grant is the latest status from tokenrefresh, or nil.
 	grant *messages.GrantStatus
+	// loggedOpen is true if the latest log entry about the breaker says that it is open. loggedOpenAt is when that was last logged.
+	loggedOpen   bool
+	loggedOpenAt time.Time
 }
 
 // statusSnapshot holds the parts of a status report that can change. It is comparable, so that reportStatus can skip a
@@ -83,9 +87,29 @@ func (c *connection) scheduleStatus() {
 	}
 }
 
+// openLogInterval is the least time between two log entries about an open breaker.
+const openLogInterval = time.Minute
+
+// logBreaker logs that the breaker has opened, or that it has closed after such an entry.
+func (c *connection) logBreaker() {
+	cause := c.breaker.openCause()
+	id := zap.String("connection", c.id)
+	server := zap.String("server", c.status.server)
+	switch {
+	case cause == nil && c.status.loggedOpen:
+		c.status.loggedOpen = false
+		c.deps.Logger.Info("the circuit breaker has closed", id, server)
+	case cause != nil && !c.status.loggedOpen && time.Since(c.status.loggedOpenAt) >= openLogInterval:
+		c.status.loggedOpen = true
+		c.status.loggedOpenAt = time.Now()
+		c.deps.Logger.Warn("the circuit breaker has opened", id, server, zap.Error(cause))
+	}
+}
+
 func (c *connection) reportStatus(ctx actor.Context) {
 	c.status.due = false
 	c.sweepLater()
+	c.logBreaker()
 	catalogue := c.status.catalogue
 	now := statusSnapshot{
 		state:      c.machine.state().String(),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,13 +16,14 @@ import (
 
 var errCut = lostResponse{errors.New("the server broke off its response")}
 
-// outage is a connection to a server whose tool "broken" always fails.
+// outage is a connection to a server whose tools always fail if their name starts with "broken". A tool is read-only if its
+// name ends with "read", and takes a second if it contains "slow".
 type outage struct {
 	*harness
 	t            *testing.T
 	target       *messages.Target
 	sent, listed atomic.Int64
-	made         int
+	made         atomic.Int64
 }
 
 // withOutage connects, and then makes the server's listings behave like list.
@@ -38,7 +40,10 @@ func withOutage(t *testing.T, list func(ctx context.Context, of *session) error,
 			}
 			h.server.call = func(_ context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 				o.sent.Add(1)
-				if call.GetTool() == "broken" {
+				if strings.Contains(call.GetTool(), "slow") {
+					time.Sleep(time.Second)
+				}
+				if strings.HasPrefix(call.GetTool(), "broken") {
 					return nil, errCut
 				}
 				return &messages.ToolResult{}, nil
@@ -51,9 +56,13 @@ func withOutage(t *testing.T, list func(ctx context.Context, of *session) error,
 // call calls a tool several times in sequence, and returns the last call's response and duration.
 func (o *outage) call(tool string, times int) (done *messages.CallDone, took time.Duration) {
 	for range times {
-		o.made++
 		started := time.Now()
-		done = ask[*messages.CallDone](o.t, o.harness, &messages.CallTool{CallId: fmt.Sprint(o.made), Target: o.target, Tool: tool})
+		done = ask[*messages.CallDone](o.t, o.harness, &messages.CallTool{
+			CallId:   fmt.Sprint(o.made.Add(1)),
+			Target:   o.target,
+			Tool:     tool,
+			ReadOnly: strings.HasSuffix(tool, "read"),
+		})
 		took = time.Since(started)
 	}
 	return done, took
@@ -66,9 +75,9 @@ func (o *outage) wantSent(tool string, within time.Duration) {
 	}
 }
 
-func (o *outage) wantRefused(within time.Duration) {
+func (o *outage) wantRefused(tool string, within time.Duration) {
 	o.t.Helper()
-	done, took := o.call("find", 1)
+	done, took := o.call(tool, 1)
 	if done.GetSent() || done.GetFailure().GetKind() != string(failure.KindMcpServerUnreachable) || took > within {
 		o.t.Errorf("after %s, got %v", took, done)
 	}
@@ -82,14 +91,14 @@ func TestBreaker_DeadServerGetsFiveCallsAndRecovers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withOutage(t, list, func(t *testing.T, o *outage) {
 				o.call("broken", 5)
-				o.wantRefused(2 * time.Second)
-				o.wantRefused(0)
+				o.wantRefused("broken", 2*time.Second)
+				o.wantRefused("broken", 0)
 				time.Sleep(time.Minute)
 				if o.listed.Load() != 3 {
 					t.Errorf("without a request, the server got %d listings", o.listed.Load())
 				}
 				for range 60 {
-					o.wantRefused(2 * time.Second)
+					o.wantRefused("broken", 2*time.Second)
 					time.Sleep(time.Second)
 				}
 				if o.sent.Load() != 5 {
@@ -97,7 +106,7 @@ func TestBreaker_DeadServerGetsFiveCallsAndRecovers(t *testing.T) {
 				}
 				o.server.set(func() { o.server.list = nil })
 				time.Sleep(5 * time.Second)
-				o.wantSent("find", 0)
+				o.wantSent("broken", 0)
 			})
 		})
 	}
@@ -113,8 +122,8 @@ func TestBreaker_StaysClosedIfAnyProbeHasResponse(t *testing.T) {
 		return nil
 	}
 	withOutage(t, everyThird, func(t *testing.T, o *outage) {
-		o.call("broken", 40)
-		o.wantSent("find", time.Second)
+		o.call("broken read", 40)
+		o.wantSent("broken read", time.Second)
 		if o.sent.Load() != 41 || o.listed.Load() != 3*40/5 {
 			t.Errorf("the server got %d calls and %d listings", o.sent.Load(), o.listed.Load())
 		}
@@ -130,9 +139,9 @@ func TestBreaker_ClosesAfterSlowListing(t *testing.T) {
 	slow := func(ctx context.Context, _ *session) error { return backoff.Sleep(ctx, 3*time.Second) }
 	withOutage(t, slow, func(_ *testing.T, o *outage) {
 		o.call("broken", 5)
-		o.wantRefused(2 * time.Second)
+		o.wantRefused("broken", 2*time.Second)
 		time.Sleep(time.Second + time.Millisecond)
-		o.wantSent("find", 0)
+		o.wantSent("broken", 0)
 	})
 }
 
@@ -141,14 +150,14 @@ func TestBreaker_LateProbeFinishesNextCheck(t *testing.T) {
 	withOutage(t, slow, func(_ *testing.T, o *outage) {
 		o.call("broken", 5)
 		time.Sleep(7500 * time.Millisecond) // the first check has failed, and the next call starts another
-		o.wantSent("find", 500*time.Millisecond)
+		o.wantSent("broken", 500*time.Millisecond)
 	})
 }
 
 func TestBreaker_RejectsListingJustAfterFailure(t *testing.T) {
 	withOutage(t, func(context.Context, *session) error { return errCut }, func(t *testing.T, o *outage) {
 		o.call("broken", 5)
-		o.wantRefused(time.Second)
+		o.wantRefused("broken", time.Second)
 		ask[*messages.Catalogue](t, o.harness, &messages.GetCatalogue{RequestId: "fresh", Target: o.target, Fresh: true})
 		if o.listed.Load() != 3 {
 			t.Errorf("the server got %d listings, want only the probes", o.listed.Load())
@@ -169,7 +178,7 @@ func TestBreaker_LocalFailureOfProbeDoesNotOpen(t *testing.T) {
 			o.server.listErr = errCut
 		})
 		o.wantSent("broken", 0)
-		o.wantRefused(2 * time.Second)
+		o.wantRefused("broken", 2*time.Second)
 	})
 }
 
@@ -186,9 +195,9 @@ func TestBreaker_BrokenPrivateSessionDoesNotOpen(t *testing.T) {
 	withOutage(t, failsInPrivate, func(t *testing.T, o *outage) {
 		o.target = target(t, "acme")
 		o.target.Session = "run"
-		o.call("broken", 100)
+		o.call("broken read", 100)
 		o.target = target(t, "acme")
-		o.wantSent("find", time.Second)
+		o.wantSent("broken read", time.Second)
 		if o.sent.Load() != 101 {
 			t.Errorf("%d calls were sent", o.sent.Load())
 		}
@@ -216,6 +225,6 @@ func TestBreaker_ChecksNewSessionAfterLoss(t *testing.T) {
 		})
 		o.call("crash", 1)
 		time.Sleep(3 * time.Second)
-		o.wantSent("find", 0)
+		o.wantSent("broken", 0)
 	})
 }

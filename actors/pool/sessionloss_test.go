@@ -50,6 +50,7 @@ func TestConnection_ToolThatClosesSessionFailsOnlyItsOwnCalls(t *testing.T) {
 		for range 20 {
 			odd := call(t, "1")
 			odd.Tool = "odd"
+			odd.ReadOnly = true // a write would be restricted after ten failures
 			if got := outcome(await(t, h.start(odd))); got != "OutcomeUnknown, sent" {
 				t.Errorf("a call of the odd tool ended %s", got)
 			}

@@ -56,6 +56,8 @@ type site struct {
 	options   psych.Options
 	entry     spec.Server
 	modelFail func(chat string) error
+	// moreTools names further tools that act like write.
+	moreTools []string
 
 	server  *mcptest.Server
 	runtime *psych.Runtime
@@ -97,6 +99,9 @@ func (s *site) serve(options ...mcptest.Option) {
 		return mcptest.Text("written")
 	}
 	tools := []mcptest.Tool{harness.Tool("write", write), harness.Tool("flaky", write)}
+	for _, name := range s.moreTools {
+		tools = append(tools, harness.Tool(name, write))
+	}
 	for i := range tools {
 		tools[i].Annotations = `{"destructiveHint":false}`
 	}
@@ -125,6 +130,17 @@ func (s *site) start() {
 		serving.Go(func() { _ = s.runtime.Serve(s.t.Context()) })
 		s.t.Cleanup(serving.Wait)
 	}
+}
+
+func principalName(number int) string { return fmt.Sprintf("user-%03d", number) }
+
+// cacheLists connects as each principal, and waits until their catalogs have finished listing the tools.
+func (s *site) cacheLists() {
+	for i := range s.principals {
+		_, err := s.runtime.Tools(s.t.Context(), messages.Scope{Tenant: "acme", Principal: principalName(i)}, s.version)
+		check(s.t, err)
+	}
+	time.Sleep(20 * time.Second)
 }
 
 // Resolve implements [secret.Resolver]. A principal's token is their name.
@@ -176,6 +192,12 @@ func (s *site) struck() int {
 	return s.faults
 }
 
+func (s *site) setRate(rate float64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rate = rate
+}
+
 // draws is like strikes, but selects only a random share of the requests.
 func (s *site) draws() bool {
 	s.mu.Lock()
@@ -217,7 +239,12 @@ func (s *site) atRandom(fail func(*mcptest.Exchange)) mcptest.Behaviour {
 
 // breakFlaky applies fail to every call of the tool flaky.
 func (s *site) breakFlaky(fail func(*mcptest.Exchange)) {
-	s.server.On(mcptest.CallOf("flaky"), mcptest.Do("a broken tool", func(x *mcptest.Exchange) {
+	s.breakAll(mcptest.CallOf("flaky"), fail)
+}
+
+// breakAll applies fail to every matching request.
+func (s *site) breakAll(what string, fail func(*mcptest.Exchange)) {
+	s.server.On(what, mcptest.Do("a constant fault", func(x *mcptest.Exchange) {
 		if s.strikes() {
 			s.meet(string(x.Request.Params))
 			fail(x)
@@ -279,7 +306,7 @@ func (j flakyJournal) Append(ctx context.Context, runID string, expected int64, 
 func (s *site) startChat(version spec.Version, turns ...[]string) *chat {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := &chat{name: fmt.Sprintf("chat-%04d", len(s.chats)), principal: fmt.Sprintf("user-%03d", s.random.IntN(s.principals))}
+	c := &chat{name: fmt.Sprintf("chat-%04d", len(s.chats)), principal: principalName(s.random.IntN(s.principals))}
 	s.chats = append(s.chats, c)
 	prefix := "crm__"
 	if s.entry.URL != s.server.URL() {
@@ -320,6 +347,22 @@ func (s *site) converse(version spec.Version, principal, input string) (runID, p
 		return run.ID(), fmt.Sprintf("the Run ended %q: %+v", got.End.State, got.End.Error)
 	}
 	return run.ID(), ""
+}
+
+// wantUnknownPerUser limits the number of each principal's chats that had a call with an unknown outcome.
+func (s *site) wantUnknownPerUser(limit int) {
+	unknown := map[string]int{}
+	for _, one := range s.chats {
+		if strings.HasPrefix(one.problem, string(journal.OutcomeUnknown)) {
+			unknown[one.principal]++
+		}
+	}
+	s.t.Logf("the unknown calls are %v", unknown)
+	for principal, count := range unknown {
+		if count > limit {
+			s.t.Errorf("%s has %d unknown calls, want at most %d", principal, count, limit)
+		}
+	}
 }
 
 // p95 returns the 95th percentile of the chats' durations.

@@ -1,6 +1,7 @@
 package servers_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -132,14 +133,14 @@ func countProblems(s *site, chats int, interval time.Duration) (unknown, unsent 
 	return unknown, unsent
 }
 
-func TestBreaker_SavesWritesOnlyFromDeadServer(t *testing.T) {
+func TestBreaker_SavesWritesFromFailingServer(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		what    string
 		unknown int
 	}{
 		"a proxy returns 502 for everything": {mcptest.Any, 5},
-		"the server still lists its tools":   {"tools/call", 60},
+		"the server still lists its tools":   {"tools/call", 10 + 50/5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -155,6 +156,70 @@ func TestBreaker_SavesWritesOnlyFromDeadServer(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each connection loses five writes before its server is suspect, and two as trials.
+func TestBreaker_LongOutageLosesSevenWritesPerConnection(t *testing.T) {
+	testenv.Computing(t)
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		s := newSite(t, 10, 0)
+		for i := range 20 {
+			s.moreTools = append(s.moreTools, fmt.Sprint("write_", i))
+		}
+		s.serve(mcptest.Cache(time.Hour, "private"))
+		s.start()
+		s.cacheLists()
+		s.breakAll(mcptest.Any, failWith(http.StatusBadGateway))
+		for i := range 360 {
+			s.startChat(s.version, []string{s.moreTools[i%20]})
+			time.Sleep(500 * time.Millisecond)
+		}
+		close(s.over)
+		time.Sleep(6 * time.Second)
+		var after []*chat
+		for _, tool := range s.moreTools {
+			after = append(after, s.startChat(s.version, []string{tool}))
+		}
+		s.running.Wait()
+		s.wantUnknownPerUser(7)
+		wantUnharmed(t, "after the outage", after, 2*normalChat)
+	})
+}
+
+// A durable Run waits with a write that was not sent, and sends it after the tool has recovered.
+func TestBreaker_DurableRunsWaitForFailingTool(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		s := newSite(t, 1, 0)
+		s.options.Store = harness.NewStore(t)
+		s.serve()
+		s.start()
+		failFor(s.server, "tools/call", mcptest.Status(http.StatusInternalServerError, "", ""), 15*time.Second)
+		if unknown, unsent := countProblems(s, 30, 500*time.Millisecond); unknown > 12 || unsent > 0 || len(s.writes) != 30-unknown {
+			t.Errorf("%d writes are unknown, %d were not sent, and %d were executed", unknown, unsent, len(s.writes))
+		}
+	})
+}
+
+func TestBreaker_LogsAtMostOneOutagePerMinute(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		log := newLogBuffer()
+		s := newSite(t, 1, 0)
+		s.options.Logger = log.logger
+		s.serve(mcptest.Cache(time.Hour, "private"))
+		s.start()
+		s.cacheLists()
+		for outage, want := range []int{1, 1, 1, 2} { // one every 22 seconds
+			failFor(s.server, mcptest.Any, mcptest.Status(http.StatusBadGateway, "", ""), 12*time.Second)
+			countProblems(s, 11, 2*time.Second)
+			text := log.text()
+			if strings.Count(text, "breaker has opened") != want || strings.Count(text, "breaker has closed") != want {
+				t.Fatalf("after outage %d, the log is %s", outage+1, text)
+			}
+		}
+	})
 }
 
 func TestBreaker_RefusesAtMostOnePercentIfThirtyPercentFail(t *testing.T) {

@@ -58,10 +58,11 @@ func TestPins_WithholdPeerWhoseCardChanged(t *testing.T) {
 
 func TestBreaker_OpensForFailingPeer(t *testing.T) {
 	t.Parallel()
+	const failures = 5
 	var posts atomic.Int32
 	a := newAgent(t, a2a.TransportProtocolJSONRPC, func(_ http.ResponseWriter, r *http.Request) bool {
-		if r.Method != http.MethodPost {
-			return false // its card is still served
+		if r.Method != http.MethodPost && posts.Load() < failures {
+			return false // its card is served until the last message
 		}
 		if strings.Contains(bodyOf(r), "SendMessage") {
 			posts.Add(1)
@@ -69,7 +70,6 @@ func TestBreaker_OpensForFailingPeer(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})
 	runtime := harness.Start(t, peerOptions(nil))
-	const failures = 5
 	for range failures {
 		expect(t, peerStart(t, runtime, a.Peer, "echo lost"), journal.OutcomeUnknown, "closed the connection")
 	}
@@ -86,64 +86,50 @@ func TestBreaker_OpensForFailingPeer(t *testing.T) {
 // A proxy serves the card throughout, and returns 502 for the agent's other requests until it recovers.
 func TestBreaker_SavesWritesFromDeadPeerWithCard(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]struct {
-		// crashes means that even the working agent causes a 502 if a task is unknown.
-		crashes  bool
-		recovery time.Duration
-	}{
-		"an unknown task is rejected":       {false, 5 * time.Second},
-		"an unknown task crashes the agent": {true, 30 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			harness.Virtual(t, func(t testing.TB) {
-				var recovered atomic.Bool
-				var lost atomic.Int32
-				server := nettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					request := gjson.Parse(bodyOf(r))
-					isMessage := request.Get("method").Str == "SendMessage"
-					id := request.Get("id").Int()
-					switch {
-					case r.Method == http.MethodGet:
-						fmt.Fprint(w, cardFor("http://"+r.Host+"/rpc"))
-					case isMessage && recovered.Load():
-						fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%d,"result":{"message":{"parts":[{"text":"done"}]}}}`, id)
-					case isMessage:
-						lost.Add(1)
-						w.WriteHeader(http.StatusBadGateway)
-					case recovered.Load() && !test.crashes:
-						fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%d,"error":{"code":-32001,"message":"no such task"}}`, id)
-					default:
-						w.WriteHeader(http.StatusBadGateway)
-					}
-				}))
-				t.Cleanup(server.Close)
-				runtime := harness.Start(t, peerOptions(nil))
-				version := harness.Agent(t, func(s *spec.Spec) { s.Peers = []spec.Peer{{Name: "research", URL: server.URL}} })
-				start := func() *psych.Run {
-					run, err := runtime.Start(t.Context(), harness.Acme, version, "write")
-					check(t, err)
-					return run
-				}
-				for range 50 {
-					start()
-					time.Sleep(time.Second)
-				}
-				if lost.Load() != 10 {
-					t.Errorf("the dead agent was sent %d messages, want 10", lost.Load())
-				}
-				recovered.Store(true)
-				time.Sleep(test.recovery)
-				got := harness.Follow(t, start())
-				if len(got.Finished) != 1 {
-					t.Errorf("after the recovery, got %+v", got)
-				}
-				for _, call := range got.Finished {
-					if call.Outcome != journal.OutcomeOK {
-						t.Errorf("after the recovery, got %+v", call)
-					}
-				}
-			})
-		})
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		var recovered atomic.Bool
+		var lost atomic.Int32
+		server := nettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			request := gjson.Parse(bodyOf(r))
+			isMessage := request.Get("method").Str == "SendMessage"
+			id := request.Get("id").Int()
+			switch {
+			case r.Method == http.MethodGet:
+				fmt.Fprint(w, cardFor("http://"+r.Host+"/rpc"))
+			case isMessage && recovered.Load():
+				fmt.Fprintf(w, `{"jsonrpc":"2.0","id":%d,"result":{"message":{"parts":[{"text":"done"}]}}}`, id)
+			case isMessage:
+				lost.Add(1)
+				w.WriteHeader(http.StatusBadGateway)
+			default:
+				w.WriteHeader(http.StatusBadGateway)
+			}
+		}))
+		t.Cleanup(server.Close)
+		runtime := harness.Start(t, peerOptions(nil))
+		version := harness.Agent(t, func(s *spec.Spec) { s.Peers = []spec.Peer{{Name: "research", URL: server.URL}} })
+		start := func() *psych.Run {
+			run, err := runtime.Start(t.Context(), harness.Acme, version, "write")
+			check(t, err)
+			return run
+		}
+		for range 50 {
+			start()
+			time.Sleep(time.Second)
+		}
+		if lost.Load() != 10+40/5 {
+			t.Errorf("the dead agent was sent %d messages, want 10 and then one every 5 s", lost.Load())
+		}
+		recovered.Store(true)
+		time.Sleep(5 * time.Second)
+		got := harness.Follow(t, start())
+		if len(got.Finished) != 1 {
+			t.Errorf("after the recovery, got %+v", got)
+		}
+		for _, call := range got.Finished {
+			if call.Outcome != journal.OutcomeOK {
+				t.Errorf("after the recovery, got %+v", call)
+			}
+		}
+	})
 }
