@@ -257,7 +257,7 @@ func (m *machine) claim(r *entry, s snapshot) {
 		m.inspectAndTake(r, s.takeover)
 	case s.ownership != ownerExpired && s.drive.Log == nil, !m.hasMemory(r.tenant):
 		m.park(r, r.claimAt)
-	case s.takeovers > 0 && s.ownership == ownerExpired && !m.startProbation(r):
+	case s.takeovers >= suspectTakeovers && s.ownership == ownerExpired && !m.startProbation(r):
 		m.park(r, m.now.Add(reconcileInterval))
 		r.suspect = true
 	case s.ownership == ownerExpired:

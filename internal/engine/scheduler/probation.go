@@ -9,10 +9,15 @@ import (
 // progress nor stops.
 const maxProbation = time.Minute
 
+// suspectTakeovers is the number of takeovers without progress after which a Run is a suspect, so that only its last
+// takeover is on [probation]. Two crashes in a row are common during a deployment, and many Runs would reach their
+// deadline if they then had to recover one at a time.
+const suspectTakeovers = maxTakeovers - 1
+
 // probation protects healthy Runs from one that crashes its process. Such a crash also interrupts the other Runs there,
 // and if they were all recovered together each time, they would all reach [maxTakeovers] and fail.
 //
-// So a Run becomes a suspect once two of its owners have died without it making progress in between, and a process
+// So a Run becomes a suspect once three of its owners have died without it making progress in between, and a process
 // recovers only one suspect at a time. That Run is on probation until it makes progress or stops.
 type probation struct {
 	// onProbation is the suspect Run that is being recovered, or nil. It blocks the other suspects until

@@ -37,3 +37,30 @@ func TestMachine_RunThatCrashesNodesFailsWhileOthersComplete(t *testing.T) {
 		}
 	}
 }
+
+// A deployment kills the first node, and its new node crashes too, while the Runs are still in the same model request.
+func TestMachine_RunsRecoverTogetherAfterTwoCrashes(t *testing.T) {
+	s := newSimulation(t.Fatalf, 0, 3, 100)
+	s.workTime = 20 * time.Second
+	for range 20 {
+		s.admit()
+	}
+	for _, n := range s.nodes {
+		n.preferred = func(string) bool { return true }
+	}
+	for _, n := range s.nodes[:2] {
+		s.send(n, serve{1})
+		s.advance(15 * time.Second)
+		n.dead = true
+	}
+	for _, r := range s.runs {
+		if r.takeovers != 1 {
+			t.Fatalf("%s had %d takeovers before the second crash", r.RunID, r.takeovers)
+		}
+	}
+	s.send(s.nodes[2], serve{1})
+	s.advance(2 * s.workTime)
+	if left := len(s.active()); left > 0 {
+		t.Errorf("%d Runs have not finished", left)
+	}
+}
