@@ -29,6 +29,9 @@ const (
 	// If rejections continue at the fraction futile of the peak rate, the rate is not their cause. The peak follows a
 	// higher rate by at most the fraction peakIncrease for each request.
 	futile, peakIncrease = 0.4, 0.01
+	// After an incident, a few random rejections can keep a low rate from rising, and never make it fall far enough to be
+	// futile. So once the phase [steady] has lasted for maxSteady, a rejection that requests no delay ends it.
+	maxSteady = time.Minute
 
 	// The rate changes in steps. A request is one step if its interval is from shortStep to longStep, a part of one if that
 	// is shorter, and up to maxSteps if it is longer. [steps] gives the reasons.
@@ -48,7 +51,8 @@ const (
 	watching phase = iota
 	// rising raises the rate quickly, and ignores single rejections. It too ends when most requests are rejected.
 	rising
-	// steady follows the limit in small steps. It ends if the rate has fallen far and the rejections continue.
+	// steady follows the limit in small steps. It ends if the rate has fallen far and the rejections continue, or as
+	// [maxSteady] describes.
 	steady
 )
 
@@ -58,6 +62,8 @@ const (
 // outage. So only the phase [steady] does that, and the pace leaves that phase if slowing down does not help.
 type pace struct {
 	phase phase
+	// steadySince is when the phase [steady] last started.
+	steadySince time.Time
 	// rate is the permitted cost per second, or 0 while watching. peak is the highest rate in the phase [steady].
 	rate, peak float64
 	costs      costs
@@ -204,6 +210,7 @@ func (p *pace) reject(number uint64, bytes int, retryAfter time.Duration, now ti
 		p.lower(cut, bytes)
 		if p.phase == rising {
 			p.peak = p.rate
+			p.steadySince = now
 		}
 		p.phase = steady
 		p.stop(retryAfter, now)
@@ -226,7 +233,8 @@ func (p *pace) slowDown(number uint64, bytes int, retryAfter time.Duration, now 
 	if number > p.lowered { // otherwise it was sent before the latest decrease, which may already be enough
 		p.lower(decrease*min(steps(interval), 1), bytes)
 	}
-	if p.rate < futile*p.peak {
+	mayBeRandom := retryAfter == 0 && now.Sub(p.steadySince) >= maxSteady
+	if p.rate < futile*p.peak || mayBeRandom {
 		p.rate = p.peak
 		p.phase = rising
 		p.evidence = min(2*p.evidence, maxEvidence)

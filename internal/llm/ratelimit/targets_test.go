@@ -232,6 +232,51 @@ func TestTargets_RecoverDespiteRandomRejections(t *testing.T) {
 	}
 }
 
+// afterIncident is a scenario in which the provider rejects 80% of the requests for some time, and from then on 15%. Its
+// p95 is that of the chats that start when the incident has been over for recovery.
+func afterIncident(length, recovery time.Duration, users population) scenario {
+	return func(s *simulation) outcome {
+		s.admit = s.changing(length, s.atRandom(0.8, acceptAll), s.atRandom(0.15, acceptAll))
+		start(&s.running, func() { s.chatFor(length+recovery, users, 5) })
+		time.Sleep(length + recovery)
+		p95 := s.chatFor(3*time.Minute, users, 5)
+		s.running.Wait()
+		return s.outcome(p95)
+	}
+}
+
+func TestTargets_NormalAgainAfterAnIncident(t *testing.T) {
+	testenv.Computing(t)
+	for length, recovery := range map[time.Duration]time.Duration{30 * time.Second: time.Minute, 3 * time.Minute: 4 * time.Minute} {
+		check(t, fmt.Sprint("80% for ", length), doesNoHarm, afterIncident(length, recovery, crowd))
+		check(t, fmt.Sprint("80% for ", length, ", one principal"), doesNoHarm, afterIncident(length, recovery, only(bob)))
+	}
+}
+
+// The manual warns that the queue is worse than none in these scenarios, or hardly better. The limits keep that from growing.
+func TestTargets_KnownCosts(t *testing.T) {
+	testenv.Computing(t)
+	rejecting := func(fraction float64) scenario {
+		return chats(5*time.Minute, crowd, 5, func(s *simulation) admitter { return s.atRandom(fraction, acceptAll) })
+	}
+	check(t, "55%", recoversWithin(2*time.Minute), rejecting(0.55))
+	check(t, "60%", recoversWithin(2*time.Minute), rejecting(0.6))
+	servesTwoThirds := func(with, _ outcome) bool { return with.failed <= 500 }
+	check(t, "70%", servesTwoThirds, rejecting(0.7))
+	check(t, "just after 80% for 30 s", recoversWithin(90*time.Second), afterIncident(30*time.Second, 0, crowd))
+	check(t, "just after 80% for 3 minutes", recoversWithin(4*time.Minute), afterIncident(3*time.Minute, 0, crowd))
+	check(t, "a peak of chats", recoversWithin(time.Minute), chats(time.Minute, crowd, 12, func(*simulation) admitter {
+		return limitOf(&ratelimited.Provider{Style: ratelimited.Seconds, PerSecond: 10, Burst: 10})
+	}))
+	check(t, "long chats, a very low token limit", recoversWithin(150*time.Second), load{
+		provider:       bucket(ratelimited.Seconds, 500, 30_000, true),
+		runs:           60,
+		sizes:          []int{2000},
+		chatSize:       60_000,
+		chatsPerSecond: 0.02,
+	}.play)
+}
+
 func TestTargets_ShareALimit(t *testing.T) {
 	testenv.Computing(t)
 	for _, style := range ratelimited.Styles {
