@@ -15,6 +15,9 @@ type Queued struct {
 	Retry Retry
 	// Disabled is set by a client whose endpoint has the setting queue: false. The caller then ignores its rate limits.
 	Disabled bool
+	// WasInvalid is set by a client that has failed after the endpoint rejected its first request as invalid. If it has
+	// failed with a rate limit, that has interrupted its repair of the request.
+	WasInvalid bool
 }
 
 // Retry describes how a caller repeats a request after a rate limit.

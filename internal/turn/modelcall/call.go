@@ -143,9 +143,9 @@ func (a *attempt) recover(ctx context.Context, candidates []spec.Fallback, errs 
 		a.selectModel(candidates, chosen)
 		entry, err := a.acceptEmpty(a.diagnose(ctx, errs[chosen]))
 		// The model client was told to stop retrying status 500 early, so that the error could be diagnosed, but the
-		// diagnosis did not help. If this Run does not schedule its own retries (Attempts is 0), send the request again
-		// with the client's usual retries.
-		if symptomOf(err) == serverError && a.request.Attempts == 0 {
+		// diagnosis did not help. If this Run does not schedule its own retries (Attempts is 0), and the model has no
+		// fallback, send the request again with the client's usual retries.
+		if symptomOf(err) == serverError && a.step.Attempts == 0 && !a.Queue.current.hasFallback {
 			a.selectModel(candidates, chosen)
 			entry, err = a.tryModel(ctx)
 		}

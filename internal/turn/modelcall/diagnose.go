@@ -65,11 +65,27 @@ func (a *attempt) mayDiagnose(s symptom) bool {
 	return s != serverError || a.step.Meter.plainRetries == 0
 }
 
+// retriesInPlace reports whether the model client retries each request of a diagnosis. A durable Run normally retries the
+// whole step instead, and under a rate limit might never get enough requests in a row to finish the diagnosis.
+func (a *attempt) retriesInPlace(s symptom) bool {
+	switch s {
+	case serverError: // probably an outage, for which a durable Run should be unloaded
+		return false
+	case emptyResponse: // diagnosed before the fallbacks, which must not be delayed
+		return !a.Queue.current.hasFallback
+	default:
+		return true
+	}
+}
+
 // diagnose tries to recover after a.request has failed with cause. It sends a probe to check that the endpoint works,
 // then the same request again, and then simpler requests. It returns the entry of the first usable response or of a
 // compaction, or an error if nothing helped.
 func (a *attempt) diagnose(ctx context.Context, cause error) (journal.Entry, error) {
 	a.diagnosed = true
+	if a.retriesInPlace(symptomOf(cause)) {
+		a.request.Attempts = 0
+	}
 	d := &diagnosis{attempt: a, full: a.request, cause: cause}
 	ctx = provider.WithPurpose(ctx, provider.AfterProbe)
 	if symptomOf(cause) == unaffordable {

@@ -122,6 +122,36 @@ func TestDiagnose_StopsIfProbesFail(t *testing.T) {
 	}
 }
 
+func TestDiagnose_RetriesInPlaceUnlessTheEndpointMayBeDown(t *testing.T) {
+	for name, test := range map[string]struct {
+		attempts    int
+		hasFallback bool
+		// statuses has the response to each request, and want its Attempts.
+		statuses, want []int
+	}{
+		"a rejection":                  {1, false, []int{400, 400, 400}, []int{1, 0, 0}},
+		"status 500":                   {1, false, []int{500, 500, 500}, []int{1, 1, 1}},
+		"empty responses":              {1, false, []int{200, 200, 429}, []int{1, 1, 0}},
+		"empty, before a fallback":     {1, true, []int{200, 200, 429, 401}, []int{1, 1, 1, 1}},
+		"a rejection, then status 500": {1, false, []int{400, 500, 500}, []int{1, 0, 0}},
+		"the same with a fallback":     {0, true, []int{400, 401, 500, 500}, []int{2, 0, 0, 0}},
+	} {
+		step := longStep()
+		step.Attempts = test.attempts
+		if test.hasFallback {
+			step.Spec.Model.Fallback = &[]spec.Fallback{{Model: "other"}}
+		}
+		var got []int
+		_, _, _ = do(&step, func(request model.Request) (model.Response, error) {
+			got = append(got, request.Attempts)
+			return model.Response{}, statusError(test.statuses[min(len(got), len(test.statuses))-1], "nope")
+		})
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: the requests had the attempts %v, want %v", name, got, test.want)
+		}
+	}
+}
+
 func TestDiagnose_ProbesOnlySomeRetriesOfAnOutage(t *testing.T) {
 	for name, record := range map[string]func(*Outage) journal.RetryScheduled{
 		"an earlier release": func(down *Outage) journal.RetryScheduled {

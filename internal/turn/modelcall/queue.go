@@ -24,6 +24,9 @@ import (
 // records its wait.
 const maxRateLimitWait = 3 * time.Second
 
+// maxRepairWait is the longest Retry-After for which a step waits to repair a rejected request. A model client has the same limit.
+const maxRepairWait = time.Minute
+
 // Queue connects a step to the queues in front of the providers' rate limits. It is the first [model.Port] that a request
 // passes, before those that reserve memory and budget, so that a waiting request holds neither.
 //
@@ -57,6 +60,9 @@ type queuedModel struct {
 	left    bool
 	request *ratelimit.Request
 	isFull  bool
+	// repairAt is set if a rate limit has interrupted the model client's repair of a rejected request, in a Run that would
+	// retry the step. It is the earliest time for another attempt.
+	repairAt time.Time
 }
 
 // useQueue makes the step's requests pass through the Caller's queue.
@@ -162,7 +168,18 @@ func (q *Queue) send(ctx context.Context, permit ratelimit.Permit, request model
 	if !after.Disabled {
 		q.report(ctx, permit, err)
 	}
+	if after.WasInvalid && q.runWaits {
+		q.current.noteFailedRepair(err)
+	}
 	return response, err
+}
+
+// noteFailedRepair sets m.repairAt if err is a rate limit that ends soon, and otherwise clears it.
+func (m *queuedModel) noteFailedRepair(err error) {
+	m.repairAt = time.Time{}
+	if outage := outageOf(err, ""); outage != nil && outage.RateLimited && outage.RetryAfter <= maxRepairWait {
+		m.repairAt = time.Now().Add(outage.RetryAfter)
+	}
 }
 
 // report passes the result of an attempt to its queue.
@@ -207,17 +224,25 @@ func (q *Queue) retries(request *model.Request, permit ratelimit.Permit, leaveAt
 // awaitLeftModels is called after all models have failed, with their errors. If the Run cannot retry the step, and
 // requests have stopped waiting for a rate limit only to try the other models, it sends those requests again in turn, and
 // lets each wait. It returns the entry of the first response, or else updates errs.
+//
+// It does the same for a request whose repair was interrupted by a rate limit. If the Run retried the step, the repair would
+// start again, and might never get enough requests in a row to finish.
 func (a *attempt) awaitLeftModels(ctx context.Context, candidates []spec.Fallback, errs []error) (journal.Entry, error) {
-	if a.Queue.runWaits {
-		return nil, nil
-	}
 	for i := range candidates {
-		if !a.Queue.models[i].left {
+		m := &a.Queue.models[i]
+		needsRepair := !m.repairAt.IsZero() && provider.IsRateLimit(errs[i])
+		hasNoRetry := m.left && !a.Queue.runWaits
+		if !needsRepair && !hasNoRetry {
 			continue
 		}
-		a.Queue.models[i].stays = true
-		a.Queue.models[i].hasFallback = false
+		m.stays = true
+		m.hasFallback = false
 		a.selectModel(candidates, i)
+		if needsRepair {
+			m.request = nil
+			m.retry.At = m.repairAt
+			a.request.Attempts = 0
+		}
 		entry, err := a.tryModel(ctx)
 		if err == nil || endsStep(ctx, err) {
 			return entry, err

@@ -195,10 +195,17 @@ func (s *session) respond(ctx context.Context, onText func(string)) (response *m
 			current, err = s.adapt(ctx, current, err, call)
 		}
 		if err != nil {
+			provider.ReporterFrom(ctx).UpdateQueued(func(queued *provider.Queued) { queued.WasInvalid = isInvalid(first) })
 			return nil, false, withFirstError(err, first, change)
 		}
 	}
 	return response, paused, err
+}
+
+// isInvalid reports whether err is a rejection that [session.adapt] tries to repair.
+func isInvalid(err error) bool {
+	rejection, ok := errors.AsType[*provider.Rejection](err)
+	return ok && rejection.Class == provider.Invalid
 }
 
 // withFirstError combines the errors of a request that failed both before and after a change. first is the original
