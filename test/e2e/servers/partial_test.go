@@ -30,6 +30,8 @@ type partialFault struct {
 	name string
 	// random means that the fault is tried for 15% and for 50% of the requests.
 	random bool
+	// reachesAll means that any chat may be harmed while the fault lasts.
+	reachesAll bool
 	// lasts is the fault's duration, if not 20 seconds.
 	lasts time.Duration
 	// arrange starts the server and installs the fault.
@@ -139,6 +141,12 @@ var partialFaults = []partialFault{
 	{name: "one tool's results crash their Runs", provoke: callFlaky, arrange: crashRuns},
 	slowOptionalServer(),
 	failingSchedule(),
+	deadBackend("one tool returns 500, and listings hang", (*site).hang),
+	deadBackend("one tool and listings return 500", func(_ *site, x *mcptest.Exchange) { x.Writer().WriteHeader(http.StatusInternalServerError) }),
+	failingCalls(),
+	crashedDeployment(),
+	providerIncident(),
+	interruptedRepair(),
 }
 
 // crashRuns makes the actor of a Run panic, from the first response of the tool flaky until its supervisor stops it.
@@ -276,7 +284,7 @@ func (f partialFault) try(s *site) {
 		}
 	}
 	wantUnharmed(t, "after the fault", after, 2*normalChat)
-	if s.rate < 0.5 {
+	if !f.reachesAll && s.rate < 0.5 {
 		wantUnharmed(t, "during the fault", slices.DeleteFunc(during, func(c *chat) bool { return c.met }), 2*normalChat+time.Second)
 	}
 	if f.verify != nil {
