@@ -91,6 +91,7 @@ const attemptsBeforeFallback = 2
 func (c Caller) Do(ctx context.Context, step Step) ([]journal.Entry, error) {
 	a := &attempt{Caller: c, step: step}
 	ctx = provider.WithPurpose(ctx, provider.FirstTry)
+	ctx = step.withSystemParts(ctx)
 	candidates := step.Spec.Model.Candidates()
 	a.useQueue(candidates)
 	var errs []error
@@ -219,8 +220,6 @@ func withKind(err error) error {
 
 func (s Step) request(candidate spec.Fallback) model.Request {
 	settings := s.Spec.Model
-	system := slices.DeleteFunc([]string{s.Spec.Instructions, s.Instructions, s.Servers, outputInstructions(s.Spec.OutputSchema)},
-		func(section string) bool { return section == "" })
 	request := model.Request{
 		Model:           candidate.Model,
 		Endpoint:        candidate.Endpoint,
@@ -228,7 +227,7 @@ func (s Step) request(candidate spec.Fallback) model.Request {
 		Principal:       s.Scope.Principal,
 		Spec:            s.Spec.Name,
 		Agent:           s.Agent,
-		System:          strings.Join(system, "\n\n"),
+		System:          s.system(s.Instructions),
 		Messages:        s.messages(candidate.Endpoint, candidate.Model, true),
 		Tools:           s.Tools,
 		Temperature:     settings.Temperature,

@@ -96,6 +96,10 @@ type Request struct {
 	Origin string
 	// CacheControl is the value of each prompt cache marker, or nil to send none.
 	CacheControl Object
+	// NoCacheMarkers is set if the endpoint is configured with cache_markers: false, which also omits OpenAI's breakpoints.
+	NoCacheMarkers bool
+	// SystemParts holds the text of System, divided for the prompt cache.
+	SystemParts provider.SystemParts
 
 	// memo holds the JSON of the messages in the Run's previous request, so that they need not be encoded again. It is
 	// nil if the caller has no such cache.
@@ -257,6 +261,9 @@ func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response *mode
 	if err != nil {
 		response.Cut = cutByFilter
 		response.Refusal = err.Error()
+	}
+	if err == nil && isFilteredWithoutOutput(response) {
+		provider.ReporterFrom(ctx).Update(func(report *provider.Report) { report.Blocked = true })
 	}
 	dropRefusedCalls(response)
 	return response, err == nil && decoder.Paused(), nil

@@ -28,6 +28,12 @@ func isBlocked(err error) bool {
 	return ok && rejection.Class == provider.Refused && rejection.HasStatus()
 }
 
+// isFilteredWithoutOutput reports whether a response ended with a content filter's finish reason before any text or call.
+// The cause is then probably in the request. LiteLLM reports Claude's refusals in this way.
+func isFilteredWithoutOutput(response *model.Response) bool {
+	return response.Cut == cutByFilter && response.Text == "" && len(response.ToolCalls) == 0
+}
+
 // dropRefusedCalls removes the tool calls of a refused response, so that none is made. The parts go with them, because
 // providers reject reasoning whose call is missing.
 func dropRefusedCalls(response *model.Response) {
