@@ -73,7 +73,7 @@ func TestPutSpec_RejectsSendMetadataWhileAnOlderProcessLives(t *testing.T) {
 	publish := func(definition object) apiResponse { return s.do("root", "PUT", "/v1/specs/s", definition) }
 
 	const older = "a_v0.7.0+dev_s" // the commit of release 0.8.0 names the release before it
-	for _, owner := range []string{older, "b" + release.Tag} {
+	for _, owner := range []string{older, "b_v0.8.0+dev_s", "c" + release.Tag} {
 		if _, err := s.store.Renew(t.Context(), owner, time.Hour); err != nil {
 			t.Fatal(err)
 		}

@@ -113,7 +113,7 @@ func checkAdministered(current *process, db *database, r release, peers *peers) 
 
 func export(t *testing.T, directory, binary string, r release) (lines string) {
 	// Each format added a tenant to the fixtures.
-	for _, tenant := range []string{"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka"}[:r.format] {
+	for _, tenant := range []string{"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka", "tyrell"}[:r.format] {
 		lines += execute(t, directory, binary, "admin", "export", tenant)
 	}
 	return lines

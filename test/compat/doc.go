@@ -7,5 +7,5 @@
 //
 // A release itself writes its fixtures:
 //
-//	go test ./test/compat -run 'TestFixtures|TestSpecs' -generate 19cf74f0
+//	go test ./test/compat -run 'TestFixtures|TestSpecs' -generate bc486e96
 package compat

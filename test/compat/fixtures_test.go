@@ -46,6 +46,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 8 {
 		generateFactory(old, db, r, peers)
 	}
+	if r.format >= 9 {
+		generatePortal(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -180,6 +183,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 8 {
 			checkFactory(current, db, r, peers)
+		}
+		if r.format >= 9 {
+			checkPortal(current, db, r, peers)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

@@ -49,7 +49,16 @@ func TestMigration_KeepsRecordsAndIsNotRunByDiagnostics(t *testing.T) {
 func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 	t.Parallel()
 	binary := testenv.RuntimeBinary(t)
-	for r, schema := range map[release]int{firstRelease: 2, thirdRelease: 4, fourthRelease: 5, fifthRelease: 5, sixthRelease: 5, seventhRelease: 6, eighthRelease: 6} {
+	for r, schema := range map[release]int{
+		firstRelease:   2,
+		thirdRelease:   4,
+		fourthRelease:  5,
+		fifthRelease:   5,
+		sixthRelease:   5,
+		seventhRelease: 6,
+		eighthRelease:  6,
+		ninthRelease:   6,
+	} {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()
 			eachDatabase(t, func(t *testing.T, db *database) {

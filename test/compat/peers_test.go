@@ -49,6 +49,9 @@ const filteredText = "a filtered line"
 // stalledText is all that the model sends of a response that it never finishes.
 const stalledText = "Once up"
 
+// offensiveText is like stalledText, but the content filter rejects a request that has it.
+const offensiveText = "Dr@t it"
+
 // reasonedText is a response with inline reasoning.
 const reasonedText = "<think>Let me see.</think>It is decided."
 
@@ -57,6 +60,7 @@ const reasonedText = "<think>Let me see.</think>It is decided."
 // The authorization server is stateless, so that it accepts the refresh token in the fixtures.
 type peers struct {
 	model  *mcptest.Model
+	bank   *mcptest.Server
 	origin string
 	// release unblocks the tool "slow".
 	release       chan struct{}
@@ -88,13 +92,13 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		mcptest.Tool{Name: "caller", Call: p.call},
 	)))
 	mux.Handle("/notes", mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "caller", Call: p.call}, mcptest.Tool{Name: "link", Call: p.call})))
-	bank := mcptest.NewServer(t, mcptest.Tools(
+	p.bank = mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "pay", Call: p.call},
 		mcptest.Tool{Name: "wire", Call: p.call},
 		mcptest.Tool{Name: "audit", Annotations: `{"title": "Audit an account"}`, Call: p.call},
 	))
-	bank.On(mcptest.CallOf("wire"), mcptest.Close())
-	mux.Handle("/bank", bank)
+	p.bank.On(mcptest.CallOf("wire"), mcptest.Close())
+	mux.Handle("/bank", p.bank)
 	mux.HandleFunc("/hook", func(w http.ResponseWriter, r *http.Request) {
 		if body, err := io.ReadAll(r.Body); err == nil {
 			p.event.Store(new(string(body)))
@@ -196,14 +200,17 @@ func (p *process) consent(specName string) (clientID string) {
 //	say TEXT                   responds with the text
 //	reason                     responds with reasonedText and a reasoning item
 //	stall                      sends stalledText, and then nothing
+//	offend                     does the same with offensiveText
+//	halt                       responds with a provider's stop
+//	delegate TASK, TASK        gives each task to the sub-agent "helper", in one turn
 //	limited                    responds with status 429
 //
-// It rejects any request that includes rejectedText or filteredText.
+// It rejects any request that includes rejectedText, filteredText or offensiveText.
 func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	if bytes.Contains(request.Body, []byte(rejectedText)) {
 		return mcptest.ModelFailure(http.StatusBadRequest, "nope")
 	}
-	if bytes.Contains(request.Body, []byte(filteredText)) {
+	if bytes.Contains(request.Body, []byte(filteredText)) || bytes.Contains(request.Body, []byte(offensiveText)) {
 		return mcptest.ModelPage(http.StatusBadRequest, "application/json", `{"error": {"code": "content_filter", "message": "filtered"}}`)
 	}
 	var command string
@@ -231,6 +238,12 @@ func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.Say(arguments)
 	case name == "stall":
 		return mcptest.Say(stalledText).IdlesAfter(2)
+	case name == "offend":
+		return mcptest.Say(offensiveText).IdlesAfter(2)
+	case name == "halt":
+		return mcptest.ModelPage(http.StatusForbidden, "application/json", `{"error": {"code": "misalignment_policy_violation"}}`)
+	case name == "delegate":
+		return delegateEach(strings.Split(arguments, ", "))
 	case name == "limited":
 		return mcptest.ModelBusy(100)
 	case name == "reason":
@@ -241,4 +254,12 @@ func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		arguments = "{}"
 	}
 	return mcptest.Ask(mcptest.ModelCall{ID: fmt.Sprint("call", len(request.Messages)), Name: name, Arguments: arguments})
+}
+
+func delegateEach(tasks []string) mcptest.ModelAnswer {
+	var calls []mcptest.ModelCall
+	for i, task := range tasks {
+		calls = append(calls, mcptest.ModelCall{ID: fmt.Sprint("task", i), Name: "helper", Arguments: fmt.Sprintf(`{"task": %q}`, task)})
+	}
+	return mcptest.Ask(calls...)
 }

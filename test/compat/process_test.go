@@ -48,12 +48,13 @@ var (
 	fifthRelease   = release{"f6f57809", 5, http.StatusServiceUnavailable, "127.0.0.1:23578"}
 	sixthRelease   = release{"0d03c707", 6, http.StatusServiceUnavailable, "127.0.0.1:23707"}
 	seventhRelease = release{"afeed101", 7, http.StatusServiceUnavailable, "127.0.0.1:23101"}
-	eighthRelease  = release{testenv.LastRelease, 8, http.StatusServiceUnavailable, "127.0.0.1:23974"}
-	lastRelease    = eighthRelease
+	eighthRelease  = release{"19cf74f0", 8, http.StatusServiceUnavailable, "127.0.0.1:23974"}
+	ninthRelease   = release{testenv.LastRelease, 9, http.StatusServiceUnavailable, "127.0.0.1:23486"}
+	lastRelease    = ninthRelease
 )
 
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
-	for _, r := range []release{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease} {
+	for _, r := range []release{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease, sixthRelease, seventhRelease, eighthRelease, ninthRelease} {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)

@@ -67,9 +67,13 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 		inheriting.Unknown = []journal.UnknownWrite{{Name: "shop__refund"}}
 		runs["inherits_unknown"] = []journal.Entry{inheriting}
 	}
-	if r == seventhRelease || r == eighthRelease {
+	if r.format >= 7 {
 		stopped := journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled}, IncompleteText: "Once upon"}
 		runs["stopped"] = []journal.Entry{plain, turn, journal.CancelRequested{}, stopped}
+	}
+	if r.format >= 9 {
+		stop := &journal.Error{Kind: failure.KindModelError, Message: "stopped", ProviderStop: true}
+		runs["halted"] = []journal.Entry{plain, turn, journal.RunFinished{State: journal.StateFailed, Error: stop}}
 	}
 	for i := range 8 {
 		runs[fmt.Sprint("admitted", i)] = []journal.Entry{plain}
@@ -134,6 +138,11 @@ func testRollingUpgrade(t *testing.T, r release) {
 		}
 
 		current := serve(t, binary, db, peers)
+		if newer["halted"] != nil { // the release ignores the mark of a provider's stop
+			old.has("runs/halted", "error.kind", "ModelError")
+			current.has("runs/halted", "error.provider_stop", "true")
+			delete(newer, "halted")
+		}
 		current.await("expired", "abandoned")
 		current.await("tagged_kind", "failed")
 		delete(newer, "expired")

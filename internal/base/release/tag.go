@@ -22,6 +22,7 @@ var releasedAs = map[string]string{
 	"0.5.0+dev": "0.6.0",
 	"0.6.0+dev": "0.7.0",
 	"0.7.0+dev": "0.8.0",
+	"0.8.0+dev": "0.9.0",
 }
 
 // Of returns the release in a name, or "" if the name has no tag.

@@ -25,6 +25,7 @@ func TestOf_ReadsTheTag(t *testing.T) {
 		{"owner_abc_v0.5.0+dev_s", "0.6.0", true},
 		{"owner_abc_v0.6.0+dev_s", "0.7.0", true},
 		{"owner_abc_v0.7.0+dev_s", "0.8.0", true},
+		{"owner_abc_v0.8.0+dev_s", "0.9.0", true},
 		{"owner_abc" + Tag + "_s", sourceVersion, false},
 		{"m1" + Tag + ".k12.p2", sourceVersion, false},
 		{"owner_abc_v99.0.0_s", "99.0.0", false},

@@ -75,7 +75,7 @@ func (a allowlist) format(value []byte) int {
 }
 
 // The allowlists describe released formats only, so whatever is added later is tagged with
-// [Current] by default.
+// [Current] by default. If that format has been released, raise it before you add such a field.
 //
 // Some fields that were added later are listed under format 1, because its readers can safely ignore them.
 // "canonical_definition" duplicates "definition", and the records whose meaning depends on "guard" get a newer
@@ -132,7 +132,8 @@ var (
 			since(6, "login").with("login", since(6, "challenge status token_version"))},
 		journal.TypeSuspended: {1, since(1, `reason call_id parent_call_id name server tool class arguments because definition
 			canonical_definition asked input expires_at rule description input_schema unknown poll_at reported consent warning_details unknown_calls reasons`).since(2, "webhooks").
-			since(3, "origin labels").since(4, "agent_call_id").with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
+			since(3, "origin labels").since(4, "agent_call_id").since(9, "metadata").
+			with("origin", since(3, "run_id call_id seq agent")).with("labels", labelFields)},
 		journal.TypeResumed: {1, since(1, "reason call_id approved by why answer typed rule by_tenant decided_by decider").since(3, "arguments").since(4, "context").
 			since(6, "claimant unknown").
 			with("context", since(4, "instructions tools").with("tools", clientToolFields))},
@@ -176,7 +177,7 @@ var (
 			with("fallback", since(2, "endpoint model"))
 	serverFields = since(1, "name url transport credential allow optional preload session oauth").
 			since(2, "launcher timeout headers credential_header credential_scheme client_certificate client_key").since(4, "resources").
-			since(5, "legacy_protocol").since(6, "identity apps").
+			since(5, "legacy_protocol").since(6, "identity apps").since(9, "send_metadata").
 			with("oauth", oauthFields)
 	oauthFields = since(1, `grant preregistered_client_id client_secret_credential issuer scopes token_endpoint_auth_method
 		private_key_credential cimd_url allow_dynamic_registration application_type client_name redirect_uris`).
