@@ -68,8 +68,10 @@ func (p *Plan) deliver(kind string, next actor.ReceiverFunc, ctx actor.ReceiverC
 	case Delay:
 		time.AfterFunc(fault.For, send)
 	case Duplicate:
-		next(ctx, envelope)
+		// The work that the original starts can finish at any moment, and a copy that arrived after its result would be a
+		// new request. So the copy goes into the mailbox first.
 		send()
+		next(ctx, envelope)
 	default: // Drop
 	}
 }

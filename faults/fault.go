@@ -19,6 +19,10 @@ const (
 	PanicAfter  What = "panic-after"
 	// Delay delivers a message late, Drop loses it, and Duplicate enqueues it again. They do
 	// not affect messages that an actor sends to itself.
+	//
+	// The copy is enqueued before the actor handles the original, so Duplicate tests a second delivery of a pending
+	// request. The runtime never delivers a finished call again, and a connection would execute it as a new one. The pool
+	// forwards the two copies separately, so a test that duplicates its CallTool needs a tool that is still running then.
 	Delay     What = "delay"
 	Drop      What = "drop"
 	Duplicate What = "duplicate"

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"syscall"
@@ -20,6 +19,8 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -132,7 +133,7 @@ func (e *failingActor) Receive(ctx actor.Context) {
 
 // countResponses sends concurrent requests to one actor under a plan, and returns how many got a response
 // before the timeout.
-func countResponses(t *testing.T, plan *faults.Plan, requests int, timeout time.Duration) int {
+func countResponses(t testing.TB, plan *faults.Plan, requests int, timeout time.Duration) int {
 	t.Helper()
 	system := supervision.NewSystem(zap.NewNop())
 	defer supervision.Shutdown(system)
@@ -163,25 +164,28 @@ func countResponses(t *testing.T, plan *faults.Plan, requests int, timeout time.
 // The same seed affects the same occurrences regardless of goroutine order. Another seed affects different
 // ones.
 func TestPlan_HitsAreIndependentOfScheduling(t *testing.T) {
-	const requests, oneIn = 200, 10
-	lost := func(seed faults.Seed) (numbers string) {
-		plan := faults.New(t, seed, faults.Fault{What: faults.Drop, Where: "pool", On: "ListConnections", When: faults.OneIn(oneIn)})
-		got := countResponses(t, plan, requests, 200*time.Millisecond)
-		if hits := len(plan.Hits()); hits == 0 || hits > requests/2 || got != requests-hits {
-			t.Errorf("%d of %d were answered, and %d lost", got, requests, hits)
+	nettest.Virtual(t, func(t testing.TB) {
+		const requests, oneIn = 200, 10
+		lost := func(seed faults.Seed) (numbers string) {
+			plan := faults.New(t, seed, faults.Fault{What: faults.Drop, Where: "pool", On: "ListConnections", When: faults.OneIn(oneIn)})
+			got := countResponses(t, plan, requests, 200*time.Millisecond)
+			if hits := len(plan.Hits()); hits == 0 || hits > requests/2 || got != requests-hits {
+				t.Errorf("%d of %d were answered, and %d lost", got, requests, hits)
+			}
+			for _, hit := range plan.Hits() {
+				numbers += fmt.Sprint(" ", hit.N)
+			}
+			return numbers
 		}
-		for _, hit := range plan.Hits() {
-			numbers += fmt.Sprint(" ", hit.N)
+		if first, again, other := lost(7), lost(7), lost(8); first != again || first == other {
+			t.Errorf("seed 7 lost%s and then%s, seed 8%s", first, again, other)
 		}
-		return numbers
-	}
-	if first, again, other := lost(7), lost(7), lost(8); first != again || first == other {
-		t.Errorf("seed 7 lost%s and then%s, seed 8%s", first, again, other)
-	}
+	})
 }
 
 func TestPlan_RequestsSurviveDelayDuplicateAndPanic(t *testing.T) {
 	plan := faults.New(t,
+		faults.Seed(testenv.Seed(t)),
 		faults.Fault{What: faults.Delay, Where: "pool", On: faults.Any, When: faults.OneIn(3), For: 10 * time.Millisecond},
 		faults.Fault{What: faults.Duplicate, Where: "pool", On: faults.Any, When: faults.OneIn(3)},
 		faults.Fault{What: faults.PanicBefore, Where: "pool", On: "ListConnections", When: faults.Nth(5)},
@@ -197,6 +201,29 @@ func TestPlan_RequestsSurviveDelayDuplicateAndPanic(t *testing.T) {
 	}
 	if len(seen) != 5 {
 		t.Errorf("it hit %v", seen)
+	}
+}
+
+// The actor's work finishes immediately here. If its result overtook the copy, the copy would look like a new call.
+func TestDuplicate_ArrivesBeforeTheResultOfTheOriginal(t *testing.T) {
+	plan := faults.New(t, faults.Replay("seed 1\nduplicate connection CallTool #1"))
+	system := supervision.NewSystem(zap.NewNop())
+	defer supervision.Shutdown(system)
+	received := make(chan string, 4)
+	connection := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
+		switch ctx.Message().(type) {
+		case *messages.CallTool:
+			received <- "call"
+			ctx.Send(ctx.Self(), &messages.CallDone{})
+		case *messages.CallDone:
+			received <- "result"
+		}
+	}, actor.WithReceiverMiddleware(plan.Delivery("connection")...)))
+	system.Root.Send(connection, &messages.CallTool{})
+	for i, want := range []string{"call", "call", "result", "result"} {
+		if got := <-received; got != want {
+			t.Errorf("message %d is a %s, want a %s", i+1, got, want)
+		}
 	}
 }
 
@@ -263,59 +290,60 @@ func TestMissed_ListsTheFaultsThatNeverHappened(t *testing.T) {
 }
 
 func TestTransport_ResetsConnectionsAndEndsStreams(t *testing.T) {
-	served := map[string]int{}
-	var mu sync.Mutex
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	nettest.Virtual(t, func(t testing.TB) {
+		served := map[string]int{}
+		var mu sync.Mutex
+		server := nettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			mu.Lock()
+			served[r.Header.Get("Mcp-Method")+r.Method]++
+			mu.Unlock()
+			_, _ = io.WriteString(w, "data: 1\n\n")
+			if r.Method == http.MethodGet {
+				w.(http.Flusher).Flush()
+				<-r.Context().Done()
+			}
+		}))
+		defer server.Close()
+		plan := faults.New(t,
+			faults.Fault{What: faults.ResetBefore, Where: faults.Network, On: "tools/call", When: faults.Nth(1)},
+			faults.Fault{What: faults.ResetAfter, Where: faults.Network, On: "tools/call", When: faults.Nth(2)},
+			faults.Fault{What: faults.Slow, Where: faults.Network, On: "ping", When: faults.Nth(1), For: time.Millisecond},
+			faults.Fault{What: faults.EndStream, Where: faults.Network, On: faults.Watch, When: faults.Nth(1), For: time.Millisecond},
+		)
+		client := &http.Client{Transport: plan.Transport(nettest.Transport(t))}
+		send := func(method, header, body string) (string, error) {
+			request, err := http.NewRequestWithContext(t.Context(), method, server.URL, strings.NewReader(body))
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.Header.Set("Mcp-Method", header)
+			request.Header.Set("Content-Type", "application/json")
+			request.Header.Set("Accept", "application/json, text/event-stream")
+			response, err := client.Do(request)
+			if err != nil {
+				return "", err
+			}
+			defer func() { _ = response.Body.Close() }()
+			read, err := io.ReadAll(response.Body)
+			return string(read), err
+		}
+		for i, want := range []error{syscall.ECONNRESET, syscall.ECONNRESET, nil} {
+			if _, err := send(http.MethodPost, "tools/call", ""); !errors.Is(err, want) {
+				t.Errorf("call %d ended %v", i+1, err)
+			}
+		}
+		if _, err := send(http.MethodPost, "", `{"method":"ping"}`); err != nil {
+			t.Errorf("the ping ended %v", err)
+		}
+		if text, err := send(http.MethodGet, "", ""); text != "data: 1\n\n" || err != nil {
+			t.Errorf("the stream ended with %q, %v", text, err)
+		}
 		mu.Lock()
-		served[r.Header.Get("Mcp-Method")+r.Method]++
-		mu.Unlock()
-		_, _ = io.WriteString(w, "data: 1\n\n")
-		if r.Method == http.MethodGet {
-			w.(http.Flusher).Flush()
-			<-r.Context().Done()
+		defer mu.Unlock()
+		if served["tools/callPOST"] != 2 || len(plan.Hits()) != 4 {
+			t.Errorf("served were %v, hit %v", served, plan.Hits())
 		}
-	}))
-	defer server.Close()
-	plan := faults.New(t,
-		faults.Fault{What: faults.ResetBefore, Where: faults.Network, On: "tools/call", When: faults.Nth(1)},
-		faults.Fault{What: faults.ResetAfter, Where: faults.Network, On: "tools/call", When: faults.Nth(2)},
-		faults.Fault{What: faults.Slow, Where: faults.Network, On: "ping", When: faults.Nth(1), For: time.Millisecond},
-		faults.Fault{What: faults.EndStream, Where: faults.Network, On: faults.Watch, When: faults.Nth(1), For: time.Millisecond},
-	)
-	client := &http.Client{Transport: plan.Transport(http.DefaultTransport)}
-	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
-	send := func(method, header, body string) (string, error) {
-		request, err := http.NewRequestWithContext(t.Context(), method, server.URL, strings.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		request.Header.Set("Mcp-Method", header)
-		request.Header.Set("Content-Type", "application/json")
-		request.Header.Set("Accept", "application/json, text/event-stream")
-		response, err := client.Do(request)
-		if err != nil {
-			return "", err
-		}
-		defer func() { _ = response.Body.Close() }()
-		read, err := io.ReadAll(response.Body)
-		return string(read), err
-	}
-	for i, want := range []error{syscall.ECONNRESET, syscall.ECONNRESET, nil} {
-		if _, err := send(http.MethodPost, "tools/call", ""); !errors.Is(err, want) {
-			t.Errorf("call %d ended %v", i+1, err)
-		}
-	}
-	if _, err := send(http.MethodPost, "", `{"method":"ping"}`); err != nil {
-		t.Errorf("the ping ended %v", err)
-	}
-	if text, err := send(http.MethodGet, "", ""); text != "data: 1\n\n" || err != nil {
-		t.Errorf("the stream ended with %q, %v", text, err)
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	if served["tools/callPOST"] != 2 || len(plan.Hits()) != 4 {
-		t.Errorf("served were %v, hit %v", served, plan.Hits())
-	}
+	})
 }
 
 func TestPlan_NilInjectsNothing(t *testing.T) {

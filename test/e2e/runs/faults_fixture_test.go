@@ -26,6 +26,8 @@ const (
 	runDeadline, responseTimeout = 10 * time.Second, time.Minute
 	// eventTimeout limits the wait for an event that a fault may prevent.
 	eventTimeout = 4 * time.Second
+	// payTime keeps a call pending until the pool has forwarded its duplicate, because virtual time passes only after that.
+	payTime = time.Microsecond
 )
 
 // The principals are in different tenants. Their names are the subjects of their tokens.
@@ -129,7 +131,7 @@ func runScenario(t testing.TB, one scenario, injected ...faults.Fault) *faults.P
 	s.plan = faults.New(t, parts...)
 	s.authority = mcptest.NewAuthorizationServer(t, one.authority)
 	s.server = mcptest.NewServer(t, append([]mcptest.Option{
-		mcptest.Tools(s.tool("pay", 0), s.tool("slow", runDeadline)), mcptest.Protected(s.authority, mcptest.Protection{}),
+		mcptest.Tools(s.tool("pay", payTime), s.tool("slow", runDeadline)), mcptest.Protected(s.authority, mcptest.Protection{}),
 	}, one.server...)...)
 	note := psych.NewTool("note", "Notes it.", func(context.Context, messages.Scope, toolArgs) (string, error) { return "noted", nil })
 	s.options = psych.Options{
@@ -177,11 +179,9 @@ func (s *faultFixture) tool(name string, takes time.Duration) mcptest.Tool {
 		s.mu.Lock()
 		s.executed[asked.text()]++
 		s.mu.Unlock()
-		if takes > 0 {
-			select {
-			case <-time.After(takes):
-			case <-ctx.Done():
-			}
+		select {
+		case <-time.After(takes):
+		case <-ctx.Done():
 		}
 		return mcptest.Text("did " + asked.text())
 	}}
