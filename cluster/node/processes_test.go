@@ -14,6 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/link"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // process is a node in a child process.
@@ -54,6 +55,7 @@ func launch(t *testing.T, program string, authority *linktest.CA, given settings
 	}
 	ca, certificate, key := authority.Files(t, given.Name, host)
 	given.TLS = link.TLS{CA: ca, Certificate: certificate, Key: key}
+	given.Seed = testenv.Seed(t)
 	text, err := json.Marshal(given)
 	if err != nil {
 		t.Fatal(err)

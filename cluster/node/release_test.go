@@ -34,6 +34,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/cluster/node"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -62,6 +63,8 @@ type settings struct {
 	TLS                    link.TLS
 	// Later makes the node behave as the later release.
 	Later bool
+	// Seed determines how long the calls take.
+	Seed uint64
 }
 
 // command is an instruction from the test to a node, which replies with a response.
@@ -99,6 +102,8 @@ type peer struct {
 	router, carrier atomic.Pointer[actor.PID]
 	pool, collector *actor.PID
 	lost, doubled   atomic.Int64
+	lastCallID      atomic.Int64
+	random          *rand.Rand
 	// later creates a message of laterType. It is nil in the earlier release.
 	later func(text string) proto.Message
 
@@ -118,6 +123,7 @@ func runNode(text string) error {
 	if err := json.Unmarshal([]byte(text), &n.settings); err != nil {
 		return err
 	}
+	n.random = testenv.SharedRandom(n.Seed)
 	if err := n.join(); err != nil {
 		return err
 	}
@@ -300,7 +306,7 @@ func (n *peer) work(ctx actor.Context) {
 		write(done, "signed by "+n.Name)
 	}
 	caller, root := ctx.Sender(), ctx.ActorSystem().Root
-	time.AfterFunc(rand.N(maxToolTime), func() { root.Send(caller, done) })
+	time.AfterFunc(time.Duration(n.random.Int64N(int64(maxToolTime))), func() { root.Send(caller, done) })
 }
 
 // forecast is an actor that responds to laterType.
@@ -364,7 +370,7 @@ func keyOf(tenant int) messages.PoolKey {
 
 // call calls a tool on a tenant's connection and waits for the result.
 func (n *peer) call(tenant int, tool string) response {
-	call := &messages.CallTool{CallId: fmt.Sprintf("%s-%d", n.Name, rand.Uint64()), Tool: tool, Target: &messages.Target{Key: keyOf(tenant).Message()}}
+	call := &messages.CallTool{CallId: fmt.Sprintf("%s-%d", n.Name, n.lastCallID.Add(1)), Tool: tool, Target: &messages.Target{Key: keyOf(tenant).Message()}}
 	if n.Later {
 		write(call, " in style")
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -34,16 +35,17 @@ func RunShared(t *testing.T, open func(t *testing.T) (first, second journal.Stor
 
 // testAlternatingWriters lets two stores take turns appending to one Run.
 func testAlternatingWriters(t *testing.T, first, second journal.Store) {
+	random := testenv.Random(t)
 	stores := []journal.Store{first, second}
 	write(t, first, "run", 0, started("p"))
 	for seq := int64(1); seq < 60; {
 		store := stores[seq%2]
 		other := stores[(seq+1)%2]
-		for range 1 + rand.N(4) {
+		for range 1 + random.IntN(4) {
 			write(t, store, "run", seq, journal.RunContinued{Owner: fmt.Sprint(seq)})
 			seq++
 		}
-		for _, late := range []int64{seq - 1, rand.N(seq)} {
+		for _, late := range []int64{seq - 1, random.Int64N(seq)} {
 			records := Numbered("run", late, journal.Entry(journal.RunContinued{Owner: "late"}))
 			if late == 0 {
 				records = Numbered("run", 0, started("late"))
@@ -62,6 +64,7 @@ func testAlternatingWriters(t *testing.T, first, second journal.Store) {
 // testRacingClaims lets two stores claim the same Runs concurrently, in random order, for several rounds.
 func testRacingClaims(t *testing.T, first, second journal.Store) {
 	const runs, rounds = 200, 3
+	random := testenv.Random(t)
 	ids := make([]string, runs)
 	for i := range ids {
 		ids[i] = fmt.Sprint("run", i)
@@ -89,8 +92,9 @@ func testRacingClaims(t *testing.T, first, second journal.Store) {
 			}
 		}
 		var racing sync.WaitGroup
-		for owner, store := range map[string]journal.Store{"first": first, "second": second} {
-			for part := range slices.Chunk(shuffled(ids), runs/20) {
+		for i, store := range []journal.Store{first, second} {
+			owner := fmt.Sprint("store", i+1)
+			for part := range slices.Chunk(shuffled(random, ids), runs/20) {
 				racing.Go(func() {
 					for _, id := range part {
 						take(store, owner, id)
@@ -108,8 +112,8 @@ func testRacingClaims(t *testing.T, first, second journal.Store) {
 	}
 }
 
-func shuffled(ids []string) []string {
+func shuffled(random *rand.Rand, ids []string) []string {
 	ids = slices.Clone(ids)
-	rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	random.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	return ids
 }

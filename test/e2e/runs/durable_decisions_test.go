@@ -3,11 +3,11 @@ package runs_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -30,10 +30,11 @@ func TestApproval_AcceptsDecisionsWhileRunExecutes(t *testing.T) {
 		}
 		startServing(t, begin())
 		starting, approver := begin(), psych.NewRuns(open())
+		random := testenv.Random(t)
 		for range rounds {
 			id, _ := startSuspended(t, starting, harness.Agent(t, nil, harness.ServerSpec(server.Server)))
-			for _, i := range rand.Perm(calls) {
-				time.Sleep(rand.N(30 * time.Millisecond)) // real time, so that approvals race with commits in progress
+			for _, i := range random.Perm(calls) {
+				time.Sleep(time.Duration(random.IntN(30_000)) * time.Microsecond) // real time, so that approvals race with commits in progress
 				if err := approver.Approve(t.Context(), id, fmt.Sprint("w", i), "ann"); err != nil {
 					t.Error(err)
 				}

@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestSchedules_Times(t *testing.T) {
@@ -69,6 +70,7 @@ type scheduleNode struct {
 	*scheduleWorld
 
 	crashes   float64
+	random    *rand.Rand
 	admitTime time.Duration
 	// lacksSpec is set if the node publishes other Specs only.
 	lacksSpec bool
@@ -77,7 +79,7 @@ type scheduleNode struct {
 
 func (n *scheduleNode) write(do func() error) (err error) {
 	alive := func() bool {
-		if rand.Float64() < n.crashes {
+		if n.crashes > 0 && n.random.Float64() < n.crashes {
 			n.down.Store(true)
 		}
 		return !n.down.Load()
@@ -163,8 +165,10 @@ func (w *scheduleWorld) serve(t *testing.T, duration, poll time.Duration, nodes 
 	ctx, cancel := context.WithTimeout(t.Context(), duration)
 	defer cancel()
 	var running sync.WaitGroup
-	for _, node := range nodes {
+	seed := harness.Seed(t)
+	for i, node := range nodes {
 		node.scheduleWorld = w
+		node.random = testenv.SharedRandom(seed + uint64(i))
 		service := node.service(poll)
 		running.Go(func() { service.Serve(ctx) })
 	}

@@ -16,6 +16,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -61,7 +62,9 @@ func (parallelCallModel) Generate(_ context.Context, request model.Request, _ fu
 // chaos runs many tenants whose tokens expire, are revoked and fail to refresh, while actors crash and the
 // runtime restarts.
 type chaos struct {
-	tb       testing.TB
+	tb testing.TB
+	// random chooses delays and panics. The sequence of the other faults has its own generator.
+	random   *rand.Rand
 	as       *mcptest.AuthorizationServer
 	server   *mcptest.Server
 	users    consentingUsers
@@ -93,9 +96,9 @@ func interactive(tenant int) bool { return tenant%2 == 0 }
 
 func nameOf(tenant int) string { return fmt.Sprintf("tenant%02d", tenant) }
 
-func newChaos(t testing.TB) *chaos {
+func newChaos(t testing.TB, seed uint64) *chaos {
 	t.Helper()
-	w := &chaos{tb: t, lock: make(chan struct{}, 1), versions: map[string]spec.Version{}}
+	w := &chaos{tb: t, random: testenv.SharedRandom(seed + 1), lock: make(chan struct{}, 1), versions: map[string]spec.Version{}}
 	w.users.consent.Network = nettest.NetworkOf(t)
 	var clients []mcptest.Client
 	held := harness.Secrets{}
@@ -108,7 +111,7 @@ func newChaos(t testing.TB) *chaos {
 	w.as = mcptest.NewAuthorizationServer(t, mcptest.Authority{Clients: clients, Lifetime: time.Second})
 	w.as.On(mcptest.TokenEndpoint, mcptest.Do("flaky token endpoint", w.serveToken))
 	w.server = mcptest.NewServer(t, mcptest.Tools(harness.Tool("whoami", func(c mcptest.Call) mcptest.Result {
-		time.Sleep(rand.N(20 * time.Millisecond)) // so that faults occur while calls are in flight
+		time.Sleep(time.Duration(w.random.Int64N(int64(20 * time.Millisecond)))) // so that faults occur while calls are in flight
 		return mcptest.Text(fmt.Sprintf("%x", c.Token))
 	})), mcptest.Protected(w.as, mcptest.Protection{}))
 	for tenant := range chaosTenants {
@@ -162,7 +165,7 @@ func (w *chaos) serveToken(x *mcptest.Exchange) {
 		w.overlap.Add(1)
 	}
 	defer w.busy.Delete(client)
-	time.Sleep(time.Duration(rand.Int64N(int64(20 * time.Millisecond))))
+	time.Sleep(time.Duration(w.random.Int64N(int64(20 * time.Millisecond))))
 	if w.faultsEnabled.Load() && w.failing.Add(-1) >= 0 {
 		x.Writer().WriteHeader(http.StatusServiceUnavailable)
 		return
@@ -178,7 +181,7 @@ func (w *chaos) serveToken(x *mcptest.Exchange) {
 func (w *chaos) crashes() []actor.ReceiverMiddleware {
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			if w.faultsEnabled.Load() && rand.IntN(150) == 0 {
+			if w.faultsEnabled.Load() && w.random.IntN(150) == 0 {
 				panic("injected panic")
 			}
 			next(ctx, envelope)
@@ -244,7 +247,7 @@ func TestGrants_SurviveRandomFaults(t *testing.T) {
 	}
 	seed := harness.Seed(t)
 	harness.Virtual(t, func(t testing.TB) {
-		w := newChaos(t)
+		w := newChaos(t, seed)
 		calm := func(when string) {
 			for tenant := range chaosTenants {
 				if good, why := w.run(tenant); good != 4 {
@@ -262,7 +265,7 @@ func TestGrants_SurviveRandomFaults(t *testing.T) {
 					good, _ := w.run(tenant)
 					came.Add(int64(good))
 					lost.Add(int64(4 - good))
-					time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // limits the CPU time of the test
+					time.Sleep(time.Duration(w.random.IntN(400)) * time.Millisecond) // limits the CPU time of the test
 				}
 			})
 		}

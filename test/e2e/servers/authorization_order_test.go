@@ -58,7 +58,7 @@ func TestGrants_InvariantsHoldForAnyEventOrder(t *testing.T) {
 
 func checkEventOrders(t testing.TB) {
 	owner, connection := &harness.PanicInjector{}, &harness.PanicInjector{}
-	w := newChaos(t)
+	w := newChaos(t, harness.Seed(t))
 	w.close()
 	w.faultsEnabled.Store(true) // enables only the scheduled failures, because the random crashes are replaced below
 	rapid.Check(t, func(r *rapid.T) {
