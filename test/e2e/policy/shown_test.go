@@ -123,12 +123,12 @@ func TestByOther_CoversSubAgentsAndSchedules(t *testing.T) {
 		options.Approvals.ByOther = true
 		n := s.start(options)
 		n.runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": s.version} }})
-		settings := journal.ScheduleSettings{Spec: "agent", Input: inTurns(viaHelper(refundOf(1))), Cron: "0 * * * *"}
+		settings := journal.ScheduleSettings{Spec: "agent", Input: inTurns(viaHelper(refundOf(1))), At: time.Now().Add(time.Second)}
 		schedule := must(n.runtime.Schedules(harness.Acme).Create(t.Context(), settings))(t)
 		var serving sync.WaitGroup
 		serving.Go(func() { _ = n.runtime.Serve(t.Context()) })
 		t.Cleanup(serving.Wait)
-		time.Sleep(90 * time.Minute)
+		time.Sleep(15 * time.Second)
 
 		root := must(n.runtime.Schedules(harness.Acme).Get(t.Context(), schedule.ID))(t).Recent[0].RunID
 		child := n.waits(root)[0].Origin.RunID
@@ -138,7 +138,7 @@ func TestByOther_CoversSubAgentsAndSchedules(t *testing.T) {
 			}
 		}
 		check(t, n.runtime.Runs().Approve(t.Context(), child, "", "cho"))
-		time.Sleep(time.Minute)
+		time.Sleep(15 * time.Second)
 		s.wantRefunds(1)
 	})
 }

@@ -207,11 +207,11 @@ func TestTotal_CountsTheRunsOfSchedules(t *testing.T) {
 		n.runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": s.version} }})
 		n.run(s.version, inTurns(refundOf(40)))
 		schedules := n.runtime.Schedules(harness.Acme)
-		id := must(schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: inTurns(refundOf(100)), Cron: "*/15 * * * *"}))(t).ID
+		id := must(schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: inTurns(refundOf(100)), Cron: "* * * * *"}))(t).ID
 		var serving sync.WaitGroup
 		serving.Go(func() { _ = n.runtime.Serve(t.Context()) })
 		t.Cleanup(serving.Wait)
-		time.Sleep(46 * time.Minute)
+		time.Sleep(3*time.Minute + 15*time.Second)
 
 		if recent := must(schedules.Get(t.Context(), id))(t).Recent; len(recent) != 3 {
 			t.Errorf("the schedule has started %+v, want 3 Runs", recent)

@@ -235,11 +235,11 @@ func TestTrusted_SchedulesInput(t *testing.T) {
 		serving.Go(func() { _ = p.runtime.Serve(t.Context()) })
 		t.Cleanup(serving.Wait)
 		_, err := p.runtime.Schedules(harness.Acme).Create(t.Context(), journal.ScheduleSettings{
-			Spec: "gateway", At: time.Now().Add(time.Minute), Metadata: map[string]string{"to": evesAddress},
+			Spec: "gateway", At: time.Now().Add(time.Second), Metadata: map[string]string{"to": evesAddress},
 			Input: p.plan(bobsAddress, mailTo(evesAddress), mailTo(bobsAddress)),
 		})
 		check(t, err)
-		time.Sleep(5 * time.Minute)
+		time.Sleep(15 * time.Second)
 		if sent := only[journal.ToolCallStarted](p.node, p.newestRun()); !strings.Contains(string(sent.Arguments), bobsAddress) {
 			t.Errorf("the Run sent %s", sent.Arguments)
 		}
