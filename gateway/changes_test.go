@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -49,7 +50,7 @@ func TestListen_NotifiesOfToolChanges(t *testing.T) {
 		step.change()
 		select {
 		case <-changed:
-		case <-time.After(20 * time.Second):
+		case <-time.After(testenv.HangTimeout):
 			t.Fatal("the client was not notified")
 		}
 		if now := tools(); now != step.after {

@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -129,7 +130,7 @@ func (s *fixture) serve(specs func() map[string]spec.Version) {
 		if err := <-served; err != nil {
 			s.Error(err)
 		}
-		ending, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ending, cancel := context.WithTimeout(context.Background(), testenv.HangTimeout)
 		defer cancel()
 		if err := s.runtime.Close(ending); err != nil {
 			s.Error(err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/secret"
@@ -39,23 +40,25 @@ func (c *countingStore) Swap(ctx context.Context, key tokenstore.Key, have uint6
 
 // fixture is a user's stored grant, its store and its authorization server.
 type fixture struct {
-	*testing.T
+	testing.TB
 	key   messages.PoolKey
 	store *countingStore
 	// sent receives the refresh tokens that reach the server, in order.
 	sent        chan string
 	server      *httptest.Server
+	transport   *http.Transport
 	unreachable atomic.Bool
 }
 
-func newFixture(t *testing.T) *fixture {
+func newFixture(t testing.TB) *fixture {
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: "acme", Principal: "ann"}, "http://127.0.0.1:1/mcp", messages.TransportHTTP, "a grant")
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{T: t, key: key, store: &countingStore{Store: memory.New()}, sent: make(chan string, 100)}
+	f := &fixture{TB: t, key: key, store: &countingStore{Store: memory.New()}, sent: make(chan string, 100)}
 	issued := 0
-	f.server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	f.transport = nettest.Transport(t)
+	f.server = nettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.sent <- r.FormValue("refresh_token")
 		issued++
 		w.Header().Set("Content-Type", "application/json")
@@ -81,7 +84,7 @@ func (f *fixture) RoundTrip(r *http.Request) (*http.Response, error) {
 	if f.unreachable.Load() {
 		return nil, errors.New("connection refused")
 	}
-	return http.DefaultTransport.RoundTrip(r)
+	return f.transport.RoundTrip(r)
 }
 
 // owner returns a new Keeper on which Restore has been called, and the token that Restore loaded.
@@ -246,32 +249,34 @@ func TestForget_DeletesOwnershipRecord(t *testing.T) {
 // A token that could not be stored is stored once the store recovers. The previous refresh token has been used
 // and is not sent again.
 func TestRenew_StoresUnsavedTokenAfterStoreRecovers(t *testing.T) {
-	f := newFixture(t)
-	first, token := f.owner("one")
-	tokens := func(key tokenstore.Key) bool { return !isOwnership(key) }
-	f.store.full.Store(&tokens)
-	for range 2 {
-		shortCtx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		if next, err := first.Renew(shortCtx, token.Version, Refusal{}); failure.KindOf(err) != failure.KindMcpServerUnreachable {
-			t.Errorf("Renew with a full store = %+v, %v", next, err)
+	nettest.Virtual(t, func(t testing.TB) {
+		f := newFixture(t)
+		first, token := f.owner("one")
+		tokens := func(key tokenstore.Key) bool { return !isOwnership(key) }
+		f.store.full.Store(&tokens)
+		for range 2 {
+			shortCtx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			if next, err := first.Renew(shortCtx, token.Version, Refusal{}); failure.KindOf(err) != failure.KindMcpServerUnreachable {
+				t.Errorf("Renew with a full store = %+v, %v", next, err)
+			}
+			cancel()
 		}
-		cancel()
-	}
-	second, _ := f.owner("two")
-	f.store.full.Store(nil)
-	next, err := first.Renew(t.Context(), token.Version, Refusal{})
-	if err != nil || next.Version == token.Version {
-		t.Errorf("the token was not stored: %+v: %v", next, err)
-	}
-	if value, _, err := first.Value(t.Context()); err != nil || value.Reveal() != "access-1" {
-		t.Errorf("the token is %q: %v", value.Reveal(), err)
-	}
-	f.expectSent("refresh-0")
-	if theirs, err := second.Renew(t.Context(), token.Version, Refusal{}); err != nil || theirs.Version != next.Version {
-		t.Errorf("another owner has %+v: %v", theirs, err)
-	}
-	if _, err := second.Renew(t.Context(), next.Version, Refusal{}); err != nil {
-		t.Error(err)
-	}
-	f.expectSent("refresh-1")
+		second, _ := f.owner("two")
+		f.store.full.Store(nil)
+		next, err := first.Renew(t.Context(), token.Version, Refusal{})
+		if err != nil || next.Version == token.Version {
+			t.Errorf("the token was not stored: %+v: %v", next, err)
+		}
+		if value, _, err := first.Value(t.Context()); err != nil || value.Reveal() != "access-1" {
+			t.Errorf("the token is %q: %v", value.Reveal(), err)
+		}
+		f.expectSent("refresh-0")
+		if theirs, err := second.Renew(t.Context(), token.Version, Refusal{}); err != nil || theirs.Version != next.Version {
+			t.Errorf("another owner has %+v: %v", theirs, err)
+		}
+		if _, err := second.Renew(t.Context(), next.Version, Refusal{}); err != nil {
+			t.Error(err)
+		}
+		f.expectSent("refresh-1")
+	})
 }

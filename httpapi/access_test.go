@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -125,19 +126,21 @@ func TestAPI_RejectsUnauthenticatedAndMalformedRequests(t *testing.T) {
 
 // A tenant that exceeds its rate limit gets 429, and other tenants are unaffected.
 func TestRateLimit_AppliesPerTenant(t *testing.T) {
-	s := newFixture(t, func(o *httpapi.Options) { o.Rate, o.Burst = 1, 5 })
-	refused := 0
-	for range 20 {
-		if got := s.do("ann", "GET", "/v1/specs", nil); got.status == http.StatusTooManyRequests && got.header.Get("Retry-After") != "" {
-			refused++
+	nettest.Virtual(t, func(t testing.TB) {
+		s := newFixture(t, func(o *httpapi.Options) { o.Rate, o.Burst = 1, 5 })
+		refused := 0
+		for range 20 {
+			if got := s.do("ann", "GET", "/v1/specs", nil); got.status == http.StatusTooManyRequests && got.header.Get("Retry-After") != "" {
+				refused++
+			}
 		}
-	}
-	if refused < 10 {
-		t.Errorf("%d were refused", refused)
-	}
-	if got := s.do("eve", "GET", "/v1/specs", nil); got.status != http.StatusOK {
-		t.Errorf("another tenant got %d", got.status)
-	}
+		if refused < 10 {
+			t.Errorf("%d were refused", refused)
+		}
+		if got := s.do("eve", "GET", "/v1/specs", nil); got.status != http.StatusOK {
+			t.Errorf("another tenant got %d", got.status)
+		}
+	})
 }
 
 // Closing a connection without a principal would close those of all the tenant's users.

@@ -24,6 +24,7 @@ import (
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -99,6 +100,7 @@ func newFixture(t testing.TB, change ...func(*httpapi.Options)) *fixture {
 	s.runtime, err = psych.New(testhook.With(psych.Options{
 		Model: psych.OpenAI(s.model.URL(), nil), MCP: &psych.MCP{TokenStore: consents.Store, Redirect: consents}, Store: store, Approvals: approval.Rules{}, Logger: zap.New(core),
 		Egress: egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, AllowHTTP: true},
+		Lease:  testenv.HangTimeout,
 	}, hooks))
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +132,7 @@ func newFixture(t testing.TB, change ...func(*httpapi.Options)) *fixture {
 		if err := <-served; err != nil {
 			t.Error(err)
 		}
-		ending, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ending, cancel := context.WithTimeout(context.Background(), testenv.HangTimeout)
 		defer cancel()
 		if err := s.runtime.Close(ending); err != nil {
 			t.Error(err)
@@ -217,7 +219,7 @@ func (s *fixture) startOf(who, spec, input string) string {
 
 func (s *fixture) awaitStatus(who, id, status string) apiResponse {
 	s.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testenv.HangTimeout); ; time.Sleep(10 * time.Millisecond) {
 		got := s.do(who, "GET", "/v1/runs/"+id, nil)
 		if got.Get("status").String() == status {
 			return got

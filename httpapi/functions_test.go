@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -147,32 +148,36 @@ func TestFunctions_ExpiredWriteIsUnknown(t *testing.T) {
 	for name, claimsAgain := range map[string]bool{"found by the scheduler": false, "found by a claim": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := newTwoNodes(t)
-			n.startFunction(false)
-			first := n.claim(1, "dead", 1)
-			n.wantCode(first, "")
-			if claimsAgain {
-				time.Sleep(time.Until(first.Get("expires_at").Time()))
-				n.wantCode(n.claim(1, "next", 60), "not_waiting")
-			}
-			n.wantOutcome("unknown")
-			n.wantCode(n.returnResult("dead", "ok"), "not_waiting")
+			nettest.Virtual(t, func(t testing.TB) {
+				n := newTwoNodes(t)
+				n.startFunction(false)
+				first := n.claim(1, "dead", 1)
+				n.wantCode(first, "")
+				if claimsAgain {
+					time.Sleep(time.Until(first.Get("expires_at").Time()))
+					n.wantCode(n.claim(1, "next", 60), "not_waiting")
+				}
+				n.wantOutcome("unknown")
+				n.wantCode(n.returnResult("dead", "ok"), "not_waiting")
+			})
 		})
 	}
 }
 
 func TestFunctions_ExpiredReadIsClaimedAgain(t *testing.T) {
 	t.Parallel()
-	n := newTwoNodes(t)
-	n.startFunction(true)
-	first := n.claim(0, "slow", 1)
-	n.wantCode(first, "")
-	time.Sleep(time.Until(first.Get("expires_at").Time()))
-	n.wantCode(n.claim(1, "next", 60), "")
-	n.wantCode(n.claim(0, "slow", 60), "not_claimant")
-	n.wantCode(n.returnResult("slow", "ok"), "not_claimant")
-	n.wantCode(n.returnResult("next", "error"), "")
-	n.wantOutcome("error")
+	nettest.Virtual(t, func(t testing.TB) {
+		n := newTwoNodes(t)
+		n.startFunction(true)
+		first := n.claim(0, "slow", 1)
+		n.wantCode(first, "")
+		time.Sleep(time.Until(first.Get("expires_at").Time()))
+		n.wantCode(n.claim(1, "next", 60), "")
+		n.wantCode(n.claim(0, "slow", 60), "not_claimant")
+		n.wantCode(n.returnResult("slow", "ok"), "not_claimant")
+		n.wantCode(n.returnResult("next", "error"), "")
+		n.wantOutcome("error")
+	})
 }
 
 func TestFunctions_UnclaimedCallAcceptsAnAnswer(t *testing.T) {
@@ -230,16 +235,18 @@ func TestFunctions_CancelledWriteKeepsItsResult(t *testing.T) {
 
 func TestFunctions_CancelledWriteIsUnknownAfterItsLease(t *testing.T) {
 	t.Parallel()
-	n := newTwoNodes(t)
-	n.startFunction(false)
-	lease := n.claim(0, "p", 2)
-	n.wantCode(lease, "")
-	n.must("POST /v1/runs/{run}/cancel", "{}")
-	n.wantOutcome("unknown")
-	if ended := n.must("GET /v1/runs/{run}", "").Get("changed_at").Time(); ended.Before(lease.Get("expires_at").Time().Truncate(time.Millisecond)) {
-		t.Errorf("the Run finished at %s, during the lease %s", ended, lease.Raw)
-	}
-	n.wantCode(n.returnResult("p", "ok"), "not_waiting")
+	nettest.Virtual(t, func(t testing.TB) {
+		n := newTwoNodes(t)
+		n.startFunction(false)
+		lease := n.claim(0, "p", 2)
+		n.wantCode(lease, "")
+		n.must("POST /v1/runs/{run}/cancel", "{}")
+		n.wantOutcome("unknown")
+		if ended := n.must("GET /v1/runs/{run}", "").Get("changed_at").Time(); ended.Before(lease.Get("expires_at").Time().Truncate(time.Millisecond)) {
+			t.Errorf("the Run finished at %s, during the lease %s", ended, lease.Raw)
+		}
+		n.wantCode(n.returnResult("p", "ok"), "not_waiting")
+	})
 }
 
 func TestFunctions_OnlyFunctionsCanBeClaimed(t *testing.T) {

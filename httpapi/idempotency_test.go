@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"net/url"
 	"path/filepath"
@@ -27,6 +26,9 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -37,7 +39,8 @@ import (
 
 // twoNodes is two runtimes with their own connections to one database. Only the first executes Runs.
 type twoNodes struct {
-	t       *testing.T
+	t       testing.TB
+	client  http.Client
 	urls    [2]string
 	db      *sql.DB
 	runs    psych.Runs
@@ -53,7 +56,7 @@ type closableStore interface {
 }
 
 // newTwoNodes starts the nodes on SQLite.
-func newTwoNodes(t *testing.T) *twoNodes {
+func newTwoNodes(t testing.TB) *twoNodes {
 	file := filepath.Join(t.TempDir(), "runs.db")
 	n := newTwoNodesOn(t, func() (closableStore, error) { return sqlite.Open(t.Context(), file) })
 	var err error
@@ -65,7 +68,7 @@ func newTwoNodes(t *testing.T) *twoNodes {
 
 // newTwoNodesOn starts the nodes, and leaves db nil. For the input "refund", the model requests two refunds, one after
 // the other.
-func newTwoNodesOn(t *testing.T, open func() (closableStore, error)) *twoNodes {
+func newTwoNodesOn(t testing.TB, open func() (closableStore, error)) *twoNodes {
 	n := &twoNodes{t: t, values: map[string]string{"{spec}": "support", "{tenant}": "acme", "{memory}": "support", "{path}": "a.md", "{thread}": "t", "{server}": "crm"}}
 	shop := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "refund", Call: func(context.Context, mcptest.Call) mcptest.Result {
 		n.refunds.Add(1)
@@ -103,16 +106,22 @@ func newTwoNodesOn(t *testing.T, open func() (closableStore, error)) *twoNodes {
 		"demoted": callers["ann"], "cho": callers["cho"],
 	}
 	consents := &browser.Redirect{Store: memory.New(), Back: "https://agents.example.com/console/"}
+	n.client.Transport = nettest.Transport(t)
+	var hooks testhook.Settings
+	if network := nettest.NetworkOf(t); network != nil {
+		hooks.Dial = network.Dial
+	}
 	for i := range n.urls {
 		store, err := open()
 		n.check(err)
-		runtime, err := psych.New(psych.Options{
+		runtime, err := psych.New(testhook.With(psych.Options{
 			Model: psych.OpenAI(model.URL(), nil), MCP: &psych.MCP{TokenStore: consents.Store, Redirect: consents}, Store: store, Approvals: approval.Rules{},
 			Egress:     egress.Policy{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}, AllowHTTP: true},
 			SecretKeys: []secret.Text{secret.NewText("a-key-for-this-test-only")},
-		})
+			Lease:      testenv.HangTimeout,
+		}, hooks))
 		n.check(err)
-		server := httptest.NewServer(httpapi.New(httpapi.Options{Runtime: runtime, Access: known, Consents: consents, Rate: 10_000, Specs: func() map[string]spec.Version { return specs }}))
+		server := nettest.NewServer(t, httpapi.New(httpapi.Options{Runtime: runtime, Access: known, Consents: consents, Rate: 10_000, Specs: func() map[string]spec.Version { return specs }}))
 		var serving sync.WaitGroup
 		if n.urls[i], n.runs = server.URL, runtime.Runs(); i == 0 {
 			serving.Go(func() { _ = runtime.Serve(t.Context()) })
@@ -147,7 +156,7 @@ func (n *twoNodes) send(node int, token, route, body string, headers ...string) 
 	for i := 0; i < len(headers); i += 2 {
 		request.Header.Set(headers[i], headers[i+1])
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := n.client.Do(request)
 	if err != nil {
 		n.t.Error(err)
 		return apiResponse{}
@@ -239,7 +248,7 @@ func repeatCases() map[string]repeatCase {
 			found := n.must("GET /v1/connections", "").Get(`connections.#(server=="shop")`)
 			if n.values["{connection}"] = found.Get("id").Str; found.Get("state").Str == "ready" {
 				return
-			} else if time.Since(start) > 20*time.Second {
+			} else if time.Since(start) > testenv.HangTimeout {
 				n.t.Fatalf("the connection is not ready: %s", found.Raw)
 			}
 		}

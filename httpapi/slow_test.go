@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,10 +29,12 @@ func (s *fixture) dial() *net.TCPConn {
 
 // A request that does not arrive completely in time is dropped and starts no Run.
 func TestServer_TimesOutSlowRequest(t *testing.T) {
-	httpapi.SetTimeouts(t, 300*time.Millisecond)
+	// Listen needs a real socket. The timeout outlasts a pause of the process, so the server reads what was sent.
+	httpapi.SetTimeouts(t, 5*time.Second)
 	s := newFixture(t)
 	const head = "POST /v1/runs HTTP/1.1\r\nHost: psych\r\nAuthorization: Bearer ann\r\nContent-Type: application/json\r\n"
 	body := `{"spec":"support","input":"find"}`
+	var reading sync.WaitGroup
 	for name, test := range map[string]struct{ sent, told string }{
 		"in its header": {head, ""},
 		"in its body":   {fmt.Sprintf("%sContent-Length: %d\r\n\r\n%s", head, len(body), body[:len(body)-1]), "is incomplete"},
@@ -41,11 +44,14 @@ func TestServer_TimesOutSlowRequest(t *testing.T) {
 		if _, err := io.WriteString(connection, test.sent); err != nil {
 			t.Fatal(err)
 		}
-		got, err := io.ReadAll(connection)
-		if err != nil || !strings.Contains(string(got), test.told) || test.told == "" && len(got) > 0 {
-			t.Errorf("a request that stalls %s got %q, %v", name, got, err)
-		}
+		reading.Go(func() {
+			got, err := io.ReadAll(connection)
+			if err != nil || !strings.Contains(string(got), test.told) || test.told == "" && len(got) > 0 {
+				t.Errorf("a request that stalls %s got %q, %v", name, got, err)
+			}
+		})
 	}
+	reading.Wait()
 	if list := s.do("root", "GET", "/v1/runs", nil); list.Get("runs.#").Int() != 0 {
 		t.Errorf("a Run was started: %s", list.Raw)
 	}

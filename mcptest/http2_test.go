@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
@@ -46,7 +47,7 @@ func TestTLS_HTTP2FailureBehaviours(t *testing.T) {
 				t.Fatalf("an ordinary call ended %+v", got)
 			}
 			s.On("tools/call", test.behaviour.Once())
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
 			defer cancel()
 			got := send(client, callRequest(t, s, "run").WithContext(ctx))
 			if (got.err == nil) != test.answered || ctx.Err() != nil {
@@ -82,7 +83,7 @@ func TestRefuseStream_ResetsOnlyItsOwnStream(t *testing.T) {
 	later := make(chan struct{})
 	s.On(mcptest.CallOf("run"), mcptest.Do("the later one first", func(*mcptest.Exchange) { <-later }).Then(mcptest.RefuseStream()).Once())
 	s.On(mcptest.CallOf("wait"), mcptest.Do("it has come", func(*mcptest.Exchange) { close(later) }).Then(mcptest.Delay(time.Second), mcptest.Ordinary()).Once())
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
 	defer cancel()
 	refused := make(chan received)
 	go func() { refused <- send(client, callRequest(t, s, "run").WithContext(ctx)) }()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // Request selectors. [Server.On], [Server.Requests] and [Server.WaitFor] accept these,
@@ -199,10 +201,10 @@ func (s *scripted) Forget() {
 }
 
 // patience is the timeout for events that should happen immediately.
-const patience = 10 * time.Second
+const patience = testenv.HangTimeout
 
 // WaitFor waits until n recorded requests match a selector, and returns the matches. It fails the test after
-// 10 seconds. Call it on the test's goroutine.
+// a minute. Call it on the test's goroutine.
 func (s *scripted) WaitFor(what string, n int) []Request {
 	s.tb.Helper()
 	var found []Request
@@ -212,7 +214,7 @@ func (s *scripted) WaitFor(what string, n int) []Request {
 	return found
 }
 
-// WaitStreams waits until exactly n notification streams are open. It fails the test after 10 seconds. Call it
+// WaitStreams waits until exactly n notification streams are open. It fails the test after a minute. Call it
 // on the test's goroutine.
 func (s *Server) WaitStreams(n int) {
 	s.tb.Helper()

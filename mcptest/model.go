@@ -90,7 +90,7 @@ func (m *Model) Requests() []ModelRequest {
 	return slices.Clone(m.log)
 }
 
-// WaitFor waits for n requests and returns them. It fails the test after 10 seconds. Call it on the test's
+// WaitFor waits for n requests and returns them. It fails the test after a minute. Call it on the test's
 // goroutine.
 func (m *Model) WaitFor(n int) []ModelRequest {
 	m.tb.Helper()

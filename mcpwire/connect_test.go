@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/mcpwire"
@@ -56,21 +57,23 @@ func TestConnect_FallsBackAfterBadProbeResponse(t *testing.T) {
 		for _, version := range []string{legacy, "2025-06-18", "2025-03-26"} {
 			t.Run(name+" "+version, func(t *testing.T) {
 				t.Parallel()
-				p := newPeer(t, version)
-				p.handle("server/discover", probe)
-				s := connect(t, p, func(o *mcpwire.Options) {
-					o.ProbeTimeout = 100 * time.Millisecond
-					o.MaxResponseBytes = func() int64 { return sizeLimit }
+				nettest.Virtual(t, func(t testing.TB) {
+					p := newPeer(t, version)
+					p.handle("server/discover", probe)
+					s := connect(t, p, func(o *mcpwire.Options) {
+						o.ProbeTimeout = 100 * time.Millisecond
+						o.MaxResponseBytes = func() int64 { return sizeLimit }
+					})
+					if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
+						t.Fatalf("%q, %v", text, err)
+					}
+					if s.Instructions() != "Use it well." {
+						t.Errorf("instructions %q", s.Instructions())
+					}
+					if got := p.seen("echo")[0].Header.Get("Mcp-Protocol-Version"); got != version {
+						t.Errorf("a call of revision %q", got)
+					}
 				})
-				if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
-					t.Fatalf("%q, %v", text, err)
-				}
-				if s.Instructions() != "Use it well." {
-					t.Errorf("instructions %q", s.Instructions())
-				}
-				if got := p.seen("echo")[0].Header.Get("Mcp-Protocol-Version"); got != version {
-					t.Errorf("a call of revision %q", got)
-				}
 			})
 		}
 	}
@@ -304,7 +307,6 @@ func TestConnect_Errors(t *testing.T) {
 	}{
 		{"connection refused", func(t *testing.T) string { return "http://" + testenv.LoopbackAddress(t) }, failure.KindMcpServerUnreachable, "the connection was refused"},
 		{"no such host", func(*testing.T) string { return "http://nowhere.invalid/mcp?key=hush" }, failure.KindMcpServerUnreachable, "its host name"},
-		{"no answer", both(hangs), failure.KindMcpServerUnreachable, "the connection timed out"},
 		{"wants a token", both(challenge), failure.KindMcpServerUnreachable, "requires a token, but neither a credential nor OAuth is configured"},
 		{"not found", both(raw(404, "text/html", "<html>")), failure.KindMcpServerUnreachable, "404 Not Found"},
 		{"down", both(raw(503, "text/html", "<html>")), failure.KindMcpServerUnreachable, "503 Service Unavailable"},
@@ -324,11 +326,8 @@ func TestConnect_Errors(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			o := options(t, c.url(t))
-			o.ConnectTimeout = 20 * time.Second
+			o.ConnectTimeout = testenv.HangTimeout
 			o.MaxResponseBytes = func() int64 { return sizeLimit }
-			if c.name == "no answer" {
-				o.ConnectTimeout = 400 * time.Millisecond
-			}
 			_, err := mcpwire.Connect(t.Context(), o, "")
 			if failure.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.words) {
 				t.Fatalf("%s: %v", failure.KindOf(err), err)
@@ -341,19 +340,40 @@ func TestConnect_Errors(t *testing.T) {
 	}
 }
 
+func TestConnect_TimesOut(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		p := newPeer(t, legacy)
+		p.handle("server/discover", hangs)
+		p.handle("initialize", hangs)
+		o := options(t, p.URL)
+		o.ConnectTimeout = 400 * time.Millisecond
+		start := time.Now()
+		_, err := mcpwire.Connect(t.Context(), o, "")
+		if failure.KindOf(err) != failure.KindMcpServerUnreachable || !strings.Contains(err.Error(), "the connection timed out") {
+			t.Fatalf("%s: %v", failure.KindOf(err), err)
+		}
+		checkErrorText(t, err)
+		if took := time.Since(start); took != o.ConnectTimeout {
+			t.Errorf("Connect returned after %s", took)
+		}
+	})
+}
+
 func TestConnect_HonorsDeadline(t *testing.T) {
-	p := newPeer(t, legacy)
-	p.handle("server/discover", hangs)
-	p.handle("initialize", hangs)
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	_, err := mcpwire.Connect(ctx, options(t, p.URL), "")
-	if _, ok := errors.AsType[*failure.McpServerUnreachable](err); !ok || !strings.Contains(err.Error(), "the connection timed out") {
-		t.Fatal(err)
-	}
-	if len(p.seen("initialize")) != 1 {
-		t.Error("the probe left no time for initialize")
-	}
+	nettest.Virtual(t, func(t testing.TB) {
+		p := newPeer(t, legacy)
+		p.handle("server/discover", hangs)
+		p.handle("initialize", hangs)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, err := mcpwire.Connect(ctx, options(t, p.URL), "")
+		if _, ok := errors.AsType[*failure.McpServerUnreachable](err); !ok || !strings.Contains(err.Error(), "the connection timed out") {
+			t.Fatal(err)
+		}
+		if len(p.seen("initialize")) != 1 {
+			t.Error("the probe left no time for initialize")
+		}
+	})
 }
 
 func TestCredential_ResolvedPerRequestAndRedacted(t *testing.T) {

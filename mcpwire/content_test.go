@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 	"testing"
-	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -182,7 +182,7 @@ func TestCallTool_CancelDuringHeaderRefresh(t *testing.T) {
 	s := connect(t, p)
 	p.handle("echo", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`))
 	p.handle("tools/list", hangs)
-	first, end := context.WithTimeout(t.Context(), 10*time.Second)
+	first, end := context.WithTimeout(t.Context(), testenv.HangTimeout)
 	ended := make(chan struct{})
 	go func() { defer close(ended); _, _ = call(first, s, "echo") }()
 	eventually(t, "the first call fetches the list", func() bool { return len(p.seen("tools/list")) == 1 })

@@ -398,16 +398,18 @@ func TestSSE_ConnectErrors(t *testing.T) {
 		"endless event": {func(w http.ResponseWriter, r *request) { events("data: ")(w, r); endless(w, r) }, failure.KindMcpResponseTooLarge, "bytes allowed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPeer(t, legacy)
-			p.handle(http.MethodGet, c.serve)
-			o := options(t, p.URL)
-			o.Transport, o.ConnectTimeout = messages.TransportSSE, 300*time.Millisecond
-			o.MaxResponseBytes = func() int64 { return sizeLimit }
-			_, err := mcpwire.Connect(t.Context(), o, "")
-			if failure.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.words) {
-				t.Fatalf("%s: %v", failure.KindOf(err), err)
-			}
-			checkErrorText(t, err)
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newPeer(t, legacy)
+				p.handle(http.MethodGet, c.serve)
+				o := options(t, p.URL)
+				o.Transport, o.ConnectTimeout = messages.TransportSSE, 300*time.Millisecond
+				o.MaxResponseBytes = func() int64 { return sizeLimit }
+				_, err := mcpwire.Connect(t.Context(), o, "")
+				if failure.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.words) {
+					t.Fatalf("%s: %v", failure.KindOf(err), err)
+				}
+				checkErrorText(t, err)
+			})
 		})
 	}
 }

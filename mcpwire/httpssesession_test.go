@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // A server may forget a session but leave its stream open. The session is then lost, once pending calls have
@@ -37,7 +39,7 @@ func TestSSE_UnknownSessionIsLost(t *testing.T) {
 	}
 	select {
 	case <-s.Lost().Done():
-	case <-time.After(5 * time.Second):
+	case <-time.After(testenv.HangTimeout):
 		t.Error("Lost is not done")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
@@ -124,13 +125,13 @@ func TestCallTool_IsolatesFaultsInAllRevisions(t *testing.T) {
 				} else if text != "ok" && len(text) > 100 {
 					t.Errorf("%s: %q", fault, text)
 				}
-				ctx, cancel = context.WithTimeout(t.Context(), 10*time.Second)
+				ctx, cancel = context.WithTimeout(t.Context(), testenv.HangTimeout)
 				defer cancel()
 				if text, err := call(ctx, s, "echo"); err != nil || text != "ok" {
 					t.Fatalf("after %s: %q, %v", fault, text, err)
 				}
 			}
-			timeout := 10 * time.Second
+			timeout := testenv.HangTimeout
 			if era.transport == messages.TransportSSE {
 				timeout = 20 * time.Millisecond // the POST's response is ignored, so most of these calls time out
 			}

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/mcpwire"
 )
 
 // legacyServer starts a 2025-11-25 server and connects to it.
-func legacyServer(t *testing.T, tools ...mcptest.Tool) (*mcptest.Server, *mcpwire.Session) {
+func legacyServer(t testing.TB, tools ...mcptest.Tool) (*mcptest.Server, *mcpwire.Session) {
 	t.Helper()
 	server := mcptest.NewServer(t, mcptest.Legacy(legacy), mcptest.Tools(append(tools, mcptest.Tool{Name: "echo"})...))
 	s, err := mcpwire.Connect(t.Context(), options(t, server.URL()), "")
@@ -127,40 +128,50 @@ func TestClose_ReturnsIfDELETEFailsOrHangs(t *testing.T) {
 	} {
 		t.Run(odd.String(), func(t *testing.T) {
 			t.Parallel()
-			server := mcptest.NewServer(t, mcptest.Legacy(legacy), mcptest.Tools(mcptest.Tool{Name: "echo"}))
-			server.On(mcptest.Delete, odd)
-			o := options(t, server.URL())
-			o.CourtesyTimeout = 2 * time.Second
-			s, err := mcpwire.Connect(t.Context(), o, "")
-			if err != nil {
-				t.Fatal(err)
-			}
-			closed := make(chan struct{})
-			go func() { defer close(closed); s.Close() }()
-			waitClosed(t, "the session is closed", closed)
-			if n := len(server.Requests(mcptest.Delete)); n != 1 {
-				t.Errorf("DELETE was sent %d times", n)
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				server := mcptest.NewServer(t, mcptest.Legacy(legacy), mcptest.Tools(mcptest.Tool{Name: "echo"}))
+				server.On(mcptest.Delete, odd)
+				o := options(t, server.URL())
+				o.CourtesyTimeout = 2 * time.Second
+				s, err := mcpwire.Connect(t.Context(), o, "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				start := time.Now()
+				s.Close()
+				if took := time.Since(start); took > o.CourtesyTimeout {
+					t.Errorf("Close took %s", took)
+				}
+				if n := len(server.Requests(mcptest.Delete)); n != 1 {
+					t.Errorf("DELETE was sent %d times", n)
+				}
+			})
 		})
 	}
 }
 
 // Close returns during a renewal, and the waiting call fails.
 func TestClose_ReturnsDuringRenewal(t *testing.T) {
-	for _, before := range []mcptest.Behaviour{mcptest.Ordinary(), mcptest.Hang()} {
-		server, s := legacyServer(t)
-		server.On("initialize", mcptest.Delay(50*time.Millisecond).Then(before))
-		server.DropSessions()
-		ended := make(chan error)
-		go func() { _, err := call(t.Context(), s, "echo"); ended <- err }()
-		server.WaitFor("initialize", 2)
-		closed := make(chan struct{})
-		go func() { defer close(closed); s.Close() }()
-		if err := <-ended; err == nil || maybeRan(err) {
-			t.Errorf("the call ended %v", err)
+	nettest.Virtual(t, func(t testing.TB) {
+		for _, before := range []mcptest.Behaviour{mcptest.Ordinary(), mcptest.Hang()} {
+			server, s := legacyServer(t)
+			server.On("initialize", mcptest.Delay(50*time.Millisecond).Then(before))
+			server.DropSessions()
+			ended := make(chan error)
+			go func() { _, err := call(t.Context(), s, "echo"); ended <- err }()
+			server.WaitFor("initialize", 2)
+			start := time.Now()
+			closed := make(chan struct{})
+			go func() { defer close(closed); s.Close() }()
+			if err := <-ended; err == nil || maybeRan(err) {
+				t.Errorf("the call ended %v", err)
+			}
+			waitClosed(t, "the session is closed", closed)
+			if took := time.Since(start); took > 10*time.Second {
+				t.Errorf("Close took %s", took)
+			}
 		}
-		waitClosed(t, "the session is closed", closed)
-	}
+	})
 }
 
 // Resumption stops at the caller's deadline, whatever delay the server requests, and at a permanent error.
@@ -185,24 +196,26 @@ func TestResumption_StopsAtDeadlineOrPermanentError(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.resumed, " ", c.retry), func(t *testing.T) {
 			t.Parallel()
-			server, s := legacyServer(t, mcptest.Tool{Name: "cut"})
-			server.On(mcptest.CallOf("cut"), mcptest.Prime(c.retry))
-			server.On(mcptest.Resume, c.resumed)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			text, err := call(ctx, s, "cut")
-			if failure.KindOf(err) != c.kind || err == nil && text != "ok" || err != nil && !maybeRan(err) {
-				t.Errorf("%q, %v", text, err)
-			}
-			if gets := len(server.Requests(mcptest.Resume)); gets != c.gets {
-				t.Errorf("resumed %d times", gets)
-			}
-			if again, err := call(t.Context(), s, "echo"); err != nil || again != "ok" {
-				t.Errorf("the next call: %q, %v", again, err)
-			}
-			if n := len(server.Requests(mcptest.CallOf("cut"))); n != 1 {
-				t.Errorf("the call was sent %d times", n)
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				server, s := legacyServer(t, mcptest.Tool{Name: "cut"})
+				server.On(mcptest.CallOf("cut"), mcptest.Prime(c.retry))
+				server.On(mcptest.Resume, c.resumed)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				text, err := call(ctx, s, "cut")
+				if failure.KindOf(err) != c.kind || err == nil && text != "ok" || err != nil && !maybeRan(err) {
+					t.Errorf("%q, %v", text, err)
+				}
+				if gets := len(server.Requests(mcptest.Resume)); gets != c.gets {
+					t.Errorf("resumed %d times", gets)
+				}
+				if again, err := call(t.Context(), s, "echo"); err != nil || again != "ok" {
+					t.Errorf("the next call: %q, %v", again, err)
+				}
+				if n := len(server.Requests(mcptest.CallOf("cut"))); n != 1 {
+					t.Errorf("the call was sent %d times", n)
+				}
+			})
 		})
 	}
 }

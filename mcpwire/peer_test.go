@@ -18,6 +18,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/net/httppool"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -199,7 +200,11 @@ func newClient(t testing.TB) *http.Client {
 }
 
 func options(t testing.TB, url string) mcpwire.Options {
-	return mcpwire.Options{URL: url, Client: pooledClient(t), Calls: pooledClient(t), Server: "peer", CourtesyTimeout: time.Second}
+	o := mcpwire.Options{URL: url, Client: pooledClient(t), Calls: pooledClient(t), Server: "peer", CourtesyTimeout: time.Second}
+	if nettest.NetworkOf(t) == nil {
+		o.CourtesyTimeout = testenv.HangTimeout // on the real clock, a pause would otherwise lose a cancellation or DELETE
+	}
+	return o
 }
 
 // pooledClient returns a client with the connection pool that package egress gives a session. With a bare
@@ -238,7 +243,7 @@ func call(ctx context.Context, s *mcpwire.Session, tool string) (string, error) 
 
 // startOtherCalls starts calls that stay in flight until finish is called. finish fails the test unless each
 // gets its own reply.
-func startOtherCalls(t *testing.T, p *peer, s *mcpwire.Session) (finish func()) {
+func startOtherCalls(t testing.TB, p *peer, s *mcpwire.Session) (finish func()) {
 	t.Helper()
 	const many = 8
 	before := len(p.seen("slow"))
@@ -273,7 +278,7 @@ func startOtherCalls(t *testing.T, p *peer, s *mcpwire.Session) (finish func()) 
 
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(5 * time.Second); !holds(); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(testenv.HangTimeout); !holds(); time.Sleep(2 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out waiting until %s", what)
 		}
@@ -281,11 +286,11 @@ func eventually(t testing.TB, what string, holds func() bool) {
 }
 
 // waitClosed waits for a channel to be closed.
-func waitClosed(t *testing.T, what string, done <-chan struct{}) {
+func waitClosed(t testing.TB, what string, done <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-done:
-	case <-time.After(10 * time.Second):
+	case <-time.After(testenv.HangTimeout):
 		t.Fatalf("timed out waiting until %s", what)
 	}
 }

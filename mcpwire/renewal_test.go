@@ -259,18 +259,20 @@ func TestRenewal_KeepsSessionIfProbeIsInconclusive(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPeer(t, legacy)
-			s := connect(t, p, func(o *mcpwire.Options) { o.ProbeTimeout = 100 * time.Millisecond })
-			p.handle("tools/list", list)
-			p.handle("pay", raw(400, "text/plain", "the order exists already"))
-			for n := range 3 {
-				if _, err := call(t.Context(), s, "pay"); err == nil || len(p.seen("pay")) != n+1 {
-					t.Errorf("%d calls ran %d times: %v", n+1, len(p.seen("pay")), err)
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newPeer(t, legacy)
+				s := connect(t, p, func(o *mcpwire.Options) { o.ProbeTimeout = 100 * time.Millisecond })
+				p.handle("tools/list", list)
+				p.handle("pay", raw(400, "text/plain", "the order exists already"))
+				for n := range 3 {
+					if _, err := call(t.Context(), s, "pay"); err == nil || len(p.seen("pay")) != n+1 {
+						t.Errorf("%d calls ran %d times: %v", n+1, len(p.seen("pay")), err)
+					}
 				}
-			}
-			if opened := len(p.seen("initialize")); opened != 1 {
-				t.Errorf("%d sessions were opened", opened)
-			}
+				if opened := len(p.seen("initialize")); opened != 1 {
+					t.Errorf("%d sessions were opened", opened)
+				}
+			})
 		})
 	}
 }

@@ -74,7 +74,12 @@ func TestSession_UsesOneHTTP2Connection(t *testing.T) {
 		_, _ = io.WriteString(w, "{")
 		panic(http.ErrAbortHandler)
 	})
-	p.handle("silent", hangs)
+	expiring, expire := context.WithCancelCause(t.Context())
+	defer expire(nil)
+	p.handle("silent", func(w http.ResponseWriter, r *request) {
+		expire(context.DeadlineExceeded) // a real deadline could pass before the call arrives
+		hangs(w, r)
+	})
 	ctx, leave := context.WithCancel(t.Context())
 	opened, left := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -86,11 +91,13 @@ func TestSession_UsesOneHTTP2Connection(t *testing.T) {
 	for tool, kind := range map[string]failure.Kind{
 		"endless": failure.KindMcpResponseTooLarge, "aborted": failure.KindMcpServerUnreachable, "silent": failure.KindDeadlineExceeded,
 	} {
-		timeout, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-		if _, err := call(timeout, s, tool); failure.KindOf(err) != kind || !maybeRan(err) {
+		callCtx := t.Context()
+		if tool == "silent" {
+			callCtx = expiring
+		}
+		if _, err := call(callCtx, s, tool); failure.KindOf(err) != kind || !maybeRan(err) {
 			t.Errorf("%s: %v", tool, err)
 		}
-		cancel()
 	}
 	finish()
 	leave()

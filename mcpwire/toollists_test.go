@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -26,7 +27,7 @@ func TestToolLists_ReleasesUnusedList(t *testing.T) {
 		return len(lists.known)
 	}
 	// The garbage collector runs the cleanup, so virtual time cannot replace this poll.
-	for deadline := time.Now().Add(30 * time.Second); count() != 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testenv.HangTimeout); count() != 0; time.Sleep(time.Millisecond) {
 		if runtime.GC(); time.Now().After(deadline) {
 			t.Fatal("an unused list is retained")
 		}

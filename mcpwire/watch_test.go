@@ -73,26 +73,28 @@ func TestWatch_ReportsChangesAndWhetherToRetry(t *testing.T) {
 	for _, c := range cases {
 		t.Run(c.version+" "+c.name, func(t *testing.T) {
 			t.Parallel()
-			p := newPeer(t, c.version)
-			p.handle(stream(c.version), c.peer)
-			s := connect(t, p, func(o *mcpwire.Options) {
-				o.WatchHeaderTimeout = 2 * time.Second
-				o.Calls = nil // net/http would retry the request if it broke on a reused connection
-				o.MaxResponseBytes = func() int64 { return sizeLimit }
+			nettest.Virtual(t, func(t testing.TB) {
+				p := newPeer(t, c.version)
+				p.handle(stream(c.version), c.peer)
+				s := connect(t, p, func(o *mcpwire.Options) {
+					o.WatchHeaderTimeout = 2 * time.Second
+					o.Calls = nil // net/http would retry the request if it broke on a reused connection
+					o.MaxResponseBytes = func() int64 { return sizeLimit }
+				})
+				finish := startOtherCalls(t, p, s)
+				var opened, changed atomic.Int32
+				again, err := s.Watch(t.Context(), "", func() { opened.Add(1) }, func() { changed.Add(1) })
+				if again != c.again || (err != nil) != c.failed {
+					t.Errorf("again %v, %v", again, err)
+				}
+				if opened.Load() != c.opened || changed.Load() != c.changed {
+					t.Errorf("opened %d times, changed %d times", opened.Load(), changed.Load())
+				}
+				if n := len(p.seen(stream(c.version))); n != 1 {
+					t.Errorf("the stream was requested %d times", n)
+				}
+				finish()
 			})
-			finish := startOtherCalls(t, p, s)
-			var opened, changed atomic.Int32
-			again, err := s.Watch(t.Context(), "", func() { opened.Add(1) }, func() { changed.Add(1) })
-			if again != c.again || (err != nil) != c.failed {
-				t.Errorf("again %v, %v", again, err)
-			}
-			if opened.Load() != c.opened || changed.Load() != c.changed {
-				t.Errorf("opened %d times, changed %d times", opened.Load(), changed.Load())
-			}
-			if n := len(p.seen(stream(c.version))); n != 1 {
-				t.Errorf("the stream was requested %d times", n)
-			}
-			finish()
 		})
 	}
 }

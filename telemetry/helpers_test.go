@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	collect "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
@@ -20,6 +19,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -128,7 +128,7 @@ func newProcess(t *testing.T, file string, observed telemetry.Options, model *mc
 	}
 	page := httptest.NewServer(observer.Handler(runtime))
 	p := &process{Runtime: runtime, t: t, url: page.URL, observer: observer, shutdown: sync.OnceFunc(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), testenv.HangTimeout)
 		defer cancel()
 		if err := runtime.Close(ctx); err != nil {
 			t.Error(err)

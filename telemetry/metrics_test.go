@@ -12,6 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -50,7 +51,7 @@ func (p *process) awaitReports(wantReady, wantTools int) {
 		}
 		if ready == wantReady && tools == wantTools {
 			return
-		} else if time.Since(start) > 20*time.Second {
+		} else if time.Since(start) > testenv.HangTimeout {
 			p.t.Fatalf("the connections are %+v (%v)", held, err)
 		}
 	}

@@ -159,7 +159,7 @@ func TestTraces_CollectorOutageFailsNoRun(t *testing.T) {
 	if result := awaitRun(t, run, err); result.State != journal.StateCompleted {
 		t.Errorf("the run is %+v", result)
 	}
-	for deadline := time.Now().Add(10 * time.Second); !strings.Contains(p.metrics(), "psych_traces_lost_total 2"); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(testenv.HangTimeout); !strings.Contains(p.metrics(), "psych_traces_lost_total 2"); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the lost traces were not counted")
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/link"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // A peer without a cluster certificate is rejected before any Proto.Actor message is read.
@@ -49,7 +50,7 @@ func TestLink_RejectsUntrustedClients(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
 		stream, err := remote.NewRemotingClient(connection).Receive(ctx)
 		if err == nil {
 			_ = stream.Send(connectRequest("c", attackersHost+":7000"))

@@ -22,6 +22,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -30,7 +31,7 @@ func newTransport(t testing.TB) *http1.Transport {
 	t.Helper()
 	transport := &http1.Transport{
 		Dial: (&net.Dialer{}).DialContext, MaxIdlePerHost: 4, IdleTimeout: time.Minute, MaxHeaderBytes: 4 << 10,
-		TLS: &tls.Config{MinVersion: tls.VersionTLS12}, HandshakeTimeout: 10 * time.Second,
+		TLS: &tls.Config{MinVersion: tls.VersionTLS12}, HandshakeTimeout: testenv.HangTimeout,
 	}
 	t.Cleanup(transport.CloseIdleConnections)
 	return transport

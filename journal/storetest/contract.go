@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -427,7 +428,7 @@ func testOrphans(t *testing.T, store journal.Store) {
 	living("q", false)
 	wants("an owner has left", noon.Add(-1), "admitted", "qs", "gone")
 	renew("p", time.Nanosecond)
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testenv.HangTimeout); ; time.Sleep(time.Millisecond) {
 		if got, err := store.Living(t.Context(), "p"); err != nil || time.Now().After(deadline) {
 			t.Fatalf("the lease did not expire (%v)", err)
 		} else if !got {

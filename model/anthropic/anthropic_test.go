@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/anthropic"
@@ -21,12 +22,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 var question = model.Request{Model: "m-1", Messages: []model.Message{{Role: model.RoleUser, Text: "hello"}}}
 
 // port returns a client of a mock endpoint, with negligible backoff.
-func port(t *testing.T, played *mcptest.Model, change ...func(*anthropic.Options)) *anthropic.Model {
+func port(t testing.TB, played *mcptest.Model, change ...func(*anthropic.Options)) *anthropic.Model {
 	t.Helper()
-	transport := &http.Transport{}
-	t.Cleanup(transport.CloseIdleConnections)
 	options := anthropic.Options{
-		BaseURL: played.AnthropicURL(), Client: &http.Client{Transport: transport}, Backoff: time.Millisecond,
+		BaseURL: played.AnthropicURL(), Client: &http.Client{Transport: nettest.Transport(t)}, Backoff: time.Millisecond,
 	}
 	for _, each := range change {
 		each(&options)
@@ -62,7 +61,7 @@ func textDelta(piece string) string {
 	return `{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":"` + piece + `"}}`
 }
 
-func wantFailure(t *testing.T, err error, kind failure.Kind, words ...string) {
+func wantFailure(t testing.TB, err error, kind failure.Kind, words ...string) {
 	t.Helper()
 	if err == nil || failure.KindOf(err) != kind {
 		t.Fatalf("got %v (%s), want %s", err, failure.KindOf(err), kind)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model/anthropic"
 )
@@ -37,16 +38,18 @@ func TestGenerate_RetriesTransientErrors(t *testing.T) {
 		"a garbled delta":          streams(begun, `{"type":"content_block_delta","delta":7}`),
 	} {
 		t.Run(name, func(t *testing.T) {
-			played := mcptest.NewModel(t, fault, mcptest.Say("fine"))
-			shown := ""
-			got, err := port(t, played, shortIdleTimeout).Generate(t.Context(), question, func(piece string) { shown += piece })
-			if err != nil {
-				t.Fatal(err)
-			}
-			asked := played.Requests()
-			if got.Text != "fine" || shown != "fine" || len(asked) != 2 || string(asked[0].Body) != string(asked[1].Body) {
-				t.Errorf("got %+v, shown %q, after %d requests", got, shown, len(asked))
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				played := mcptest.NewModel(t, fault, mcptest.Say("fine"))
+				shown := ""
+				got, err := port(t, played, shortIdleTimeout).Generate(t.Context(), question, func(piece string) { shown += piece })
+				if err != nil {
+					t.Fatal(err)
+				}
+				asked := played.Requests()
+				if got.Text != "fine" || shown != "fine" || len(asked) != 2 || string(asked[0].Body) != string(asked[1].Body) {
+					t.Errorf("got %+v, shown %q, after %d requests", got, shown, len(asked))
+				}
+			})
 		})
 	}
 }
@@ -90,13 +93,15 @@ func TestGenerate_DoesNotRetryAfterDeliveringText(t *testing.T) {
 		"overloaded": mcptest.Say("half of it").FailsAfter(2, errorEvent("overloaded_error")),
 	} {
 		t.Run(name, func(t *testing.T) {
-			played := mcptest.NewModel(t, fault, mcptest.Say("whole"))
-			shown := ""
-			_, err := port(t, played, shortIdleTimeout).Generate(t.Context(), question, func(piece string) { shown += piece })
-			wantFailure(t, err, failure.KindModelError, "after part of its response was delivered")
-			if len(played.Requests()) != 1 || shown != "half of " {
-				t.Errorf("requested %d times, shown %q", len(played.Requests()), shown)
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				played := mcptest.NewModel(t, fault, mcptest.Say("whole"))
+				shown := ""
+				_, err := port(t, played, shortIdleTimeout).Generate(t.Context(), question, func(piece string) { shown += piece })
+				wantFailure(t, err, failure.KindModelError, "after part of its response was delivered")
+				if len(played.Requests()) != 1 || shown != "half of " {
+					t.Errorf("requested %d times, shown %q", len(played.Requests()), shown)
+				}
+			})
 		})
 	}
 }

@@ -108,7 +108,7 @@ type deltas []string
 
 func (p *deltas) show(piece string) { *p = append(*p, piece) }
 
-func wantFailure(t *testing.T, err error, kind failure.Kind, words ...string) {
+func wantFailure(t testing.TB, err error, kind failure.Kind, words ...string) {
 	t.Helper()
 	if err == nil || failure.KindOf(err) != kind {
 		t.Fatalf("got %v (%s), want %s", err, failure.KindOf(err), kind)

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -138,17 +139,19 @@ func TestGenerate_StopsWhenContextIsDone(t *testing.T) {
 		"in a pause":       respondStatus(429, "", "Retry-After", "30"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := serve(t, answer)
-			m := e.model(t)
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-			defer cancel()
-			_, err := m.Generate(ctx, question, nil)
-			wantFailure(t, err, failure.KindDeadlineExceeded)
+			nettest.Virtual(t, func(t testing.TB) {
+				e := serve(t, answer)
+				m := e.model(t)
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				defer cancel()
+				_, err := m.Generate(ctx, question, nil)
+				wantFailure(t, err, failure.KindDeadlineExceeded)
 
-			ctx, stop := context.WithCancel(t.Context())
-			time.AfterFunc(50*time.Millisecond, stop)
-			_, err = m.Generate(ctx, question, nil)
-			wantFailure(t, err, failure.KindCancelled)
+				ctx, stop := context.WithCancel(t.Context())
+				time.AfterFunc(50*time.Millisecond, stop)
+				_, err = m.Generate(ctx, question, nil)
+				wantFailure(t, err, failure.KindCancelled)
+			})
 		})
 	}
 }

@@ -47,18 +47,20 @@ func TestGenerate_RetriesTransientErrors(t *testing.T) {
 		"garbled piece":           streams("{not json"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := serve(t, fault, respondText("fine"))
-			var shown deltas
-			answer, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, shown.show)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if answer.Text != "fine" || len(shown) != 1 || e.requestCount() != 2 {
-				t.Errorf("got %q, shown %q, after %d requests", answer.Text, shown, e.requestCount())
-			}
-			if e.bodies[0] != e.bodies[1] {
-				t.Error("the second attempt sent a different request")
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				e := serve(t, fault, respondText("fine"))
+				var shown deltas
+				answer, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, shown.show)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if answer.Text != "fine" || len(shown) != 1 || e.requestCount() != 2 {
+					t.Errorf("got %q, shown %q, after %d requests", answer.Text, shown, e.requestCount())
+				}
+				if e.bodies[0] != e.bodies[1] {
+					t.Error("the second attempt sent a different request")
+				}
+			})
 		})
 	}
 }
@@ -88,20 +90,24 @@ func TestGenerate_DoesNotRetryAfterDeliveringText(t *testing.T) {
 		"error inside": streams(text("half"), `{"error":{"message":"gone"}}`),
 	} {
 		t.Run(name, func(t *testing.T) {
-			e := serve(t, fault, respondText("whole"))
-			var shown deltas
-			_, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, shown.show)
-			wantFailure(t, err, failure.KindModelError, "after part of its response was delivered")
-			if e.requestCount() != 1 || len(shown) != 1 {
-				t.Errorf("requested %d times, shown %q", e.requestCount(), shown)
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				e := serve(t, fault, respondText("whole"))
+				var shown deltas
+				_, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, shown.show)
+				wantFailure(t, err, failure.KindModelError, "after part of its response was delivered")
+				if e.requestCount() != 1 || len(shown) != 1 {
+					t.Errorf("requested %d times, shown %q", e.requestCount(), shown)
+				}
+			})
 		})
 		t.Run(name+" and unseen", func(t *testing.T) {
-			e := serve(t, fault, respondText("whole"))
-			answer, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, nil)
-			if err != nil || answer.Text != "whole" {
-				t.Errorf("got %q, %v", answer.Text, err)
-			}
+			nettest.Virtual(t, func(t testing.TB) {
+				e := serve(t, fault, respondText("whole"))
+				answer, err := e.model(t, shortIdleTimeout).Generate(t.Context(), question, nil)
+				if err != nil || answer.Text != "whole" {
+					t.Errorf("got %q, %v", answer.Text, err)
+				}
+			})
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
@@ -207,18 +208,20 @@ func TestGenerate_UnreportedUsageIsNil(t *testing.T) {
 
 // Reading the stream to EOF lets the connection be reused.
 func TestGenerate_ReusesConnection(t *testing.T) {
-	e := serve(t, respondText("ok"))
-	m := e.model(t)
-	for range 3 {
-		if _, err := m.Generate(t.Context(), question, nil); err != nil {
-			t.Fatal(err)
+	nettest.Virtual(t, func(t testing.TB) {
+		e := serve(t, respondText("ok"))
+		m := e.model(t)
+		for range 3 {
+			if _, err := m.Generate(t.Context(), question, nil); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, request := range e.requests[1:] {
-		if request.RemoteAddr != e.requests[0].RemoteAddr {
-			t.Error("a connection was opened for each request")
+		for _, request := range e.requests[1:] {
+			if request.RemoteAddr != e.requests[0].RemoteAddr {
+				t.Error("a connection was opened for each request")
+			}
 		}
-	}
+	})
 }
 
 // For any chunks, the decoder does not panic, the text equals the delivered deltas, and call IDs are present

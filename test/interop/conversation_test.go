@@ -8,6 +8,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -15,7 +16,7 @@ import (
 )
 
 // waitTimeout limits each wait in a scenario.
-const waitTimeout = 30 * time.Second
+const waitTimeout = testenv.HangTimeout
 
 // manualModel is a model whose responses the test supplies, separately for each Run.
 type manualModel struct {

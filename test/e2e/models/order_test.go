@@ -69,7 +69,7 @@ func schemaOf(request mcptest.ModelRequest, name string) string {
 	return string(request.Tools[at].Parameters)
 }
 
-func waitUntilCompleted(t *testing.T, run *psych.Run, err error) string {
+func waitUntilCompleted(t testing.TB, run *psych.Run, err error) string {
 	t.Helper()
 	testfail.On(t, err)
 	result, err := run.Wait(t.Context())
@@ -80,7 +80,7 @@ func waitUntilCompleted(t *testing.T, run *psych.Run, err error) string {
 	return run.ID()
 }
 
-func runToEnd(t *testing.T, runtime *psych.Runtime, version spec.Version, input string, options ...psych.StartOption) string {
+func runToEnd(t testing.TB, runtime *psych.Runtime, version spec.Version, input string, options ...psych.StartOption) string {
 	t.Helper()
 	run, err := runtime.Start(t.Context(), harness.Acme, version, input, options...)
 	return waitUntilCompleted(t, run, err)

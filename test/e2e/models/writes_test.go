@@ -188,71 +188,75 @@ func TestCompaction_ListsSummarizedWrites(t *testing.T) {
 
 func TestBranch_ListsOnlyCallsThatWereSent(t *testing.T) {
 	t.Parallel()
-	const writes = `{"destructiveHint":false}`
-	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "lost", Annotations: writes}, mcptest.Tool{Name: "unsent", Annotations: writes}))
-	server.On(mcptest.CallOf("lost"), mcptest.Execute().Then(lostResponses[0]))
-	p := &port{respond: func(n int, _ model.Request, _ func(string)) (model.Response, error) {
-		switch n {
-		case 2:
-			return harness.Ask(harness.Call("a", "s__lost", "{}")), nil
-		case 3:
-			server.Stop()
-			return harness.Ask(harness.Call("b", "s__unsent", "{}")), nil
-		default:
-			return harness.Say("Done."), nil
+	harness.Virtual(t, func(t testing.TB) {
+		const writes = `{"destructiveHint":false}`
+		server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "lost", Annotations: writes}, mcptest.Tool{Name: "unsent", Annotations: writes}))
+		server.On(mcptest.CallOf("lost"), mcptest.Execute().Then(lostResponses[0]))
+		p := &port{respond: func(n int, _ model.Request, _ func(string)) (model.Response, error) {
+			switch n {
+			case 2:
+				return harness.Ask(harness.Call("a", "s__lost", "{}")), nil
+			case 3:
+				server.Stop()
+				return harness.Ask(harness.Call("b", "s__unsent", "{}")), nil
+			default:
+				return harness.Say("Done."), nil
+			}
+		}}
+		rt := newTurnRuntime(t, p, psych.Options{MCP: &psych.MCP{CallTimeout: time.Second}})
+		agent := using(server, "optional: true")
+		root := start(t, rt, agent)
+		completed(t, root)
+		replaced := start(t, rt, agent, psych.Following(root.ID()))
+		completed(t, replaced)
+		completed(t, start(t, rt, agent, psych.Following(root.ID())))
+		list := writeList(last(p.requests).Messages)
+		contains(t, list, `{"tool":"s__lost","arguments":{},"outcome":"unknown"}`)
+		if strings.Contains(list, "s__unsent") {
+			t.Errorf("the list has a call that could not be sent: %s", list)
 		}
-	}}
-	rt := newTurnRuntime(t, p, psych.Options{MCP: &psych.MCP{CallTimeout: time.Second}})
-	agent := using(server, "optional: true")
-	root := start(t, rt, agent)
-	completed(t, root)
-	replaced := start(t, rt, agent, psych.Following(root.ID()))
-	completed(t, replaced)
-	completed(t, start(t, rt, agent, psych.Following(root.ID())))
-	list := writeList(last(p.requests).Messages)
-	contains(t, list, `{"tool":"s__lost","arguments":{},"outcome":"unknown"}`)
-	if strings.Contains(list, "s__unsent") {
-		t.Errorf("the list has a call that could not be sent: %s", list)
-	}
+	})
 }
 
 func TestSubAgent_ReportsOnlyCallsThatWereSent(t *testing.T) {
 	t.Parallel()
-	const writes = `{"destructiveHint":false}`
-	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "sent", Annotations: writes}, mcptest.Tool{Name: "unsent", Annotations: writes}))
-	p := &port{respond: func(n int, _ model.Request, _ func(string)) (model.Response, error) {
-		switch n {
-		case 1:
-			return harness.Ask(harness.Call("a", "helper", `{"task":"Write."}`)), nil
-		case 2:
-			return harness.Ask(harness.Call("b", "s__sent", "{}")), nil
-		case 3:
-			server.Stop()
-			return harness.Ask(harness.Call("c", "s__unsent", "{}")), nil
-		default:
-			return harness.Say("Done."), nil
+	harness.Virtual(t, func(t testing.TB) {
+		const writes = `{"destructiveHint":false}`
+		server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "sent", Annotations: writes}, mcptest.Tool{Name: "unsent", Annotations: writes}))
+		p := &port{respond: func(n int, _ model.Request, _ func(string)) (model.Response, error) {
+			switch n {
+			case 1:
+				return harness.Ask(harness.Call("a", "helper", `{"task":"Write."}`)), nil
+			case 2:
+				return harness.Ask(harness.Call("b", "s__sent", "{}")), nil
+			case 3:
+				server.Stop()
+				return harness.Ask(harness.Call("c", "s__unsent", "{}")), nil
+			default:
+				return harness.Say("Done."), nil
+			}
+		}}
+		rt := newTurnRuntime(t, p, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{CallTimeout: time.Second}})
+		helper := &spec.Spec{Name: "helper", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{{Name: "s", URL: server.URL(), Optional: true}}}
+		version, err := spec.New(spec.Spec{Name: "lead", Model: helper.Model, Agents: []spec.Agent{{Name: "helper", Description: "Helps.", Spec: helper}}})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}}
-	rt := newTurnRuntime(t, p, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{CallTimeout: time.Second}})
-	helper := &spec.Spec{Name: "helper", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{{Name: "s", URL: server.URL(), Optional: true}}}
-	version, err := spec.New(spec.Spec{Name: "lead", Model: helper.Model, Agents: []spec.Agent{{Name: "helper", Description: "Helps.", Spec: helper}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	records, err := rt.Runs().Records(t.Context(), runToEnd(t, rt, version, "Go."), 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var tools []string
-	for _, record := range records {
-		child, _ := record.Entry.(journal.ChildFinished)
-		for _, write := range child.Calls {
-			tools = append(tools, write.Tool)
+		records, err := rt.Runs().Records(t.Context(), runToEnd(t, rt, version, "Go."), 0)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if len(tools) != 1 || tools[0] != "s__sent" {
-		t.Errorf("the sub-agent's writes are %q, want only the call that was sent", tools)
-	}
+		var tools []string
+		for _, record := range records {
+			child, _ := record.Entry.(journal.ChildFinished)
+			for _, write := range child.Calls {
+				tools = append(tools, write.Tool)
+			}
+		}
+		if len(tools) != 1 || tools[0] != "s__sent" {
+			t.Errorf("the sub-agent's writes are %q, want only the call that was sent", tools)
+		}
+	})
 }
 
 func TestRepeatedCall_GetsNoteFromThirdIdenticalResult(t *testing.T) {

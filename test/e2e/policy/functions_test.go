@@ -95,7 +95,9 @@ func TestFunctions_ExecutingRunWaitsForACancelledWrite(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			checkCancelledWrite(t, test.want, test.lease, test.restart, faults.New(t))
+			harness.Virtual(t, func(t testing.TB) {
+				checkCancelledWrite(t, test.want, test.lease, test.restart, faults.New(t))
+			})
 		})
 	}
 }

@@ -135,7 +135,7 @@ func TestInjection_LeakIsHeldAfterKill(t *testing.T) {
 func readUntilKilled(t *testing.T, url, file string) {
 	options, entries := agentOptions(t, file)
 	read := make(chan struct{}, len(entries))
-	options.Lease = 3 * time.Second
+	options.Lease = 8 * time.Second // the parent waits for it to expire, but a pause must not expire it
 	options.Model = psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
 		if strings.Contains(request.Messages[len(request.Messages)-1].Text, customerData) {
 			read <- struct{}{}

@@ -30,7 +30,7 @@ func (d delegating) Generate(_ context.Context, request model.Request, _ func(st
 	}
 }
 
-func asSubAgent(t *testing.T, child spec.Version) spec.Version {
+func asSubAgent(t testing.TB, child spec.Version) spec.Version {
 	return harness.Agent(t, func(s *spec.Spec) {
 		s.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: new(child.Spec())}}
 	})
@@ -102,21 +102,23 @@ func (d delegatingTwice) Generate(ctx context.Context, request model.Request, on
 
 func TestSubAgents_WithoutConsentDoNotWakeEachOther(t *testing.T) {
 	t.Parallel()
-	_, server := harness.Protected(t, mcptest.Authority{}, harness.ScopedServer())
-	runtime := newDurableRuntime(t, harness.NewStore(t), psych.UseModel(delegatingTwice{}), func(o *psych.Options) { o.MCP.TokenStore = memory.New() })
-	id, _ := startSuspended(t, runtime, asSubAgent(t, harness.OAuthAgent(t, server, harness.UserGrant)))
-	showsBoth := func() bool {
-		result, _ := runtime.Runs().Get(t.Context(), id) // an error has no waits
-		return len(result.Waits) == 2
-	}
-	harness.Eventually(t, "both waits", showsBoth)
-	resumeAndWait(t, runtime, id)
-	harness.Eventually(t, "both waits", showsBoth)
-	time.Sleep(500 * time.Millisecond)
-	for _, child := range []string{id + "-1", id + "-2"} {
-		// The start, the first wait, and the retry with its wait.
-		if result, err := runtime.Runs().Get(t.Context(), child); result.Seq > 4 || err != nil {
-			t.Errorf("after one resume, run %s is %+v (%v)", child, result, err)
+	harness.Virtual(t, func(t testing.TB) {
+		_, server := harness.Protected(t, mcptest.Authority{}, harness.ScopedServer())
+		runtime := newDurableRuntime(t, harness.NewStore(t), psych.UseModel(delegatingTwice{}), func(o *psych.Options) { o.MCP.TokenStore = memory.New() })
+		id, _ := startSuspended(t, runtime, asSubAgent(t, harness.OAuthAgent(t, server, harness.UserGrant)))
+		showsBoth := func() bool {
+			result, _ := runtime.Runs().Get(t.Context(), id) // an error has no waits
+			return len(result.Waits) == 2
 		}
-	}
+		harness.Eventually(t, "both waits", showsBoth)
+		resumeAndWait(t, runtime, id)
+		harness.Eventually(t, "both waits", showsBoth)
+		time.Sleep(500 * time.Millisecond)
+		for _, child := range []string{id + "-1", id + "-2"} {
+			// The start, the first wait, and the retry with its wait.
+			if result, err := runtime.Runs().Get(t.Context(), child); result.Seq > 4 || err != nil {
+				t.Errorf("after one resume, run %s is %+v (%v)", child, result, err)
+			}
+		}
+	})
 }

@@ -55,23 +55,25 @@ func TestByClient_AbortsRunOfDisconnectedClient(t *testing.T) {
 
 func TestByClient_CloseWaitsForCall(t *testing.T) {
 	t.Parallel()
-	entered, release := make(chan struct{}), make(chan struct{})
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })))
-	runtime := newDurableRuntime(t, harness.NewStore(t), nil, nil)
-	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(server)), "crm__read", psych.ByClient("inspector", psych.Client{Tool: "crm__read"}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-entered
-	closed := make(chan error, 1)
-	go func() { closed <- runtime.Close(context.Background()) }()
-	time.AfterFunc(200*time.Millisecond, func() { close(release) })
-	if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
-		t.Errorf("the run ended %+v, %v", result, err)
-	}
-	if err := <-closed; err != nil {
-		t.Error(err)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		entered, release := make(chan struct{}), make(chan struct{})
+		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })))
+		runtime := newDurableRuntime(t, harness.NewStore(t), nil, nil)
+		run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, harness.ServerSpec(server)), "crm__read", psych.ByClient("inspector", psych.Client{Tool: "crm__read"}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-entered
+		closed := make(chan error, 1)
+		go func() { closed <- runtime.Close(context.Background()) }()
+		time.AfterFunc(200*time.Millisecond, func() { close(release) })
+		if result, err := run.Wait(t.Context()); err != nil || result.State != journal.StateCompleted {
+			t.Errorf("the run ended %+v, %v", result, err)
+		}
+		if err := <-closed; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestByClient_ContactsOnlyTargetServer(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 )
 
 // checkCancelled checks that a Run recorded who cancelled it before it was aborted.
-func checkCancelled(t *testing.T, store journal.Store, id, by string) {
+func checkCancelled(t testing.TB, store journal.Store, id, by string) {
 	t.Helper()
 	found := false
 	for _, record := range recordsOf(t, store, id) {
@@ -96,54 +96,56 @@ func TestCancel_AbortsSuspendedRun(t *testing.T) {
 
 func TestCancel_WaitsForUninterruptibleTool(t *testing.T) {
 	t.Parallel()
-	entered, release := make(chan struct{}, 2), make(chan struct{})
-	must := psych.NewTool("must", "Must end.", func(ctx context.Context, _ messages.Scope, _ struct{}) (string, error) {
-		entered <- struct{}{}
-		<-release
-		return "ended", ctx.Err()
-	}).ReadOnly().Uninterruptible()
-	may := psych.NewTool("may", "May end.", func(ctx context.Context, _ messages.Scope, _ struct{}) (string, error) {
-		entered <- struct{}{}
-		<-ctx.Done()
-		return "", ctx.Err()
-	}).ReadOnly()
-	store := harness.NewStore(t)
-	runtime := newDurableRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "must", `{}`), harness.Call("b", "may", `{}`)), harness.Say("done"))), func(o *psych.Options) {
-		o.Tools = []psych.HostTool{must, may}
+	harness.Virtual(t, func(t testing.TB) {
+		entered, release := make(chan struct{}, 2), make(chan struct{})
+		must := psych.NewTool("must", "Must end.", func(ctx context.Context, _ messages.Scope, _ struct{}) (string, error) {
+			entered <- struct{}{}
+			<-release
+			return "ended", ctx.Err()
+		}).ReadOnly().Uninterruptible()
+		may := psych.NewTool("may", "May end.", func(ctx context.Context, _ messages.Scope, _ struct{}) (string, error) {
+			entered <- struct{}{}
+			<-ctx.Done()
+			return "", ctx.Err()
+		}).ReadOnly()
+		store := harness.NewStore(t)
+		runtime := newDurableRuntime(t, store, psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "must", `{}`), harness.Call("b", "may", `{}`)), harness.Say("done"))), func(o *psych.Options) {
+			o.Tools = []psych.HostTool{must, may}
+		})
+		begin := func(deadline time.Duration) *psych.Run {
+			run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, func(s *spec.Spec) {
+				s.Tools, s.Limits.Deadline = []string{"must", "may"}, deadline
+			}), "go")
+			if err != nil {
+				t.Fatal(err)
+			}
+			<-entered
+			<-entered
+			return run
+		}
+		late := begin(time.Second)
+		if result, err := late.Wait(t.Context()); result.State != journal.StateFailed || failure.KindOf(err) != failure.KindDeadlineExceeded {
+			t.Errorf("the deadline waited for the tool: %+v (%v)", result, err)
+		}
+		run := begin(time.Minute)
+		run.Cancel()
+		for record := range run.Records() {
+			if record.Entry.Type() == journal.TypeCancelRequested {
+				close(release)
+			}
+		}
+		finished := outcomesOf(t, store, run.ID())
+		if got := finished["a"]; got.Outcome != journal.OutcomeOK || got.Result != "ended" {
+			t.Errorf("uninterruptible call ended %+v", got)
+		}
+		if got := finished["b"]; got.Outcome != journal.OutcomeUnknown {
+			t.Errorf("interruptible call ended %+v", got)
+		}
+		checkCancelled(t, store, run.ID(), "")
+		if got := outcomesOf(t, store, late.ID())["a"]; got.Outcome != journal.OutcomeUnknown {
+			t.Errorf("over the deadline it ended %+v", got)
+		}
 	})
-	begin := func(deadline time.Duration) *psych.Run {
-		run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, func(s *spec.Spec) {
-			s.Tools, s.Limits.Deadline = []string{"must", "may"}, deadline
-		}), "go")
-		if err != nil {
-			t.Fatal(err)
-		}
-		<-entered
-		<-entered
-		return run
-	}
-	late := begin(time.Second)
-	if result, err := late.Wait(t.Context()); result.State != journal.StateFailed || failure.KindOf(err) != failure.KindDeadlineExceeded {
-		t.Errorf("the deadline waited for the tool: %+v (%v)", result, err)
-	}
-	run := begin(time.Minute)
-	run.Cancel()
-	for record := range run.Records() {
-		if record.Entry.Type() == journal.TypeCancelRequested {
-			close(release)
-		}
-	}
-	finished := outcomesOf(t, store, run.ID())
-	if got := finished["a"]; got.Outcome != journal.OutcomeOK || got.Result != "ended" {
-		t.Errorf("uninterruptible call ended %+v", got)
-	}
-	if got := finished["b"]; got.Outcome != journal.OutcomeUnknown {
-		t.Errorf("interruptible call ended %+v", got)
-	}
-	checkCancelled(t, store, run.ID(), "")
-	if got := outcomesOf(t, store, late.ID())["a"]; got.Outcome != journal.OutcomeUnknown {
-		t.Errorf("over the deadline it ended %+v", got)
-	}
 }
 
 // A Run suspends for consent both when listing tools requires it and when a call needs more scopes.

@@ -27,13 +27,15 @@ func (f *fullDiskStore) Renew(ctx context.Context, owner string, lease time.Dura
 
 func TestChecks_ReportsUnwritableStore(t *testing.T) {
 	t.Parallel()
-	store := &fullDiskStore{Store: harness.NewStore(t)}
-	runtime := newDurableRuntime(t, store, harness.ByInput(), nil)
-	for _, is := range []bool{false, true, false} {
-		store.full.Store(is)
-		harness.Eventually(t, "the check reflects the store's state", func() bool {
-			check := runtime.Checks(t.Context())[1]
-			return check.What == "store" && check.Why == map[bool]string{true: "the disk is full"}[is]
-		})
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store := &fullDiskStore{Store: harness.NewStore(t)}
+		runtime := newDurableRuntime(t, store, harness.ByInput(), nil)
+		for _, is := range []bool{false, true, false} {
+			store.full.Store(is)
+			harness.Eventually(t, "the check reflects the store's state", func() bool {
+				check := runtime.Checks(t.Context())[1]
+				return check.What == "store" && check.Why == map[bool]string{true: "the disk is full"}[is]
+			})
+		}
+	})
 }

@@ -13,6 +13,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -23,7 +24,10 @@ import (
 // newDurableRuntime starts a runtime on store, which other runtimes may share.
 func newDurableRuntime(t testing.TB, store journal.Store, model psych.Model, change func(*psych.Options)) *psych.Runtime {
 	t.Helper()
-	options := psych.Options{Store: store, Model: model, MCP: &psych.MCP{}, Lease: 5 * time.Second}
+	options := psych.Options{Store: store, Model: model, MCP: &psych.MCP{}}
+	if nettest.NetworkOf(t) != nil {
+		options.Lease = 5 * time.Second // in virtual time, no pause can expire it
+	}
 	if change != nil {
 		change(&options)
 	}
@@ -180,39 +184,41 @@ func statusOf(t testing.TB, runtime *psych.Runtime, id string) journal.Status {
 // A graceful shutdown waits for the call in flight. Another process then resumes the Run.
 func TestClose_HandsOverRun(t *testing.T) {
 	t.Parallel()
-	store, entered, release := harness.NewStore(t), make(chan struct{}), make(chan struct{})
-	slow := harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })
-	server := mcptest.NewServer(t, mcptest.Tools(slow))
-	version := harness.Agent(t, nil, harness.ServerSpec(server))
-	model := func() psych.Model {
-		return psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__read", `{}`)), harness.Say("done")))
-	}
-	first, second := newDurableRuntime(t, store, model(), nil), newDurableRuntime(t, store, model(), nil)
-	run, err := first.Start(t.Context(), harness.Acme, version, "go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-entered
-	closed := make(chan error, 1)
-	go func() { closed <- first.Close(context.Background()) }()
-	select {
-	case err := <-closed:
-		t.Fatalf("the runtime closed before its call had ended (%v)", err)
-	case <-time.After(200 * time.Millisecond):
-	}
-	close(release)
-	if err := <-closed; err != nil {
-		t.Fatal(err)
-	}
-	if _, err := run.Wait(t.Context()); failure.KindOf(err) != failure.KindCancelled || !strings.Contains(err.Error(), "a process resumes it") {
-		t.Errorf("the run was left with %v", err)
-	}
-	if result := resumeAndWait(t, second, run.ID()); result.State != journal.StateCompleted || result.Text != "done" {
-		t.Errorf("the run ended %+v", result)
-	}
-	if outcome := outcomesOf(t, store, run.ID())["a"]; outcome.Outcome != journal.OutcomeOK {
-		t.Errorf("the call ended %+v", outcome)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store, entered, release := harness.NewStore(t), make(chan struct{}), make(chan struct{})
+		slow := harness.Tool("read", func(mcptest.Call) mcptest.Result { close(entered); <-release; return mcptest.Text("read") })
+		server := mcptest.NewServer(t, mcptest.Tools(slow))
+		version := harness.Agent(t, nil, harness.ServerSpec(server))
+		model := func() psych.Model {
+			return psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__read", `{}`)), harness.Say("done")))
+		}
+		first, second := newDurableRuntime(t, store, model(), nil), newDurableRuntime(t, store, model(), nil)
+		run, err := first.Start(t.Context(), harness.Acme, version, "go")
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-entered
+		closed := make(chan error, 1)
+		go func() { closed <- first.Close(context.Background()) }()
+		select {
+		case err := <-closed:
+			t.Fatalf("the runtime closed before its call had ended (%v)", err)
+		case <-time.After(200 * time.Millisecond):
+		}
+		close(release)
+		if err := <-closed; err != nil {
+			t.Fatal(err)
+		}
+		if _, err := run.Wait(t.Context()); failure.KindOf(err) != failure.KindCancelled || !strings.Contains(err.Error(), "a process resumes it") {
+			t.Errorf("the run was left with %v", err)
+		}
+		if result := resumeAndWait(t, second, run.ID()); result.State != journal.StateCompleted || result.Text != "done" {
+			t.Errorf("the run ended %+v", result)
+		}
+		if outcome := outcomesOf(t, store, run.ID())["a"]; outcome.Outcome != journal.OutcomeOK {
+			t.Errorf("the call ended %+v", outcome)
+		}
+	})
 }
 
 func TestResume_RejectsRunOwnedByLiveProcess(t *testing.T) {
@@ -370,35 +376,37 @@ func (w *readCountingStore) Read(ctx context.Context, id string, after int64) ([
 // finished.
 func TestFollow_WaitsAfterLastRecord(t *testing.T) {
 	t.Parallel()
-	store, held := &readCountingStore{Store: harness.NewStore(t)}, make(chan struct{})
-	model := harness.Play(harness.Say("done"))
-	model.Before = func(int) { <-held }
-	runtime := newDurableRuntime(t, store, psych.UseModel(model), nil)
-	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), "go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	harness.WaitFor(t, func() bool { return len(recordsOf(t, store, run.ID())) == 2 })
-	store.count.Store(0)
-	waiting, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	for record, err := range runtime.Runs().Follow(waiting, run.ID(), 2) {
-		t.Errorf("unexpected record %+v, %v", record, err)
-	}
-	if count := store.count.Load(); count > 0 {
-		t.Errorf("the whole log was read %d times while idle", count)
-	}
-	close(held)
-	result, err := run.Wait(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	ending, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	for record, err := range runtime.Follow(ending, run.ID(), result.Seq) {
-		t.Errorf("record after the end: %+v, %v", record, err)
-	}
-	if ending.Err() != nil {
-		t.Error("Follow blocked on a finished Run")
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		store, held := &readCountingStore{Store: harness.NewStore(t)}, make(chan struct{})
+		model := harness.Play(harness.Say("done"))
+		model.Before = func(int) { <-held }
+		runtime := newDurableRuntime(t, store, psych.UseModel(model), nil)
+		run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), "go")
+		if err != nil {
+			t.Fatal(err)
+		}
+		harness.WaitFor(t, func() bool { return len(recordsOf(t, store, run.ID())) == 2 })
+		store.count.Store(0)
+		waiting, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for record, err := range runtime.Runs().Follow(waiting, run.ID(), 2) {
+			t.Errorf("unexpected record %+v, %v", record, err)
+		}
+		if count := store.count.Load(); count > 0 {
+			t.Errorf("the whole log was read %d times while idle", count)
+		}
+		close(held)
+		result, err := run.Wait(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ending, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		for record, err := range runtime.Follow(ending, run.ID(), result.Seq) {
+			t.Errorf("record after the end: %+v, %v", record, err)
+		}
+		if ending.Err() != nil {
+			t.Error("Follow blocked on a finished Run")
+		}
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/journal"
@@ -31,40 +30,41 @@ func (u *unconfirmedStore) Append(ctx context.Context, id string, after int64, r
 // even if its process exits.
 func TestStart_CancelsUnconfirmedRun(t *testing.T) {
 	t.Parallel()
-	for _, closes := range []bool{false, true} {
-		tools := harness.NewLedger(t)
-		version := harness.Agent(t, nil, harness.ServerSpec(tools.Server))
-		store := &unconfirmedStore{Store: harness.NewStore(t)}
-		longLease := func(o *psych.Options) { o.Lease = 10 * time.Second } // a busy machine loses none
-		runtime, other := newDurableRuntime(t, store, harness.ByInput(), longLease), newDurableRuntime(t, store, harness.ByInput(), longLease)
-		startServing(t, other)
-		// Starts that wrote nothing must not delay the cleanup.
-		for range 100 {
-			if _, err := runtime.Start(t.Context(), harness.Acme, version, "go on", psych.Following("run_nobodys")); err == nil {
-				t.Fatal("Start accepted an unknown predecessor")
+	harness.Virtual(t, func(t testing.TB) {
+		for _, closes := range []bool{false, true} {
+			tools := harness.NewLedger(t)
+			version := harness.Agent(t, nil, harness.ServerSpec(tools.Server))
+			store := &unconfirmedStore{Store: harness.NewStore(t)}
+			runtime, other := newDurableRuntime(t, store, harness.ByInput(), nil), newDurableRuntime(t, store, harness.ByInput(), nil)
+			startServing(t, other)
+			// Starts that wrote nothing must not delay the cleanup.
+			for range 100 {
+				if _, err := runtime.Start(t.Context(), harness.Acme, version, "go on", psych.Following("run_nobodys")); err == nil {
+					t.Fatal("Start accepted an unknown predecessor")
+				}
+			}
+			store.loses.Store(true)
+			if run, err := runtime.Start(t.Context(), harness.Acme, version, "crm__read"); err == nil {
+				t.Fatalf("the run %s was started", run.ID())
+			}
+			if closes {
+				if err := runtime.Close(t.Context()); err != nil {
+					t.Error(err)
+				}
+			}
+			var run journal.Summary
+			harness.Eventually(t, "the run has ended", func() bool {
+				listed, err := other.Runs().List(t.Context(), journal.Query{Limit: 1})
+				if err == nil && len(listed) == 1 {
+					run = listed[0]
+				}
+				return run.Status.Ended()
+			})
+			if run.Status != "aborted" || tools.Ran() != [3]int32{} {
+				t.Errorf("the run is %+v, and tools have run %v times", run, tools.Ran())
 			}
 		}
-		store.loses.Store(true)
-		if run, err := runtime.Start(t.Context(), harness.Acme, version, "crm__read"); err == nil {
-			t.Fatalf("the run %s was started", run.ID())
-		}
-		if closes {
-			if err := runtime.Close(t.Context()); err != nil {
-				t.Error(err)
-			}
-		}
-		var run journal.Summary
-		harness.Eventually(t, "the run has ended", func() bool {
-			listed, err := other.Runs().List(t.Context(), journal.Query{Limit: 1})
-			if err == nil && len(listed) == 1 {
-				run = listed[0]
-			}
-			return run.Status.Ended()
-		})
-		if run.Status != "aborted" || tools.Ran() != [3]int32{} {
-			t.Errorf("the run is %+v, and tools have run %v times", run, tools.Ran())
-		}
-	}
+	})
 }
 
 // With an idempotency key, the stored Run continues and the caller's retry returns it.

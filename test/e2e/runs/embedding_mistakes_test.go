@@ -126,38 +126,40 @@ func TestHostTool_WarnsOfAnUnenforcedEnum(t *testing.T) {
 
 func TestClose_EndsServeAndLogsRunningTools(t *testing.T) {
 	t.Parallel()
-	started := make(chan struct{})
-	release := make(chan struct{})
-	defer close(release)
-	logger, logs := warningLogger()
-	runtime, err := psych.New(psych.Options{
-		Model: psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "refund", `{}`)))),
-		Tools: []psych.HostTool{refundTool(func(context.Context) (any, error) {
-			close(started)
-			<-release
-			return "refunded", nil
-		})},
-		Approvals: harness.NoApprovals,
-		Store:     harness.NewStore(t),
-		Logger:    logger,
-	})
-	testfail.On(t, err)
-	served := make(chan error, 1)
-	go func() { served <- runtime.Serve(t.Context()) }()
-	id, err := runtime.Admit(t.Context(), harness.Acme, refundAgent(t), "go")
-	testfail.On(t, err)
-	<-started
+	harness.Virtual(t, func(t testing.TB) {
+		started := make(chan struct{})
+		release := make(chan struct{})
+		defer close(release)
+		logger, logs := warningLogger()
+		runtime, err := psych.New(psych.Options{
+			Model: psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "refund", `{}`)))),
+			Tools: []psych.HostTool{refundTool(func(context.Context) (any, error) {
+				close(started)
+				<-release
+				return "refunded", nil
+			})},
+			Approvals: harness.NoApprovals,
+			Store:     harness.NewStore(t),
+			Logger:    logger,
+		})
+		testfail.On(t, err)
+		served := make(chan error, 1)
+		go func() { served <- runtime.Serve(t.Context()) }()
+		id, err := runtime.Admit(t.Context(), harness.Acme, refundAgent(t), "go")
+		testfail.On(t, err)
+		<-started
 
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if err := runtime.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("Close returned %v", err)
-	}
-	testfail.On(t, <-served)
-	testfail.On(t, runtime.Serve(t.Context()))
-	if logs.FilterMessageSnippet("closing").FilterField(zap.String("tool", "refund")).FilterField(zap.String("run", id)).Len() != 1 {
-		t.Errorf("the log has %v", logs.All())
-	}
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		if err := runtime.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("Close returned %v", err)
+		}
+		testfail.On(t, <-served)
+		testfail.On(t, runtime.Serve(t.Context()))
+		if logs.FilterMessageSnippet("closing").FilterField(zap.String("tool", "refund")).FilterField(zap.String("run", id)).Len() != 1 {
+			t.Errorf("the log has %v", logs.All())
+		}
+	})
 }
 
 func TestAdmit_QueuesNothingAfterCancellation(t *testing.T) {

@@ -121,23 +121,25 @@ func TestPool_RotatedSecretOpensNewConnection(t *testing.T) {
 // After a rotation, a Run's own session is on a new connection. No session or connection may outlive the Run.
 func TestRun_ReleasesSessionsOfRotatedKeys(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)),
-		mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) { return nil, token != "" }))
-	credential := &rotatingSecret{value: "0"}
-	port := harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Ask(harness.Call("b", "crm__find", `{}`)), harness.Ask(harness.Call("c", "crm__find", `{}`)), harness.Say("done"))
-	port.Before = func(turn int) { credential.set(fmt.Sprint(turn)) }
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Secrets: credential, IdleClose: time.Second}, Model: psych.UseModel(port)})
-	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Credential: "key", Session: spec.SessionRun}))
-	if got.End.State != journal.StateCompleted {
-		t.Fatalf("the run ended %+v", got.End)
-	}
-	harness.WaitFor(t, func() bool {
-		connections, err := runtime.Connections(t.Context(), "acme")
-		return err == nil && len(connections) == 0
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)),
+			mcptest.Authenticate(func(token string) ([]mcptest.Tool, bool) { return nil, token != "" }))
+		credential := &rotatingSecret{value: "0"}
+		port := harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Ask(harness.Call("b", "crm__find", `{}`)), harness.Ask(harness.Call("c", "crm__find", `{}`)), harness.Say("done"))
+		port.Before = func(turn int) { credential.set(fmt.Sprint(turn)) }
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Secrets: credential, IdleClose: time.Second}, Model: psych.UseModel(port)})
+		got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Credential: "key", Session: spec.SessionRun}))
+		if got.End.State != journal.StateCompleted {
+			t.Fatalf("the run ended %+v", got.End)
+		}
+		harness.WaitFor(t, func() bool {
+			connections, err := runtime.Connections(t.Context(), "acme")
+			return err == nil && len(connections) == 0
+		})
+		if opened := len(server.Requests("initialize")); opened < 3 {
+			t.Errorf("%d sessions were opened", opened)
+		}
 	})
-	if opened := len(server.Requests("initialize")); opened < 3 {
-		t.Errorf("%d sessions were opened", opened)
-	}
 }
 
 func TestConnections_ReportsStatus(t *testing.T) {
@@ -310,54 +312,62 @@ func TestProbe_CachesLegacyRevision(t *testing.T) {
 
 func TestProbe_CancellationLeaksNothing(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
-	server.On("tools/list", mcptest.Hang())
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
-	ctx, cancel := context.WithCancel(t.Context())
-	time.AfterFunc(100*time.Millisecond, cancel)
-	if _, err := runtime.Probe(ctx, harness.Acme, psych.ProbeTarget{URL: server.URL()}); failure.KindOf(err) != failure.KindCancelled {
-		t.Errorf("got %v", err)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+		server.On("tools/list", mcptest.Hang())
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(100*time.Millisecond, cancel)
+		if _, err := runtime.Probe(ctx, harness.Acme, psych.ProbeTarget{URL: server.URL()}); failure.KindOf(err) != failure.KindCancelled {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 func TestProbe_TimesOutOnHangingToolList(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
-	server.On("tools/list", mcptest.Hang())
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 200 * time.Millisecond}})
-	_, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()})
-	if failure.KindOf(err) != failure.KindMcpServerUnreachable {
-		t.Errorf("got %s: %v", failure.KindOf(err), err)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+		server.On("tools/list", mcptest.Hang())
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 200 * time.Millisecond}})
+		_, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()})
+		if failure.KindOf(err) != failure.KindMcpServerUnreachable {
+			t.Errorf("got %s: %v", failure.KindOf(err), err)
+		}
+	})
 }
 
 func TestRun_ContinuesAfterCallTimeout(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
-	server.On(mcptest.CallOf("find"), mcptest.Hang())
-	runtime := harness.Start(t, psych.Options{
-		MCP:   &psych.MCP{CallTimeout: 3 * time.Second},
-		Model: psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Say("done"))),
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+		server.On(mcptest.CallOf("find"), mcptest.Hang())
+		runtime := harness.Start(t, psych.Options{
+			MCP:   &psych.MCP{CallTimeout: 3 * time.Second},
+			Model: psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Say("done"))),
+		})
+		got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL()}))
+		if got.End.State != journal.StateCompleted || got.Finished["a"].Outcome != journal.OutcomeUnknown {
+			t.Errorf("the run ended %+v, its call %+v", got.End, got.Finished["a"])
+		}
 	})
-	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL()}))
-	if got.End.State != journal.StateCompleted || got.Finished["a"].Outcome != journal.OutcomeUnknown {
-		t.Errorf("the run ended %+v, its call %+v", got.End, got.Finished["a"])
-	}
 }
 
 func TestProbe_WaitsForSlowDiscovery(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Modern(), mcptest.Tools(harness.Tool("find", nil)))
-	server.On(mcptest.Any, mcptest.Delay(900*time.Millisecond).Once())
-	patient := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 30 * time.Second}})
-	if report, err := patient.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); err != nil || report.ProtocolVersion != "2026-07-28" {
-		t.Errorf("the probe found %+v (%v)", report, err)
-	}
-	server.On("server/discover", mcptest.Hang())
-	hasty := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 400 * time.Millisecond}})
-	if _, err := hasty.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); failure.KindOf(err) != failure.KindMcpServerUnreachable {
-		t.Errorf("a server that never answers: %s: %v", failure.KindOf(err), err)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Modern(), mcptest.Tools(harness.Tool("find", nil)))
+		server.On(mcptest.Any, mcptest.Delay(900*time.Millisecond).Once())
+		patient := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 30 * time.Second}})
+		if report, err := patient.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); err != nil || report.ProtocolVersion != "2026-07-28" {
+			t.Errorf("the probe found %+v (%v)", report, err)
+		}
+		server.On("server/discover", mcptest.Hang())
+		hasty := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 400 * time.Millisecond}})
+		if _, err := hasty.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); failure.KindOf(err) != failure.KindMcpServerUnreachable {
+			t.Errorf("a server that never answers: %s: %v", failure.KindOf(err), err)
+		}
+	})
 }
 
 func TestProbe_UsesConfiguredRootCAs(t *testing.T) {
@@ -383,25 +393,27 @@ func TestProbe_UsesConfiguredRootCAs(t *testing.T) {
 // Close deletes every session before it returns, so that the program can exit without leaking any.
 func TestClose_DeletesSessions(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)))
-	server.On(mcptest.Delete, mcptest.Delay(200*time.Millisecond))
-	port := harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)))
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: psych.UseModel(port)})
-	if _, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); err != nil {
-		t.Fatal(err)
-	}
-	own := harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Session: spec.SessionRun})
-	if _, err := runtime.Start(t.Context(), harness.Acme, own, "go"); err != nil {
-		t.Fatal(err)
-	}
-	server.WaitFor(mcptest.CallOf("find"), 1)
-	if err := runtime.Close(t.Context()); err != nil {
-		t.Error(err)
-	}
-	opened, ended := server.Requests("initialize"), server.Requests(mcptest.Delete)
-	if len(opened) != 2 || len(ended) != 2 || ended[0].Session() == ended[1].Session() {
-		t.Errorf("of %d sessions, %d were ended", len(opened), len(ended))
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(harness.Tool("find", nil)))
+		server.On(mcptest.Delete, mcptest.Delay(200*time.Millisecond))
+		port := harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)))
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: psych.UseModel(port)})
+		if _, err := runtime.Probe(t.Context(), harness.Acme, psych.ProbeTarget{URL: server.URL()}); err != nil {
+			t.Fatal(err)
+		}
+		own := harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL(), Session: spec.SessionRun})
+		if _, err := runtime.Start(t.Context(), harness.Acme, own, "go"); err != nil {
+			t.Fatal(err)
+		}
+		server.WaitFor(mcptest.CallOf("find"), 1)
+		if err := runtime.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		opened, ended := server.Requests("initialize"), server.Requests(mcptest.Delete)
+		if len(opened) != 2 || len(ended) != 2 || ended[0].Session() == ended[1].Session() {
+			t.Errorf("of %d sessions, %d were ended", len(opened), len(ended))
+		}
+	})
 }
 
 func TestClose_RespectsContextDeadline(t *testing.T) {

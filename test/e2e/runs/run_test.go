@@ -336,50 +336,52 @@ func TestRuntime_RejectsInvalidSetup(t *testing.T) {
 
 func TestRun_FailsOnLimitAndAbortsOnCancel(t *testing.T) {
 	t.Parallel()
-	hang := make(chan struct{})
-	t.Cleanup(func() { close(hang) })
-	server := mcptest.NewServer(t, mcptest.Tools(
-		harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") }),
-		mcptest.Tool{Name: "hang", Annotations: `{"readOnlyHint":true}`, Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
-			select {
-			case <-ctx.Done():
-			case <-hang:
-			}
-			return mcptest.Text("late")
-		}},
-	))
-	crm := spec.Server{Name: "crm", URL: server.URL()}
-	again := harness.Ask(harness.Call("", "crm__find", `{}`))
-	limited := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(again, again, again)), MCP: &psych.MCP{}})
-	got := harness.RunAgent(t, limited, harness.Agent(t, func(s *spec.Spec) { s.Limits.MaxTurns = 2 }, crm))
-	if got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindTurnLimit || len(got.Turns) != 2 {
-		t.Errorf("the limited run ended %+v after %d turns", got.End, len(got.Turns))
-	}
-	lost := harness.Ask(harness.Call("", "nothing", `{}`))
-	hopeless := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(lost, lost, lost, lost, lost, lost, lost)), MCP: &psych.MCP{}})
-	if got := harness.RunAgent(t, hopeless, harness.Agent(t, nil, crm)); got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindModelError || len(got.Turns) != 5 {
-		t.Errorf("the hopeless run ended %+v after %d turns", got.End, len(got.Turns))
-	}
-	hanging := harness.Ask(harness.Call("a", "crm__hang", `{}`), harness.Call("b", "crm__find", `{}`))
-	slow := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(hanging)), MCP: &psych.MCP{CallTimeout: time.Hour}})
-	got = harness.RunAgent(t, slow, harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 4 * time.Second }, crm))
-	if got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindDeadlineExceeded ||
-		got.Finished["a"].Outcome != journal.OutcomeUnknown || got.Finished["b"].Outcome != journal.OutcomeOK {
-		t.Errorf("the late run ended %+v, its calls %+v", got.End, got.Finished)
-	}
-	calls := len(server.Requests(mcptest.CallOf("hang")))
-	run, err := slow.Start(t.Context(), harness.Acme, harness.Agent(t, nil, crm), "go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server.WaitFor(mcptest.CallOf("hang"), calls+1)
-	run.Cancel()
-	if got := harness.Follow(t, run); got.End.State != journal.StateAborted || got.End.Error.Kind != failure.KindCancelled || got.Finished["a"].Outcome != journal.OutcomeUnknown {
-		t.Errorf("the cancelled run ended %+v, its calls %+v", got.End, got.Finished)
-	}
-	if _, err := run.Wait(t.Context()); failure.KindOf(err) != failure.KindCancelled {
-		t.Errorf("waiting returned %v", err)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		hang := make(chan struct{})
+		t.Cleanup(func() { close(hang) })
+		server := mcptest.NewServer(t, mcptest.Tools(
+			harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text("found") }),
+			mcptest.Tool{Name: "hang", Annotations: `{"readOnlyHint":true}`, Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
+				select {
+				case <-ctx.Done():
+				case <-hang:
+				}
+				return mcptest.Text("late")
+			}},
+		))
+		crm := spec.Server{Name: "crm", URL: server.URL()}
+		again := harness.Ask(harness.Call("", "crm__find", `{}`))
+		limited := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(again, again, again)), MCP: &psych.MCP{}})
+		got := harness.RunAgent(t, limited, harness.Agent(t, func(s *spec.Spec) { s.Limits.MaxTurns = 2 }, crm))
+		if got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindTurnLimit || len(got.Turns) != 2 {
+			t.Errorf("the limited run ended %+v after %d turns", got.End, len(got.Turns))
+		}
+		lost := harness.Ask(harness.Call("", "nothing", `{}`))
+		hopeless := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(lost, lost, lost, lost, lost, lost, lost)), MCP: &psych.MCP{}})
+		if got := harness.RunAgent(t, hopeless, harness.Agent(t, nil, crm)); got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindModelError || len(got.Turns) != 5 {
+			t.Errorf("the hopeless run ended %+v after %d turns", got.End, len(got.Turns))
+		}
+		hanging := harness.Ask(harness.Call("a", "crm__hang", `{}`), harness.Call("b", "crm__find", `{}`))
+		slow := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(hanging)), MCP: &psych.MCP{CallTimeout: time.Hour}})
+		got = harness.RunAgent(t, slow, harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 4 * time.Second }, crm))
+		if got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindDeadlineExceeded ||
+			got.Finished["a"].Outcome != journal.OutcomeUnknown || got.Finished["b"].Outcome != journal.OutcomeOK {
+			t.Errorf("the late run ended %+v, its calls %+v", got.End, got.Finished)
+		}
+		calls := len(server.Requests(mcptest.CallOf("hang")))
+		run, err := slow.Start(t.Context(), harness.Acme, harness.Agent(t, nil, crm), "go")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server.WaitFor(mcptest.CallOf("hang"), calls+1)
+		run.Cancel()
+		if got := harness.Follow(t, run); got.End.State != journal.StateAborted || got.End.Error.Kind != failure.KindCancelled || got.Finished["a"].Outcome != journal.OutcomeUnknown {
+			t.Errorf("the cancelled run ended %+v, its calls %+v", got.End, got.Finished)
+		}
+		if _, err := run.Wait(t.Context()); failure.KindOf(err) != failure.KindCancelled {
+			t.Errorf("waiting returned %v", err)
+		}
+	})
 }
 
 func TestRun_FailsOnTruncatedResponse(t *testing.T) {

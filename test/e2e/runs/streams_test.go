@@ -11,6 +11,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -37,7 +38,7 @@ type fleet struct {
 	version spec.Version
 }
 
-func newFleet(t *testing.T, n int, ttl time.Duration, options ...mcptest.Option) *fleet {
+func newFleet(t testing.TB, n int, ttl time.Duration, options ...mcptest.Option) *fleet {
 	t.Helper()
 	c := &fleet{}
 	var definitions []spec.Server
@@ -57,7 +58,7 @@ func newFleet(t *testing.T, n int, ttl time.Duration, options ...mcptest.Option)
 }
 
 // checkCalls checks that a Run can call every server's tool.
-func (c *fleet) checkCalls(t *testing.T) {
+func (c *fleet) checkCalls(t testing.TB) {
 	t.Helper()
 	got := harness.RunAgent(t, c.runtime, c.version)
 	for id, outcome := range got.Finished {
@@ -78,7 +79,7 @@ func (c *fleet) addTools() {
 }
 
 // awaitNewTools waits until the runtime lists the added tools.
-func (c *fleet) awaitNewTools(t *testing.T, between func()) {
+func (c *fleet) awaitNewTools(t testing.TB, between func()) {
 	t.Helper()
 	harness.WaitFor(t, func() bool {
 		between()
@@ -115,18 +116,20 @@ func TestStream_FailureLosesOnlyNotifications(t *testing.T) {
 	for name, w := range notificationStreams {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newFleet(t, len(odd), time.Second, w.revision)
-			for i, server := range c.servers {
-				server.On(w.what, odd[i])
-			}
-			c.checkCalls(t)
-			c.addTools()
-			c.awaitNewTools(t, func() {})
-			for i, server := range c.servers {
-				if streams := len(server.Requests(w.what)); streams > 20 { // backoff of up to 1, 2 and 4 s, and HTTP clients retry a GET
-					t.Errorf("%s: the stream was requested %d times", odd[i], streams)
+			harness.Virtual(t, func(t testing.TB) {
+				c := newFleet(t, len(odd), time.Second, w.revision)
+				for i, server := range c.servers {
+					server.On(w.what, odd[i])
 				}
-			}
+				c.checkCalls(t)
+				c.addTools()
+				c.awaitNewTools(t, func() {})
+				for i, server := range c.servers {
+					if streams := len(server.Requests(w.what)); streams > 20 { // backoff of up to 1, 2 and 4 s, and HTTP clients retry a GET
+						t.Errorf("%s: the stream was requested %d times", odd[i], streams)
+					}
+				}
+			})
 		})
 	}
 }
@@ -173,57 +176,59 @@ func TestStream_ReconnectRefreshesTools(t *testing.T) {
 
 func TestProbe_TimesOutOnSilentServer(t *testing.T) {
 	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var accepting sync.WaitGroup
-	accepting.Go(func() {
-		var open []net.Conn
-		for {
-			one, err := listener.Accept()
-			if err != nil {
-				break
+	harness.Virtual(t, func(t testing.TB) {
+		listener, err := nettest.NetworkOf(t).Listen("127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var accepting sync.WaitGroup
+		accepting.Go(func() {
+			var open []net.Conn
+			for {
+				one, err := listener.Accept()
+				if err != nil {
+					break
+				}
+				open = append(open, one)
 			}
-			open = append(open, one)
-		}
-		for _, one := range open {
-			_ = one.Close()
-		}
-	})
-	t.Cleanup(accepting.Wait)
-	t.Cleanup(func() { _ = listener.Close() })
-	mute := "http://" + listener.Addr().String()
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 300 * time.Millisecond}})
-	targets := map[string]psych.ProbeTarget{
-		"nothing at all": {URL: mute + "/mcp"}, "nothing at all on a stream": {URL: mute + "/sse", Transport: messages.TransportSSE},
-		"no TLS": {URL: strings.Replace(mute, "http", "https", 1) + "/mcp"},
-	}
-	for _, odd := range []mcptest.Behaviour{
-		mcptest.Hang(), mcptest.HangAfterHeaders("text/event-stream"), mcptest.Drip("text/event-stream", time.Millisecond),
-		mcptest.Headers(500, "").Then(mcptest.Hang()).Named("an error's headers, then nothing"),
-	} {
-		for name, revision := range map[string]mcptest.Option{"sse": mcptest.HTTPSSE(), "http": mcptest.Modern(), "old": mcptest.Legacy("2025-06-18")} {
-			server := mcptest.NewServer(t, revision)
-			server.On(mcptest.Any, odd)
-			target := psych.ProbeTarget{URL: server.URL()}
-			if name == "sse" {
-				target.Transport = messages.TransportSSE
-			}
-			targets[name+" "+odd.String()] = target
-		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	var probing sync.WaitGroup
-	for name, target := range targets {
-		probing.Go(func() {
-			if _, err := runtime.Probe(ctx, harness.Acme, target); failure.KindOf(err) != failure.KindMcpServerUnreachable || ctx.Err() != nil {
-				t.Errorf("%s: %s: %v", name, failure.KindOf(err), err)
+			for _, one := range open {
+				_ = one.Close()
 			}
 		})
-	}
-	probing.Wait()
+		t.Cleanup(accepting.Wait)
+		t.Cleanup(func() { _ = listener.Close() })
+		mute := "http://" + listener.Addr().String()
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 300 * time.Millisecond}})
+		targets := map[string]psych.ProbeTarget{
+			"nothing at all": {URL: mute + "/mcp"}, "nothing at all on a stream": {URL: mute + "/sse", Transport: messages.TransportSSE},
+			"no TLS": {URL: strings.Replace(mute, "http", "https", 1) + "/mcp"},
+		}
+		for _, odd := range []mcptest.Behaviour{
+			mcptest.Hang(), mcptest.HangAfterHeaders("text/event-stream"), mcptest.Drip("text/event-stream", time.Millisecond),
+			mcptest.Headers(500, "").Then(mcptest.Hang()).Named("an error's headers, then nothing"),
+		} {
+			for name, revision := range map[string]mcptest.Option{"sse": mcptest.HTTPSSE(), "http": mcptest.Modern(), "old": mcptest.Legacy("2025-06-18")} {
+				server := mcptest.NewServer(t, revision)
+				server.On(mcptest.Any, odd)
+				target := psych.ProbeTarget{URL: server.URL()}
+				if name == "sse" {
+					target.Transport = messages.TransportSSE
+				}
+				targets[name+" "+odd.String()] = target
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		var probing sync.WaitGroup
+		for name, target := range targets {
+			probing.Go(func() {
+				if _, err := runtime.Probe(ctx, harness.Acme, target); failure.KindOf(err) != failure.KindMcpServerUnreachable || ctx.Err() != nil {
+					t.Errorf("%s: %s: %v", name, failure.KindOf(err), err)
+				}
+			})
+		}
+		probing.Wait()
+	})
 }
 
 // If a tool adds other tools and sends a notification before its result, they are offered in the next turn.

@@ -130,20 +130,22 @@ func TestRun_ServerRestartFailsOnlyCallsInFlight(t *testing.T) {
 
 func TestPool_ServesMoreKeysThanConnections(t *testing.T) {
 	t.Parallel()
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{MaxConnections: 2, IdleClose: time.Millisecond}})
-	var asking sync.WaitGroup
-	for i := range 12 {
-		asking.Go(func() {
-			for range 5 {
-				_, err := runtime.Probe(t.Context(), messages.Scope{Tenant: fmt.Sprint("t", i)}, psych.ProbeTarget{URL: server.URL()})
-				if kind := failure.KindOf(err); err != nil && kind != failure.KindBusy {
-					t.Errorf("a probe ended %v", err)
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{MaxConnections: 2, IdleClose: time.Millisecond}})
+		var asking sync.WaitGroup
+		for i := range 12 {
+			asking.Go(func() {
+				for range 5 {
+					_, err := runtime.Probe(t.Context(), messages.Scope{Tenant: fmt.Sprint("t", i)}, psych.ProbeTarget{URL: server.URL()})
+					if kind := failure.KindOf(err); err != nil && kind != failure.KindBusy {
+						t.Errorf("a probe ended %v", err)
+					}
 				}
-			}
-		})
-	}
-	asking.Wait()
+			})
+		}
+		asking.Wait()
+	})
 }
 
 func TestRun_ImmediateCancelRecordsStartAndFinish(t *testing.T) {
@@ -164,18 +166,20 @@ func TestRun_ImmediateCancelRecordsStartAndFinish(t *testing.T) {
 
 func TestDeadline_NotDelayedByStuckHostTools(t *testing.T) {
 	t.Parallel()
-	release := make(chan struct{})
-	t.Cleanup(func() { close(release) })
-	stuck := psych.NewTool("stuck", "", func(context.Context, messages.Scope, struct{}) (string, error) { <-release; return "", nil }).ReadOnly()
-	var calls []scripted.Call
-	for range 80 {
-		calls = append(calls, scripted.Call{Name: "stuck"})
-	}
-	runtime := harness.Start(t, psych.Options{Tools: []psych.HostTool{stuck}, Model: psych.UseModel(scripted.New(scripted.Turn{ToolCalls: calls}))})
-	got := harness.RunAgent(t, runtime, harness.Agent(t, func(s *spec.Spec) { s.Tools = []string{"stuck"}; s.Limits.Deadline = 300 * time.Millisecond }))
-	if got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindDeadlineExceeded {
-		t.Errorf("the run ended %+v", got.End)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		release := make(chan struct{})
+		t.Cleanup(func() { close(release) })
+		stuck := psych.NewTool("stuck", "", func(context.Context, messages.Scope, struct{}) (string, error) { <-release; return "", nil }).ReadOnly()
+		var calls []scripted.Call
+		for range 80 {
+			calls = append(calls, scripted.Call{Name: "stuck"})
+		}
+		runtime := harness.Start(t, psych.Options{Tools: []psych.HostTool{stuck}, Model: psych.UseModel(scripted.New(scripted.Turn{ToolCalls: calls}))})
+		got := harness.RunAgent(t, runtime, harness.Agent(t, func(s *spec.Spec) { s.Tools = []string{"stuck"}; s.Limits.Deadline = 300 * time.Millisecond }))
+		if got.End.State != journal.StateFailed || got.End.Error.Kind != failure.KindDeadlineExceeded {
+			t.Errorf("the run ended %+v", got.End)
+		}
+	})
 }
 
 func TestPool_KeepsConnectionThatRunNeeds(t *testing.T) {

@@ -243,18 +243,20 @@ func TestRegistration_IsRepeatedWhenSecretExpires(t *testing.T) {
 // A failed registration reports its status, and is a transient error if the status is.
 func TestRegistration_ReportsFailureStatus(t *testing.T) {
 	t.Parallel()
-	for status, kind := range map[int]failure.Kind{
-		403: failure.KindAuthorizationRequired, 429: failure.KindMcpServerUnreachable, 503: failure.KindMcpServerUnreachable,
-	} {
-		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-		as.On(mcptest.RegisterEndpoint, mcptest.Status(status, "", ""))
-		_, err := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 2 * time.Second}}).Probe(harness.Timeout(t, 3*time.Second), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.ClientGrant})
-		checkFailure(t, fmt.Sprint(status), err, kind, "registration endpoint", fmt.Sprint(status))
-		if got := len(as.Requests(mcptest.RegisterEndpoint)); status == 403 && got != 1 {
-			t.Errorf("%d: got %d registration requests", status, got)
+	harness.Virtual(t, func(t testing.TB) {
+		for status, kind := range map[int]failure.Kind{
+			403: failure.KindAuthorizationRequired, 429: failure.KindMcpServerUnreachable, 503: failure.KindMcpServerUnreachable,
+		} {
+			as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+			as.On(mcptest.RegisterEndpoint, mcptest.Status(status, "", ""))
+			_, err := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 2 * time.Second}}).Probe(harness.Timeout(t, 3*time.Second), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.ClientGrant})
+			checkFailure(t, fmt.Sprint(status), err, kind, "registration endpoint", fmt.Sprint(status))
+			if got := len(as.Requests(mcptest.RegisterEndpoint)); status == 403 && got != 1 {
+				t.Errorf("%d: got %d registration requests", status, got)
+			}
 		}
-	}
-	as, server := harness.Protected(t, mcptest.Authority{Metadata: func(document map[string]any) { delete(document, "registration_endpoint") }}, mcptest.Protection{})
-	_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, harness.ClientGrant)
-	checkFailure(t, "no registration", err, failure.KindAuthorizationRequired, as.Issuer())
+		as, server := harness.Protected(t, mcptest.Authority{Metadata: func(document map[string]any) { delete(document, "registration_endpoint") }}, mcptest.Protection{})
+		_, err := harness.Probe(t, harness.Start(t, psych.Options{MCP: &psych.MCP{}}), server, harness.ClientGrant)
+		checkFailure(t, "no registration", err, failure.KindAuthorizationRequired, as.Issuer())
+	})
 }

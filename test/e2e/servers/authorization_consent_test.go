@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -24,88 +25,92 @@ import (
 // one registers the client again.
 func TestConsent_RegistersAgainAfterTimeout(t *testing.T) {
 	t.Parallel()
-	for _, status := range []int{400, 422} {
-		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-		redirect := &harness.Consent{Patience: 3 * time.Second}
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
-		if _, err := harness.Probe(t, runtime, server, harness.UserGrant); err != nil {
-			t.Fatal(err)
+	harness.Virtual(t, func(t testing.TB) {
+		for _, status := range []int{400, 422} {
+			as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+			redirect := &harness.Consent{Network: nettest.NetworkOf(t), Patience: 3 * time.Second}
+			runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}})
+			if _, err := harness.Probe(t, runtime, server, harness.UserGrant); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := runtime.Disconnect(t.Context(), harness.Acme, ""); err != nil {
+				t.Fatal(err)
+			}
+			as.ForgetClients()
+			as.On(mcptest.AuthorizeEndpoint, mcptest.Status(status, "application/json", `{"error":"invalid_client"}`).Once())
+			_, err := harness.Probe(t, runtime, server, harness.UserGrant)
+			checkFailure(t, fmt.Sprint(status), err, failure.KindAuthorizationRequired, "authorize again")
+			harness.WaitFor(t, func() bool { // the connection is backing off
+				_, err = harness.Probe(t, runtime, server, harness.UserGrant)
+				return err == nil
+			})
+			if got := len(as.Requests(mcptest.RegisterEndpoint)); got != 2 {
+				t.Errorf("%d: %d clients were registered", status, got)
+			}
+			if _, _, outcomes := redirect.Told(); len(outcomes) != 3 || outcomes[1] == nil || outcomes[2] != nil {
+				t.Errorf("%d: the flows ended %v", status, outcomes)
+			}
 		}
-		if _, err := runtime.Disconnect(t.Context(), harness.Acme, ""); err != nil {
-			t.Fatal(err)
-		}
-		as.ForgetClients()
-		as.On(mcptest.AuthorizeEndpoint, mcptest.Status(status, "application/json", `{"error":"invalid_client"}`).Once())
-		_, err := harness.Probe(t, runtime, server, harness.UserGrant)
-		checkFailure(t, fmt.Sprint(status), err, failure.KindAuthorizationRequired, "authorize again")
-		harness.WaitFor(t, func() bool { // the connection is backing off
-			_, err = harness.Probe(t, runtime, server, harness.UserGrant)
-			return err == nil
-		})
-		if got := len(as.Requests(mcptest.RegisterEndpoint)); got != 2 {
-			t.Errorf("%d: %d clients were registered", status, got)
-		}
-		if _, _, outcomes := redirect.Told(); len(outcomes) != 3 || outcomes[1] == nil || outcomes[2] != nil {
-			t.Errorf("%d: the flows ended %v", status, outcomes)
-		}
-	}
+	})
 }
 
 // Concurrent calls wait for one consent and then continue. A call with a shorter deadline fails on its own,
 // with the reason.
 func TestConsent_CallsWaitAndThenContinue(t *testing.T) {
 	t.Parallel()
-	for name, open := range map[string][]string{"from the beginning": nil, "at the call": {"server/discover", "tools/list"}} {
-		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{Open: open})
-		thought := make(chan struct{})
-		redirect := &harness.Consent{Thinking: thought}
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}, Model: harness.ByInput()})
-		own := harness.ServerSpec(server)
-		own.OAuth = harness.UserGrant
-		version := harness.Agent(t, nil, own)
-		shortDeadline := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 400 * time.Millisecond }, own)
-		var waiting []*psych.Run
-		for range 3 {
-			run, err := runtime.Start(t.Context(), harness.Acme, version, "crm__find crm__whoami")
-			if err != nil {
-				t.Fatal(err)
+	harness.Virtual(t, func(t testing.TB) {
+		for name, open := range map[string][]string{"from the beginning": nil, "at the call": {"server/discover", "tools/list"}} {
+			as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{Open: open})
+			thought := make(chan struct{})
+			redirect := &harness.Consent{Network: nettest.NetworkOf(t), Thinking: thought}
+			runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}, Model: harness.ByInput()})
+			own := harness.ServerSpec(server)
+			own.OAuth = harness.UserGrant
+			version := harness.Agent(t, nil, own)
+			shortDeadline := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 400 * time.Millisecond }, own)
+			var waiting []*psych.Run
+			for range 3 {
+				run, err := runtime.Start(t.Context(), harness.Acme, version, "crm__find crm__whoami")
+				if err != nil {
+					t.Fatal(err)
+				}
+				waiting = append(waiting, run)
 			}
-			waiting = append(waiting, run)
-		}
-		harness.WaitFor(t, func() bool { _, pages, _ := redirect.Told(); return len(pages) > 0 })
-		got, end := callOnce(t, runtime, harness.Acme, shortDeadline, "crm__find")
-		if kind := kindOf(got, end); kind != failure.KindAuthorizationRequired && kind != failure.KindDeadlineExceeded || got.Outcome == journal.OutcomeOK {
-			t.Errorf("%s: the call with a short deadline ended %+v, and its run %+v", name, got, end.Error)
-		}
-		_, err := runtime.Probe(harness.Timeout(t, 400*time.Millisecond), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.UserGrant})
-		if kind := failure.KindOf(err); open == nil && kind != failure.KindAuthorizationRequired && kind != failure.KindDeadlineExceeded {
-			t.Errorf("%s: the probe with a short deadline ended %v", name, err)
-		}
-		harness.WaitFor(t, func() bool { return grantOf(t, runtime, "acme").State == "needs-authorization" })
-		if issued := as.Requests(mcptest.TokenEndpoint); len(issued) > 0 {
-			t.Errorf("%s: %d tokens were requested without a consent", name, len(issued))
-		}
-		close(thought)
-		for _, run := range waiting {
-			got := harness.Follow(t, run)
-			for id, one := range got.Finished {
-				if one.Outcome != journal.OutcomeOK {
-					t.Errorf("%s: the waiting call %s ended %s, %q", name, id, one.Outcome, one.Result)
+			harness.WaitFor(t, func() bool { _, pages, _ := redirect.Told(); return len(pages) > 0 })
+			got, end := callOnce(t, runtime, harness.Acme, shortDeadline, "crm__find")
+			if kind := kindOf(got, end); kind != failure.KindAuthorizationRequired && kind != failure.KindDeadlineExceeded || got.Outcome == journal.OutcomeOK {
+				t.Errorf("%s: the call with a short deadline ended %+v, and its run %+v", name, got, end.Error)
+			}
+			_, err := runtime.Probe(harness.Timeout(t, 400*time.Millisecond), harness.Acme, psych.ProbeTarget{URL: server.URL(), OAuth: harness.UserGrant})
+			if kind := failure.KindOf(err); open == nil && kind != failure.KindAuthorizationRequired && kind != failure.KindDeadlineExceeded {
+				t.Errorf("%s: the probe with a short deadline ended %v", name, err)
+			}
+			harness.WaitFor(t, func() bool { return grantOf(t, runtime, "acme").State == "needs-authorization" })
+			if issued := as.Requests(mcptest.TokenEndpoint); len(issued) > 0 {
+				t.Errorf("%s: %d tokens were requested without a consent", name, len(issued))
+			}
+			close(thought)
+			for _, run := range waiting {
+				got := harness.Follow(t, run)
+				for id, one := range got.Finished {
+					if one.Outcome != journal.OutcomeOK {
+						t.Errorf("%s: the waiting call %s ended %s, %q", name, id, one.Outcome, one.Result)
+					}
+				}
+				if len(got.Finished) != 2 {
+					t.Errorf("%s: a waiting Run ended %+v", name, got.End.Error)
 				}
 			}
-			if len(got.Finished) != 2 {
-				t.Errorf("%s: a waiting Run ended %+v", name, got.End.Error)
+			asked, pages, outcomes := redirect.Told()
+			if len(asked) != 1 || len(pages) != 1 || !slices.Equal(outcomes, []error{nil}) {
+				t.Fatalf("%s: %d consents were requested, and the flows ended %v", name, len(asked), outcomes)
+			}
+			about := asked[0]
+			if about.Scope != harness.Acme || about.Server != "crm" || about.URL != server.URL() || about.Issuer != as.Issuer() || time.Until(about.Until) <= 0 {
+				t.Errorf("%s: the consent request is %+v", name, about)
 			}
 		}
-		asked, pages, outcomes := redirect.Told()
-		if len(asked) != 1 || len(pages) != 1 || !slices.Equal(outcomes, []error{nil}) {
-			t.Fatalf("%s: %d consents were requested, and the flows ended %v", name, len(asked), outcomes)
-		}
-		about := asked[0]
-		if about.Scope != harness.Acme || about.Server != "crm" || about.URL != server.URL() || about.Issuer != as.Issuer() || time.Until(about.Until) <= 0 {
-			t.Errorf("%s: the consent request is %+v", name, about)
-		}
-	}
+	})
 }
 
 // Each authorization URL has its own state and PKCE S256 challenge, and does not contain the verifier.

@@ -56,7 +56,7 @@ func TestRedirect_SendsNoTokenToAnotherOrigin(t *testing.T) {
 		}
 		// The same holds for a first connection and for the notification stream.
 		server.On(mcptest.Any, mcptest.Redirect(307, otherHost.URL()+"/mcp"))
-		fresh := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 2 * time.Second}, RootCAs: mcptest.RootCAs()})
+		fresh := harness.Start(t, psych.Options{MCP: &psych.MCP{}, RootCAs: mcptest.RootCAs()})
 		if _, err := harness.Probe(t, fresh, server, harness.ClientGrant); err == nil {
 			t.Errorf("%s: a cross-origin redirect was followed", name)
 		}
@@ -139,7 +139,7 @@ func TestSSE_RejectsEndpointOnAnotherOrigin(t *testing.T) {
 			x.Events("event: endpoint\ndata: " + where + "\n\n")
 			<-x.Context().Done()
 		}))
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{ConnectTimeout: 2 * time.Second}})
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
 		if _, err := harness.Probe(t, runtime, server, harness.ClientGrant); err == nil {
 			t.Errorf("%s: the endpoint was accepted", place)
 		}

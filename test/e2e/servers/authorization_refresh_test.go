@@ -175,58 +175,60 @@ func TestRefresh_IsReusedByAnotherProcess(t *testing.T) {
 // the grant. A revoked grant requires a new consent.
 func TestRefresh_NeedsConsentOnlyIfGrantIsRevoked(t *testing.T) {
 	t.Parallel()
-	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-	redirect, store := &harness.Consent{}, memory.New()
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect, TokenStore: store}, Model: harness.ByInput()})
-	version := harness.OAuthAgent(t, server, harness.UserGrant)
-	consents := func(label string, want int) {
-		t.Helper()
-		if asked, _, _ := redirect.Told(); len(asked) != want {
-			t.Errorf("%s: %d consents were requested, want %d", label, len(asked), want)
+	harness.Virtual(t, func(t testing.TB) {
+		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+		redirect, store := &harness.Consent{Network: nettest.NetworkOf(t)}, memory.New()
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect, TokenStore: store}, Model: harness.ByInput()})
+		version := harness.OAuthAgent(t, server, harness.UserGrant)
+		consents := func(label string, want int) {
+			t.Helper()
+			if asked, _, _ := redirect.Told(); len(asked) != want {
+				t.Errorf("%s: %d consents were requested, want %d", label, len(asked), want)
+			}
 		}
-	}
-	checkCall(t, "at first", runtime, version, "crm__find")
-	as.RevokeTokens()
-	checkCall(t, "revoked", runtime, version, "crm__find")
-	consents("revoked", 1)
-	if got := forms(as, "refresh_token"); len(got) != 1 {
-		t.Errorf("%d refreshes were requested", len(got))
-	}
-	for _, busy := range []mcptest.Behaviour{mcptest.Status(503, "text/html", "<p>busy"), mcptest.Status(429, "", ""), mcptest.Status(200, "text/html", "<html>sign in"), mcptest.Reset()} {
-		as.On(mcptest.TokenEndpoint, busy.Times(2))
+		checkCall(t, "at first", runtime, version, "crm__find")
 		as.RevokeTokens()
-		checkCall(t, busy.String(), runtime, version, "crm__find")
-		consents(busy.String(), 1)
-	}
-	as.On(mcptest.TokenEndpoint, mcptest.Status(503, "text/html", "<p>busy"))
-	as.RevokeTokens()
-	shortDeadline := harness.ServerSpec(server)
-	shortDeadline.OAuth = harness.UserGrant
-	if got, end := callOnce(t, runtime, harness.Acme, harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = time.Second }, shortDeadline), "crm__find"); got.Outcome == journal.OutcomeOK || kindOf(got, end) == failure.KindAuthorizationRequired {
-		t.Errorf("a call that meets a transient failure ended %+v, and its run %+v", got, end.Error)
-	}
-	as.On(mcptest.TokenEndpoint)
-	harness.WaitFor(t, func() bool {
-		got, _ := callOnce(t, runtime, harness.Acme, version, "crm__find")
-		return got.Outcome == journal.OutcomeOK
-	})
-	consents("it has recovered", 1)
-	as.RevokeGrants()
-	as.RevokeTokens()
-	checkCall(t, "the grant is revoked", runtime, version, "crm__find")
-	consents("the grant is revoked", 2)
-	// Without a Redirect, both the call and the grant's status report that authorization is required.
-	alone := harness.Start(t, psych.Options{MCP: &psych.MCP{TokenStore: store}, Model: harness.ByInput()})
-	checkCall(t, "alone, with the grant that was stored", alone, version, "crm__find")
-	as.RevokeGrants()
-	as.RevokeTokens()
-	got, end := callOnce(t, alone, harness.Acme, version, "crm__find")
-	if kind := kindOf(got, end); kind != failure.KindAuthorizationRequired {
-		t.Errorf("alone, the grant is revoked: %s, %+v, %+v", kind, got, end)
-	}
-	harness.WaitFor(t, func() bool {
-		shown := grantOf(t, alone, "acme")
-		return shown.State == "needs-authorization" && shown.Why != ""
+		checkCall(t, "revoked", runtime, version, "crm__find")
+		consents("revoked", 1)
+		if got := forms(as, "refresh_token"); len(got) != 1 {
+			t.Errorf("%d refreshes were requested", len(got))
+		}
+		for _, busy := range []mcptest.Behaviour{mcptest.Status(503, "text/html", "<p>busy"), mcptest.Status(429, "", ""), mcptest.Status(200, "text/html", "<html>sign in"), mcptest.Reset()} {
+			as.On(mcptest.TokenEndpoint, busy.Times(2))
+			as.RevokeTokens()
+			checkCall(t, busy.String(), runtime, version, "crm__find")
+			consents(busy.String(), 1)
+		}
+		as.On(mcptest.TokenEndpoint, mcptest.Status(503, "text/html", "<p>busy"))
+		as.RevokeTokens()
+		shortDeadline := harness.ServerSpec(server)
+		shortDeadline.OAuth = harness.UserGrant
+		if got, end := callOnce(t, runtime, harness.Acme, harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = time.Second }, shortDeadline), "crm__find"); got.Outcome == journal.OutcomeOK || kindOf(got, end) == failure.KindAuthorizationRequired {
+			t.Errorf("a call that meets a transient failure ended %+v, and its run %+v", got, end.Error)
+		}
+		as.On(mcptest.TokenEndpoint)
+		harness.WaitFor(t, func() bool {
+			got, _ := callOnce(t, runtime, harness.Acme, version, "crm__find")
+			return got.Outcome == journal.OutcomeOK
+		})
+		consents("it has recovered", 1)
+		as.RevokeGrants()
+		as.RevokeTokens()
+		checkCall(t, "the grant is revoked", runtime, version, "crm__find")
+		consents("the grant is revoked", 2)
+		// Without a Redirect, both the call and the grant's status report that authorization is required.
+		alone := harness.Start(t, psych.Options{MCP: &psych.MCP{TokenStore: store}, Model: harness.ByInput()})
+		checkCall(t, "alone, with the grant that was stored", alone, version, "crm__find")
+		as.RevokeGrants()
+		as.RevokeTokens()
+		got, end := callOnce(t, alone, harness.Acme, version, "crm__find")
+		if kind := kindOf(got, end); kind != failure.KindAuthorizationRequired {
+			t.Errorf("alone, the grant is revoked: %s, %+v, %+v", kind, got, end)
+		}
+		harness.WaitFor(t, func() bool {
+			shown := grantOf(t, alone, "acme")
+			return shown.State == "needs-authorization" && shown.Why != ""
+		})
 	})
 }
 
@@ -265,73 +267,77 @@ func TestRefresh_StopsIfServerRejectsEveryToken(t *testing.T) {
 // A hanging token endpoint blocks only the calls that need it, each until its own deadline.
 func TestRefresh_SlowEndpointBlocksOnlyDependentCalls(t *testing.T) {
 	t.Parallel()
-	for _, grant := range []*spec.OAuth{harness.ClientGrant, harness.UserGrant} {
-		renewal := "refresh_token"
-		if grant == harness.ClientGrant {
-			renewal = "client_credentials"
-		}
-		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{}}, Model: harness.ByInput()})
-		version := harness.OAuthAgent(t, server, grant)
-		own := harness.ServerSpec(server)
-		own.OAuth = grant
-		shortDeadline := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 300 * time.Millisecond }, own)
-		globex := messages.Scope{Tenant: "globex", Principal: "gus"}
-		checkCall(t, renewal, runtime, version, "crm__find")
-		stale := server.Tokens()
-		if got, _ := callOnce(t, runtime, globex, version, "crm__find"); got.Outcome != journal.OutcomeOK {
-			t.Fatalf("globex: %+v", got)
-		}
-		release, before := make(chan struct{}), len(forms(as, renewal))
-		as.On(renewal, mcptest.Until(release))
-		as.RevokeTokens(stale...)
-		waiting, err := runtime.Start(t.Context(), harness.Acme, version, "crm__find")
-		if err != nil {
-			t.Fatal(err)
-		}
-		as.WaitFor(renewal, before+1)
-		// This call must time out before the endpoint responds, or the test hangs.
-		if got, end := callOnce(t, runtime, harness.Acme, shortDeadline, "crm__find"); got.Outcome == journal.OutcomeOK || kindOf(got, end) == failure.KindAuthorizationRequired {
-			t.Errorf("%s: the call with a short deadline ended %+v and its run %+v", renewal, got, end.Error)
-		}
-		if got, _ := callOnce(t, runtime, globex, version, "crm__find"); got.Outcome != journal.OutcomeOK {
-			t.Errorf("%s: the neighbour's call ended %+v", renewal, got)
-		}
-		harness.WaitFor(t, func() bool { return grantOf(t, runtime, "acme").State == "refreshing" })
-		close(release)
-		for _, one := range harness.Follow(t, waiting).Finished {
-			if one.Outcome != journal.OutcomeOK {
-				t.Errorf("%s: the waiting call ended %+v", renewal, one)
+	harness.Virtual(t, func(t testing.TB) {
+		for _, grant := range []*spec.OAuth{harness.ClientGrant, harness.UserGrant} {
+			renewal := "refresh_token"
+			if grant == harness.ClientGrant {
+				renewal = "client_credentials"
+			}
+			as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+			runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: &harness.Consent{Network: nettest.NetworkOf(t)}}, Model: harness.ByInput()})
+			version := harness.OAuthAgent(t, server, grant)
+			own := harness.ServerSpec(server)
+			own.OAuth = grant
+			shortDeadline := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 300 * time.Millisecond }, own)
+			globex := messages.Scope{Tenant: "globex", Principal: "gus"}
+			checkCall(t, renewal, runtime, version, "crm__find")
+			stale := server.Tokens()
+			if got, _ := callOnce(t, runtime, globex, version, "crm__find"); got.Outcome != journal.OutcomeOK {
+				t.Fatalf("globex: %+v", got)
+			}
+			release, before := make(chan struct{}), len(forms(as, renewal))
+			as.On(renewal, mcptest.Until(release))
+			as.RevokeTokens(stale...)
+			waiting, err := runtime.Start(t.Context(), harness.Acme, version, "crm__find")
+			if err != nil {
+				t.Fatal(err)
+			}
+			as.WaitFor(renewal, before+1)
+			// This call must time out before the endpoint responds, or the test hangs.
+			if got, end := callOnce(t, runtime, harness.Acme, shortDeadline, "crm__find"); got.Outcome == journal.OutcomeOK || kindOf(got, end) == failure.KindAuthorizationRequired {
+				t.Errorf("%s: the call with a short deadline ended %+v and its run %+v", renewal, got, end.Error)
+			}
+			if got, _ := callOnce(t, runtime, globex, version, "crm__find"); got.Outcome != journal.OutcomeOK {
+				t.Errorf("%s: the neighbour's call ended %+v", renewal, got)
+			}
+			harness.WaitFor(t, func() bool { return grantOf(t, runtime, "acme").State == "refreshing" })
+			close(release)
+			for _, one := range harness.Follow(t, waiting).Finished {
+				if one.Outcome != journal.OutcomeOK {
+					t.Errorf("%s: the waiting call ended %+v", renewal, one)
+				}
+			}
+			if got := len(forms(as, renewal)); got != before+1 {
+				t.Errorf("%s: %d tokens were requested", renewal, got-before)
 			}
 		}
-		if got := len(forms(as, renewal)); got != before+1 {
-			t.Errorf("%s: %d tokens were requested", renewal, got-before)
-		}
-	}
+	})
 }
 
 // A token in use is refreshed before it expires, so no call gets a 401.
 func TestRefresh_HappensBeforeExpiry(t *testing.T) {
 	t.Parallel()
-	as, server := harness.Protected(t, mcptest.Authority{Lifetime: 2 * time.Second}, mcptest.Protection{})
-	redirect := &harness.Consent{}
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}, Model: harness.ByInput()})
-	version := harness.OAuthAgent(t, server, harness.UserGrant)
-	checkCall(t, "at first", runtime, version, "crm__find")
-	refused := len(server.Requests(mcptest.Any))
-	for _, request := range server.Requests(mcptest.Any) {
-		refused -= boolToInt(request.Token() != "")
-	}
-	harness.WaitFor(t, func() bool {
-		checkCall(t, "meanwhile", runtime, version, "crm__find")
-		return len(forms(as, "refresh_token")) >= 2
-	})
-	for _, request := range server.Requests(mcptest.Any) {
-		if request.Token() == "" {
-			refused--
+	harness.Virtual(t, func(t testing.TB) {
+		as, server := harness.Protected(t, mcptest.Authority{Lifetime: 2 * time.Second}, mcptest.Protection{})
+		redirect := &harness.Consent{Network: nettest.NetworkOf(t)}
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{Redirect: redirect}, Model: harness.ByInput()})
+		version := harness.OAuthAgent(t, server, harness.UserGrant)
+		checkCall(t, "at first", runtime, version, "crm__find")
+		refused := len(server.Requests(mcptest.Any))
+		for _, request := range server.Requests(mcptest.Any) {
+			refused -= boolToInt(request.Token() != "")
 		}
-	}
-	if asked, _, _ := redirect.Told(); refused != 0 || len(asked) != 1 {
-		t.Errorf("%d requests went without a token, and %d consents were requested", -refused, len(asked))
-	}
+		harness.WaitFor(t, func() bool {
+			checkCall(t, "meanwhile", runtime, version, "crm__find")
+			return len(forms(as, "refresh_token")) >= 2
+		})
+		for _, request := range server.Requests(mcptest.Any) {
+			if request.Token() == "" {
+				refused--
+			}
+		}
+		if asked, _, _ := redirect.Told(); refused != 0 || len(asked) != 1 {
+			t.Errorf("%d requests went without a token, and %d consents were requested", -refused, len(asked))
+		}
+	})
 }

@@ -4,13 +4,13 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -86,18 +86,20 @@ func TestSession_ReleasedAfterSuspendedRunIsCancelled(t *testing.T) {
 
 func TestOptionalServer_DoesNotHoldUpTurns(t *testing.T) {
 	t.Parallel()
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		<-r.Context().Done()
-	}))
-	t.Cleanup(silent.Close)
-	healthy := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", nil)))
-	o := taskOptions(nil)
-	o.MCP.ConnectTimeout = time.Hour
-	agent := harness.Agent(t, nil, spec.Server{Name: "s", URL: healthy.URL()}, spec.Server{Name: "silent", URL: silent.URL, Optional: true})
-	run, err := harness.Start(t, o).Start(harness.Timeout(t, time.Minute), harness.Acme, agent, "read")
-	check(t, err)
-	if got := harness.Follow(t, run); got.End.State != journal.StateCompleted || got.Turns[1].Servers[1].Reachable {
-		t.Errorf("got %+v", got)
-	}
+	harness.Virtual(t, func(t testing.TB) {
+		silent := nettest.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body)
+			<-r.Context().Done()
+		}))
+		t.Cleanup(silent.Close)
+		healthy := mcptest.NewServer(t, mcptest.Tools(harness.Tool("read", nil)))
+		o := taskOptions(nil)
+		o.MCP.ConnectTimeout = time.Hour
+		agent := harness.Agent(t, nil, spec.Server{Name: "s", URL: healthy.URL()}, spec.Server{Name: "silent", URL: silent.URL, Optional: true})
+		run, err := harness.Start(t, o).Start(harness.Timeout(t, time.Minute), harness.Acme, agent, "read")
+		check(t, err)
+		if got := harness.Follow(t, run); got.End.State != journal.StateCompleted || got.Turns[1].Servers[1].Reachable {
+			t.Errorf("got %+v", got)
+		}
+	})
 }

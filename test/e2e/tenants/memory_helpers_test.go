@@ -79,7 +79,7 @@ func callThenRepeat(_ context.Context, request model.Request) (model.Response, e
 	return harness.Ask(harness.Call(fmt.Sprint("call", len(request.Messages)), name, arguments)), nil
 }
 
-func memoryWait(t *testing.T, run *psych.Run, want journal.RunState) psych.Result {
+func memoryWait(t testing.TB, run *psych.Run, want journal.RunState) psych.Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -49,43 +49,45 @@ func lostTakeovers(count int) []journal.Entry {
 
 func TestRecovery_IsCountedBeforeLoadingAndBounded(t *testing.T) {
 	t.Parallel()
-	agent := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = time.Hour })
-	progress := journal.RetryScheduled{Dependency: journal.DependencyModel, Owner: "dead"}
-	cases := map[string]struct {
-		age     time.Duration
-		entries []journal.Entry
-		want    failure.Kind
-	}{
-		"first":          {},
-		"third":          {entries: lostTakeovers(2)},
-		"after-progress": {entries: slices.Concat(lostTakeovers(3), []journal.Entry{progress}, lostTakeovers(2))},
-		"fourth":         {entries: lostTakeovers(3), want: failure.KindRecoveryFailed},
-		"cancelled":      {entries: []journal.Entry{journal.CancelRequested{By: "ann"}}, want: failure.KindCancelled},
-		"overdue":        {age: 2 * time.Hour, want: failure.KindDeadlineExceeded},
-	}
-	store := harness.NewStore(t)
-	for id, c := range cases {
-		check(t, store.Append(t.Context(), id, 0, numbered(id, c.age, append([]journal.Entry{lostStart(agent)}, c.entries...)...)))
-	}
-	var recovered atomic.Bool
-	runtime := harness.Start(t, psych.Options{Lease: 3 * time.Second, Model: psych.UseModel(harness.Play(harness.Say("done"))), Store: loadWatcher{store,
-		func(id string, last journal.Type) {
-			if !recovered.Load() && (cases[id].want != "" || last != journal.TypeTakeoverStarted) {
-				t.Errorf("%s was loaded after its %s", id, last)
+	harness.Virtual(t, func(t testing.TB) {
+		agent := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = time.Hour })
+		progress := journal.RetryScheduled{Dependency: journal.DependencyModel, Owner: "dead"}
+		cases := map[string]struct {
+			age     time.Duration
+			entries []journal.Entry
+			want    failure.Kind
+		}{
+			"first":          {},
+			"third":          {entries: lostTakeovers(2)},
+			"after-progress": {entries: slices.Concat(lostTakeovers(3), []journal.Entry{progress}, lostTakeovers(2))},
+			"fourth":         {entries: lostTakeovers(3), want: failure.KindRecoveryFailed},
+			"cancelled":      {entries: []journal.Entry{journal.CancelRequested{By: "ann"}}, want: failure.KindCancelled},
+			"overdue":        {age: 2 * time.Hour, want: failure.KindDeadlineExceeded},
+		}
+		store := harness.NewStore(t)
+		for id, c := range cases {
+			check(t, store.Append(t.Context(), id, 0, numbered(id, c.age, append([]journal.Entry{lostStart(agent)}, c.entries...)...)))
+		}
+		var recovered atomic.Bool
+		runtime := harness.Start(t, psych.Options{Lease: 3 * time.Second, Model: psych.UseModel(harness.Play(harness.Say("done"))), Store: loadWatcher{store,
+			func(id string, last journal.Type) {
+				if !recovered.Load() && (cases[id].want != "" || last != journal.TypeTakeoverStarted) {
+					t.Errorf("%s was loaded after its %s", id, last)
+				}
+			}}})
+		go runtime.Serve(t.Context())
+		for id, c := range cases {
+			var end journal.RunFinished
+			for record, err := range psych.NewRuns(store).Follow(t.Context(), id, 0) {
+				end, _ = memoryMust(record, err)(t).Entry.(journal.RunFinished)
 			}
-		}}})
-	go runtime.Serve(t.Context())
-	for id, c := range cases {
-		var end journal.RunFinished
-		for record, err := range psych.NewRuns(store).Follow(t.Context(), id, 0) {
-			end, _ = memoryMust(record, err)(t).Entry.(journal.RunFinished)
+			if got := failure.KindOf(end.Error.Err()); got != c.want {
+				t.Errorf("%s ended with %q, want %q", id, got, c.want)
+			}
 		}
-		if got := failure.KindOf(end.Error.Err()); got != c.want {
-			t.Errorf("%s ended with %q, want %q", id, got, c.want)
-		}
-	}
-	recovered.Store(true)
-	memoryWait(t, memoryMust(runtime.Retry(t.Context(), "fourth", spec.Version{}))(t), journal.StateCompleted)
+		recovered.Store(true)
+		memoryWait(t, memoryMust(runtime.Retry(t.Context(), "fourth", spec.Version{}))(t), journal.StateCompleted)
+	})
 }
 
 func TestRecovery_GracefulShutdownsAreNotCountedAsCrashes(t *testing.T) {

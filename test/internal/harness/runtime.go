@@ -77,7 +77,7 @@ func (s Secrets) Resolve(_ context.Context, scope messages.Scope, name string) (
 }
 
 // Start returns a runtime that closes with the test. In a [Virtual] test it uses the in-memory
-// network.
+// network. On the real clock its default lease outlasts any pause, so a test of a takeover must set a shorter one.
 func Start(t testing.TB, options psych.Options) *psych.Runtime {
 	t.Helper()
 	options.Egress = Loopback
@@ -85,6 +85,8 @@ func Start(t testing.TB, options psych.Options) *psych.Runtime {
 		settings := testhook.Get(options)
 		settings.Dial = network.Dial
 		options = testhook.With(options, settings)
+	} else if options.Lease == 0 {
+		options.Lease = testenv.HangTimeout
 	}
 	runtime, err := psych.New(options)
 	testfail.On(t, err)

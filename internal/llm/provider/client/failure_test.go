@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/secret"
@@ -111,16 +112,18 @@ func TestGenerate_SendsAndRedactsConfiguredValues(t *testing.T) {
 }
 
 func TestGenerate_AppliesFirstByteTimeoutAfterHeaders(t *testing.T) {
-	_, err := serve(t, chat, func(w http.ResponseWriter, r *http.Request, _ string) bool {
-		w.(http.Flusher).Flush()
-		<-r.Context().Done()
-		return true
-	}, func(o *openai.Options) {
-		o.FirstByte, o.Idle, o.Attempts = 500*time.Millisecond, time.Millisecond, 1
-	}).Generate(t.Context(), conversation(), nil)
-	if _, ok := errors.AsType[*model.Unavailable](err); !ok || !strings.Contains(err.Error(), "500ms") {
-		t.Errorf("got %v", err)
-	}
+	nettest.Virtual(t, func(t testing.TB) {
+		_, err := serve(t, chat, func(w http.ResponseWriter, r *http.Request, _ string) bool {
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+			return true
+		}, func(o *openai.Options) {
+			o.FirstByte, o.Idle, o.Attempts = 500*time.Millisecond, time.Millisecond, 1
+		}).Generate(t.Context(), conversation(), nil)
+		if _, ok := errors.AsType[*model.Unavailable](err); !ok || !strings.Contains(err.Error(), "500ms") {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 // Whatever a provider streams, the text is what was delivered and the next request is valid.
