@@ -46,7 +46,7 @@ func TestGenerate_DoesNotRetryPermanentErrors(t *testing.T) {
 			if e.requestCount() != 1 {
 				t.Errorf("requested %d times", e.requestCount())
 			}
-			if strings.Contains(err.Error(), "sk-secret") || strings.HasSuffix(err.Error(), ":") || len(err.Error()) > 1000 {
+			if strings.Contains(err.Error(), "sk-secret") || strings.HasSuffix(err.Error(), ":") || len([]rune(err.Error())) > 1000 {
 				t.Errorf("the message %q is not safe to display", err)
 			}
 		})
