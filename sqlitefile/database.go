@@ -61,8 +61,8 @@ var ErrNewer = errors.New("a newer version of this program wrote it")
 var ErrClosed = errors.New("the file is closed")
 
 // Open opens or creates a database in an existing directory. Only the process's user can read the file and its
-// -wal and -shm files. Open fails with [failure.SpecInvalid] if the path is a directory or a symbolic link, or
-// is not a database.
+// -wal and -shm files, except on Windows, where they inherit the directory's permissions. Open fails with
+// [failure.SpecInvalid] if the path is a directory or a symbolic link, or is not a database.
 func Open(ctx context.Context, path string, options Options) (*File, error) {
 	named := storeName(options.What)
 	if err := named.prepare(path); err != nil {
@@ -70,7 +70,7 @@ func Open(ctx context.Context, path string, options Options) (*File, error) {
 	}
 	opened, err := connect(path, options)
 	if err != nil {
-		return nil, named.unusable(path, "it cannot be opened", err)
+		return nil, named.failed(path, "it cannot be opened", err)
 	}
 	if err := opened.migrate(ctx, options.Migrate); err != nil {
 		_ = opened.Close()
@@ -88,7 +88,7 @@ func Open(ctx context.Context, path string, options Options) (*File, error) {
 		case isFull(err):
 			return nil, named.unusable(path, "the disk is full", err)
 		default:
-			return nil, named.unusable(path, "it cannot be read and written", err)
+			return nil, named.failed(path, "it cannot be read and written", err)
 		}
 	}
 	return opened, nil
@@ -119,7 +119,7 @@ func connect(path string, options Options) (*File, error) {
 	if pragma := sqliteconn.TemporaryDirectoryPragma(absolute); pragma != "" {
 		pragmas.Add("_pragma", pragma)
 	}
-	source := (&url.URL{Scheme: "file", Path: filepath.ToSlash(absolute), RawQuery: pragmas.Encode()}).String()
+	source := sqliteconn.URI(absolute, pragmas.Encode())
 	opened := &File{name: storeName(options.What), path: absolute, known: options.Known}
 	plain, err := sql.Open("sqlite", source)
 	if err != nil {

@@ -6,6 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+
+	driver "modernc.org/sqlite"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
@@ -39,13 +42,13 @@ func (n storeName) create(path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return n.unusable(path, "its directory does not exist", err)
 	case err != nil:
-		return n.unusable(path, "it cannot be created", err)
+		return n.failed(path, "it cannot be created", err)
 	}
 	if err := file.Close(); err != nil {
-		return n.unusable(path, "it cannot be created", err)
+		return n.failed(path, "it cannot be created", err)
 	}
 	if err := sqliteconn.SyncDirectory(filepath.Dir(path)); err != nil {
-		return n.unusable(path, "its directory cannot be written", err)
+		return n.failed(path, "its directory cannot be written", err)
 	}
 	return nil
 }
@@ -58,24 +61,37 @@ func (n storeName) makePrivate(path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return err
 	case err != nil:
-		return n.unusable(path, "its file status cannot be read", err)
+		return n.failed(path, "its file status cannot be read", err)
 	case found.Mode()&fs.ModeSymlink != 0:
 		return n.unusable(path, "it is a symbolic link; specify the file itself", nil)
 	case found.IsDir():
 		return n.unusable(path, "it is a directory; specify a file", nil)
 	case !found.Mode().IsRegular():
 		return n.unusable(path, "it is not a regular file", nil)
+	case runtime.GOOS == "windows": // a file has no Unix mode there, and inherits its directory's access control list
+		return nil
 	case found.Mode().Perm()&^privateMode == 0:
 		return nil
 	}
 	if err := os.Chmod(path, privateMode); err != nil {
-		return n.unusable(path, "other users can read it, and its permissions cannot be changed", err)
+		return n.failed(path, "other users can read it, and its permissions cannot be changed", err)
 	}
 	return nil
 }
 
 // storeName names a store in error messages, for example "the token store".
 type storeName string
+
+// failed is like unusable, for a step that can fail for many reasons. It adds the reason that SQLite or the operating
+// system gave.
+func (n storeName) failed(path, what string, cause error) error {
+	if fromDriver, ok := errors.AsType[*driver.Error](cause); ok {
+		what += ": " + fromDriver.Error()
+	} else if fromSystem, ok := errors.AsType[*fs.PathError](cause); ok {
+		what += ": " + fromSystem.Err.Error()
+	}
+	return n.unusable(path, what, cause)
+}
 
 func (n storeName) unusable(path, why string, cause error) error {
 	return failure.New(failure.KindSpecInvalid, fmt.Sprintf("%s cannot be used as %s: %s", path, n, why), cause)

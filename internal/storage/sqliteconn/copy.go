@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"net/url"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -12,7 +11,7 @@ import (
 	_ "modernc.org/sqlite" // the driver
 )
 
-// Copy writes a snapshot of a database to a new file that only its owner can read. It opens the
+// Copy writes a snapshot of a database to a new file that only its owner can read, except on Windows. It opens the
 // source read-only and does not block writers. On failure it removes the new file.
 func Copy(ctx context.Context, source, target string) (err error) {
 	if target, err = filepath.Abs(target); err != nil { // a relative name could look like a URI
@@ -44,8 +43,7 @@ func openExisting(path, mode string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	address := url.URL{Scheme: "file", Path: filepath.ToSlash(path), RawQuery: "mode=" + mode + "&_pragma=busy_timeout(10000)"}
-	return sql.Open("sqlite", address.String())
+	return sql.Open("sqlite", URI(path, "mode="+mode+"&_pragma=busy_timeout(10000)"))
 }
 
 // SyncDirectory flushes a directory's entries to disk. It does nothing on Windows, which has no such system
