@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/bounded"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/sockerr"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -61,7 +62,7 @@ func (o *Options) transportFault(ctx context.Context, err error, sent bool) *Fau
 }
 
 func isReset(err error) bool {
-	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return sockerr.Is(err, syscall.ECONNRESET) || sockerr.Is(err, syscall.EPIPE)
 }
 
 func isClosed(err error) bool {
@@ -124,11 +125,11 @@ func transportReason(err error) string {
 		return reason
 	}
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case sockerr.Is(err, syscall.ECONNREFUSED):
 		return "the connection was refused"
 	case isReset(err):
 		return "the connection was reset"
-	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+	case sockerr.Is(err, syscall.EHOSTUNREACH), sockerr.Is(err, syscall.ENETUNREACH):
 		return "there is no route to its host"
 	case isClosed(err):
 		return "the connection was closed"
