@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -81,17 +82,31 @@ func (p *program) initProject(project *scaffold.Project, dir, from, provider str
 	if dir == "." {
 		dir = "this directory"
 	}
-	var setKey string
-	if key := project.Provider.Key; key != "" && os.Getenv(key) == "" {
-		setKey = key + "=... "
+	var missingKey string
+	if key := project.Provider.Key; os.Getenv(key) == "" {
+		missingKey = key
 	}
-	fmt.Fprintf(p.out, "Next, in %s, run the agent once, or serve its API and web console on this machine:\n\n"+
-		"  %sruntime run --input \"What can you do?\"\n  %sruntime serve --watch\n\n"+
-		"With --watch, your edits to %s apply as soon as you save them.\n", terminal.Printable(dir), setKey, setKey, scaffold.SpecFile)
+	fmt.Fprintf(p.out, "Next, in %s, run the agent once, or serve its API and web console on this machine:\n\n%s\n"+
+		"With --watch, your edits to %s apply as soon as you save them.\n", terminal.Printable(dir), nextCommands(runtime.GOOS, missingKey), scaffold.SpecFile)
 	if token := project.Token.Reveal(); token != "" {
 		fmt.Fprintf(p.out, "\nSign in to the console with this token. It is shown only once; %s has its hash.\n\n  %s\n", scaffold.TokensFile, token)
 	}
 	return nil
+}
+
+// nextCommands returns the commands that start a new project: for PowerShell if system is "windows", and otherwise for a
+// Unix shell. missingKey is the environment variable that the user must still set, or "".
+func nextCommands(system, missingKey string) string {
+	const run = `runtime run --input "What can you do?"`
+	const serve = "runtime serve --watch"
+	switch {
+	case missingKey == "":
+		return fmt.Sprintf("  %s\n  %s\n", run, serve)
+	case system == "windows":
+		return fmt.Sprintf("  $env:%s = \"...\"\n  %s\n  %s\n", missingKey, run, serve)
+	default:
+		return fmt.Sprintf("  %s=... %s\n  %s=... %s\n", missingKey, run, missingKey, serve)
+	}
 }
 
 func (p *program) schemaCommand() *cobra.Command {

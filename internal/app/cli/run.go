@@ -177,6 +177,9 @@ func configSuffix(config string) string {
 	if config == "" {
 		return ""
 	}
+	if strings.Contains(config, " ") { // Unix shells, PowerShell and cmd.exe all accept these quotes
+		return ` --config "` + config + `"`
+	}
 	return " --config " + config
 }
 
