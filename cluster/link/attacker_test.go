@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // attacker has a cluster certificate and uses gRPC directly, to send what Proto.Actor never would.
@@ -36,11 +37,7 @@ const attackersHost = "127.0.0.3"
 
 func newAttacker(t *testing.T, authority *linktest.CA) *attacker {
 	t.Helper()
-	listener, err := net.Listen("tcp", attackersHost+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
+	listener := testenv.Listen(t, attackersHost+":0")
 	a := &attacker{t: t, authority: authority, address: listener.Addr().String()}
 	a.identity = authority.Issue(linktest.Certificate{Node: "c", Hosts: []string{attackersHost}})
 	go func() {

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/link"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // impostor is a server that a node is made to dial. The test chooses its handshake response.
@@ -45,10 +45,7 @@ func (i *impostor) Receive(stream remote.Remoting_ReceiveServer) error {
 // impersonate starts an impostor with the given certificate.
 func impersonate(t *testing.T, certificate tls.Certificate, answer func(remote.Remoting_ReceiveServer) error) *impostor {
 	t.Helper()
-	listener, err := net.Listen("tcp", attackersHost+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := testenv.Listen(t, attackersHost+":0")
 	i := &impostor{address: listener.Addr().String(), respond: answer, ended: make(chan struct{}, 16)}
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{
 		Certificates: []tls.Certificate{certificate}, ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS13,

@@ -33,8 +33,7 @@ func (l cancelOnRenew) Renew(ctx context.Context, id string, lease time.Duration
 	return members, err
 }
 
-// gossipThrottle ignores a goroutine that Proto.Actor runs for a minute per node, to throttle gossip logs.
-var gossipThrottle = goleak.IgnoreAnyFunction("github.com/asynkron/protoactor-go/cluster.(*Gossiper).StartGossiping.NewThrottle.func3.1")
+var gossipThrottle = goleak.IgnoreAnyFunction(testenv.GossipThrottle())
 
 // A failed join leaves no lease, open port or goroutine.
 func TestJoin_CleansUpOnFailure(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -105,8 +106,13 @@ func (n *node) start() {
 	n.spawn()
 }
 
+// commandLine returns the words that run the node's binary in its network namespace. The binary's path may have spaces.
+func (n *node) commandLine(arguments string) []string {
+	return slices.Concat(strings.Fields(n.enter()), []string{n.binary}, strings.Fields(arguments))
+}
+
 func (n *node) spawn() {
-	words := strings.Fields(n.enter() + " " + n.binary + " serve --log-level info --config " + n.configuration() + " --node " + n.name +
+	words := n.commandLine("serve --log-level info --config " + n.configuration() + " --node " + n.name +
 		" --listen " + hostPort(n.address, actorPort) + " --control " + hostPort(n.address, controlPort))
 	n.process = exec.Command(words[0], words[1:]...)
 	n.process.Env = append(os.Environ(), "SSL_CERT_FILE="+filepath.Join(n.directory, rootCAFile))
@@ -177,7 +183,7 @@ func (n *node) freeze(still bool) {
 
 // command runs a CLI command in the node's network namespace.
 func (n *node) command(arguments string) (string, error) {
-	words := strings.Fields(n.enter() + " " + n.binary + " " + arguments + " --config " + n.configuration())
+	words := n.commandLine(arguments + " --config " + n.configuration())
 	output, err := exec.CommandContext(n.t.Context(), words[0], words[1:]...).Output()
 	if exit, ended := errors.AsType[*exec.ExitError](err); ended {
 		err = fmt.Errorf("%w: %s", err, exit.Stderr)

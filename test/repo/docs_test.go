@@ -94,8 +94,11 @@ func TestReadme_Demo(t *testing.T) {
 
 // withRuntime returns the start of a script that has the command on its PATH.
 func withRuntime(t *testing.T) string {
-	return fmt.Sprintf("set -e\nPATH=%q:$PATH\n", filepath.Dir(testenv.RuntimeBinary(t)))
+	return fmt.Sprintf("set -e\nPATH=%s:$PATH\n", shellQuote(filepath.Dir(testenv.RuntimeBinary(t))))
 }
+
+// shellQuote returns text as one word of a shell command.
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func TestReadme_FirstAgent(t *testing.T) {
 	t.Parallel()
@@ -181,10 +184,10 @@ func newModule(t *testing.T, source string) string {
 	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, dir, "go mod init example.com/embedding && cp "+filepath.Join(root, "go.sum")+" .")
+	run(t, dir, "go mod init example.com/embedding && cp "+shellQuote(filepath.Join(root, "go.sum"))+" .")
 	for _, command := range commands(harness.ReadFile(t, "docs/guides/embedding.md")) {
 		if strings.HasPrefix(command, "go mod ") {
-			run(t, dir, strings.ReplaceAll(command, "../psych-go", root))
+			run(t, dir, strings.ReplaceAll(command, "../psych-go", shellQuote(root)))
 		}
 	}
 	return dir
@@ -256,7 +259,7 @@ func TestDocs_ClusterInitCreatesNodeCertificates(t *testing.T) {
 	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "sh") {
 		if strings.HasPrefix(block, "runtime cluster init") {
 			made++
-			run(t, dir, testenv.RuntimeBinary(t)+strings.TrimPrefix(block, "runtime"))
+			run(t, dir, withRuntime(t)+block)
 		}
 	}
 	certificates, err := mutualtls.Open(mutualtls.Files{

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -90,7 +91,7 @@ func TestDocs_GoGetFromGitURL(t *testing.T) {
 		t.Skip("the go command needs the repository's history")
 	}
 	steps := harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "sh git")[0]
-	steps = mustReplace(t, steps, "https://git.example.com/you/psych-go.git", "file://"+root)
+	steps = mustReplace(t, steps, "https://git.example.com/you/psych-go.git", (&url.URL{Scheme: "file", Path: root}).String())
 	steps = mustReplace(t, steps, "@main", "@HEAD")
 	script := fmt.Sprintf(`set -e
 export GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)" GOSUMDB=off

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/goleak"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -17,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// Proto.Actor's log throttle has a timer that outlives a cluster node.
-	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/asynkron/protoactor-go/cluster.(*Gossiper).StartGossiping.NewThrottle.func3.1"))
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle()))
 }
 
 var acme = messages.Scope{Tenant: "acme"}
