@@ -9,6 +9,7 @@ import (
 	"io"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 )
@@ -75,6 +76,8 @@ func jsonType(t reflect.Type) string {
 	switch zero := reflect.Zero(t); {
 	case t.Kind() == reflect.Pointer:
 		return jsonType(t.Elem())
+	case t == reflect.TypeFor[time.Time]():
+		return `a time such as "2030-01-31T08:00:00Z"`
 	case t.Kind() == reflect.Bool:
 		return "true or false"
 	case t.Kind() == reflect.String:
