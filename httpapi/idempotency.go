@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/idempotency"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 )
 
@@ -56,7 +56,7 @@ func once(pattern string, do operation) operation {
 			return do(a, r)
 		}
 		hash := sha256.New()
-		_, _ = fmt.Fprintf(hash, "%q %q %q\n", r.URL.Query().Encode(), r.etag(), r.Header.Get("If-None-Match")) // a hash never fails
+		hash.Write(stable.Format("%q %q %q\n", r.URL.Query().Encode(), r.etag(), r.Header.Get("If-None-Match")))
 		body := io.TeeReader(r.Body, hash)
 		var unread []byte // the start of a repeat's body
 		digest := func() []byte {

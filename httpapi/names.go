@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/messages"
@@ -36,7 +36,7 @@ func (a *API) rememberName(r *http.Request, caller access.Caller) {
 		return
 	}
 	// The cache holds only digests, so an erasure leaves nothing in it.
-	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", caller.Scope.Tenant, caller.Scope.Principal, caller.DisplayName))
+	key := sha256.Sum256(stable.Format("%q %q %q", caller.Scope.Tenant, caller.Scope.Principal, caller.DisplayName))
 	isSignIn := r.URL.Path == "/v1/caller" // the user may have been erased since, and be returning
 	if at, found := a.storedNames.Get(key); found && time.Since(at) < nameRefresh && !isSignIn {
 		return

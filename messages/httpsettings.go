@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"slices"
+
+	"github.com/psych-systems/psych-go/internal/base/stable"
 )
 
 // Digest identifies the settings, including the names of their secrets. It is "" for nil.
@@ -13,9 +15,9 @@ func (s *HTTPSettings) Digest() string {
 		return ""
 	}
 	hash := sha256.New()
-	fmt.Fprintf(hash, "%q%q%q%q", s.GetCredentialHeader(), s.GetCredentialScheme(), s.GetClientCertificate(), s.GetClientKey())
+	hash.Write(stable.Format("%q%q%q%q", s.GetCredentialHeader(), s.GetCredentialScheme(), s.GetClientCertificate(), s.GetClientKey()))
 	for _, header := range s.GetHeaders() {
-		fmt.Fprintf(hash, "%q%q%q", header.GetName(), header.GetValue(), header.GetCredential())
+		hash.Write(stable.Format("%q%q%q", header.GetName(), header.GetValue(), header.GetCredential()))
 	}
 	if s.GetApps() { // only if set, so that the grants stored under other digests stay valid
 		fmt.Fprint(hash, "apps")

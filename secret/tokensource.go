@@ -15,6 +15,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/panics"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -40,7 +41,7 @@ type tokenSourceKey struct {
 // Tokens with an expiry are cached, even if a server rejects them; call Set again with a new
 // source to discard one. Calls to the source are serialized.
 func (s *TokenSources) Set(scope messages.Scope, name, account string, source oauth2.TokenSource) {
-	digest := sha256.Sum256(fmt.Appendf(nil, "%q%q%q%q", scope.Tenant, scope.Principal, name, account))
+	digest := sha256.Sum256(stable.Format("%q%q%q%q", scope.Tenant, scope.Principal, name, account))
 	s.sources.Store(tokenSourceKey{scope, name}, &tokenSource{source: source, name: name, identity: fmt.Sprintf("source:%x", digest[:16])})
 }
 

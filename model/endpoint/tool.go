@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -128,6 +129,9 @@ func IsPlain(text string) bool {
 // Write encodes a value into a request's body, without the escapes that JSON
 // inside HTML would need. It fails with [failure.ModelError].
 func Write(body *bytes.Buffer, value any) error {
+	if text, ok := value.(string); ok { // a stored thinking block has the digest of the request before it
+		value = stable.JSONString(text)
+	}
 	encoder := json.NewEncoder(body)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(value); err != nil {

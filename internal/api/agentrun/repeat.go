@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"slices"
 
 	"github.com/psych-systems/psych-go/elicitation"
@@ -12,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/idempotency"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -95,7 +95,7 @@ func (s Service) firstArrival(ctx context.Context, key idempotency.Key, id strin
 	if waiting := slices.DeleteFunc(run.Waiting(), func(call journal.Call) bool { return call.Wait.Reason != reason }); len(waiting) == 1 {
 		now.CallID = waiting[0].CallID
 	}
-	fields := fmt.Appendf(nil, "%q %q %d %q %q %q", d.Action, d.CallID, d.Seen, d.Why, rawjson.Canonical(d.Arguments), rawjson.Canonical(d.Answer))
+	fields := stable.Format("%q %q %d %q %q %q", d.Action, d.CallID, d.Seen, d.Why, rawjson.Canonical(d.Arguments), rawjson.Canonical(d.Answer))
 	digest := sha256.Sum256(append(fields, d.DecidedBy...)) // without DecidedBy, the digest is that of earlier releases
 	return idempotency.Agree(ctx, key, digest[:], now)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -42,7 +43,7 @@ type Key struct {
 }
 
 func (k Key) name(kind *inventory.Note, suffix ...string) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", k.Operation, k.Value))
+	sum := sha256.Sum256(stable.Format("%q %q", k.Operation, k.Value))
 	return kind.Name(append([]string{hex.EncodeToString(sum[:16])}, suffix...)...)
 }
 

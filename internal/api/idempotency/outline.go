@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 )
 
 // storable lists the members of a response whose values a receipt may hold. The runtime generates all of them: they are
@@ -58,7 +58,7 @@ func (k Key) withoutContent(receipt Receipt) Receipt {
 
 // digestOf includes the key, which is not stored, so that a short value is harder to guess.
 func (k Key) digestOf(value []byte) []byte {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %s", k.Value, rawjson.Canonical(value)))
+	sum := sha256.Sum256(stable.Format("%q %s", k.Value, rawjson.Canonical(value)))
 	return sum[:16]
 }
 

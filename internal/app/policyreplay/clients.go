@@ -4,10 +4,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"regexp"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -97,7 +97,7 @@ type clientNote struct {
 }
 
 func noteKey(scope messages.Scope, name string) [16]byte {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %s", scope.Tenant, scope.Principal, name))
+	sum := sha256.Sum256(stable.Format("%q %q %s", scope.Tenant, scope.Principal, name))
 	return [16]byte(sum[:])
 }
 

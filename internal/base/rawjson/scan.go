@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/stable"
 )
 
 // DepthLimit is the maximum nesting depth. Real responses nest a few dozen levels, and every decoder
@@ -338,7 +340,7 @@ func AppendQuoted(b []byte, text string) []byte {
 	if IsPlain(text) {
 		return append(append(append(b, '"'), text...), '"')
 	}
-	written, err := json.Marshal(text)
+	written, err := json.Marshal(stable.JSONString(text))
 	if err != nil {
 		panic(err) // a string always marshals
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/charset"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -85,7 +86,7 @@ func WithDigests(tenant string, parts []model.Part) []model.Part {
 // Digest returns the digest under which a tenant's image or file is stored.
 func Digest(tenant string, data []byte) string {
 	hash := sha256.New()
-	fmt.Fprintf(hash, "%q", tenant)
+	hash.Write(stable.Format("%q", tenant))
 	hash.Write(data)
 	// The prefix prevents collisions with the store's other documents, which are named by the plain hash
 	// of text that a tenant can choose.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/journal"
@@ -267,7 +268,7 @@ func (t Tally) Count(ctx context.Context, decision Decision) (Decision, error) {
 	call := totals.Call{Scope: t.Scope, At: t.Now, CheckOnly: t.CheckOnly || isHeld}
 	// An approver may edit a call that was counted just before a crash, and its day may pass before it is sent. It must
 	// then be counted again, so the key also covers the day and the amounts.
-	key := fmt.Appendf(nil, "%q %s", t.Call, totals.Day(t.Now).Name)
+	key := stable.Format("%q %s", t.Call, totals.Day(t.Now).Name)
 	for _, charge := range charges {
 		stored := t.stored(charge)
 		call.Charges = append(call.Charges, stored)

@@ -9,12 +9,12 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -25,7 +25,7 @@ const MinCountedBytes = 1 << 10
 // NewFile returns a file with its Version and Size.
 func NewFile(key journal.MemoryKey, content []byte, labels []journal.Label, runID string, at time.Time) journal.MemoryFile {
 	hash := sha256.New()
-	fmt.Fprintf(hash, "%q", slices.Sorted(slices.Values(LabelNames(labels))))
+	hash.Write(stable.Format("%q", slices.Sorted(slices.Values(LabelNames(labels)))))
 	hash.Write(content)
 	return journal.MemoryFile{
 		MemoryKey: key,

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -28,7 +29,8 @@ func NewID() string { return idPrefix + strings.ToLower(rand.Text()[:idLength]) 
 
 // KeyedID returns the ID of the schedule that an owner creates with an idempotency key.
 func KeyedID(owner messages.Scope, key string) string {
-	return idPrefix + hash([]string{owner.Tenant, owner.Principal, key})[:idLength]
+	parts := []any{stable.JSONString(owner.Tenant), stable.JSONString(owner.Principal), stable.JSONString(key)}
+	return idPrefix + hash(parts)[:idLength]
 }
 
 // Digest identifies the settings of a request.

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -80,7 +81,7 @@ func (r *Request) digestOptions() string {
 	}
 	hash := sha256.New()
 	line := func(name string, values ...string) {
-		_, _ = fmt.Fprintf(hash, "%s %q\n", name, values) // a hash never fails
+		hash.Write(stable.Format("%s %q\n", name, values))
 	}
 	line("choices", r.Choices...)
 	line("instructions", r.Instructions)

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -178,7 +179,7 @@ func (r *Request) runID() string {
 // KeyedRunID derives a Run's ID from an idempotency key. Requests with the same key therefore append
 // to the same log, and only one of them can write its first record.
 func KeyedRunID(scope messages.Scope, key string) string {
-	encoded, _ := json.Marshal([]string{scope.Tenant, scope.Principal, key})
+	encoded, _ := json.Marshal([]any{stable.JSONString(scope.Tenant), stable.JSONString(scope.Principal), stable.JSONString(key)})
 	sum := sha256.Sum256(encoded)
 	return "run_" + hex.EncodeToString(sum[:16])
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
@@ -88,7 +89,7 @@ func (a serverAccess) resolveHTTP(ctx context.Context, scope messages.Scope, set
 			return httpSecrets{}, err
 		}
 		values[name] = credential.Value
-		fmt.Fprintf(hash, "%q", credential.Identity)
+		hash.Write(stable.Format("%q", credential.Identity))
 	}
 	return httpSecrets{settings, values, fmt.Sprintf("%s%x", settings.IdentityTag(), hash.Sum(nil)[:16])}, nil
 }

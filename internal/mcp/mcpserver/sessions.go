@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"unicode"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/quota"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -158,7 +158,7 @@ func (s *Sessions) sign(ctx context.Context, owner Owner, payload string) (strin
 		return "", errStoreDown
 	}
 	mac := hmac.New(sha256.New, key)
-	fmt.Fprintf(mac, "%q %q %q %s", owner.Scope.Tenant, owner.Scope.Principal, owner.Spec, payload)
+	mac.Write(stable.Format("%q %q %q %s", owner.Scope.Tenant, owner.Scope.Principal, owner.Spec, payload))
 	return payload + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil)), nil
 }
 

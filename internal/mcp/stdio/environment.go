@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -35,7 +36,7 @@ func Resolve(ctx context.Context, config launcher.Config, scope messages.Scope, 
 			}
 			value = resolved.Value
 			env.secrets = append(env.secrets, resolved.Value)
-			fmt.Fprintf(digest, "%q=%q", name, resolved.Identity)
+			digest.Write(stable.Format("%q=%q", name, resolved.Identity))
 		}
 		if strings.ContainsRune(value.Reveal(), 0) {
 			return Environment{}, failure.New(failure.KindSpecInvalid, fmt.Sprintf("the value for environment variable %s contains a NUL byte", name), nil)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -130,7 +131,7 @@ func (s *Server) judge(snapshot *messages.Snapshot) (_ verdict, size int) {
 			why = "changed since it was pinned: " + differences(variants[0], t)
 		}
 		withheld[t.name] = &messages.Tool{Name: t.name, Class: listed.GetClass(), Narrowed: true, Unpinned: why}
-		fmt.Fprintf(digest, "%q%q", t.name, why)
+		digest.Write(stable.Format("%q%q", t.name, why))
 		size += entryBytes + len(t.name)
 	}
 	if len(withheld) == 0 {

@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -40,7 +40,7 @@ var Process = messages.Scope{Tenant: All, Principal: "process"}
 var errUnchanged = errors.New("nothing to write")
 
 func erasureKey(scope messages.Scope) journal.ResourceKey {
-	return Marker(kindErasing, All, fmt.Sprintf("%q%q", scope.Tenant, scope.Principal)).ResourceKey
+	return Marker(kindErasing, All, string(stable.Format("%q%q", scope.Tenant, scope.Principal))).ResourceKey
 }
 
 func erasureAudit(actor, scope messages.Scope, detail string) *journal.AuditRecord {

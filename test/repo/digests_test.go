@@ -1,0 +1,16 @@
+package repo_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestDigests_DoNotQuoteWithFmt(t *testing.T) {
+	hashesQuotedText := regexp.MustCompile(`(fmt\.Fprintf\((hash|digest|mac|sum),|Sum256\(.*fmt\.).*%q`)
+	eachGoFile(t, func(path string, text []byte) {
+		if !strings.HasSuffix(path, "_test.go") && hashesQuotedText.Match(text) {
+			t.Errorf("%s hashes the output of %%q, which depends on the version of Go; call stable.Format", path)
+		}
+	})
+}
