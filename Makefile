@@ -28,7 +28,7 @@ GOTEST := $(ZONE_KEY) GOGC=400 go test -vet=off -timeout 30m -p $$(($$(getconf _
 # test-slow and test-console run them without it, and test-race-all runs all other packages with it.
 NO_RACE := ./internal/app/cli ./console ./document/office ./examples/... ./model ./tools/... ./sandbox/... ./mcptest/oidcprovider ./mcptest/typescript \
 	./internal/base/schemacheck ./internal/llm/imagescale ./test/clustertest ./test/compat ./test/conformance ./test/interop \
-	./test/memory ./test/modelservers ./test/repo ./test/scale ./test/storage ./test/e2e/commands ./test/e2e/policy
+	./test/memory ./test/modelservers ./test/repo ./test/scale ./test/storage ./test/windows ./test/e2e/commands ./test/e2e/policy
 RACE_PACKAGES = $(shell go list ./test/... ./... | grep -vxFf <(go list $(NO_RACE)))
 
 # The detector makes the black-box tests several times slower. In test-all, it therefore checks only the tests in these files:
@@ -58,6 +58,9 @@ build: ## build bin/runtime
 
 demo: build ## run two tenants' agents against a local MCP server
 	@bin/runtime demo
+
+install: build ## install the command in Go's bin directory, reusing the demo's build (GOBIN=/usr/local/bin)
+	@tools/install
 
 dist: ## build release archives and checksums in dist/ (VERSION=v1.2.3, PLATFORMS=linux/amd64)
 	@go run ./tools/dist -version '$(VERSION)' -out '$(or $(DIST),dist)' $(PLATFORMS)
@@ -187,6 +190,18 @@ test-kubernetes: peers ## install the Helm chart on a real control plane; instal
 	@tools/need-kubernetes
 	$(GOTEST) -count=1 -v -parallel 4 -timeout 20m -run '^TestControlPlane$$' ./test/e2e/commands -control-plane
 
+# Testing for other platforms
+
+test-platforms: ## run test-laptop and test-windows
+	@tools/stages test-laptop test-windows
+
+test-laptop: ## run the demo and the quick tests with the newest Go, a space in the path, another time zone and only 127.0.0.1 (PACKAGES=./spec)
+	tools/with-laptop $(MAKE) demo test
+
+test-windows: ## run the Windows binary under Wine; as root on Debian, installs that
+	GOOS=windows GOARCH=amd64 go build -o .cache/windows/ ./cmd/runtime ./test/windows/testdata/server
+	$(GOTEST) -count=1 -exec '"$(CURDIR)/tools/with-wine"' ./test/windows -binaries '$(CURDIR)/.cache/windows'
+
 # Static checks
 
 static: ## run all of the checks below except vulncheck, and build the manual
@@ -227,7 +242,7 @@ docs-tables: ## regenerate the manual's tables of fields, commands and routes
 	$(GOTEST) -count=1 -run '^TestManual_TablesAreCurrent$$' ./internal/app/cli -update
 
 screenshots: peers ## regenerate the manual's screenshots of the console
-	$(GOTEST) -count=1 -run '^TestDemo_SavesTheManualsScreenshots$$' ./console -images $(CURDIR)/docs/images
+	$(GOTEST) -count=1 -run '^TestDemo_SavesTheManualsScreenshots$$' ./console -images '$(CURDIR)/docs/images'
 
 vendor-js: js-tools ## rebuild the libraries that the console embeds
 	node tools/js/vendor.js

@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-peers, test-all, test-race-all]
+        target: [test-peers, test-all, test-race-all, test-jitter, test-paused, test-platforms]
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git make
       - uses: actions/checkout@v6
@@ -25,3 +25,38 @@ jobs:
       - uses: ./.github/actions/setup
       - uses: ./.github/actions/memory-cgroup
       - run: make ${{ matrix.target }} SEED="$GITHUB_RUN_ID"
+  # The README's commands, on a machine that has only Go.
+  readme:
+    name: ${{ matrix.name }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {name: newest Go, runner: ubuntu-24.04, go: stable}
+          - {name: macOS, runner: macos-15, go: 1.26.x}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: ${{ matrix.go }}
+          check-latest: true
+      - run: make demo
+      - run: make install
+      - run: make test SEED="$GITHUB_RUN_ID"
+  windows:
+    name: Windows demo
+    runs-on: windows-2025
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          check-latest: true
+      - run: go run ./cmd/runtime demo

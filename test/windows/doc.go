@@ -1,0 +1,2 @@
+// Package windows tests the command's Windows binary under Wine. Run it with "make test-windows".
+package windows
