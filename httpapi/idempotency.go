@@ -8,9 +8,12 @@ import (
 	"net/http"
 	"strings"
 
+	"go.uber.org/zap"
+
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/idempotency"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 )
@@ -66,7 +69,8 @@ func once(pattern string, do operation) operation {
 		}
 		// Detach the operation from the client's connection. If a disconnect interrupted it halfway, no response would
 		// be stored, and the client's retry could not learn whether it had taken effect.
-		first, err := a.key(r).Do(accesswatch.Detach(r.Context()), digest, func(ctx context.Context) (_ idempotency.Receipt, err error) {
+		detached := panics.WithLogger(accesswatch.Detach(r.Context()), a.Logger, zap.String("path", r.URL.Path))
+		first, err := a.key(r).Do(detached, digest, func(ctx context.Context) (_ idempotency.Receipt, err error) {
 			r := r
 			r.Request = r.WithContext(ctx)
 			r.Body = io.NopCloser(body)
