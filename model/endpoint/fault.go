@@ -26,8 +26,9 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// maxMessageRunes limits the length of the endpoint's message in an error.
-const maxMessageRunes = 300
+// maxMessageRunes limits the length of the endpoint's message in an error. Gemini names an exhausted quota only after
+// several sentences and links, which must fit.
+const maxMessageRunes = 600
 
 // BrokeOff is the [Fault.Predicate] of an interrupted response.
 const BrokeOff = "broke off its answer"

@@ -44,8 +44,9 @@ const (
 	// StopCode is the code with which OpenAI's monitor stops a conversation. It comes with status 403, or within a stream.
 	// See https://developers.openai.com/api/docs/guides/safety-checks/misalignment-monitoring.
 	StopCode = "misalignment_policy_violation"
-	// spendCapCode is the error_code of Anthropic's monthly cap, whose status and type are those of a rate limit.
-	spendCapCode = "enforced_spend_limit_reached"
+	// spendCapSuffix ends the error_code of Anthropic's spending caps, such as "enforced_spend_limit_reached" and
+	// "contract_spend_limit_reached". Their status and type are those of a rate limit.
+	spendCapSuffix = "_spend_limit_reached"
 )
 
 // Rejection is an error that a provider reported, as an HTTP response or within a stream.
@@ -277,7 +278,11 @@ func (d *errorDocument) readFields(object gjson.Result) {
 			d.codes = append(d.codes, field.Str)
 		}
 	}
-	if object.Get("error_code").Str == spendCapCode {
+	// LiteLLM puts the HTTP status in "code", and moves the provider's code here.
+	if object.Get("provider_specific_fields.code").Str == StopCode {
+		d.codes = append(d.codes, StopCode)
+	}
+	if strings.HasSuffix(object.Get("error_code").Str, spendCapSuffix) {
 		d.reachedSpendCap = true
 	}
 	if param := object.Get("param").Str; param != "" {

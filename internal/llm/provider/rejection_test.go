@@ -36,6 +36,10 @@ var rejections = []struct {
 	{503, `{"error":{"code":"misalignment_policy_violation_check_failed"}}`, Transient, ""},
 	{429, `{"error":{"type":"rate_limit_error","message":"Wait a month.","details":{"error_code":"enforced_spend_limit_reached"}}}`, Denied, "month"},
 	{429, `{"error":{"type":"rate_limit_error","message":"Wait.","details":{"error_code":"spend_limit_per_minute"}}}`, Transient, "Wait."},
+	{429, `{"error":{"type":"rate_limit_error","message":"Used up.","details":{"error_code":"contract_spend_limit_reached"}}}`, Denied, "Used up."},
+	{403, `{"error":{"message":"Review.","code":"403","provider_specific_fields":{"code":"misalignment_policy_violation"}}}`, Stopped, "Review."},
+	{0, `{"error":{"message":"Review.","code":"500","provider_specific_fields":{"code":"misalignment_policy_violation"}}}`, Stopped, "Review."},
+	{0, `{"error":{"message":"Oops.","provider_specific_fields":{"code":"invalid_state"}}}`, Transient, "Oops."},
 	{413, `<html>`, Overflow, ""},
 	{0, `{"error":{"code":"context_length_exceeded"}}`, Overflow, ""},
 }

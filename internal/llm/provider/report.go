@@ -17,7 +17,7 @@ type Report struct {
 	// EndedTurn means that the response has the stop reason end_turn, and comes from a host of Anthropic's API.
 	EndedTurn bool
 	// Blocked means that later requests with the same messages will probably be refused too. Either a content filter has
-	// rejected the request itself, as opposed to stopping its response, or the response has Claude's stop reason "refusal".
+	// rejected the request or stopped the response before any output, or the response has Claude's stop reason "refusal".
 	Blocked bool
 	// DiscardedMedia means that the response had images or audio, which the client does not return.
 	DiscardedMedia bool

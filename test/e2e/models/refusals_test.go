@@ -86,6 +86,53 @@ func TestConversation_OmitsMessageThatClaudeRefused(t *testing.T) {
 	})
 }
 
+// LiteLLM reports Claude's refusal as content_filter. After some output, a filter probably objects to that output instead.
+func TestConversation_OmitsMessageOnlyIfFilterLeftNoOutput(t *testing.T) {
+	t.Parallel()
+	eachAPI(t, func(t *testing.T, d dialect) {
+		if d.name == "anthropic" {
+			return // that API has no such stop reason
+		}
+		for _, test := range []struct {
+			output mcptest.ModelAnswer
+			want   journal.RunState
+		}{
+			{mcptest.Say(""), journal.StateCompleted},
+			{mcptest.Say("Step one"), journal.StateFailed},
+			{mcptest.Ask(modelCall("lookup", "{}")), journal.StateFailed},
+		} {
+			c := newWindowedChat(t, d, lookingAgent, mcptest.Say(""), func(body string) mcptest.ModelAnswer {
+				if strings.Contains(body, "forbidden") {
+					return test.output.Finishes("content_filter")
+				}
+				return mcptest.Say("Hi.")
+			})
+			c.send("Something forbidden.")
+			if result := c.send("Say hi."); result.State != test.want {
+				t.Errorf("got %+v, want the state %s", result, test.want)
+			}
+		}
+	})
+}
+
+func TestConversation_KeepsResultThatCausesRefusal(t *testing.T) {
+	t.Parallel()
+	c := newWindowedChat(t, dialects[0], lookingAgent, mcptest.Say(""), func(body string) mcptest.ModelAnswer {
+		if strings.Contains(body, "found") {
+			return mcptest.Say("").Finishes("refusal")
+		}
+		return mcptest.Ask(modelCall("lookup", "{}"))
+	})
+	for _, input := range []string{"Look it up.", "Say hi."} {
+		if result := c.send(input); result.State != journal.StateFailed || result.Refusal == "" {
+			t.Errorf("%s: %+v", input, result)
+		}
+	}
+	if strings.Count(last(c.bodies), "found") != 1 {
+		t.Errorf("the last request should have the one result: %s", last(c.bodies))
+	}
+}
+
 // OpenAI's refusal is an ordinary message, after which the conversation continues.
 func TestConversation_KeepsMessageThatModelDeclinedInWords(t *testing.T) {
 	t.Parallel()

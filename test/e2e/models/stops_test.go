@@ -31,7 +31,9 @@ func TestRun_FailsIfProviderStopsIt(t *testing.T) {
 	t.Parallel()
 	eachAPI(t, func(t *testing.T, d dialect) {
 		forms := map[string]mcptest.ModelAnswer{
-			"status":    stopped,
+			"status": stopped,
+			"LiteLLM": mcptest.ModelPage(http.StatusForbidden, "application/json",
+				`{"error":{"message":"Review the agent's actions.","code":"403","provider_specific_fields":`+stopError+`}}`),
 			"in stream": mcptest.Say("I will now do it.").FailsAfter(3, `{"type":"error","error":`+stopError+`}`),
 		}
 		if d.name == "responses" {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,5 +48,13 @@ func TestGenerate_TellsRateLimitFromExhaustedQuota(t *testing.T) {
 				t.Errorf("%s, %+v: %v", api, test, err)
 			}
 		}
+	}
+}
+
+func TestGenerate_KeepsReasonAtEndOfLongMessage(t *testing.T) {
+	const reason = "Quota exceeded: requests per day"
+	s := serve(t, chat, rejects("hello", strings.Repeat("Check your plan. ", 30)+reason))
+	if _, err := s.Generate(t.Context(), conversation(), nil); err == nil || !strings.Contains(err.Error(), reason) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -94,7 +94,8 @@ func TestGenerate_ReportsOnlyFilteredRequestAsBlocked(t *testing.T) {
 	}{
 		{400, filtered, true},
 		{200, "data: " + filtered + "\n\n", false},
-		{200, `data: {"choices":[{"finish_reason":"content_filter"}]}` + "\n\n", false},
+		{200, `data: {"choices":[{"finish_reason":"content_filter"}]}` + "\n\n", true},
+		{200, `data: {"choices":[{"delta":{"content":"So"},"finish_reason":"content_filter"}]}` + "\n\n", false},
 		{200, `data: {"choices":[{"delta":{"content":"So"}}]}` + "\n\ndata: " + `{"error":{"status":400,"code":"content_filter"}}` + "\n\n", false},
 	} {
 		if got := reportOf(t, modelAt(t, openai.Options{BaseURL: "http://127.0.0.1/v1"}, test.status, test.body)); got.Blocked != test.want {
