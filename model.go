@@ -95,6 +95,7 @@ type Endpoint struct {
 	Images *bool
 	// CacheMarkers specifies whether requests have cache_control markers, without which Claude does not cache
 	// a prompt. If it is nil, the Messages API always gets them, and other APIs if the model ID names Claude.
+	// The value false also omits the cache breakpoints of GPT-5.6 and later.
 	CacheMarkers *bool
 	// CacheTTL is the lifetime of cached prompts that the markers request: 5 minutes or 1 hour. 0 means 5 minutes.
 	CacheTTL time.Duration

@@ -71,6 +71,7 @@ type Model struct {
 	Prices *map[string]Price `yaml:"prices"`
 	// CacheMarkers specifies whether requests have cache_control markers, which Claude needs to cache a prompt.
 	// By default the anthropic API always gets them, and the others if the model ID names Claude.
+	// The value false also omits the cache breakpoints of GPT-5.6 and later.
 	CacheMarkers *bool `yaml:"cache_markers"`
 	// CacheTTL is the lifetime of Claude's prompt cache: 5m, which is the default, or 1h.
 	CacheTTL time.Duration `yaml:"cache_ttl"`

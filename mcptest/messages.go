@@ -61,6 +61,11 @@ func textOf(read []wireBlock) string {
 	return text.String()
 }
 
+// systemMessage joins the sections of a system prompt, which a client may send apart for the sake of the prompt cache.
+func systemMessage(sections []string) ModelMessage {
+	return ModelMessage{Role: "system", Content: strings.Join(sections, "\n\n")}
+}
+
 func (messages) parse(r *ModelRequest, body []byte) (invalid string) {
 	var wire wireMessages
 	if err := json.Unmarshal(body, &wire); err != nil {
@@ -72,7 +77,11 @@ func (messages) parse(r *ModelRequest, body []byte) (invalid string) {
 	r.MaxTokens = wire.MaxTokens
 	r.Images = len(imageBlocks(gjson.GetBytes(body, "messages")))
 	if len(wire.System) > 0 {
-		r.Messages = append(r.Messages, ModelMessage{Role: "system", Content: textOf(blocks(wire.System))})
+		var sections []string
+		for _, block := range blocks(wire.System) {
+			sections = append(sections, block.Text)
+		}
+		r.Messages = append(r.Messages, systemMessage(sections))
 	}
 	for _, m := range wire.Messages {
 		message := ModelMessage{Role: m.Role}

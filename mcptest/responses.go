@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	llm "github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
 // responses is OpenAI's Responses API. It stores nothing between requests.
@@ -23,10 +25,19 @@ func (responses) parse(r *ModelRequest, raw []byte) (invalid string) {
 	r.Stream = body.Get("stream").Bool()
 	r.IncludeUsage = true
 	r.MaxTokens = int(body.Get("max_output_tokens").Int())
-	if instructions := body.Get("instructions").Str; instructions != "" {
-		r.Messages = append(r.Messages, ModelMessage{Role: "system", Content: instructions})
+	input := body.Get("input").Array()
+	var sections []string
+	for len(input) > 0 && input[0].Get("role").Str == "developer" {
+		sections = append(sections, textOf(blocks(json.RawMessage(input[0].Get("content").Raw))))
+		input = input[1:]
 	}
-	for _, item := range body.Get("input").Array() {
+	if instructions := body.Get("instructions").Str; instructions != "" {
+		sections = append(sections, llm.UnframeCaller(instructions))
+	}
+	if len(sections) > 0 {
+		r.Messages = append(r.Messages, systemMessage(sections))
+	}
+	for _, item := range input {
 		r.addItem(item)
 	}
 	for i, tool := range body.Get("tools").Array() {

@@ -67,21 +67,20 @@ func (p *prefix) origin() string { return p.base + ":" + hex.EncodeToString(p.ha
 
 // encode returns the body of a Messages request, and a function that makes a decoder for each attempt.
 //
-// If prompt caching is on, the body has up to three cache marks. One follows the tools and the system prompt, and one
-// follows the last message. The third is where the previous request ended, because the provider searches only about
-// twenty blocks back from a mark for a cached prefix.
+// If prompt caching is on, the body has up to three cache marks. One follows the tools and the stable part of the system
+// prompt, and one follows the last message. The third is where the previous request ended, because the provider searches
+// only about twenty blocks back from a mark for a cached prefix. For a first request, see [client.Request.MarksCaller].
 func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 	p := &prefix{base: r.Origin, hash: sha256.New()}
-	var tools, system blocks
+	var tools blocks
 	for _, tool := range r.EncodedTools {
 		tools = p.addTool(tools, tool)
 	}
 	if field, _ := toolStreaming(r); field {
 		addEagerField(tools)
 	}
-	if strings.TrimSpace(r.System) != "" {
-		system = p.add(system, client.Typed("text").With("text", r.System))
-	}
+	stable, caller := p.addSystem(r)
+	system := append(stable.list(true, r.CacheControl), caller.list(r.MarksCaller(), r.CacheControl)...)
 	history := r.Quirks.Alternate(r.Messages)
 	bound := r.Quirks.Has(boundThinking) || bindingModel.MatchString(r.Model)
 	// A Run keeps the encoded messages of its previous request together with the state of the hash after them, so that each
@@ -96,7 +95,7 @@ func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 	if err = cmp.Or(err, p.err); err != nil {
 		return nil, nil, err
 	}
-	body := settings(r).Optional("tools", tools.list(system == nil, r.CacheControl)).Optional("system", system.list(true, r.CacheControl)).
+	body := settings(r).Optional("tools", tools.list(stable == nil, r.CacheControl)).Optional("system", system).
 		With("messages", messages).With("stream", true)
 	if r.NoToolCalls && body.Has("tools") {
 		body = body.With("tool_choice", client.Typed("none"))
@@ -113,6 +112,23 @@ func encode(r client.Request) (client.Object, func() client.Decoder, error) {
 			shown:      client.ReasoningStream{Deliver: onReasoning},
 		}
 	}, nil
+}
+
+// addSystem encodes the system prompt. For Claude, the caller's instructions get a block of their own, so that a cache mark
+// can precede them. Each result has at most one block.
+func (p *prefix) addSystem(r client.Request) (stable, caller blocks) {
+	addText := func(text string) blocks {
+		if strings.TrimSpace(text) == "" {
+			return nil
+		}
+		return p.add(nil, client.Typed("text").With("text", text))
+	}
+	if r.CacheControl == nil || !client.IsClaude(r.Model) {
+		return addText(r.System), nil
+	}
+	stable = addText(r.SystemParts.Stable)
+	caller = addText(r.SystemParts.Caller)
+	return stable, caller
 }
 
 // restore sets p's hash to the hash in saved. saved is the prefix that [client.Request.Reuse] stored with the JSON of

@@ -55,6 +55,7 @@ type Options struct {
 	// CacheMarkers specifies whether requests have cache_control markers, without which Claude does not cache a prompt.
 	// If it is nil, requests to the Messages API always have markers. Requests to other APIs then have markers only if
 	// the model ID names Claude.
+	// The value false also omits the cache breakpoints of GPT-5.6 and later.
 	CacheMarkers *bool
 	// CacheTTL is the cache lifetime that the markers request: 5 minutes or 1 hour. 0 means 5 minutes.
 	CacheTTL time.Duration

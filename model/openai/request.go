@@ -102,18 +102,6 @@ func chatMessages(history []model.Message, r client.Request) ([]any, error) {
 	return slices.Concat(chatSystem(r), reused, encode(end, len(history))), err
 }
 
-// chatSystem encodes the system prompt, if there is one. It gets a cache marker if the request uses them.
-func chatSystem(r client.Request) []any {
-	switch message := (model.Message{Role: roleSystem, Text: r.System}); {
-	case r.System == "":
-		return nil
-	case r.CacheControl == nil || client.IsBlank(message):
-		return []any{chatMessage(message, r.Quirks)}
-	default:
-		return []any{markedMessage(message, r)}
-	}
-}
-
 // chatHistory arranges messages as chat endpoints require. It omits empty responses. A tool message can hold only text, so
 // if a tool returned images or files, they move to a new user message. That message follows the last result of the turn,
 // because nothing may stand between a response's calls and their results.

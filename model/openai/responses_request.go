@@ -2,6 +2,7 @@ package openai
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
@@ -21,8 +22,9 @@ func encodeResponses(r client.Request) (client.Object, func() client.Decoder, er
 	if err != nil {
 		return nil, nil, err
 	}
-	input = append(input, inputItems(messages[end:], r.Quirks)...)
-	body := client.NewObject("model", r.Model).Optional("instructions", r.System).With("input", input).Optional("tools", r.EncodedTools).
+	leading, instructions := responsesSystem(r)
+	input = slices.Concat(leading, input, inputItems(messages[end:], r.Quirks))
+	body := client.NewObject("model", r.Model).Optional("instructions", instructions).With("input", input).Optional("tools", r.EncodedTools).
 		Optional("temperature", r.Temperature).Optional("top_p", r.TopP).Optional("max_output_tokens", r.MaxOutputTokens).
 		With("stream", true).With("store", false).Optional(fieldCacheControl, r.CacheControl)
 	settings := client.Object{}.Optional("effort", r.ReasoningEffort)

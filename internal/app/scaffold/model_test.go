@@ -101,3 +101,13 @@ func TestProject_UsesGoogleKeyOnlyWithoutGeminiKey(t *testing.T) {
 		}
 	}
 }
+
+func TestProject_SetsCacheMarkersOnlyForOpenRouter(t *testing.T) {
+	for _, provider := range providers {
+		project := &Project{Tenant: "local", Provider: provider}
+		got := string(project.config())
+		if strings.Contains(got, "cache_markers: true") != (provider.Name == "openrouter") {
+			t.Errorf("%s:\n%s", provider.Name, got)
+		}
+	}
+}

@@ -37,6 +37,8 @@ type Provider struct {
 	model            string
 	// identifiesUsers is set if the provider documents a field for the end user.
 	identifiesUsers bool
+	// translatesMarkers is set if the provider converts cache_control markers to the form that each model needs.
+	translatesMarkers bool
 	// models matches the well-known model IDs that belong to this provider. No two providers match the same ID.
 	models *regexp.Regexp
 }
@@ -77,13 +79,14 @@ var providers = []Provider{
 		models:      regexp.MustCompile(`^(models/)?gemini-`),
 	},
 	{
-		Name:            "openrouter",
-		Title:           "OpenRouter",
-		Key:             "OPENROUTER_API_KEY",
-		url:             "https://openrouter.ai/api/v1",
-		urlVariable:     "OPENROUTER_BASE_URL",
-		model:           openRouterModel,
-		identifiesUsers: true,
+		Name:              "openrouter",
+		Title:             "OpenRouter",
+		Key:               "OPENROUTER_API_KEY",
+		url:               "https://openrouter.ai/api/v1",
+		urlVariable:       "OPENROUTER_BASE_URL",
+		model:             openRouterModel,
+		identifiesUsers:   true,
+		translatesMarkers: true,
 		// Hugging Face's IDs, which vLLM uses, also have a slash, but they mostly have capitals.
 		models: regexp.MustCompile(`^~?(openrouter|openai|anthropic|google|meta-llama|mistralai|deepseek|qwen|x-ai|moonshotai|z-ai)/[^A-Z]+$`),
 	},
@@ -194,6 +197,9 @@ func (p Provider) endpoint() mapping {
 	}
 	if p.identifiesUsers {
 		endpoint.add("send_user", true)
+	}
+	if p.translatesMarkers {
+		endpoint.add("cache_markers", true)
 	}
 	return endpoint
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/model"
@@ -19,6 +20,7 @@ func (s *session) selectCache(e *encoded) {
 	wanted := e.api.NativeCache || IsClaude(s.request.Model)
 	if s.cacheMarkers != nil {
 		wanted = *s.cacheMarkers
+		e.request.NoCacheMarkers = !wanted
 	}
 	if !wanted || e.request.Quirks.Has(noCache) {
 		return
@@ -27,6 +29,13 @@ func (s *session) selectCache(e *encoded) {
 	if s.cacheTTL == time.Hour && !e.request.Quirks.Has(noCacheTTL) {
 		e.request.CacheControl = e.request.CacheControl.With("ttl", "1h")
 	}
+}
+
+// MarksCaller reports whether the caller's instructions get a cache marker of their own, through which conversations with
+// the same instructions share them. Claude allows four markers, and a gateway or extra_body may add one. So only a
+// conversation's first request has this marker, in place of the one for the end of the previous request.
+func (r Request) MarksCaller() bool {
+	return !slices.ContainsFunc(r.Messages, func(message model.Message) bool { return message.Role == model.RoleAssistant })
 }
 
 // oneHourWrites returns how many tokens were written to the prompt cache with a lifetime of one hour, or nil if there

@@ -56,6 +56,9 @@ const (
 	toolHistoryAsText
 	// FilesAsImages sends a PDF in an image_url part instead of a file part (Gemini). The PDF is not converted.
 	FilesAsImages
+	// NoDeveloperMessage sends the whole system prompt in the field "instructions" of the Responses API, instead of in a
+	// developer message with a cache breakpoint.
+	NoDeveloperMessage
 	// FirstAPIQuirk is the lowest bit that an API may define.
 	FirstAPIQuirk
 )
@@ -109,11 +112,15 @@ func (r Rule) matches(rejection *provider.Rejection) bool {
 // not just the field's value.
 const Unsupported = `unsupported|not support|n't support|unrecognized|unknown (name|field|param)|not permitted|not allowed|deprecated`
 
+// systemRoleWording matches the errors of a model that has no system role. A gateway may give a developer message that role.
+const systemRoleWording = `system role not supported|not support 'system'|developer instruction is not enabled|system messages are not allowed`
+
 var commonRules = []Rule{
 	NewRule(toolHistoryAsText, "send earlier tool calls as text",
 		`tool.?config.{0,40}(must be|required|missing)|without .?tools\b|must (define|include|provide|specify) .?tools\b|`+
 			`\btools\b.{0,20} (must be (defined|provided|specified)|(is|are) required)`).Lossless().First(),
 	NewRule(NoSummaries, omitSummaries.change, `reasoning[. _]summar|include_?thoughts|thinking_?config|thinking[.\w]*\.display`).Warns(warning.SettingDropped).First(),
+	NewRule(NoDeveloperMessage, omitDeveloperMessage.change, `cache.?breakpoint|\bdeveloper\b|\binput[.\[]0\b|`+systemRoleWording).Lossless(),
 	NewRule(noCacheTTL, "use the default cache lifetime", `\bttl\b`).Warns(warning.SettingDropped),
 	NewRule(noCache, omitCache.change, `cache.?(control|point)|prompt.caching`).Lossless(),
 	NewRule(noTopP, "omit top_p", `top_p`, Unsupported+`|cannot both|thinking`).Warns(warning.SettingDropped),
@@ -125,8 +132,7 @@ var commonRules = []Rule{
 	NewRule(noFiles, "replace files with placeholders",
 		`(unknown variant|invalid value:|part type:) .?(file|document)|(not|n't|that) support (file|pdf|document)|content.{0,3} must be a string`).Warns(warning.FileOmitted),
 	NewRule(AlternateRoles, "alternate message roles", `after role|must alternate|successive|message.order`).Lossless(),
-	NewRule(noSystemRole|AlternateRoles, "send instructions as a user message",
-		`system role not supported|not support 'system'|developer instruction is not enabled|system messages are not allowed`).Warns(warning.SystemRoleDropped),
+	NewRule(noSystemRole|AlternateRoles, "send instructions as a user message", systemRoleWording).Warns(warning.SystemRoleDropped),
 	NewRule(NoTextWithCalls, omitTextWithCalls.change,
 		`either content or tool.calls|(content and tool.calls|tool.calls and content).{0,40}(same|both)|both content and tool.calls`).Warns(warning.HistoryOmitted),
 	NewRule(noBlankContent, "fill empty messages", `content|text|output|message`, `empty|blank|non-whitespace|at least 1 char|missing|required`).Lossless(),
@@ -140,13 +146,15 @@ var (
 	sendFilesAsImages = NewRule(FilesAsImages, "send PDFs as image_url").Lossless()
 	omitCache         = NewRule(noCache, "omit cache markers").Lossless()
 	omitSummaries     = NewRule(NoSummaries, "do not request reasoning summaries").Warns(warning.SettingDropped)
+
+	omitDeveloperMessage = NewRule(NoDeveloperMessage, "send no developer message").Lossless()
 	// Mistral behind a gateway rejects such text without any message.
 	omitTextWithCalls = NewRule(NoTextWithCalls, "omit the text beside tool calls", `^(unprocessable \w+)? *$`).Warns(warning.HistoryOmitted)
 )
 
 // costlyGuesses are the quirks that the client may try as a guess, and that have a cost: the model or the user gets less
-// information, as with a simplified schema or without reasoning summaries.
-const costlyGuesses = simpleSchemas | NoSummaries | NoTextWithCalls
+// information, as with a simplified schema or without reasoning summaries, or the prompt is no longer cached.
+const costlyGuesses = simpleSchemas | NoSummaries | NoTextWithCalls | NoDeveloperMessage
 
 var (
 	stateWording = regexp.MustCompile(`signature|thinking|reasoning|encrypted|extra_content|\brs_|\bitem\b|phase|server_tool|_tool_result`)
@@ -216,6 +224,7 @@ func (s *session) retryPlans(rejected *encoded, rejection *provider.Rejection) (
 	}
 	withoutUser, guesses := s.userPlans(base, rejection)
 	plans = append(plans, withoutUser...)
+	guesses = append(guesses, base.apply(omitDeveloperMessage)) // before the guesses that lose content
 	if omitTextWithCalls.matches(rejection) {
 		guesses = append(guesses, base.apply(omitTextWithCalls))
 	}
@@ -247,6 +256,9 @@ func omissionReason(rejection *provider.Rejection) string {
 func (p plan) apply(rule Rule) plan {
 	p.quirks |= rule.quirk
 	p.change = rule.change
+	// An error about something else may quote the request, and so mention the developer message. Remembering that change
+	// would multiply the bill, so it counts as a guess even if its rule has matched.
+	p.guess |= rule.quirk & NoDeveloperMessage
 	if rule.shared {
 		p.shared |= rule.quirk
 	}

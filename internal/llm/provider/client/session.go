@@ -220,6 +220,7 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 		return nil, interrupted(err)
 	}
 	e.request.applyMessageRules()
+	e.request.SystemParts = provider.SplitSystem(ctx, e.request.System)
 	s.selectCache(e)
 	e.selectSettings()
 
