@@ -1,0 +1,86 @@
+// Package bill prices the input of model requests by the rules that OpenAI and Anthropic publish for their prompt caches,
+// and has the workloads that the tests and the benchmark price. Its cache is ideal: no entry expires or is on another machine.
+package bill
+
+import (
+	"crypto/sha256"
+	"slices"
+)
+
+// The prices are multiples of the price of plain input.
+const (
+	readPrice  = 0.05
+	writePrice = 1.25
+)
+
+const bytesPerToken = 4
+
+type digest = [sha256.Size]byte
+
+// Meter totals the requests to one model. Costs are in bytes at the plain price.
+type Meter struct {
+	// Cost is what the provider would charge. Floor is the cost if each tool, paragraph of instructions and block of history
+	// were written to the cache once, and read from then on.
+	Cost, Floor float64
+	Requests    int
+	// Breaks counts the requests that do not start with all that their conversation's previous request has stored.
+	Breaks int
+
+	stored map[digest]bool
+	seen   map[string]bool
+	// latest maps the first message of each conversation to the prefix at its latest request's last breakpoint.
+	latest map[string]digest
+}
+
+// NewMeter returns a Meter with an empty cache.
+func NewMeter() *Meter {
+	return &Meter{stored: map[digest]bool{}, seen: map[string]bool{}, latest: map[string]digest{}}
+}
+
+// Ratio returns the cost as a multiple of the floor.
+func (m *Meter) Ratio() float64 { return m.Cost / m.Floor }
+
+// Add charges the body of a request to Claude's Messages API, or to the Responses API of GPT-6.2. The request reads its
+// longest stored prefix, writes from there to its last breakpoint, and pays the plain price for the rest.
+func (m *Meter) Add(body []byte) {
+	p := parse(body)
+	var prefixes []digest
+	var lastStored digest
+	var size, readEnd, writeEnd int
+	hash := sha256.New()
+	for _, b := range p.blocks {
+		hash.Write([]byte(b.role + "\x00" + b.text + "\x00"))
+		prefix := digest(hash.Sum(nil))
+		prefixes = append(prefixes, prefix)
+		size += len(b.text)
+		if b.looksUp && m.stored[prefix] {
+			readEnd = size
+		}
+		if b.stores && size >= p.minTokens*bytesPerToken {
+			m.stored[prefix] = true
+			lastStored = prefix
+			writeEnd = size
+		}
+		m.addToFloor(b)
+	}
+	writeEnd = max(writeEnd, readEnd)
+	m.Cost += readPrice*float64(readEnd) + writePrice*float64(writeEnd-readEnd) + float64(size-writeEnd)
+	m.Requests++
+
+	conversation := p.firstMessage()
+	if previous, ok := m.latest[conversation]; ok && !slices.Contains(prefixes, previous) {
+		m.Breaks++
+	}
+	m.latest[conversation] = lastStored
+}
+
+func (m *Meter) addToFloor(b block) {
+	for _, text := range b.content() {
+		price := writePrice
+		if m.seen[text] {
+			price = readPrice
+		}
+		m.seen[text] = true
+		m.Floor += price * float64(len(text))
+	}
+}
