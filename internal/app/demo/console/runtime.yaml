@@ -8,7 +8,7 @@ model:
   api: scripted
   script: unused.yaml
   prices:
-    "*": {input: 3, output: 15}
+    "*": {input: 3, output: 15, cache_read: 0.3, cache_write: 3.75}
 tenants:
   acme:
     servers: {desk: "http://127.0.0.1:8080/mcp", warehouse: "http://127.0.0.1:8080/warehouse"}
