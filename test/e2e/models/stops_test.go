@@ -1,6 +1,7 @@
 package models_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -21,7 +22,7 @@ var stopped = mcptest.ModelPage(http.StatusForbidden, "application/json", `{"err
 
 func checkStopped(t *testing.T, name string, err error) {
 	t.Helper()
-	if failure.KindOf(err) != failure.KindModelError || strings.Contains(err.Error(), "credential") {
+	if failure.KindOf(err) != failure.KindModelError || !errors.Is(err, failure.ErrProviderStop) || strings.Contains(err.Error(), "credential") {
 		t.Fatalf("%s: got %v", name, err)
 	}
 	contains(t, err.Error(), "stopped the conversation (misalignment_policy_violation): Review the agent's actions")
@@ -49,6 +50,16 @@ func TestRun_FailsIfProviderStopsIt(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRun_DoesNotMarkABadKeyAsAStop(t *testing.T) {
+	t.Parallel()
+	mock := dialects[0].start(t, mcptest.ModelFailure(http.StatusForbidden, "This key was stopped."))
+	rt := newModelRuntime(t, psych.Options{Model: dialects[0].model(mock)})
+	_, err := run(t, rt, modelAcme, "{name: a, model: m}", "Go.")
+	if failure.KindOf(err) != failure.KindModelError || errors.Is(err, failure.ErrProviderStop) {
+		t.Errorf("got %v, want a ModelError without the mark", err)
+	}
 }
 
 // Each scenario makes a Run send many kinds of request. Whichever of them gets the stop must be the last.
