@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/base/sockerr"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -121,7 +122,7 @@ func (e *Endpoint) requestFault(ctx context.Context, err error) *Fault {
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsNotFound {
 		reason = "could not be resolved in DNS"
 	}
-	if errors.Is(err, syscall.ECONNREFUSED) {
+	if sockerr.Is(err, syscall.ECONNREFUSED) {
 		reason = "refused the connection"
 	}
 	return &Fault{Predicate: reason, Cause: err, Passing: true}
