@@ -202,6 +202,7 @@ func (s *fixture) publishSpecs(unreachableURL string) {
 //	ramble on             After "ramble", its response reaches the length limit.
 //	pause here            After "pause", it streams "I read: ", waits for resumeModel, and then streams the message.
 //	ponder this           After "ponder", it streams some reasoning, and waits for resumeModel.
+//	cached text           After "cached", its usage has cache reads and writes.
 //	hello                 It repeats any other message, and any tool result: "I read: hello".
 func (s *fixture) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	usage := model.Usage{Input: new(int64(100)), Output: new(int64(10))}
@@ -223,6 +224,10 @@ func (s *fixture) Generate(ctx context.Context, request model.Request, onText fu
 	if strings.HasPrefix(last.Text, "ramble") {
 		usage.Output = new(int64(1000)) // the runtime takes a round number for an output limit, and not for a full context window
 		return model.Response{Text: "Once upon a", Cut: provider.CutLength, Usage: usage}, nil
+	}
+	if strings.HasPrefix(last.Text, "cached") {
+		usage.CacheRead = new(int64(600))
+		usage.CacheWrite = new(int64(300))
 	}
 	if strings.HasPrefix(last.Text, "ponder") {
 		request.OnReasoning("Let me think.")

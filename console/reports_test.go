@@ -57,3 +57,9 @@ func TestReports_ShowBudgetSharedFailuresAndShortenedWaits(t *testing.T) {
 	scenario(t, page, "reports.js", "viewBudgetPerUser", given, nil)
 	checkAccessible(t, page)
 }
+
+func TestReports_SeparateCacheReadsFromWrites(t *testing.T) {
+	s := newFixture(t)
+	given := object{"screenshots": *screenshots, "run": s.start("ann", "support", "cached text")}
+	scenario(t, s.signIn("root", drive.Look{}), "reports.js", "viewCacheUse", given, nil)
+}

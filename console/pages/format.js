@@ -106,6 +106,15 @@ export function relative(ms) {
 /** @param {Usage} [usage] */
 export const totalTokens = ({ input = 0, output = 0, cache_read = 0, cache_write = 0 } = {}) => input + output + cache_read + cache_write;
 
+/**
+ * Formats the share of all input that was read from the provider's cache. The field input excludes reads and writes.
+ * @param {Usage} usage
+ */
+export function cacheShare({ input = 0, cache_read = 0, cache_write = 0 }) {
+  const all = input + cache_read + cache_write;
+  return all > 0 ? percentFormat.format(cache_read / all) : none;
+}
+
 /** @type {<T>(items: T[], value: (item: T) => number) => number} */
 export const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
 

@@ -39,6 +39,19 @@ export async function viewUsage(page, given) {
 }
 
 /** @type {Scenario} */
+export async function viewCacheUse(page, given) {
+  await visit(page, "run/" + given.run);
+  await see(page, "Download as a case");
+  await page.locator('.waterfall [data-kind="model"] > button').click();
+  await see(page, "60% of input from cache");
+  await visit(page, "usage");
+  for (const [column, want] of [["Uncached input", "100"], ["Cache reads", "600"], ["Cache writes", "300"], ["Input from cache", "60%"]]) {
+    assert.equal(await page.locator(`td[data-label="${column}"]`).textContent(), want);
+  }
+  await capture(page, given, "cache");
+}
+
+/** @type {Scenario} */
 export async function viewBudgetPerUser(page, given) {
   await visit(page, "usage?tenant=acme");
   await see(page, "€0.50 for each user");

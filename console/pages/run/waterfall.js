@@ -1,6 +1,6 @@
 // A Run's spans on a common time axis. Each row expands to its details.
 import { prettyJSON } from "../exact.js";
-import { cost, duration, number, plural, timestamp } from "../format.js";
+import { cacheShare, cost, duration, number, plural, timestamp } from "../format.js";
 import { useNow } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { runLink, turnLink } from "../router.js";
@@ -117,7 +117,11 @@ function note({ kind, records, children, child, tenant = "" }) {
 }
 
 /** @param {Usage} [usage] */
-const tokenCounts = (usage = {}) => Object.entries(usage).map(([name, count]) => `${number(count)} ${name.replace("_", " ")} tokens`);
+function tokenCounts(usage = {}) {
+  const counts = Object.entries(usage).map(([name, count]) => `${number(count)} ${name.replaceAll("_", " ")} tokens`);
+  const usesCache = usage.cache_read || usage.cache_write;
+  return usesCache ? [...counts, `${cacheShare(usage)} of input from cache`] : counts;
+}
 
 /** @param {RunRecord} record */
 function details(record) {

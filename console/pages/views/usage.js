@@ -1,6 +1,6 @@
 // Model usage, cost and budgets. These totals include Runs that have been deleted. Days are those of UTC.
 import { get, listGroups, query } from "../api.js";
-import { compact, cost, money, none, number, plural, scopeName, shortMoney, sum } from "../format.js";
+import { cacheShare, compact, cost, money, none, number, plural, scopeName, shortMoney, sum } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, linkWith, setParams } from "../router.js";
@@ -108,7 +108,7 @@ function charts(days, rows, total) {
   const series = (label, color, metric) => [{ label, color, values: days.map((day) => byDay.get(day)?.[metric] || null) }];
   return h("div", { class: "columns" },
     chartPanel("Cost", cost(total.cost), costNote(total), { ...shared, series: series("Cost", "teal", "cost"), format: shortMoney }),
-    chartPanel("Tokens", number(total.tokens), `in ${number(total.requests)} requests`, { ...shared, series: series("Tokens", "blue", "tokens"), format: compact }));
+    chartPanel("Tokens", number(total.tokens), `in ${plural(total.requests, "request")}`, { ...shared, series: series("Tokens", "blue", "tokens"), format: compact }));
 }
 
 /** @param {UsageRow[]} usage @param {typeof dimensions[number][0]} dimension @param {string} title */
@@ -118,8 +118,10 @@ function breakdown(usage, dimension, title) {
   return table("Usage", dimension === "day" ? usage : usage.toSorted((a, b) => b.cost - a.cost || b.tokens - a.tokens), nameOf, [
     [title, (row) => text(nameOf(row)), "main"],
     ["Requests", (row) => number(row.requests), "number"],
-    ["Input tokens", (row) => number(row.input_tokens), "number"],
-    ["Cached tokens", (row) => number(row.cache_read_tokens + row.cache_write_tokens), "number"],
+    ["Uncached input", (row) => number(row.input_tokens), "number"],
+    ["Cache reads", (row) => number(row.cache_read_tokens), "number"],
+    ["Cache writes", (row) => number(row.cache_write_tokens), "number"],
+    ["Input from cache", (row) => cacheShare({ input: row.input_tokens, cache_read: row.cache_read_tokens, cache_write: row.cache_write_tokens }), "number"],
     ["Output tokens", (row) => number(row.output_tokens), "number"],
     ["Cost", (row) => cost(row.cost), "number"],
   ]);
