@@ -83,6 +83,7 @@ func TestApprovals_ShowEachEarlierUnknownCall(t *testing.T) {
 		await page.request.get(run + "/events", { headers });
 		const next = await page.request.post(run + "/follow-up", { headers, data: { input: 'shop__drop {"id":3}', wait: true } });
 		await page.goto(given.url + "#/waiting/" + (await next.json()).run_id);
+		await card.getByText("2 earlier calls without a response").click();
 		await card.getByRole("heading", { name: "Earlier call 2, whose repeat was approved" }).waitFor();
 		return await card.getByLabel(/^Arguments of earlier call/).allTextContents();
 	`, object{"url": s.url, "api": s.apiURL, "id": id}, &shown)

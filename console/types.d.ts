@@ -34,7 +34,7 @@ interface RunWarning { code: string; subject: string; text: string }
 
 interface Run extends Summary {
   seq: number; input: string; typed_from?: number; relayed?: boolean; text: string; incomplete_text?: string; error: Failure | null; waits: Wait[]; by_other?: boolean;
-  attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>; messages?: SteeringMessage[];
+  conversation: string; attachments?: Part[]; follows?: string; retries?: string; metadata?: Record<string, string>; messages?: SteeringMessage[];
   earlier_answers?: { text: string; messages_read: number }[];
   warning_details?: RunWarning[]; unknown_calls?: { run_id: string; call_id: string; name: string }[];
   files?: RunFile[]; feedback?: FeedbackCounts; draft?: boolean; reached_length_limit?: boolean;
@@ -48,7 +48,7 @@ interface LaterMessage {
 
 interface EarlierWrite {
   tool: string; run_id?: string; arguments?: string; outcome: string; times: number; via?: string; branch?: boolean; same_as?: string[];
-  approximate?: boolean;
+  approximate?: boolean; uncompared?: number;
 }
 
 interface Feedback { by: Scope; score: number; comment?: string; at: string }

@@ -42,6 +42,41 @@ export function prettyJSON(text) {
   }
 }
 
+const rightToLeft = /[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u;
+
+/**
+ * Joins the lines of indented JSON. Right-to-left text would swap places with the values beside it, so JSON that has any
+ * is returned unchanged.
+ * @param {string} json
+ */
+export const oneLine = (json) => (rightToLeft.test(json) ? json : json.replace(/,\n */g, ", ").replace(/\n */g, ""));
+
+/**
+ * Returns the text of each member of a JSON object, such as '"id":7'. It returns none for any other value, and for an object
+ * that repeats a name, because the meaning of that one depends on the order of its members.
+ * @param {string} json
+ */
+export function splitMembers(json) {
+  const tokens = json.match(tokenPattern) ?? [];
+  if (tokens[0] !== "{") return [];
+  const members = [];
+  const names = new Set();
+  let start = 1;
+  while (start < tokens.length - 1) {
+    const end = endOfValue(tokens, start + 2);
+    names.add(JSON.parse(tokens[start]));
+    members.push(tokens.slice(start, end).join(""));
+    start = end + 1;
+  }
+  return names.size === members.length ? members : [];
+}
+
+/**
+ * Returns the indented JSON of an object with members from splitMembers.
+ * @param {string[]} members
+ */
+export const joinMembers = (members) => prettyJSON(`{${members.join(",")}}`);
+
 const maxTexts = 20;
 
 /**

@@ -1,7 +1,7 @@
 // Scenarios for briefing_test.go. Ann requests calls, and Cho approves them.
 import assert from "node:assert/strict";
 import { geometryProblems } from "./geometry.js";
-import { capture, eventually, press, say, sayNow, see, visit } from "./helpers.js";
+import { capture, eventually, post, press, say, sayNow, see, visit } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -10,7 +10,7 @@ const drop = 'shop__drop {"order":7}';
 const correction = "Wrong order, do <b>not</b> drop 7";
 
 /** @param {Page} page */
-const later = (page) => page.getByRole("group", { name: "Messages since the call" });
+const later = (page) => page.getByRole("group", { name: "Messages since the request" });
 
 /** @param {Page} page */
 const waitingBadge = (page) => page.getByRole("navigation", { name: "Your conversations" }).getByText("waiting", { exact: true });
@@ -25,16 +25,6 @@ async function look(page, given, name) {
     await capture(page, given, `${name}-${width}`);
     assert.deepEqual(await page.evaluate(geometryProblems), [], `${name} at ${width}`);
   }
-}
-
-/**
- * Sends a request to the API without the page's knowledge, as another tab would.
- * @param {Page} page @param {string} token @param {string} route @param {object} data @returns {Promise<Run>}
- */
-async function post(page, token, route, data) {
-  const response = await page.request.post(new URL("/v1" + route, page.url()).href, { headers: { Authorization: "Bearer " + token }, data });
-  assert.ok(response.ok(), await response.text());
-  return response.json();
 }
 
 /** @type {Scenario} */
@@ -112,6 +102,7 @@ export async function regenerateDrop(page, given) {
 export async function seeRepeat(page, given) {
   await see(page, "This call was already sent with the same arguments (outcome: ok).");
   const earlier = page.getByRole("group", { name: "Earlier calls" });
+  await earlier.getByText("1 earlier call of this tool: 1 ok").click();
   assert.match(await earlier.innerText(), /ok\s+same arguments[^]*on another branch[^]*"order": 7/);
   await look(page, given, "repeat-approver");
 }
@@ -128,12 +119,12 @@ export async function selectAll(page, given) {
   await visit(page, "waiting/" + id);
   await see(page, "21 calls of one Run");
   await capture(page, given, "bulk-offer");
-  const metadata = '{\n  "workspace": "<b>wU+202E42</b>"\n}';
+  const metadata = '{"workspace": "<b>wU+202E42</b>"}';
   assert.equal(await page.getByRole("article").first().getByLabel("Metadata of desk__refund").textContent(), metadata);
   await press(page, "Decide several calls together");
   const dialog = page.getByRole("dialog");
-  await dialog.getByRole("group", { name: "Earlier calls" }).getByText("unknown").waitFor();
-  assert.match(await dialog.getByRole("list", { name: "Calls" }).locator("> li").nth(20).innerText(), /"task": 20[^]*need approval/);
+  await dialog.getByRole("group", { name: "Earlier calls" }).getByText("1 unknown").waitFor();
+  assert.match(await dialog.locator(".calls").last().innerText(), /need approval[^]*"task": 20/);
   assert.equal(await dialog.getByLabel("Metadata of desk__edit").last().textContent(), metadata);
   assert.equal(await checked(page), 0);
   await press(page, "Approve 0 calls");
@@ -145,7 +136,7 @@ export async function selectAll(page, given) {
   await post(page, "ann", `/conversations/${given.first}/messages`, { input: "Not task 1" });
   await dialog.getByRole("button", { name: "Approve 20 calls" }).dblclick({ delay: 100 });
   await dialog.getByRole("alert").getByText("the user has sent a new message").waitFor();
-  await dialog.getByRole("group", { name: "Messages since the call" }).getByText("Not task 1").waitFor();
+  await dialog.getByRole("group", { name: "Messages since the request" }).getByText("Not task 1").waitFor();
   for (const width of [375, 1280]) {
     await page.setViewportSize({ width, height: 800 });
     if (given.screenshots) await page.screenshot({ path: `${given.screenshots}/bulk-${width}.png` });
@@ -191,14 +182,16 @@ export async function approveWithoutCheck(page, given) {
   await press(page, "Approve");
   await see(page, "The store has failed.");
   await page.unroute(route);
-  /** @type {Record<string, boolean>} */
+  /** @type {Record<string, unknown>} */
   const unavailable = {};
   await page.route(route, async (request) => request.fulfill({ json: { ...await (await request.fetch()).json(), ...unavailable } }));
-  for (const [field, reason, warning] of [
-    ["later_messages_unavailable", "the check for new messages has failed", "not all messages could be read"],
-    ["earlier_writes_unavailable", "the check for earlier calls has failed", "earlier calls could not be read"],
-  ]) {
-    unavailable[field] = true;
+  const counted = { tool: "shop__drop", outcome: "ok", times: 2, uncompared: 2 };
+  for (const [fields, reason, warning] of /** @type {[object, string, string][]} */ ([
+    [{ earlier_writes: [counted] }, "further calls have been sent", "2 earlier calls of this tool could not be compared"],
+    [{ later_messages_unavailable: true }, "the check for new messages has failed", "not all messages could be read"],
+    [{ earlier_writes_unavailable: true }, "the check for earlier calls has failed", "earlier calls could not be read"],
+  ])) {
+    Object.assign(unavailable, fields);
     await press(page, "Approve");
     await see(page, reason);
     await see(page, warning);
@@ -208,6 +201,10 @@ export async function approveWithoutCheck(page, given) {
 
 /** @type {Scenario} */
 export async function approveAfterEqualCall(page, given) {
+  // A poll that finds only one waiting call would close the list, so the page keeps getting the queue as it is now.
+  const queue = /\/v1\/runs\?.*status=suspended/;
+  const json = await (await page.waitForResponse(queue)).json();
+  await page.route(queue, (request) => request.fulfill({ json }));
   await press(page, "Decide several calls together");
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("checkbox", { name: /^2\. / }).check();
@@ -222,6 +219,7 @@ export async function seePossibleRepeat(page, given) {
   await visit(page, "run/" + given.run);
   await press(page, "Approve");
   await see(page, "This call may already have been sent");
+  await page.getByText("1 earlier call of this tool").click();
   await see(page, "possibly the same arguments");
   assert.equal(await page.getByText("This call was already sent").count(), 0);
 }

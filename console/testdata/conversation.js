@@ -24,6 +24,8 @@ export async function queueAndSteer(page, given) {
   await see(page, "waits for the next turn");
   await capture(page, given, "queued");
   await press(page, "Approve");
+  await see(page, "Nothing was approved, because the user has sent a new message.");
+  await press(page, "Approve");
   await see(page, "I read: Then <b>wrap</b> it.");
   const texts = await page.locator(".message :is(.verbatim, .markdown)").allInnerTexts();
   assert.deepEqual(texts.map((one) => one.trim()),

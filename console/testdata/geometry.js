@@ -44,3 +44,16 @@ export function geometryProblems() {
   }
   return problems;
 }
+
+/**
+ * Runs in the page. Reports whether all of an element is on the screen, and neither clipped nor covered.
+ * @param {Element} element
+ */
+export function isInView(element) {
+  const { left, top, right, bottom } = element.getBoundingClientRect();
+  const x = (left + right) / 2;
+  const y = (top + bottom) / 2;
+  const points = [[x, y], [x, top + 2], [x, bottom - 2], [left + 2, y], [right - 2, y]];
+  const isWhole = element.scrollHeight <= element.clientHeight + 1;
+  return isWhole && points.every((point) => element.contains(document.elementFromPoint(point[0], point[1])));
+}

@@ -1,4 +1,5 @@
 // Helpers for the browser scenarios. The Go tests call each scenario with a page and its arguments.
+import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
 
 /** @import { Locator, Page } from "playwright-core" */
@@ -15,6 +16,16 @@ export const press = (page, name) => page.getByRole("button", { name, exact: tru
 
 /** @param {Page} page @param {string} name */
 export const follow = (page, name) => page.getByRole("link", { name }).first().click();
+
+/**
+ * Sends a request to the API without the page's knowledge, as another tab would.
+ * @param {Page} page @param {string} token @param {string} route @param {object} data @returns {Promise<Run>}
+ */
+export async function post(page, token, route, data) {
+  const response = await page.request.post(new URL("/v1" + route, page.url()).href, { headers: { Authorization: "Bearer " + token }, data });
+  assert.ok(response.ok(), await response.text());
+  return response.json();
+}
 
 /**
  * Repeats assertions until they hold, for elements that the page may be replacing while they are read.

@@ -1,15 +1,23 @@
 // Approves or denies several calls of one Run together.
-import { getRun, messageOf, path, post, statusOf } from "../api.js";
+import { messageOf, path, post, statusOf } from "../api.js";
 import { number, plural } from "../format.js";
 import { refresh, useAction } from "../hooks.js";
-import { h, useLayoutEffect, useState } from "../lib/preact.js";
-import { runLink } from "../router.js";
+import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { DialogButton, notify, valueOf } from "../ui/controls.js";
 import { errorBox, focusTitle } from "../ui/layout.js";
-import { statusBadge } from "../ui/status.js";
+import { badge } from "../ui/status.js";
 import { code, text } from "../ui/text.js";
-import { absorbDoubleClick, earlierWrites, laterMessages, newsSince, repeatWarning, userMessages } from "./briefing.js";
-import { heldCall, keyOfWait, whyHeld, whyNotApprove } from "./held.js";
+import { findMessage, laterMessages, messageReminders, userMessages } from "./briefing.js";
+import { callGroups, findWarnings, groupByTool } from "./groups.js";
+import { keyOfWait, whyNotApprove } from "./held.js";
+import { useNewsCheck } from "./news.js";
+import { warningsOf } from "./warnings.js";
+
+/** @import { News } from "./news.js" */
+
+// The buttons and the count of each selected tool stay at the bottom of the screen. With more tools than this, they would
+// cover the list on a phone, so they follow it instead.
+const maxPinnedTools = 6;
 
 /** @param {Run} run */
 const heldCalls = (run) => run.waits.filter((wait) => wait.reason === "approval");
@@ -48,6 +56,23 @@ async function decideEach(run, waits, operation, body) {
   return [`${operation === "approve" ? "Approved" : "Denied"} ${count}.`, skipped, failure].filter(Boolean).join(" ");
 }
 
+/**
+ * Counts calls by tool: "19 × tag, 1 × refund (destructive)".
+ * @param {Wait[]} waits
+ */
+function countTools(waits) {
+  return groupByTool(waits).map((group, i) => {
+    const count = [`${number(group.length)} × `, code(group[0].name)];
+    return [i > 0 && ", ", group[0].class === "destructive" ? h("strong", { class: "problem" }, count, " (destructive)") : h("span", null, count)];
+  });
+}
+
+/**
+ * Counts warnings by their short form: "15 already sent".
+ * @param {import("./warnings.js").Warning[]} warnings
+ */
+const countWarnings = (warnings) => [...Map.groupBy(warnings, ({ short }) => short)].map(([short, some]) => `${number(some.length)} ${short}`);
+
 /** @param {{loaded: Run, caller: Caller, close: () => void}} props */
 function CallList({ loaded, caller, close }) {
   // The list keeps the Run as it was when it opened. Otherwise a call could appear just before a click on "Select all".
@@ -55,25 +80,29 @@ function CallList({ loaded, caller, close }) {
   const [selection, setSelection] = useState(/** @type {string[]} */ ([]));
   const [why, setWhy] = useState("");
   const action = useAction();
+  const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const [news, setNews] = useState(/** @type {News | null} */ (null));
+  const hasNews = useNewsCheck(run, (current, found) => {
+    setRun(current);
+    setNews(found);
+  });
+  useLayoutEffect(() => {
+    if (!news || !ref.current) return;
+    const target = news.wait ? findWarnings(ref.current, news.wait) : findMessage(ref.current, run, news.message);
+    (target ?? ref.current).scrollIntoView();
+  }, [news]);
   useLayoutEffect(() => () => void setTimeout(restoreFocus), []);
   const waits = heldCalls(run);
   const selected = waits.filter((wait) => selection.includes(keyOfWait(wait)));
-  const ordinary = waits.filter((wait) => !wait.unknown);
+  const ordinary = waits.filter((wait) => warningsOf(run, wait).length === 0);
+  const reasonsToSkip = waits.flatMap((wait) => warningsOf(run, wait).slice(0, 1));
+  const reminders = [...messageReminders(run), ...countWarnings(selected.flatMap((wait) => warningsOf(run, wait)))];
   const obstacle = whyNotApprove(run, caller);
 
   /** @param {"approve" | "deny"} operation */
   async function decide(operation) {
     if (selected.length === 0) throw new Error("Select at least one call.");
-    if (operation === "approve") {
-      const current = await getRun(run.run_id);
-      const news = newsSince(run, current, selected);
-      if (news) {
-        setRun(current);
-        document.querySelector("dialog[open]")?.scrollTo(0, 0); // the new message is at the top
-        await absorbDoubleClick();
-        throw new Error(news);
-      }
-    }
+    if (operation === "approve" && await hasNews(selected)) return;
     notify(await decideEach(run, selected, operation, operation === "deny" ? { why } : {}));
     close();
     refresh();
@@ -88,23 +117,20 @@ function CallList({ loaded, caller, close }) {
     type: "button", class: style, "aria-disabled": action.busy, onClick: () => action.run(() => decide(operation)),
   }, `${verb} ${plural(selected.length, "call")}`);
   const label = "Reason to deny (shown to the model)";
-  return h("div", { class: "stack" },
+  const isPinned = groupByTool(waits).length <= maxPinnedTools;
+  return h("div", { ref, class: "stack call-list" },
     laterMessages(run),
     userMessages(run),
-    earlierWrites(run, waits),
     h("div", { class: "row" },
       h("button", { type: "button", class: "small", onClick: () => setSelection([...selected, ...ordinary].map(keyOfWait)) }, "Select all"),
       h("button", { type: "button", class: "small", onClick: () => setSelection([]) }, "Select none")),
-    ordinary.length < waits.length && h("p", { class: "muted" },
-      `"Select all" skips ${plural(waits.length - ordinary.length, "call")}, because an earlier call of the same tool got no response.`),
-    h("ul", { class: "list calls", "aria-label": "Calls" }, waits.map((wait, i) => h("li", { key: keyOfWait(wait), class: "stack" },
-      h("label", { class: "check" },
-        h("input", { type: "checkbox", checked: selected.includes(wait), onChange: () => toggle(wait) }),
-        `${i + 1}. `, code(wait.name), " ", statusBadge(wait.class ?? "approval")),
-      wait.origin && h("a", { href: runLink(wait.origin.run_id) }, "From the sub-agent ", text(wait.origin.agent)),
-      repeatWarning(run, wait), heldCall(wait), whyHeld(wait)))),
-    h("div", { class: "stack bulk-decision" },
-      errorBox(action.error),
+    reasonsToSkip.length > 0 && h("p", { class: "muted" },
+      `"Select all" skips ${plural(reasonsToSkip.length, "call")}: ${countWarnings(reasonsToSkip).join(", ")}.`),
+    callGroups(run, waits, selected, toggle),
+    h("div", { class: `stack bulk-decision ${isPinned ? "pinned" : ""}` },
+      !action.busy && errorBox(action.error || news?.reason),
+      reminders.length > 0 && h("p", { class: "row reminder" }, reminders.map((short) => badge(short, "warn"))),
+      h("p", { class: "selection", role: "status" }, selected.length > 0 ? countTools(selected) : "No call is selected."),
       obstacle && h("p", { class: "muted" }, obstacle, " You can deny the calls."),
       h("div", { class: "row" },
         h("input", { class: "grow", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),

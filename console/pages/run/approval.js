@@ -1,0 +1,127 @@
+// The body of the card of a call that waits for approval. Its background comes first. The warnings, the call and the buttons
+// follow as one block, so that the arguments above Approve are always those that it sends.
+import { messageOf } from "../api.js";
+import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
+import { Button, Form, field, valueOf } from "../ui/controls.js";
+import { errorBox } from "../ui/layout.js";
+import { badge } from "../ui/status.js";
+import { code, escapeJSON } from "../ui/text.js";
+import { findMessage, laterMessages, messageReminders, quote, userMessages } from "./briefing.js";
+import { earlierWrites, unknownCalls } from "./earlier.js";
+import { Evidence } from "./evidence.js";
+import { argumentBlocks, sentMetadata, toolOf, whyHeld, whyNotApprove } from "./held.js";
+import { useNewsCheck } from "./news.js";
+import { showWarning, warningsOf } from "./warnings.js";
+
+/** @import { News } from "./news.js" */
+/** @import { Decide, Props } from "./wait.js" */
+
+/** @param {Props & {decide: Decide}} props */
+export function Approval({ run: loaded, wait, caller, inChat, decide }) {
+  // An approval that is stopped has read a newer Run. The card shows that one until the page has loaded the Run again.
+  const [stopped, setStopped] = useState(/** @type {{replaces: Run, run: Run, news: News} | null} */ (null));
+  const run = stopped?.replaces === loaded ? stopped.run : loaded;
+  const latest = useRef(loaded); // a poll may finish during the check
+  latest.current = loaded;
+  const hasNews = useNewsCheck(run, (current, news) => setStopped({ replaces: latest.current, run: current, news }));
+  /** @type {Decide} */
+  async function checkAndDecide(operation, ...rest) {
+    if (operation === "approve" && await hasNews([wait])) return;
+    await decide(operation, ...rest);
+  }
+  // The conversation shows neither the steps of a sub-agent nor its words.
+  const needsEvidence = !inChat || wait.origin;
+  return h("div", { class: "columns padded" },
+    h("div", { class: "stack background" },
+      !inChat && userMessages(run),
+      needsEvidence && h(Evidence, { run, wait }),
+      wait.description && [h("h3", { class: "label" }, "How the tool describes itself"), quote(wait.description)],
+      earlierWrites(run, [wait]),
+      unknownCalls(wait)),
+    h("div", { class: "stack" },
+      whyHeld(wait),
+      h(DecisionBlock, { run, wait, news: stopped?.news }, h(Buttons, { run, wait, caller, decide: checkAndDecide }))));
+}
+
+/** @param {{run: Run, wait: Wait, news?: News, children?: Children}} props The children are the buttons. */
+function DecisionBlock({ run, wait, news, children }) {
+  const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const isTall = useExceedsScreen(ref);
+  useLayoutEffect(() => {
+    if (!news || !ref.current) return;
+    // The warnings may be taller than the screen. The last scroll wins, so it is for the new message.
+    ref.current.querySelector(".warnings")?.scrollIntoView({ block: "nearest" });
+    findMessage(ref.current, run, news.message)?.scrollIntoView({ block: "nearest" });
+  }, [news]);
+  const warnings = warningsOf(run, wait);
+  const reminders = [...messageReminders(run), ...warnings.map((warning) => warning.short)];
+  return h("div", { ref, class: "stack decision" },
+    h("div", { class: "stack warnings" }, laterMessages(run), warnings.map(showWarning), errorBox(news?.reason)),
+    h("p", { class: "label" }, "Arguments of ", code(wait.name)),
+    argumentBlocks(wait.arguments ?? "{}", `${wait.name}`),
+    sentMetadata(wait),
+    isTall && h("p", { class: "row reminder" }, toolOf(wait), reminders.map((short) => badge(short, "warn"))),
+    children);
+}
+
+/**
+ * Reports whether an element is taller than the window, or than the part of a chat that scrolls.
+ * @param {{current: HTMLElement | null}} ref
+ */
+function useExceedsScreen(ref) {
+  const [exceeds, setExceeds] = useState(false);
+  useLayoutEffect(() => {
+    const element = /** @type {HTMLElement} */ (ref.current);
+    const scroller = element.closest(".transcript") ?? document.documentElement;
+    const measure = () => setExceeds(element.offsetHeight > Math.min(scroller.clientHeight, innerHeight));
+    // The result changes the element's height, which a ResizeObserver reports as an error if it happens in the same frame.
+    const observer = new ResizeObserver(() => requestAnimationFrame(measure));
+    observer.observe(element);
+    observer.observe(scroller);
+    addEventListener("resize", measure);
+    measure();
+    return () => {
+      observer.disconnect();
+      removeEventListener("resize", measure);
+    };
+  }, []);
+  return exceeds;
+}
+
+/** @param {Props & {decide: Decide}} props */
+function Buttons({ run, wait, caller, decide }) {
+  const [why, setWhy] = useState("");
+  const [editing, setEditing] = useState(false);
+  const obstacle = whyNotApprove(run, caller);
+  const approver = obstacle === "";
+  const label = "Reason to deny (shown to the model)";
+  return h("div", { class: "stack" },
+    !approver && h("p", { class: "muted" }, obstacle, " You can deny it."),
+    editing ? h(Editor, { wait, decide, close: () => setEditing(false) }) : h("div", { class: "row" },
+      approver && h(Button, { class: "primary", action: () => decide("approve", {}, `${wait.name} is approved.`) }, "Approve"),
+      approver && h("button", { type: "button", onClick: () => setEditing(true) }, "Edit"),
+      h("input", { class: "grow", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),
+      h(Button, { action: () => decide("deny", { why }, `${wait.name} is denied.`) }, "Deny")));
+}
+
+/** @param {{wait: Wait, decide: Decide, close: () => void}} props */
+function Editor({ wait, decide, close }) {
+  const ref = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
+  useLayoutEffect(() => ref.current?.focus(), []);
+  const original = escapeJSON(wait.arguments ?? "{}");
+  /** @param {Record<string, string>} values */
+  async function submit({ edited }) {
+    try {
+      JSON.parse(edited);
+    } catch (error) {
+      throw new Error(`The arguments are not valid JSON: ${messageOf(error)}`, { cause: error });
+    }
+    if (!edited.trim().startsWith("{")) throw new Error("The arguments must be a JSON object.");
+    if (edited === original) await decide("approve", {}, `${wait.name} is approved.`);
+    else await decide("approve", {}, `${wait.name} is approved with your edit.`, edited);
+  }
+  return h(Form, { submit, label: "Approve with these arguments", extra: h("button", { type: "button", onClick: close }, "Cancel") },
+    field("Edited arguments", h("textarea", {
+      ref, name: "edited", class: "code", spellcheck: false, rows: Math.min(original.split("\n").length + 1, 16), defaultValue: original,
+    }), "They are checked again, and the model receives the edit."));
+}

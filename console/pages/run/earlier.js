@@ -1,0 +1,80 @@
+// The conversation's earlier calls of a waiting tool. They are collapsed, so that their arguments are not mistaken for those that wait.
+import { prettyJSON } from "../exact.js";
+import { number, plural, sum } from "../format.js";
+import { h } from "../lib/preact.js";
+import { runLink } from "../router.js";
+import { badge, statusBadge } from "../ui/status.js";
+import { block, code, exact, facts } from "../ui/text.js";
+
+/** @param {EarlierWrite[]} writes */
+export const countOf = (writes) => sum(writes, (write) => write.times);
+
+/** @param {Run} run @param {Wait} wait */
+export const writesRepeatedBy = (run, wait) => run.earlier_writes?.filter((write) => write.same_as?.includes(wait.call_id)) ?? [];
+
+/** @param {Run} run @param {Wait} wait */
+const writesOfTool = (run, wait) => run.earlier_writes?.filter((write) => write.tool === wait.name) ?? [];
+
+/**
+ * Counts the earlier calls that a wait may repeat unnoticed. It is 0 for a wait that is known to be a repeat.
+ * @param {Run} run @param {Wait} wait
+ */
+export function countUncompared(run, wait) {
+  if (writesRepeatedBy(run, wait).length > 0) return 0;
+  return sum(writesOfTool(run, wait), (write) => write.uncompared ?? 0);
+}
+
+/**
+ * Returns a line with the number and the outcomes of a tool's earlier calls, which opens to list them.
+ * @param {Run} run @param {Wait[]} waits One or more waits for the same tool.
+ */
+export function earlierWrites(run, waits) {
+  const writes = writesOfTool(run, waits[0]);
+  if (writes.length === 0) return null;
+  /** @param {EarlierWrite} write */
+  const isRepeated = (write) => waits.some((wait) => write.same_as?.includes(wait.call_id));
+  /** @param {EarlierWrite} write */
+  const show = (write) => h("li", { class: "stack" },
+    facts([statusBadge(write.outcome), isRepeated(write) && [" ", badge(write.approximate ? "possibly the same arguments" : "same arguments", "warn")]],
+      write.times > 1 && plural(write.times, "call"),
+      write.branch && "on another branch",
+      write.via && ["through ", code(write.via)],
+      write.run_id && h("a", { href: runLink(write.run_id) }, write.run_id === run.run_id ? "in this Run" : "in another Run")),
+    write.arguments ? block(prettyJSON(write.arguments), `Arguments of an earlier call of ${write.tool}`, exact)
+      : h("p", { class: "muted" }, "The arguments do not fit in this list."));
+  const outcomes = [...Map.groupBy(writes, (write) => write.outcome)].map(([outcome, some]) => `${number(countOf(some))} ${outcome}`);
+  const repeatedFirst = [...writes.filter(isRepeated), ...writes.filter((write) => !isRepeated(write))];
+  return h("details", { class: "earlier", "aria-label": "Earlier calls" },
+    h("summary", null, `${plural(countOf(writes), "earlier call")} of this tool: ${outcomes.join(", ")}`),
+    h("ul", { class: "stack" }, repeatedFirst.map(show)));
+}
+
+/** @param {NonNullable<Wait["unknown"]>} unknown @returns {EarlierCall[]} */
+const listedCalls = (unknown) => unknown.calls ?? [unknown];
+
+/**
+ * Counts the calls without a response that no approval has cleared.
+ * @param {NonNullable<Wait["unknown"]>} unknown
+ */
+export const countOpen = (unknown) => listedCalls(unknown).filter((call) => !call.cleared).length + (unknown.unlisted_open ?? 0);
+
+/**
+ * Returns a line that opens to list the earlier calls whose outcome is unknown. The cleared ones appear too, because the
+ * approval of a reworded repeat may have cleared the wrong one.
+ * @param {Wait} wait
+ */
+export function unknownCalls({ unknown }) {
+  if (!unknown) return null;
+  const calls = listedCalls(unknown);
+  const unlisted = (unknown.unlisted_open ?? 0) + (unknown.unlisted_cleared ?? 0);
+  /** @type {(call: EarlierCall, i: number) => Children} */
+  const show = ({ run_id: id, arguments: sent, cleared }, i) => h("li", { class: "stack" },
+    h("h3", { class: "label" }, calls.length > 1 ? `Earlier call ${i + 1}` : "Earlier call", cleared && ", whose repeat was approved"),
+    sent ? block(prettyJSON(sent), `Arguments of earlier call ${i + 1} of ${unknown.name}`, exact) : h("p", { class: "muted" }, "Its arguments are no longer stored."),
+    id && h("a", { href: runLink(id) }, "View its Run"));
+  const openFirst = [...calls.filter((call) => !call.cleared), ...calls.filter((call) => call.cleared)];
+  return h("details", { class: "earlier" },
+    h("summary", null, `${plural(calls.length + unlisted, "earlier call")} without a response`),
+    h("ul", { class: "stack" }, openFirst.map(show)),
+    unlisted > 0 && h("p", { class: "muted" }, `Older calls that are not shown: ${unlisted}`));
+}
