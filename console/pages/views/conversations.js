@@ -9,6 +9,7 @@ import { Page, empty, loaded, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
+import { search } from "./search.js";
 
 const pageSize = 50;
 
@@ -18,7 +19,7 @@ const listConversations = (params, signal) => get("/conversations" + query(param
 /** @param {ViewProps} props */
 export function Conversations({ params: { tenant, spec, q, before } }) {
   const specs = useQuery(listSpecs, []).data ?? [];
-  const found = useQuery((signal) => listConversations({ tenant, spec, q: q?.trim(), before, limit: pageSize + 1 }, signal), [tenant, spec, q, before], 15_000);
+  const found = useQuery((signal) => search(listConversations, { tenant, spec, q: q?.trim(), before, limit: pageSize + 1 }, signal), [tenant, spec, q, before], 15_000);
   return h(Page, { title: "Conversations" },
     h("div", { class: "row toolbar" },
       h(Search, { label: "Search the latest message and answer", value: q }),

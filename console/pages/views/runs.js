@@ -10,6 +10,7 @@ import { Page, empty, icon, loaded, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge, elapsed, failureReason, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
+import { search } from "./search.js";
 
 const pageSize = 50;
 // Unlike the status "failed", this choice includes gateway calls that did not succeed.
@@ -23,7 +24,7 @@ export function Runs({ params }) {
   const runs = useQuery((signal) => {
     const seconds = ranges.find(({ id }) => id === range)?.seconds;
     const since = seconds && new Date(Date.now() - seconds * 1000).toISOString();
-    return listRuns({ since, ...others, tenant, before, q: q?.trim(), status, failed, spec, kind, feedback, limit: pageSize + 1 }, signal);
+    return search(listRuns, { since, ...others, tenant, before, q: q?.trim(), status, failed, spec, kind, feedback, limit: pageSize + 1 }, signal);
   }, [params], q ? 15_000 : 3000); // a text search may scan many Runs
   const filtered = Object.keys(params).some((name) => name !== "tenant" && name !== "before");
   /** @type {(label: string, name: string, all: string, options: string[][]) => Children} */
