@@ -91,7 +91,7 @@ var ErrAway error = outage.ErrDatabase
 var ErrClosed = errors.New("the database is closed")
 
 // Open connects to a database and migrates it. The address has the form
-// postgres://USER:PASSWORD@HOST:PORT/DATABASE, with libpq's parameters such as sslmode, and pool_max_conns.
+// postgres://USER:PASSWORD@HOST:PORT/DATABASE, with pgx's parameters, such as sslmode and pool_max_conns.
 // Missing values come from the environment, as in libpq (PGPASSWORD, PGPASSFILE). The password file and the
 // certificates are read again for each new connection.
 //
@@ -281,6 +281,9 @@ func (d *Database) Told(ctx context.Context, verb string, err error) error {
 	case d.version < d.newest && (sqlState(err) == "42P01" || sqlState(err) == "42703"): // an unknown table or column
 		old := &schemaversion.TooOld{Stored: d.version, Current: d.newest}
 		return failure.New(failure.KindSpecInvalid, d.options.What+" cannot be "+verb+" for this operation: "+old.Error(), old)
+	case d.isSlow(err):
+		message := d.options.What + " in " + d.name + " cannot be " + verb + ", because a statement took too long" + errorSuffix(err)
+		return failure.New(failure.KindInternal, message, fmt.Errorf("%w: %w", ErrAway, err))
 	case IsAway(err):
 		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+errorSuffix(err), fmt.Errorf("%w: %w", ErrAway, err))
 	default:

@@ -82,6 +82,20 @@ func (a *availability) silence() time.Duration {
 	return 0
 }
 
+// isSlow reports whether an attempt has timed out although the server is available. That is so if the server itself has
+// cancelled the statement, or has responded on other connections during the second half of the attempt.
+func (d *Database) isSlow(err error) bool {
+	const statementTimeout, lockTimeout = "57014", "55P03"
+	if state := sqlState(err); state == statementTimeout || state == lockTimeout {
+		return true
+	}
+	if _, connecting := errors.AsType[*pgconn.ConnectError](err); connecting || !errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	at := d.availability.respondedAt.Load()
+	return at != nil && time.Since(*at) < attemptTimeout/2
+}
+
 // probe returns an error if the server is unavailable. It uses a new connection, because the pool's connections may all
 // be waiting for locks, which is no outage.
 func (d *Database) probe() error {
