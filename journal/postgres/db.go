@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -81,6 +82,9 @@ func (s *session) result(err error) error {
 }
 
 func (s *session) Query(ctx context.Context, each func(sqljournal.Row) error, query string, args ...any) error {
+	if strings.HasPrefix(query, sqljournal.HintReplanned) {
+		args = append([]any{pgx.QueryExecModeExec}, args...)
+	}
 	var rows pgx.Rows
 	rows, s.failed = s.conn.Query(ctx, query, args...)
 	if s.failed != nil {

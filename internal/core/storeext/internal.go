@@ -31,6 +31,11 @@ type Internal interface {
 	UpgradeFinished(ctx context.Context) (bool, error)
 	// Leases returns the unexpired leases of a SQL store's processes.
 	Leases(ctx context.Context) ([]Lease, error)
+	// Links maps the IDs of at most limit of a conversation's newest Runs to the Run that each follows or retries. It
+	// omits the Runs that have not left the conversation's queue, and may omit any other.
+	Links(ctx context.Context, conversation string, limit int) (map[string]string, error)
+	// PartSize returns the length of a stored image or file.
+	PartSize(ctx context.Context, digest string) (int, error)
 	// CollectGarbage deletes the documents that nothing references.
 	CollectGarbage(ctx context.Context) error
 	// ReleaseDraft deletes the skills and the definition that are held for a Version, unless a Run or a publication has it.
@@ -68,6 +73,12 @@ func (NoInternal) UpgradeFinished(context.Context) (bool, error) { return true, 
 
 // Leases fails.
 func (NoInternal) Leases(context.Context) ([]Lease, error) { return nil, errors.ErrUnsupported }
+
+// Links returns none.
+func (NoInternal) Links(context.Context, string, int) (map[string]string, error) { return nil, nil }
+
+// PartSize fails.
+func (NoInternal) PartSize(context.Context, string) (int, error) { return 0, errors.ErrUnsupported }
 
 // CollectGarbage does nothing.
 func (NoInternal) CollectGarbage(context.Context) error { return nil }

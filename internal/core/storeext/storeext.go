@@ -17,7 +17,7 @@ import (
 type Features struct {
 	Admin       journal.AdminStore
 	Counter     journal.Counter
-	Deleter     journal.Deleter
+	Deleter     Deleter
 	Feedback    journal.FeedbackStore
 	Grouper     journal.Grouper
 	Ledger      journal.UsageLedger
@@ -58,7 +58,7 @@ func Resolve(store journal.Store) Features {
 	f := Features{Notes: newNotes(store)}
 	f.Admin, f.Has.Admin = lookup[journal.AdminStore](store)
 	f.Counter, f.Has.Counter = lookup[journal.Counter](store)
-	f.Deleter, f.Has.Deleter = lookup[journal.Deleter](store)
+	f.Deleter, f.Has.Deleter = resolveDeleter(store)
 	f.Feedback, f.Has.Feedback = lookup[journal.FeedbackStore](store)
 	f.Grouper, f.Has.Grouper = lookup[journal.Grouper](store)
 	f.Ledger, f.Has.Ledger = lookup[journal.UsageLedger](store)

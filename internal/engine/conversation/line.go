@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -30,11 +32,21 @@ func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, c
 	if head == nil {
 		return nil, cmp.Or(err, unknown(conversation))
 	}
+	links, err := knownLinks(ctx, store, head)
+	if err != nil {
+		return nil, runstore.Failure(err)
+	}
 	// Each Run links to the one before it. A new Run can get the ID of a deleted one, so those links can form a cycle.
 	// seen stops the loop then.
 	line := []string{}
 	seen := map[string]bool{}
 	for id := head.RunID; id != "" && !seen[id] && len(line) < maxLine; {
+		seen[id] = true
+		if earlier, known := links[id]; known {
+			line = append(line, id)
+			id = earlier
+			continue
+		}
 		started, err := runstore.Start(ctx, store, id)
 		if err != nil {
 			return nil, err
@@ -54,11 +66,19 @@ func Line(ctx context.Context, store journal.Store, searcher journal.Searcher, c
 		if !withdrawn {
 			line = append(line, id)
 		}
-		seen[id] = true
 		id = earlier
 	}
 	slices.Reverse(line)
 	return line, nil
+}
+
+// knownLinks returns the links between a conversation's Runs that the store can read in one query. It returns none if a
+// wrapper of the store may change records as it reads them.
+func knownLinks(ctx context.Context, store journal.Store, head *journal.RunInfo) (map[string]string, error) {
+	if head.RunID == head.Conversation || !runlog.Abridges(store) {
+		return nil, nil
+	}
+	return storeext.InternalOf(store).Links(ctx, head.Conversation, maxLine)
 }
 
 // OwnLine is like [Line] for one of the scope's conversations. id is the ID of the conversation or of any of its root

@@ -40,6 +40,10 @@ const (
 	// HintGenerated marks a query whose text is built at run time, as from a search filter. Such queries have too many
 	// variants to be cached as prepared statements.
 	HintGenerated = `/* generated */ `
+	// HintReplanned marks a query whose best plan depends on its arguments, which must be strings or integers. After five
+	// executions of a prepared statement, PostgreSQL may change to a plan for average arguments. So this query is not
+	// prepared.
+	HintReplanned = `/* replanned */ `
 )
 
 // Querier runs queries.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
-	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -18,6 +18,14 @@ var _ journal.Deleter = (*Store)(nil)
 // condition appends an empty string to kind so that the planner cannot use an index on that column, with which it would
 // scan the children of all Runs.
 const descendantOfRun = `other.run_id > runs.run_id || '-' AND other.run_id < runs.run_id || '.' AND other.kind || '' = 'child'`
+
+// runsWithDescendants returns a FROM clause that pairs each row of runs with its descendants, under the alias "other".
+// PostgreSQL cannot estimate how few IDs are in such a range, and would scan a large table for a plain join. OFFSET 0
+// makes it search the index for each Run.
+func runsWithDescendants(d Dialect) string {
+	return ` FROM psych_journal.runs CROSS JOIN ` + d.Pick(`psych_journal.runs AS other ON `+descendantOfRun,
+		`LATERAL (SELECT id, status, format FROM psych_journal.runs AS other WHERE `+descendantOfRun+` OFFSET 0) AS other`)
+}
 
 // DeleteRun implements [journal.Deleter].
 func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err error) {
@@ -39,8 +47,7 @@ func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err er
 			}
 			return id, nil
 		}, `SELECT id, status, format FROM psych_journal.runs WHERE run_id = $1 UNION ALL
-			SELECT other.id, other.status, other.format FROM psych_journal.runs CROSS JOIN psych_journal.runs AS other
-			WHERE runs.run_id = $1 AND `+descendantOfRun, runID)
+			SELECT other.id, other.status, other.format`+runsWithDescendants(s.db.Dialect())+` WHERE runs.run_id = $1`, runID)
 		if len(ids) == 0 || err != nil {
 			return err
 		}
@@ -59,41 +66,17 @@ func (s *Store) DeleteRun(ctx context.Context, runID string) (found bool, err er
 
 // DeleteRuns implements [journal.Deleter].
 func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int, error) {
-	filter, err := runindex.DeletionFilter(deletion)
-	if err != nil {
-		return 0, err
-	}
-	// Deleting a Run also deletes the documents that no other Run references. The references of older Runs are known
-	// only once those Runs are indexed, so index them first.
-	if err := s.backfill(ctx, unindexed); err != nil {
-		return 0, err
-	}
-	q, err := s.newRunQuery(ctx, filter)
-	if err != nil {
-		return 0, err
-	}
-	q.where(deletable(q, deletion))
-	for {
-		// Finding the Runs to delete may scan many that must be kept. So search outside the write transaction, which
-		// would block other writers.
-		ids, err := Select(ctx, s.db, Value[int64], q.page("id", "ASC"), q.args...)
-		if err != nil {
-			return 0, err
-		}
-		if len(ids) == 0 {
-			if err := s.CollectGarbage(ctx); err != nil || !deletion.FinishedBefore.IsZero() {
-				return 0, err
-			}
-			return 0, s.truncateLog(ctx)
-		}
-		deleted, err := s.deleteBatch(ctx, deletion, ids)
-		if err != nil {
-			return 0, err
-		}
-		if deleted > 0 {
-			return deleted, s.CollectGarbage(ctx)
+	for step := (storeext.Swept{}); !step.Done; {
+		var err error
+		step, err = internal{s}.SweepRuns(ctx, deletion, step.Next)
+		if err != nil || step.Deleted > 0 {
+			return step.Deleted, err
 		}
 	}
+	if !deletion.FinishedBefore.IsZero() {
+		return 0, nil
+	}
+	return 0, s.truncateLog(ctx)
 }
 
 // deletable returns the SQL condition that a Run must meet, besides being in scope, for the given Deletion to remove
@@ -132,8 +115,7 @@ func (s *Store) deleteBatch(ctx context.Context, deletion journal.Deletion, cand
 		if len(ids) == 0 || err != nil {
 			return err
 		}
-		descendants, err := Collect(ctx, tx, Value[int64], `SELECT other.id FROM psych_journal.runs CROSS JOIN psych_journal.runs AS other
-			WHERE runs.id`+d.inList("$1")+` AND `+descendantOfRun, listArg(d, ids))
+		descendants, err := Collect(ctx, tx, Value[int64], `SELECT other.id`+runsWithDescendants(d)+` WHERE runs.id`+d.inList("$1"), listArg(d, ids))
 		if err != nil {
 			return err
 		}

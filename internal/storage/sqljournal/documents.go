@@ -34,8 +34,13 @@ func documentValue[T any](ctx context.Context, s *Store, scan func(Row) (T, erro
 	return value, err
 }
 
-func (r *reader) documentSize(ctx context.Context, digest string) (int, error) {
-	return documentValue(ctx, r.Store, Value[int], `SELECT length(body) FROM psych_journal.documents WHERE digest = $1`, digest)
+// PartSize implements [storeext.Internal].
+func (s internal) PartSize(ctx context.Context, digest string) (int, error) {
+	return s.documentSize(ctx, digest)
+}
+
+func (s *Store) documentSize(ctx context.Context, digest string) (int, error) {
+	return documentValue(ctx, s, Value[int], `SELECT length(body) FROM psych_journal.documents WHERE digest = $1`, digest)
 }
 
 // sized holds a document's size and body. The body is nil if it exceeds maxInline, because memory must be

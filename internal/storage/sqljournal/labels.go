@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -93,7 +94,9 @@ func (s *Store) filterLabels(ctx context.Context, f journal.Filter) (labels []la
 	rareStatus := f.Status != "" && f.Status != journal.Status(journal.StateCompleted)
 	selective := f.Principal != "" || rareStatus
 	hasOtherIndex := len(f.Metadata) == 0 && (f.Version != "" || f.Spec != "" || selective)
-	if len(labels) == 0 || (len(labels) == 1 && !hasOtherIndex) {
+	// A chat message may search for its thread, and must not wait for the counts below.
+	isUsersMetadata := len(f.Metadata) > 0 && f.Principal != "" && mayScan(f) && f.Metadata[runindex.ThreadLabel] == ""
+	if len(labels) == 0 || (len(labels) == 1 && !hasOtherIndex && !isUsersMetadata) {
 		return labels, len(labels) == 1, nil
 	}
 	fewest := int64(commonLabel)
@@ -108,6 +111,12 @@ func (s *Store) filterLabels(ctx context.Context, f journal.Filter) (labels []la
 			fewest = count[0]
 			labels[0], labels[i] = one, labels[0]
 		}
+	}
+	if isUsersMetadata && fewest == commonLabel {
+		// Many Runs have this metadata, as with plan=pro. If the user has fewer, it is faster to check those.
+		user := journal.Filter{Query: journal.Query{Tenant: f.Tenant, Principal: f.Principal}, Kind: f.Kind}
+		count, _, err := s.spanOfNewest(ctx, user, commonLabel)
+		return labels, count == commonLabel, err
 	}
 	search = fewest < commonLabel || !hasOtherIndex
 	if !search && !selective {

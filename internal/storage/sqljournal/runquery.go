@@ -53,24 +53,6 @@ func (s *Store) newRunQuery(ctx context.Context, f journal.Filter) (*runQuery, e
 	return s.newRunQueryWithin(ctx, f, nil)
 }
 
-// newConversationQuery returns a query for the latest Run of each conversation that matches a filter.
-func (s *Store) newConversationQuery(ctx context.Context, f journal.Filter) (_ *runQuery, err error) {
-	var labelled *runQuery
-	if len(f.Metadata) > 0 {
-		labelled, err = s.newRunQuery(ctx, runindex.LabelledRuns(f))
-		if err != nil {
-			return nil, err
-		}
-		f.Metadata = nil
-	}
-	q, err := s.newRunQueryWithin(ctx, f, labelled)
-	if err != nil {
-		return nil, err
-	}
-	q.where(`coalesce((` + followUpsOfRun + ` AND other.kind <> 'child'` + lastFollowUp + `), 0) <= runs.id`)
-	return q, nil
-}
-
 // newRunQueryWithin returns the query for a filter. The parameter within is another query, or nil. If it is set, the
 // result searches only the conversations that contain a Run which that other query matches.
 func (s *Store) newRunQueryWithin(ctx context.Context, f journal.Filter, within *runQuery) (_ *runQuery, err error) {
@@ -264,14 +246,19 @@ func (q *runQuery) union(columns, suffix string) string {
 	return strings.Join(selects, " UNION ALL ")
 }
 
+// positions is like [runQuery.page] for the Runs' start times and row IDs, in the columns sort_time and sort_id.
+func (q *runQuery) positions(direction string) string {
+	limited := ` ORDER BY sort_time ` + direction + `, sort_id ` + direction + ` LIMIT ` + strconv.Itoa(q.limit)
+	return q.union(q.startedAt+` AS sort_time, `+q.id+` AS sort_id`, limited) + limited
+}
+
 // page returns a query for the given columns of the first page of matching Runs, ordered by start time. The
 // direction is ASC or DESC.
 func (q *runQuery) page(columns, direction string) string {
 	if q.single {
 		return `SELECT ` + columns + ` FROM ` + q.from + ` WHERE ` + strings.Join(q.conditions, " AND ")
 	}
-	limited := ` ORDER BY sort_time ` + direction + `, sort_id ` + direction + ` LIMIT ` + strconv.Itoa(q.limit)
-	ids := `(SELECT sort_id FROM (` + q.union(q.startedAt+` AS sort_time, `+q.id+` AS sort_id`, limited) + limited + `) AS page)`
+	ids := `(SELECT sort_id FROM (` + q.positions(direction) + `) AS page)`
 	// PostgreSQL gets the IDs as an array, because it estimates the same cost for any array. With a join, a plan made
 	// for a rare filter value would look much cheaper than the cached plan, and PostgreSQL would then plan every query
 	// again.

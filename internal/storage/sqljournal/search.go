@@ -144,21 +144,19 @@ func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]jou
 		return nil, err
 	}
 	filter.Kind = journal.KindAgent
-	q, err := s.newConversationQuery(ctx, filter)
-	if err != nil {
-		return nil, err
-	}
 	var found []journal.Conversation
-	list := func(ctx context.Context) (err error) {
-		found, err = Select(ctx, s.db, func(row Row) (journal.Conversation, error) {
-			latest, err := scanRunInfo(row)
-			return runindex.Conversation(latest), err
-		}, q.page(s.runInfoColumns(), "DESC"), q.args...)
+	list := func(ctx context.Context) error {
+		latest, err := s.latestRuns(ctx, filter)
+		found = nil
+		for _, run := range latest {
+			found = append(found, runindex.Conversation(run))
+		}
 		if len(found) == 0 {
 			return err
 		}
 		return s.totalConversations(ctx, found)
 	}
+	var err error
 	switch {
 	case filter.Conversation != "" || filter.RunID != "":
 		err = list(ctx)
@@ -181,6 +179,11 @@ const membersByIndex = ` = ANY(ARRAY(SELECT member.id FROM unnest((SELECT $1::te
 	SELECT id FROM psych_journal.runs WHERE run_id = name AND conversation = ''
 	UNION ALL SELECT id FROM psych_journal.runs WHERE conversation BETWEEN name AND name AND conversation <> '' OFFSET 0) AS member))`
 
+// inConversations returns an SQL comparison that matches the row IDs of all Runs in the conversations that $1 lists.
+func inConversations(d Dialect) string {
+	return d.Pick(` IN (`+conversationMembers(d.inList("$1"))+`)`, membersByIndex)
+}
+
 func (s *Store) totalConversations(ctx context.Context, conversations []journal.Conversation) error {
 	ids := make([]string, len(conversations))
 	byID := make(map[string]*journal.Conversation, len(conversations))
@@ -189,7 +192,6 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 		byID[one.ID] = &conversations[i]
 	}
 	d := s.db.Dialect()
-	members := d.Pick(` IN (`+conversationMembers(d.inList("$1"))+`)`, membersByIndex)
 	return ForEach(ctx, s.db, func(row Row) error {
 		var total journal.Conversation
 		var started int64
@@ -213,7 +215,7 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 	}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at, metadata FROM (
 				SELECT `+conversationID+` AS name, count(*) FILTER (WHERE kind <> 'child') AS run_count,
 					CAST(sum(tokens) AS BIGINT) AS tokens, sum(cost) AS cost, min(id) FILTER (WHERE kind <> 'child') AS oldest
-				FROM psych_journal.runs WHERE id`+members+` GROUP BY 1
+				FROM psych_journal.runs WHERE id`+inConversations(d)+` GROUP BY 1
 			) AS totals CROSS JOIN psych_journal.runs WHERE id = oldest`, listArg(d, ids))
 }
 

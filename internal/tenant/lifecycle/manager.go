@@ -44,8 +44,9 @@ type Manager struct {
 	Disconnect func(context.Context, messages.Scope) error
 	Logger     *zap.Logger
 
-	defaults  atomic.Pointer[journal.Retention]
-	tokenMark atomic.Pointer[versionMark]
+	defaults     atomic.Pointer[journal.Retention]
+	tokenMark    atomic.Pointer[versionMark]
+	failedSweeps atomic.Int64
 	// erasing holds the Scopes for which this process is running an erasure pass.
 	erasing sync.Map
 	// rebuilding is held during a rebuild of the store and the pause after it, so that concurrent erasures
@@ -61,7 +62,7 @@ func (m *Manager) Run(ctx context.Context) {
 	loops.Go(func() { m.remainsLoop(ctx) })
 	loops.Go(func() {
 		for wait := pollInterval; sleep(ctx, wait); wait = time.Hour {
-			m.warn(ctx, "cannot delete leftover data; retrying in an hour", m.deleteLeftovers(ctx))
+			m.reportSweep(ctx, "cannot delete leftover data; retrying in an hour", m.deleteLeftovers(ctx))
 		}
 	})
 	if m.SessionKey != nil {

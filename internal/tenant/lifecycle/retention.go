@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"go.uber.org/zap"
@@ -70,7 +71,7 @@ func (m *Manager) sweepLoop(ctx context.Context) {
 		started = time.Now()
 		deleted, err := m.expireRuns(ctx, speed)
 		finished = time.Now()
-		m.warn(ctx, "the retention sweep failed and will be retried", err)
+		m.reportSweep(ctx, "the retention sweep failed and will be retried", err)
 		took := finished.Sub(started)
 		if deleted > 0 {
 			m.Logger.Info("deleted expired Runs", zap.Int("runs", deleted), zap.Duration("took", took))
@@ -97,8 +98,21 @@ var expirers = map[inventory.ExpireStep]func(pass, context.Context) error{
 // Sweep deletes the data that has expired by now and returns the number of deleted Runs.
 func (m *Manager) Sweep(ctx context.Context) (int, error) {
 	runs, err := m.expireRuns(ctx, 0)
-	return runs, cmp.Or(err, m.expireByAge(ctx))
+	err = cmp.Or(err, m.expireByAge(ctx))
+	m.reportSweep(ctx, "the retention sweep failed", err)
+	return runs, err
 }
+
+// reportSweep logs and counts a sweep's error, if it has one. A sweep that a shutdown has interrupted has not failed.
+func (m *Manager) reportSweep(ctx context.Context, message string, err error) {
+	if err != nil && ctx.Err() == nil {
+		m.failedSweeps.Add(1)
+		m.Logger.Warn(message, zap.Error(err))
+	}
+}
+
+// FailedSweeps returns how many sweeps have failed to delete some expired data.
+func (m *Manager) FailedSweeps() int64 { return m.failedSweeps.Load() }
 
 // expireByAge deletes the expired data that has a fixed lifetime, for all tenants.
 func (m *Manager) expireByAge(ctx context.Context) (failed error) {
@@ -115,7 +129,7 @@ func (m *Manager) expireByAge(ctx context.Context) (failed error) {
 func (m *Manager) expireRuns(ctx context.Context, speed pace) (total int, failed error) {
 	now := time.Now()
 	deleter := m.Features.Deleter
-	queue, err := deletions(ctx, deleter, speed.batch())
+	queue, err := expiries(ctx, deleter, speed.batch())
 	if err := cmp.Or(err, m.Registry.Sync(ctx)); err != nil {
 		return 0, err
 	}
@@ -131,21 +145,25 @@ func (m *Manager) expireRuns(ctx context.Context, speed pace) (total int, failed
 		if period == journal.Forever {
 			continue
 		}
-		next.FinishedBefore = now.Add(-time.Duration(period))
-		deleted, err := deleter.DeleteRuns(connshare.WithoutRetry(ctx), next)
+		next.setCutoff(now.Add(-time.Duration(period)))
+		step, err := deleter.SweepRuns(connshare.WithoutRetry(ctx), next.Deletion, next.after)
+		total += step.Deleted
 		if errors.Is(err, connshare.ErrLocked) {
-			total += deleted
 			locked[next.Tenant]++
 			if locked[next.Tenant] < maxLocked {
 				queue = append(queue, next)
 			} else {
-				failed = cmp.Or(failed, err)
+				failed = cmp.Or(failed, next.explain(err))
 			}
 			continue
 		}
-		total += deleted
-		failed = cmp.Or(failed, err)
-		if deleted > 0 {
+		if err != nil {
+			failed = cmp.Or(failed, next.explain(err))
+			step.Next = next.after
+			step.Done = step.Deleted == 0
+		}
+		if !step.Done {
+			next.after = step.Next
 			queue = append(queue, next)
 		} else if next.Kind == journal.KindAgent {
 			failed = cmp.Or(failed, m.Features.DropTitles(ctx, next.Tenant))
@@ -155,14 +173,33 @@ func (m *Manager) expireRuns(ctx context.Context, speed pace) (total int, failed
 	return total, failed
 }
 
-// deletions returns a Deletion, without its cutoff, for each tenant and kind.
-func deletions(ctx context.Context, deleter journal.Deleter, limit int) (all []journal.Deletion, err error) {
+// expiry is a sweep's progress through one kind of a tenant's Runs.
+type expiry struct {
+	journal.Deletion
+	after storeext.Position
+}
+
+// setCutoff sets the time before which Runs expire. It changes during a sweep only if the retention period does. The
+// Runs that the sweep has passed may then have expired too, so it starts again.
+func (e *expiry) setCutoff(cutoff time.Time) {
+	if !cutoff.Equal(e.FinishedBefore) {
+		e.FinishedBefore = cutoff
+		e.after = storeext.Position{}
+	}
+}
+
+func (e *expiry) explain(err error) error {
+	return fmt.Errorf("cannot delete the expired Runs of tenant %q: %w", e.Tenant, err)
+}
+
+// expiries returns an expiry, without its cutoff, for each tenant and kind.
+func expiries(ctx context.Context, deleter journal.Deleter, limit int) (all []expiry, err error) {
 	for after := ""; ; {
 		tenants, err := deleter.RunTenants(ctx, after, tenantPage)
 		for _, after = range tenants {
 			// Children are deleted with their root. They are listed in case an older version has deleted only the root.
 			for _, kind := range []journal.Kind{journal.KindAgent, journal.KindGateway, journal.KindChild} {
-				all = append(all, journal.Deletion{Tenant: after, Kind: kind, Limit: limit})
+				all = append(all, expiry{Deletion: journal.Deletion{Tenant: after, Kind: kind, Limit: limit}})
 			}
 		}
 		if err != nil || len(tenants) < tenantPage {

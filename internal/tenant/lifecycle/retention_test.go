@@ -3,10 +3,12 @@ package lifecycle
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
@@ -92,6 +94,65 @@ func TestSweep_SkipsLockedTenant(t *testing.T) {
 		// Each batch of the other tenant is followed by a pause of nine times its duration.
 		if lost := time.Since(started) - 10*store.busy; deleted != 1 || !errors.Is(err, connshare.ErrLocked) || lost > time.Second {
 			t.Errorf("Sweep = %d, %v, and waited %v for the locked tenant", deleted, err, lost)
+		}
+	})
+}
+
+func newSweepingManager(t *testing.T, logger *zap.Logger) *Manager {
+	store := &steadyStore{start: time.Now()}
+	features := storeext.Resolve(store)
+	replica, err := registry.Load(t.Context(), features, nil, zap.NewNop())
+	m := &Manager{Store: store, Features: features, Registry: replica, Planes: policy.NewPlanes(&policy.Policy{}, nil), Logger: logger}
+	if err := errors.Join(err, m.SetRetention(journal.Retention{Runs: journal.Day})); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func TestSweep_LogsAndCountsFailure(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		core, logs := observer.New(zap.WarnLevel)
+		m := newSweepingManager(t, zap.New(core))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		m.sweepLoop(ctx)
+		_, _ = m.Sweep(ctx) // an interrupted sweep is no failure
+		const want = `cannot delete the expired Runs of tenant "broken": broken`
+		if m.FailedSweeps() != 1 || logs.Len() != 1 || logs.All()[0].ContextMap()["error"] != want {
+			t.Errorf("counted %d failures, and logged %v", m.FailedSweeps(), logs.All())
+		}
+	})
+}
+
+// keptRuns has three agent Runs that must stay, and passes one of them in each step.
+type keptRuns struct {
+	journal.Deleter
+	onStep func(after int64)
+}
+
+func (k keptRuns) SweepRuns(_ context.Context, d journal.Deletion, after storeext.Position) (storeext.Swept, error) {
+	if d.Tenant != "steady" || d.Kind != journal.KindAgent || after.Row == 3 {
+		return storeext.Swept{Done: true}, nil
+	}
+	time.Sleep(time.Second)
+	k.onStep(after.Row)
+	return storeext.Swept{Next: storeext.Position{Row: after.Row + 1}}, nil
+}
+
+func TestSweep_KeepsItsPositionUntilThePeriodChanges(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		m := newSweepingManager(t, zap.NewNop())
+		var positions []int64
+		m.Features.Deleter = keptRuns{m.Features.Deleter, func(after int64) {
+			positions = append(positions, after)
+			if len(positions) == 2 {
+				m.SetRetention(journal.Retention{Runs: journal.Period(time.Hour)})
+			}
+		}}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := m.expireRuns(ctx, 0); err != nil || !slices.Equal(positions, []int64{0, 1, 0, 1, 2}) {
+			t.Errorf("searched after %v: %v", positions, err)
 		}
 	})
 }
