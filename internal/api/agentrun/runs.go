@@ -3,6 +3,7 @@ package agentrun
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"strings"
@@ -105,10 +106,10 @@ func (r Runs) Retain(ctx context.Context, id string, observe func(journal.Record
 	return runstore.Retain(ctx, r.store, id, observe)
 }
 
-// Fold passes a Run's abridged records to add, and keeps retained() bytes of them charged; see [runlog.Fold]. Like
-// [Runs.Records], it returns the store's errors unchanged.
-func (r Runs) Fold(ctx context.Context, id string, retained func() int64, add func(journal.Record) (more bool, err error)) error {
-	return runlog.FoldDetail(ctx, r.store, id, journal.DetailAbridged, retained, add)
+// FoldOwn passes a Run's records to add, without its history, and keeps retained() bytes of them charged; see
+// [runlog.FoldOwn]. Like [Runs.Records], it returns the store's errors unchanged.
+func (r Runs) FoldOwn(ctx context.Context, summary *runlog.Summary, first journal.Record, retained func() int64, add func(journal.Record) error) error {
+	return runlog.FoldOwn(ctx, r.store, summary, first, retained, add)
 }
 
 // Records yields a Run's records after a sequence number, and holds one page of them in memory at a time. It yields the
@@ -150,6 +151,21 @@ func (r Runs) FindPart(ctx context.Context, id, digest string) (model.Part, erro
 func (r Runs) PartData(ctx context.Context, part model.Part) ([]byte, error) {
 	data, err := runlog.Data(ctx, r.store, part)
 	return data, runstore.Failure(err)
+}
+
+// AttachmentData is like [Runs.PartData] for a part of the Run id that may come from an outline. Such a part lacks its
+// size, which must be charged to the memory account before the data is read.
+func (r Runs) AttachmentData(ctx context.Context, id string, part model.Part) (_ []byte, err error) {
+	if part.StoredBytes == 0 && len(part.Data) == 0 {
+		part.StoredBytes, err = r.features.Internal.PartSize(ctx, part.Digest)
+	}
+	if errors.Is(err, errors.ErrUnsupported) { // a custom store reports the size only in an abridged record
+		part, err = r.FindPart(ctx, id, part.Digest)
+	}
+	if err != nil {
+		return nil, runstore.Failure(err)
+	}
+	return r.PartData(ctx, part)
 }
 
 // ErrorMessage returns at most maxBytes of the error with which a Run finished. A gateway Run may have finished without

@@ -100,7 +100,12 @@ type replay struct {
 
 func (r *replay) addRun(ctx context.Context, run string) error {
 	defer memory.Mark(ctx)()
-	summary, err := r.Runs().Retain(ctx, run, nil)
+	var first journal.Record
+	summary, err := r.Runs().Retain(ctx, run, func(record journal.Record) {
+		if record.Seq == 1 {
+			first = record
+		}
+	})
 	if err != nil {
 		return err
 	}
@@ -110,16 +115,16 @@ func (r *replay) addRun(ctx context.Context, run string) error {
 	// The user's messages are emitted as they are read. But the encoder holds the responses and results until the Run's
 	// last record, so their memory must stay charged after each page of records.
 	var held int64
-	err = r.Runs().Fold(ctx, run, func() int64 { return held }, func(record journal.Record) (bool, error) {
+	err = r.Runs().FoldOwn(ctx, summary, first, func() int64 { return held }, func(record journal.Record) error {
 		if err := r.addInput(ctx, record); err != nil {
-			return false, err
+			return err
 		}
 		t.apply(live.Event{Type: record.Entry.Type(), Record: record})
 		switch record.Entry.(type) {
 		case journal.ModelCallFinished, journal.ToolCallFinished:
 			held += runlog.Size(record)
 		}
-		return record.Seq != summary.Seq, nil
+		return nil
 	})
 	if err != nil {
 		return err
@@ -193,7 +198,7 @@ func (r *replay) addUserMessage(ctx context.Context, run string, m Message, atta
 		// Prefer a data URL to the link. A browser sends no bearer token when it loads an image, and a client that
 		// resubmits the message must send the content, because the server never fetches a file from a URL.
 		if r.inline > 0 {
-			if data, err := r.Runs().PartData(ctx, part); err == nil && len(data) <= r.inline {
+			if data, err := r.Runs().AttachmentData(ctx, run, part); err == nil && len(data) <= r.inline {
 				r.inline -= len(data)
 				file.URL = "data:" + agentrun.InertType(part.MediaType) + ";base64," + base64.StdEncoding.EncodeToString(data)
 			}

@@ -59,17 +59,42 @@ func Retain(ctx context.Context, store journal.Store, id string, observe func(jo
 // page is refunded.
 func Fold(ctx context.Context, store journal.Store, id string, retained func() int64, add func(journal.Record) (more bool, err error)) error {
 	defer memory.From(ctx).ForOutline()()
-	return FoldDetail(ctx, store, id, journal.DetailOutline, retained, add)
+	return foldAfter(ctx, store, id, 0, journal.DetailOutline, retained, add)
 }
 
-// FoldDetail is like [Fold], but reads the records with the given detail.
-func FoldDetail(
-	ctx context.Context, store journal.Store, id string, detail journal.Detail, retained func() int64, add func(journal.Record) (more bool, err error),
+// FoldOwn passes the records that a summary covers to add, without reading the history that the Run has inherited from
+// its conversation. The records up to the one with that history are outlines, so their attachments may lack both data
+// and size. The later ones are abridged. first is the Run's first record, as [Retain] has observed it, and retained is
+// as in [Fold].
+func FoldOwn(ctx context.Context, store journal.Store, summary *Summary, first journal.Record, retained func() int64, add func(journal.Record) error) error {
+	refund := memory.Mark(ctx)
+	err := add(first)
+	refund()
+	seq := first.Seq
+	next := func(record journal.Record) (more bool, err error) {
+		seq = record.Seq
+		return seq < summary.Seq && record.Entry.Type() != journal.TypeHistoryJoined, add(record)
+	}
+	if err == nil && seq < summary.Seq && summary.Started.Queued {
+		err = foldAfter(ctx, store, first.RunID, seq, journal.DetailOutline, retained, next)
+	}
+	if err == nil && seq < summary.Seq {
+		err = foldAfter(ctx, store, first.RunID, seq, journal.DetailAbridged, retained, next)
+	}
+	if err == nil && seq < summary.Seq { // it has been deleted since the summary was read
+		return UnknownRun(first.RunID)
+	}
+	return err
+}
+
+// foldAfter is like [Fold], but reads the records after a sequence number, with the given detail.
+func foldAfter(
+	ctx context.Context, store journal.Store, id string, after int64, detail journal.Detail, retained func() int64, add func(journal.Record) (bool, error),
 ) error {
 	account := memory.From(ctx)
 	used := account.Used()
 	failed := error(nil)
-	err := eachPage(ctx, store, id, 0, detail, account, func(page []journal.Record) (more bool) {
+	err := eachPage(ctx, store, id, after, detail, account, func(page []journal.Record) (more bool) {
 		for _, record := range page {
 			if more, failed = add(record); !more || failed != nil {
 				break
