@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"slices"
 
 	psych "github.com/psych-systems/psych-go"
@@ -9,14 +10,14 @@ import (
 	"github.com/psych-systems/psych-go/report"
 )
 
-// visibleGrants returns the stored grants that match the query and that the caller may see.
-func (a *API) visibleGrants(r request) ([]psych.StoredGrant, error) {
+// grantOwners returns the Scope of the stored grants that match the query and that the caller may see.
+func grantOwners(r request) messages.Scope {
 	tenant, principal := r.restrict(r.URL.Query().Get("tenant"), r.URL.Query().Get("principal"))
-	return a.Runtime.Grants(r.Context(), messages.Scope{Tenant: tenant, Principal: principal})
+	return messages.Scope{Tenant: tenant, Principal: principal}
 }
 
 func (a *API) listGrants(r request) (response, error) {
-	grants, err := a.visibleGrants(r)
+	grants, err := a.Runtime.Grants(r.Context(), grantOwners(r))
 	mask := a.urlMask(r)
 	listed := make([]report.StoredGrant, len(grants))
 	for i, one := range grants {
@@ -30,18 +31,33 @@ func (a *API) disconnectGrant(r request) (response, error) {
 	if err := r.read(&struct{}{}); err != nil {
 		return response{}, err
 	}
-	grants, err := a.visibleGrants(r)
+	found, err := a.findGrant(r, r.PathValue("grant"))
 	if err != nil {
 		return response{}, err
 	}
-	id := r.PathValue("grant")
-	at := slices.IndexFunc(grants, func(one psych.StoredGrant) bool { return one.ID == id })
-	if at < 0 {
-		return response{}, notFound("there is no grant " + id)
-	}
-	if grants[at].Scope != r.caller.Scope && !r.caller.Is(access.Operator) {
+	if found.Scope != r.caller.Scope && !r.caller.Is(access.Operator) {
 		return response{}, forbidden("only an operator may disconnect another user's grant")
 	}
-	closed, err := a.Runtime.DisconnectGrant(r.Context(), grants[at])
+	closed, err := a.Runtime.DisconnectGrant(r.Context(), found)
 	return response{body: map[string]int{"closed": closed}}, err
+}
+
+// findGrant looks up a grant among those of [grantOwners]. An ID does not reveal its owner, so the grants must be read
+// one by one. An approver or operator may see thousands, so findGrant reads the caller's own first.
+func (a *API) findGrant(r request, id string) (psych.StoredGrant, error) {
+	visible := grantOwners(r)
+	likely := messages.Scope{
+		Tenant:    cmp.Or(visible.Tenant, r.caller.Scope.Tenant),
+		Principal: cmp.Or(visible.Principal, r.caller.Scope.Principal),
+	}
+	for _, owners := range slices.Compact([]messages.Scope{likely, visible}) {
+		grants, err := a.Runtime.Grants(r.Context(), owners)
+		if err != nil {
+			return psych.StoredGrant{}, err
+		}
+		if at := slices.IndexFunc(grants, func(one psych.StoredGrant) bool { return one.ID == id }); at >= 0 {
+			return grants[at], nil
+		}
+	}
+	return psych.StoredGrant{}, notFound("there is no grant " + id)
 }
