@@ -167,6 +167,15 @@ func TestQueries_UseIndexes(t *testing.T) {
 			expect(t, fmt.Sprintf("whether %+v reads a label's index", filter), regexp.MustCompile(` labels\b`).MatchString(e.plans), filter.Version != "early")
 			expectPlan(filter, index)
 		}
+		// Many Runs have this metadata, and few belong to the user.
+		onPlan := start("initech", "crm")
+		onPlan.Metadata = map[string]string{"plan": "pro"}
+		check(write(t, db.a, "pro", 0, epoch, onPlan, completed))
+		must(db.Exec(`INSERT INTO run_labels WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000)
+			SELECT -i, label, 't1', i FROM n CROSS JOIN run_labels WHERE tenant = 'initech'`))
+		must(s.Search(ctx, journal.Filter{Query: journal.Query{Tenant: "t1", Principal: "p1"}, Metadata: onPlan.Metadata}))
+		expect(t, "whether a user's search reads a common label's index", regexp.MustCompile(` labels\b`).MatchString(e.plans), false)
+		expectPlan("a user's Runs with common metadata", "runs_by_principal")
 		if db.file == "" { // one long conversation makes a table scan look cheap
 			must(db.Exec(`UPDATE runs SET conversation = CASE WHEN id BETWEEN 3 AND 8000 THEN 'r2' ELSE '' END WHERE spec LIKE 's%'; ANALYZE runs`))
 		}

@@ -19,9 +19,9 @@ var order = []string{
 	// How long a user waits.
 	"trips", "neighbours", "ratelimit", "burst",
 	// Whether that gets worse as conversations and stores grow.
-	"long", "store",
+	"long", "aged", "store",
 	// What a Run costs the operator.
-	"catalogue", "servers", "capacity", "durable", "gateway", "memory",
+	"bill", "catalogue", "servers", "capacity", "durable", "gateway", "memory",
 }
 
 // Update replaces one group's rows in a file. A row is a Markdown table row without the first cell, and with a further
