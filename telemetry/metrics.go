@@ -123,6 +123,8 @@ func newMetrics() *metrics {
 		func(r *psych.Runtime) int64 { return r.ToolChanges().Relabeled })
 	runtimeCounter("psych_journal_lost_records_total", "Records that the database acknowledged and then lost in a failover.", (*psych.Runtime).LostRecords)
 	runtimeCounter("psych_schedules_paused_total", "Schedules paused because of failures or lost access.", (*psych.Runtime).SchedulePauses)
+	runtimeCounter("psych_sweep_failures_total", "Sweeps that failed to delete some expired data.",
+		func(r *psych.Runtime) int64 { return agentrun.EngineOf(r).Data.FailedSweeps() })
 	m.registerWarnings(with)
 	m.initSeries()
 	return m
