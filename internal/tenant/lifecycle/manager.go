@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/quota"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
@@ -74,7 +75,7 @@ func (m *Manager) Run(ctx context.Context) {
 // sealSessionKey encrypts the stored session key. It retries until that succeeds or ctx ends.
 func (m *Manager) sealSessionKey(ctx context.Context) {
 	for {
-		err := m.SessionKey.Seal(ctx, m.scrub)
+		err := panics.Do(m.Logger, func() error { return m.SessionKey.Seal(ctx, m.scrub) })
 		m.warn(ctx, "cannot seal the gateway's session key; retrying in a minute", err)
 		if err == nil || !sleep(ctx, time.Minute) {
 			return

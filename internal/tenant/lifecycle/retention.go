@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
@@ -127,6 +128,7 @@ func (m *Manager) expireByAge(ctx context.Context) (failed error) {
 // expireRuns deletes expired Runs, one batch per tenant in round-robin order. One tenant's error does not stop the
 // others.
 func (m *Manager) expireRuns(ctx context.Context, speed pace) (total int, failed error) {
+	defer panics.Recover(m.Logger, &failed)
 	now := time.Now()
 	deleter := m.Features.Deleter
 	queue, err := expiries(ctx, deleter, speed.batch())
