@@ -31,7 +31,7 @@ func (s *simulation) used(limit *ratelimited.Provider) float64 {
 func isAnn(user messages.Scope) bool { return user == ann }
 
 // One process has the batch, and the other only chats. If the former kept the provider's allowance near zero, many chats
-// would be rejected.
+// would be rejected. The pace tries a higher rate each minute, so about one seed in ten misses the limit slightly.
 func TestQueues_LeaveAShareForAnotherProcess(t *testing.T) {
 	eachSeed(t, "no header", func(t *testing.T, s *simulation) {
 		s.admit = limitOf(&ratelimited.Provider{Style: ratelimited.Silent, PerSecond: 10, Burst: 10})
@@ -136,6 +136,7 @@ func TestQueues_AnOutageDoesNotTieOthersToAUsersLimit(t *testing.T) {
 	}
 }
 
+// Without a header, the pace tries a higher rate each minute, so about one seed in ten misses the limit for p95 slightly.
 func TestQueues_BatchesShareALimitEqually(t *testing.T) {
 	for _, style := range ratelimited.Styles {
 		eachSeed(t, string(style), func(t *testing.T, s *simulation) { checkEqualShares(t, s, style) })
