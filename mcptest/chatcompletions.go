@@ -52,6 +52,9 @@ func (chatCompletions) parse(r *ModelRequest, body []byte) (invalid string) {
 		message := ModelMessage{Role: m.Role, Content: string(m.Content), ToolCallID: m.ToolCallID}
 		_ = json.Unmarshal(m.Content, &message.Content) // other content stays raw
 		if content := gjson.ParseBytes(m.Content); content.IsArray() {
+			if m.Role == "system" {
+				message.Content = joinChatSystem(content)
+			}
 			for _, url := range content.Get("#.image_url.url").Array() {
 				r.Images++
 				r.imageBytes += len(url.Raw)

@@ -61,11 +61,6 @@ func textOf(read []wireBlock) string {
 	return text.String()
 }
 
-// systemMessage joins the sections of a system prompt, which a client may send apart for the sake of the prompt cache.
-func systemMessage(sections []string) ModelMessage {
-	return ModelMessage{Role: "system", Content: strings.Join(sections, "\n\n")}
-}
-
 func (messages) parse(r *ModelRequest, body []byte) (invalid string) {
 	var wire wireMessages
 	if err := json.Unmarshal(body, &wire); err != nil {

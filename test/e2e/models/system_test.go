@@ -2,9 +2,11 @@ package models_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
-	"strings"
 	"testing"
+
+	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
@@ -16,14 +18,35 @@ import (
 
 func TestMock_ReportsOneSystemMessage(t *testing.T) {
 	t.Parallel()
-	for id, d := range map[string]dialect{"gpt-5": dialects[1], "gpt-5.6": dialects[1], "gpt-6.2-sol": dialects[1], "claude-sonnet-5-6": dialects[4]} {
-		mock := d.start(t, mcptest.Say("Hi."))
-		rt := newModelRuntime(t, psych.Options{Model: d.model(mock)})
-		_, err := run(t, rt, modelAcme, "{name: a, instructions: Be brief., model: "+id+"}", "Go.", psych.Instructions("Use French."))
+	server := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "find"}))
+	servers := fmt.Sprintf("mcp_servers: [{name: s, url: %q}]\n", server.URL())
+	const (
+		brief  = "instructions: Be brief.\n"
+		format = "output_schema: {type: object}\n"
+		mimic  = `instructions: "Be brief.\n\nTool servers:\n- none\n\nBe kind.\n"` + "\n"
+	)
+	system := func(d dialect, id, fields string) string {
+		mock := d.start(t, mcptest.Say("{}"))
+		rt := newModelRuntime(t, psych.Options{Model: d.model(mock), MCP: &psych.MCP{}, Egress: loopback})
+		_, err := run(t, rt, modelAcme, "name: a\nmodel: "+id+"\n"+fields, "Go.", psych.Instructions("Use <French>."))
 		check(t, err)
 		got := mock.Requests()[0].Messages
-		if len(got) != 2 || got[0].Role != "system" || got[0].Content != "Be brief.\n\nUse French." {
-			t.Errorf("%s: got %+v", id, got)
+		if len(got) != 2 || got[0].Role != "system" {
+			t.Fatalf("%s: got %+v", id, got)
+		}
+		return got[0].Content
+	}
+	for _, fields := range []string{brief, brief + servers, brief + format, mimic + servers + format} {
+		want := system(dialects[1], "gpt-5", fields) // this model's prompt is not split
+		contains(t, want, "Be brief.", "\n\nUse <French>.")
+		for id, d := range map[string]dialect{"gpt-5.6": dialects[1], "gpt-6.2-sol": dialects[1], "claude-sonnet-5-6": dialects[4]} {
+			if got := system(d, id, fields); got != want {
+				t.Errorf("%s: got %q, want %q", id, got, want)
+			}
+		}
+		marked := fmt.Sprintf(`[{"type":"text","text":%q,"cache_control":{"type":"ephemeral"}}]`, want)
+		if got := system(dialects[7], "anthropic/claude-sonnet-5.6", fields); got != marked {
+			t.Errorf("got %s, want %s", got, marked)
 		}
 	}
 }
@@ -52,8 +75,8 @@ func TestRun_ContinuesToolLoopWhoseThinkingIsBoundToOneSystemBlock(t *testing.T)
 	if len(requests) != 3 || last(requests).Reasoning != 1 {
 		t.Errorf("%d requests, the last with %d thinking blocks; want 3 and 1", len(requests), last(requests).Reasoning)
 	}
-	contains(t, requests[0].Messages[0].Content, "Be brief.\n\nUse French.\n\nWhen you have finished")
-	if got := last(requests).Messages[0].Content; !strings.HasSuffix(got, `{"type":"object"}`+"\n\nUse French.") {
-		t.Errorf("the caller's instructions do not follow the output format: %q", got)
+	contains(t, string(requests[0].Body), `Be brief.\n\nUse French.\n\nWhen you have finished`)
+	if got := gjson.GetBytes(last(requests).Body, "system.1.text").Str; got != "Use French." {
+		t.Errorf("the second system block is %q, want the caller's instructions", got)
 	}
 }
