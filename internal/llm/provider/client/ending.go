@@ -96,6 +96,9 @@ func (e *Ending) End(reason string) *endpoint.Fault {
 	case "content_filter", "content_filtered", "safety", "recitation", "blocklist", "prohibited_content", "spii", "sensitive",
 		"guardrail_intervened", "error_toxic", "model_armor", "jailbreak", "image_safety", "image_prohibited_content", "image_recitation":
 		e.Cut = cutByFilter
+		if strings.Contains(strings.ToLower(reason), "recitation") {
+			e.Cut = cutForRecitation
+		}
 		e.Refusal = cmp.Or(e.Refusal, "the endpoint's content filter stopped the response ("+truncate.Line(reason, maxRefusalRunes)+")")
 	case "refusal":
 		e.Cut = "the response was cut off because the model refuses to continue"

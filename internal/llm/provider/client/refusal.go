@@ -12,7 +12,11 @@ import (
 	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
-const cutByFilter = "the response was cut off by the endpoint's content filter"
+const (
+	cutByFilter = "the response was cut off by the endpoint's content filter"
+	// Gemini often withholds all of a response that recites a source. That filter has not objected to the request.
+	cutForRecitation = cutByFilter + " for reciting a source"
+)
 
 // isRefusal reports whether err is a content filter's decision in the form of an error, such as Azure's status
 // 400 with the code content_filter.

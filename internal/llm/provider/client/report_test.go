@@ -95,6 +95,7 @@ func TestGenerate_ReportsOnlyFilteredRequestAsBlocked(t *testing.T) {
 		{400, filtered, true},
 		{200, "data: " + filtered + "\n\n", false},
 		{200, `data: {"choices":[{"finish_reason":"content_filter"}]}` + "\n\n", true},
+		{200, `data: {"choices":[{"finish_reason":"content_filter: RECITATION"}]}` + "\n\n", false},
 		{200, `data: {"choices":[{"delta":{"content":"So"},"finish_reason":"content_filter"}]}` + "\n\n", false},
 		{200, `data: {"choices":[{"delta":{"content":"So"}}]}` + "\n\ndata: " + `{"error":{"status":400,"code":"content_filter"}}` + "\n\n", false},
 	} {
