@@ -62,15 +62,19 @@ var errRestricted = errors.New("the tool keeps failing")
 
 // allow returns an error if the call must not be sent. Otherwise it returns the tool's number of failures, which the
 // caller passes to record.
+//
+// The failed polls of one task say nothing about another, and a gateway client's task is lost if its input is rejected.
+// So requests for existing tasks are always allowed.
 func (f *toolFailures) allow(call *messages.CallTool, now time.Time) (count int, err error) {
 	s := f.streaks[keyOf(call)]
 	if s == nil {
 		return 0, nil
 	}
 	keepsFailing := s.count >= restrictAfter && now.Sub(s.failedAt) < restrictFor
-	if keepsFailing && isWrite(call) && now.Sub(s.sentAt) < trialInterval {
-		message := fmt.Sprintf("the call was not sent, because the tool %q keeps failing and gets only one call every %v: %v",
-			call.GetTool(), trialInterval, s.last)
+	isNewWrite := call.GetTask() == nil && isWrite(call)
+	if keepsFailing && isNewWrite && now.Sub(s.sentAt) < trialInterval {
+		// This may be the retry of a call that has taken effect, so the message must not say that the call was not sent.
+		message := fmt.Sprintf("the tool %q keeps failing, so it is limited to one call every %v: %v", call.GetTool(), trialInterval, s.last)
 		return 0, failure.New(failure.KindMcpServerUnreachable, message, modeltext.Quoting(s.last, errRestricted))
 	}
 	s.sentAt = now
