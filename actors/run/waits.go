@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -421,10 +422,17 @@ func (w *waiter) handOver() []effect {
 // records it, so that the approval does not apply if the tool changes afterwards.
 func definitionOf(tool offer.Tool) string {
 	written, _ := json.Marshal(struct {
-		Server, Name, Description, Schema string
+		Server, Name, Description, Schema any
 		Class                             narrow.Class
 		Idempotent                        bool
-	}{tool.Server, tool.Name, tool.Description, string(asListed(tool).InputSchema), tool.Class, tool.Idempotent})
+	}{
+		Server:      tool.Server,
+		Name:        tool.Name,
+		Description: stable.JSONString(tool.Description),
+		Schema:      stable.JSONString(string(asListed(tool).InputSchema)),
+		Class:       tool.Class,
+		Idempotent:  tool.Idempotent,
+	})
 	sum := sha256.Sum256(written)
 	return hex.EncodeToString(sum[:])
 }
