@@ -130,6 +130,8 @@ const movedSections = {
   "guides/upgrading#from-040": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-050": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-060": "docs/guides/upgrading.md#from-an-older-release",
+  "guides/upgrading#from-070": "docs/guides/upgrading.md#from-an-older-release",
+  "guides/upgrading#from-080": "docs/guides/upgrading.md#from-an-older-release",
   "guides/webhooks#limits": "docs/reference/limits.md#webhooks",
   "reference/functions#the-call": "docs/reference/libraries.md#functions",
   "reference/telemetry#health-checks": "docs/guides/operate.md#health-checks",
