@@ -210,7 +210,10 @@ func TestTrusted_SameAfterRecovery(t *testing.T) {
 			t.Cleanup(serving.Wait)
 			run, err := one.runtime.Start(t.Context(), harness.Acme, one.version, message)
 			check(t, err)
-			time.Sleep(3 * time.Minute)
+			harness.WaitUntil(t, "the Run has finished", func() bool {
+				time.Sleep(time.Second)
+				return len(entries[journal.RunFinished](two.node, run.ID())) > 0
+			})
 			crashed = failing.crashed()
 			failing.left.Store(1000) // lets the first runtime close
 			var denied []string

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
@@ -80,7 +81,13 @@ func TestReservation_IsReleasedOnEveryFailure(t *testing.T) {
 						t.Fatalf("want the append in a reserved slot to fail, but the start returned %v", err)
 					}
 
-					time.Sleep(time.Minute) // until a Run that was stored despite the error has finished
+					harness.WaitUntil(t, "a Run that was stored despite the error has finished", func() bool {
+						time.Sleep(time.Second)
+						stored, err := store.Runs(t.Context(), journal.Query{Limit: 1})
+						check(t, err)
+						return len(stored) == 0 || stored[0].Status.Ended()
+					})
+					synctest.Wait()
 					next, err := runtime.Start(t.Context(), harness.Acme, version, "crm__read", call)
 					if err != nil {
 						t.Fatalf("the tenant's only slot is not free: %v", err)

@@ -93,7 +93,7 @@ func TestBudget_StalledResultsDoNotKeepOtherTenantsWaiting(t *testing.T) {
 				healthy.URL = stallingProxy(t, healthy.URL, false, 2*stallSize)
 				stalling.URL = stallingProxy(t, stalling.URL, name == "JSON with a length", stallSize*3/4)
 				runtime := harness.Start(t, psych.Options{
-					Store: harness.NewStore(t), MemoryBytes: stallBudget, MCP: &psych.MCP{CallTimeout: 2 * time.Minute, Elicitation: true},
+					Store: harness.NewStore(t), MemoryBytes: stallBudget, MCP: &psych.MCP{CallTimeout: 40 * time.Second, Elicitation: true},
 					Model: psych.UseModel(modelFunc(callThenRepeat)),
 				})
 				start := func(tenant string, server spec.Server) *psych.Run {
