@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -22,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -36,7 +36,7 @@ var gatewayCallers = access.Known{
 	"eve": {Scope: messages.Scope{Tenant: "globex", Principal: "ann"}},
 }
 
-func newRuntime(t *testing.T, options psych.Options) *psych.Runtime {
+func newRuntime(t testing.TB, options psych.Options) *psych.Runtime {
 	options.Lease, options.Approvals = time.Hour, approval.Rules{Selectors: []string{}}
 	options.MCP = new(*cmp.Or(options.MCP, &psych.MCP{}))
 	options.MCP.Elicitation = options.Store != nil
@@ -44,7 +44,7 @@ func newRuntime(t *testing.T, options psych.Options) *psych.Runtime {
 }
 
 // specsOf publishes a server with the alias s in the Specs a and b.
-func specsOf(t *testing.T, server spec.Server) func() map[string]spec.Version {
+func specsOf(t testing.TB, server spec.Server) func() map[string]spec.Version {
 	server.Name, server.Preload = "s", new(true)
 	versions := map[string]spec.Version{}
 	for _, name := range []string{"a", "b"} {
@@ -54,7 +54,7 @@ func specsOf(t *testing.T, server spec.Server) func() map[string]spec.Version {
 }
 
 // gatewayServe sends requests to the runtimes' gateways in turn. It returns the URL without the Spec.
-func gatewayServe(t *testing.T, server spec.Server, runtimes ...*psych.Runtime) string {
+func gatewayServe(t testing.TB, server spec.Server, runtimes ...*psych.Runtime) string {
 	specs := specsOf(t, server)
 	var gateways []http.Handler
 	for _, runtime := range runtimes {
@@ -62,7 +62,7 @@ func gatewayServe(t *testing.T, server spec.Server, runtimes ...*psych.Runtime) 
 		gateways = append(gateways, gateway.New(gateway.Options{Runtime: runtime, Door: api, Specs: specs}))
 	}
 	var turn atomic.Int64
-	balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	balancer := nettest.NewServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		gateways[int(turn.Add(1))%len(gateways)].ServeHTTP(w, r)
 	}))
 	t.Cleanup(balancer.Close)
@@ -71,7 +71,7 @@ func gatewayServe(t *testing.T, server spec.Server, runtimes ...*psych.Runtime) 
 
 // client is a minimal MCP client that keeps every member of a response.
 type client struct {
-	t                             *testing.T
+	t                             testing.TB
 	url, token, revision, session string
 	// modes is the elicitation capability that the client declares. answer is its response to every
 	// elicitation request.
@@ -83,7 +83,7 @@ type client struct {
 	progress, questions []string
 }
 
-func connect(t *testing.T, url, token, revision string) *client {
+func connect(t testing.TB, url, token, revision string) *client {
 	return (&client{t: t, url: url, token: token, revision: revision, modes: `{"form":{},"url":{}}`}).open()
 }
 
@@ -109,7 +109,8 @@ func (c *client) send(method, body string) *http.Response {
 	if request.Close = true; c.session != "" {
 		request.Header.Set("Mcp-Session-Id", c.session)
 	}
-	response, err := http.DefaultClient.Do(request)
+	sender := http.Client{Transport: &http.Transport{DialContext: nettest.Dialer(c.t)}}
+	response, err := sender.Do(request)
 	check(c.t, err)
 	return response
 }
@@ -181,7 +182,7 @@ func array(values []string) string { return "[" + strings.Join(values, ",") + "]
 
 // equalJSON compares two JSON values, and requires numbers to have identical digits. It ignores the resultType
 // member of a result.
-func equalJSON(t *testing.T, what, got, want string) {
+func equalJSON(t testing.TB, what, got, want string) {
 	t.Helper()
 	a, b := rawjson.Decode([]byte(got)), rawjson.Decode([]byte(want))
 	if object, ok := a.(map[string]any); ok {
@@ -193,7 +194,7 @@ func equalJSON(t *testing.T, what, got, want string) {
 }
 
 // lastRun returns the records of the newest Run.
-func lastRun(t *testing.T, runtime *psych.Runtime) []journal.Record {
+func lastRun(t testing.TB, runtime *psych.Runtime) []journal.Record {
 	runs, err := runtime.Runs().List(t.Context(), journal.Query{Limit: 1})
 	check(t, err)
 	records, err := runtime.Runs().Records(t.Context(), runs[0].RunID, 0)

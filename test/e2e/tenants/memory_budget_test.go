@@ -125,17 +125,19 @@ func TestBudget_RunsLeaveMemoryBetweenTurnsAndAllComplete(t *testing.T) {
 func TestBudget_OversizedHistoryFailsOnlyItsRun(t *testing.T) {
 	testenv.Bulky(t)
 	t.Parallel()
-	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 4 << 20, Model: psych.UseModel(harness.Play(harness.Say("done")))})
-	agent := harness.Agent(t, nil)
-	large := memoryMust(runtime.Start(t.Context(), harness.Acme, agent, strings.Repeat("x", 41<<20)))(t)
-	if _, err := large.Wait(t.Context()); failure.KindOf(err) != failure.KindBudgetExceeded {
-		t.Errorf("the Run returned %v, want BudgetExceeded", err)
-	}
-	if _, err := runtime.Admit(t.Context(), harness.Acme, agent, "more", psych.Following(large.ID())); failure.KindOf(err) != failure.KindBudgetExceeded {
-		t.Errorf("its follow-up returned %v, want BudgetExceeded", err)
-	}
-	memoryWait(t, memoryMust(runtime.Start(t.Context(), harness.Acme, agent, "hello"))(t), journal.StateCompleted)
-	wantNothingCharged(t, runtime)
+	harness.Virtual(t, func(t testing.TB) {
+		runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 4 << 20, Model: psych.UseModel(harness.Play(harness.Say("done")))})
+		agent := harness.Agent(t, nil)
+		large := memoryMust(runtime.Start(t.Context(), harness.Acme, agent, strings.Repeat("x", 41<<20)))(t)
+		if _, err := large.Wait(t.Context()); failure.KindOf(err) != failure.KindBudgetExceeded {
+			t.Errorf("the Run returned %v, want BudgetExceeded", err)
+		}
+		if _, err := runtime.Admit(t.Context(), harness.Acme, agent, "more", psych.Following(large.ID())); failure.KindOf(err) != failure.KindBudgetExceeded {
+			t.Errorf("its follow-up returned %v, want BudgetExceeded", err)
+		}
+		memoryWait(t, memoryMust(runtime.Start(t.Context(), harness.Acme, agent, "hello"))(t), journal.StateCompleted)
+		wantNothingCharged(t, runtime)
+	})
 }
 
 // The requests exceed the tenant's share together, so some wait. Those that were sent must still get

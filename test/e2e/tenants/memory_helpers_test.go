@@ -90,7 +90,7 @@ func memoryWait(t testing.TB, run *psych.Run, want journal.RunState) psych.Resul
 	return result
 }
 
-func wantNothingCharged(t *testing.T, runtime *psych.Runtime) {
+func wantNothingCharged(t testing.TB, runtime *psych.Runtime) {
 	t.Helper()
 	harness.Eventually(t, "only the cache uses the budget", func() bool {
 		usage := runtime.Memory()
