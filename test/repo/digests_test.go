@@ -9,7 +9,8 @@ import (
 func TestDigests_DoNotQuoteWithFmt(t *testing.T) {
 	hashesQuotedText := regexp.MustCompile(`(fmt\.Fprintf\((hash|digest|mac|sum),|Sum256\(.*fmt\.).*%q`)
 	eachGoFile(t, func(path string, text []byte) {
-		if !strings.HasSuffix(path, "_test.go") && hashesQuotedText.Match(text) {
+		isForTests := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "mcptest/")
+		if !isForTests && hashesQuotedText.Match(text) {
 			t.Errorf("%s hashes the output of %%q, which depends on the version of Go; call stable.Format", path)
 		}
 	})
