@@ -66,7 +66,7 @@ func (s *Store) isRareMetadata(ctx context.Context, f journal.Filter, limit int)
 		q.equal("tenant", f.Tenant)
 		sample := `SELECT 1 FROM psych_journal.run_labels` + q.tenantIndex(f, "labels_by_time", "labels_by_tenant") +
 			` WHERE ` + strings.Join(q.conditions, " AND ") + ` ORDER BY started_at LIMIT ` + strconv.Itoa(limit)
-		count, err := SelectValue[int](ctx, s.db, HintReplanned+`SELECT count(*) FROM (`+sample+`) AS sample`, q.args...)
+		count, err := SelectValue[int](ctx, s.db, HintReplanned+HintGenerated+`SELECT count(*) FROM (`+sample+`) AS sample`, q.args...)
 		if err != nil {
 			return false, err
 		}
