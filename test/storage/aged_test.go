@@ -74,6 +74,13 @@ func TestDeletion_CostsLittleInLargeStore(t *testing.T) {
 	const kept, expired = 1000, 120
 	meter.Exec(insertLasting("globex", kept) + insertRuns("globex", kept+1, kept+expired, `''`))
 	expectPages("a sweep", 25*kept+100*expired, func() { expect(t, "deleted", sweep(t, s, "globex"), expired) })
+
+	// In a real store, the Runs of a conversation are on different pages. Here their size separates them.
+	const long = 1000
+	meter.Exec(insertRuns("initech", 1, long, `'initech0'`) + `UPDATE runs SET preview = repeat('x', 1500) WHERE tenant = 'initech'`)
+	batch := expiryOf("initech")
+	batch.Limit = 32
+	expectPages("a batch of a long conversation", 8*long, func() { expect(t, "deleted", must(s.DeleteRuns(t.Context(), batch)), batch.Limit) })
 }
 
 func TestSweep_PassesKeptRunsAndDeletesOldestFirst(t *testing.T) {
@@ -95,6 +102,17 @@ func TestSweep_PassesKeptRunsAndDeletesOldestFirst(t *testing.T) {
 			expect(t, "the oldest Run", db.number(`SELECT coalesce(min(changed_at), 260) FROM runs`), deleted+1)
 		}
 		db.expectEmpty(t)
+	})
+}
+
+func TestSweep_KeepsConversationWithAnyRecentRun(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, db *database) {
+		// Each of four conversations has three Runs. The first, the second, the third or none of them is recent. Two single
+		// Runs follow, of which the first is recent.
+		must(db.Exec(insertRuns("acme", 0, 11, `CASE i % 3 WHEN 0 THEN '' ELSE 'acme' || (i - i % 3) END`) + insertRuns("acme", 12, 13, `''`)))
+		must(db.Exec(`UPDATE runs SET changed_at = $1 WHERE started_at IN (0, 4, 8, 12)`, minute(9).UnixNano()))
+		expect(t, "deleted", sweep(t, db.a, "acme"), 4)
+		expect(t, "remaining expired Runs", db.number(`SELECT count(*) FROM runs WHERE started_at IN (9, 10, 11, 13)`), 0)
 	})
 }
 

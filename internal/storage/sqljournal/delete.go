@@ -79,38 +79,41 @@ func (s *Store) DeleteRuns(ctx context.Context, deletion journal.Deletion) (int,
 	return 0, s.truncateLog(ctx)
 }
 
-// deletable returns the SQL condition that a Run must meet, besides being in scope, for the given Deletion to remove
-// it. The Run and all its descendants must have finished, and must have a format that this version knows. A sub-agent's
-// Run qualifies only if its root no longer exists; otherwise it is deleted together with the root.
+// selectDeletable returns a query for those of the given row IDs whose Runs the Deletion may remove, provided that they
+// are in its scope. A Run and all its descendants must have finished, and must have a format that this version knows. A
+// sub-agent's Run qualifies only if its root no longer exists; otherwise it is deleted together with the root.
 //
 // If the Deletion has a cutoff time, as for retention, every Run of the conversation must have finished before that
 // time, and no schedule may still need the Run.
-func deletable(q *runQuery, deletion journal.Deletion) string {
+func selectDeletable(d Dialect, deletion journal.Deletion, candidates []int64) (query string, args []any) {
 	format := strconv.Itoa(journalformat.Current)
-	rootID := `substr(runs.run_id, 1, ` + q.dialect.Pick("instr", "strpos") + `(runs.run_id || '-', '-') - 1)`
-	condition := `runs.status NOT IN ` + unfinishedStatuses + ` AND runs.format <= ` + format + `
+	rootID := `substr(runs.run_id, 1, ` + d.Pick("instr", "strpos") + `(runs.run_id || '-', '-') - 1)`
+	fromCandidates := ` FROM psych_journal.runs WHERE id` + d.inList("$1")
+	args = []any{listArg(d, candidates)}
+	query = `SELECT id` + fromCandidates + ` AND runs.status NOT IN ` + unfinishedStatuses + ` AND runs.format <= ` + format + `
 		AND (runs.kind <> 'child' OR (SELECT 1 FROM psych_journal.runs AS other WHERE other.run_id = ` + rootID + `) IS NULL)
 		AND (SELECT max(other.id) FILTER (WHERE other.status IN ` + unfinishedStatuses + ` OR other.format > ` + format + `)
 			FROM psych_journal.runs AS other WHERE ` + descendantOfRun + `) IS NULL`
 	if deletion.FinishedBefore.IsZero() {
-		return condition
+		return query, args
 	}
-	cutoff := q.bind(clampedNanos(deletion.FinishedBefore))
-	kept := `(other.changed_at >= ` + cutoff + ` OR other.status IN ` + unfinishedStatuses + `)`
-	return condition + ` AND runs.changed_at < ` + cutoff + ` AND ` + notHeldBySchedule(q.dialect) + `
-		AND (` + followUpsOfRun + ` AND ` + kept + lastFollowUp + `) IS NULL
-		AND (runs.conversation = '' OR (SELECT 1 FROM psych_journal.runs AS other
-			WHERE other.run_id = runs.conversation AND other.conversation = '' AND ` + kept + `) IS NULL)`
+	// It takes a read of all its Runs to find that a conversation has expired. So check each conversation once, and not
+	// for each candidate. For the use of BETWEEN, see followUpsOfRun.
+	const kept = `SELECT other.id FROM psych_journal.runs AS other WHERE (other.changed_at >= $2 OR other.status IN ` + unfinishedStatuses + `)`
+	expired := `(SELECT name FROM (SELECT DISTINCT ` + conversationID + ` AS name` + fromCandidates + `) AS conversations
+		WHERE (` + kept + ` AND other.conversation <> '' AND other.conversation BETWEEN name AND name` + lastFollowUp + `) IS NULL
+		AND (` + kept + ` AND other.conversation = '' AND other.run_id = name) IS NULL)`
+	query += ` AND ` + conversationID + d.Pick(` IN `+expired, ` = ANY(ARRAY`+expired+`)`) + ` AND ` + notHeldBySchedule(d)
+	return query, append(args, clampedNanos(deletion.FinishedBefore))
 }
 
 // deleteBatch deletes the Runs whose row IDs are in candidates, if they still meet the conditions of deletion, and
 // their descendants. It returns how many Runs it deleted, including the descendants.
 func (s *Store) deleteBatch(ctx context.Context, deletion journal.Deletion, candidates []int64) (deleted int, err error) {
 	d := s.db.Dialect()
-	q := &runQuery{dialect: d}
-	query := `SELECT id FROM psych_journal.runs WHERE id` + d.inList(q.bind(listArg(d, candidates))) + ` AND ` + deletable(q, deletion)
+	query, args := selectDeletable(d, deletion, candidates)
 	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
-		ids, err := Collect(ctx, tx, Value[int64], query, q.args...)
+		ids, err := Collect(ctx, tx, Value[int64], query, args...)
 		deleted = 0
 		if len(ids) == 0 || err != nil {
 			return err

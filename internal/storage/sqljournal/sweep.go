@@ -92,21 +92,24 @@ func (s sweepSearch) batch(ctx context.Context, window []storeext.Position) (bat
 	return batch, window[len(window)-1], nil
 }
 
-// firstDeletable checks Runs in the given order, until it has found a full batch that can be deleted.
-func (s sweepSearch) firstDeletable(ctx context.Context, runs []storeext.Position) ([]storeext.Position, error) {
-	if len(runs) == 0 {
-		return nil, nil
+// firstDeletable checks Runs in the given order, until it has found a full batch that can be deleted. Usually the first
+// Runs all qualify, so it starts with one batch of them, and checks twice as many in each further query.
+func (s sweepSearch) firstDeletable(ctx context.Context, runs []storeext.Position) (found []storeext.Position, _ error) {
+	for size := s.filter.Limit; len(runs) > 0 && len(found) < s.filter.Limit; size *= 2 {
+		candidates := runs[:min(size, len(runs))]
+		runs = runs[len(candidates):]
+		query, args := selectDeletable(s.db.Dialect(), s.deletion, rowsOf(candidates))
+		deletable, err := Select(ctx, s.db, Value[int64], query, args...)
+		if err != nil {
+			return nil, err
+		}
+		for _, run := range candidates {
+			if len(found) < s.filter.Limit && slices.Contains(deletable, run.Row) {
+				found = append(found, run)
+			}
+		}
 	}
-	d := s.db.Dialect()
-	q := &runQuery{dialect: d}
-	list := q.bind(listArg(d, rowsOf(runs)))
-	listed := d.Pick(`json_each(`+list+`) AS listed`, `unnest(`+list+`::bigint[]) WITH ORDINALITY AS listed (value, rowid)`)
-	query := `SELECT value FROM ` + listed + `
-		WHERE (SELECT TRUE FROM psych_journal.runs WHERE runs.id = listed.value AND ` + deletable(q, s.deletion) + `)
-		ORDER BY listed.rowid LIMIT ` + strconv.Itoa(s.filter.Limit)
-	rows, err := Select(ctx, s.db, Value[int64], HintGenerated+query, q.args...)
-	isKept := func(run storeext.Position) bool { return !slices.Contains(rows, run.Row) }
-	return slices.DeleteFunc(slices.Clone(runs), isKept), err
+	return found, nil
 }
 
 // passedInConversations returns the root Runs that the sweep has passed and kept in the conversations of a batch, oldest
