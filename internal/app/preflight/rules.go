@@ -29,6 +29,12 @@ func (c *checker) warnAboutSpec(path string, s spec.Spec) {
 		for _, header := range server.Headers {
 			values = append(values, header.Value)
 		}
+		for _, key := range server.SendMetadata {
+			if strings.Contains(key, ",") || key != strings.TrimSpace(key) {
+				c.warn("%s: send_metadata of server %s has the key %q, which probably matches nothing; list each key without commas or outer spaces",
+					path, server.Name, key)
+			}
+		}
 		for _, pattern := range server.Allow {
 			if strings.HasPrefix(pattern, narrow.Prefix(server.Name)) {
 				c.warn("%s: allow pattern %q probably matches nothing; omit the prefix %q", path, pattern, narrow.Prefix(server.Name))
