@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -37,12 +38,31 @@ func (a Approver) Search(ctx context.Context, filter journal.Filter) ([]journal.
 }
 
 // Get returns the current result of one of the tenant's Runs, as [Runs.Get] does. [Result.Waits] has the calls to
-// decide, and [Result.Seq] the value for [Seen].
+// decide, and [Result.Seq] the value for [Seen]. Show them together with [Approver.Briefing].
 func (a Approver) Get(ctx context.Context, id string) (Result, error) {
 	if _, err := a.handle.find(ctx, id); err != nil {
 		return Result{}, err
 	}
 	return a.handle.runtime.Runs().Get(ctx, id)
+}
+
+// Briefing returns what a person should know before they approve a Run's calls: what the user has written since, such as
+// "do not refund", and the conversation's earlier calls of the same tools. It is empty if no call waits for approval.
+//
+// Briefing reads the conversation's other Runs, for at most 5 seconds. If that fails, it marks the list as unavailable
+// and returns no error, so that the Run can still be decided.
+//
+// A new message does not make [Seen] fail. So call Briefing again just before [Approver.Approve], and stop if it has
+// something that the person has not seen.
+func (a Approver) Briefing(ctx context.Context, id string) (approval.Briefing, error) {
+	if _, err := a.handle.find(ctx, id); err != nil {
+		return approval.Briefing{}, err
+	}
+	briefing, err := a.handle.service.Engine.Briefer().BriefRun(ctx, id)
+	if err != nil {
+		return approval.Briefing{}, blameContext(ctx, err)
+	}
+	return briefing, checkContext(ctx)
 }
 
 // Approve approves a call that is waiting for approval. The call ID may be empty if only one call is waiting. A process

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
@@ -49,7 +50,7 @@ func newListedRun(info journal.RunInfo) listedRun {
 type run struct {
 	listedRun
 	// Briefing is set only by GET /v1/runs/{run}.
-	agentrun.Briefing
+	approval.Briefing
 
 	// Seq is the last record's sequence number. A client sends it back in the "seen" field of a decision.
 	Seq   int64  `json:"seq"`
@@ -144,7 +145,7 @@ func (a *API) readRun(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	result.Briefing = agentrun.EngineOf(a.Runtime).Brief(r.Context(), result.started, result.RunID, result.Waits)
+	result.Briefing = agentrun.EngineOf(a.Runtime).Briefer().Brief(r.Context(), result.started, result.RunID, result.Waits)
 	return a.runResponse(r, &result), nil
 }
 

@@ -4,15 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -21,7 +24,7 @@ import (
 )
 
 const (
-	// maxLaterMessages limits [Briefing.LaterMessages]. It allows for a full queue, and as many steering messages.
+	// maxLaterMessages limits [approval.Briefing.LaterMessages]. It allows for a full queue, and as many steering messages.
 	maxLaterMessages = 2 * runstore.MaxQueued
 	// maxTyped and maxPassages limit the two parts of a later message, in bytes.
 	maxTyped, maxPassages = 2 << 10, 1 << 10
@@ -30,64 +33,39 @@ const (
 	briefingTimeout = 5 * time.Second
 )
 
-// Briefing holds what may change an approver's decision, and is not part of a wait. It depends on other Runs, which can be
-// added or deleted at any time, so it is never stored.
-type Briefing struct {
-	// LaterMessages holds the user's messages that the model had not read when it made the waiting calls, oldest first.
-	LaterMessages []LaterMessage `json:"later_messages,omitempty"`
-	// LaterMessagesOmitted means that LaterMessages may lack the oldest ones.
-	LaterMessagesOmitted bool `json:"later_messages_omitted,omitempty"`
-	// LaterMessagesUnavailable means that LaterMessages may lack any message, because a Run could not be read.
-	LaterMessagesUnavailable bool `json:"later_messages_unavailable,omitempty"`
-	// EarlierWrites holds the conversation's calls of the tools that wait for approval. Those with the arguments of a
-	// waiting call come first, and then the newest.
-	EarlierWrites []EarlierWrite `json:"earlier_writes,omitempty"`
-	// EarlierWritesUnavailable means that EarlierWrites could not be read.
-	EarlierWritesUnavailable bool `json:"earlier_writes_unavailable,omitempty"`
+// Briefer reads the briefings of approvers. It does not check access.
+type Briefer struct {
+	runs         Runs
+	histories    historycache.Cache
+	historyLimit int64
 }
 
-// LaterMessage is a message that the user has sent since the model started on a waiting call.
-type LaterMessage struct {
-	// RunID and Seq identify the message's record.
-	RunID string    `json:"run_id"`
-	Seq   int64     `json:"seq"`
-	At    time.Time `json:"at"`
-	// Input, TypedFrom and Relayed are as in a Run. Truncated means that Input lacks the end of the passages or of the
-	// typed text.
-	Input           string `json:"input"`
-	TypedFrom       int    `json:"typed_from,omitempty"`
-	Relayed         bool   `json:"relayed,omitempty"`
-	Truncated       bool   `json:"truncated,omitempty"`
-	AttachmentCount int    `json:"attachment_count,omitempty"`
+// Briefer returns a Briefer that uses the runtime's cache of histories and its limit on their size.
+func (e *Engine) Briefer() Briefer {
+	return Briefer{runs: e.Runs(), histories: e.Histories, historyLimit: e.HistoryLimit}
 }
 
-// EarlierWrite describes identical calls that were sent to a tool. Its fields are as in [model.Write].
-type EarlierWrite struct {
-	Tool string `json:"tool"`
-	// RunID and Arguments are empty for calls that are only counted.
-	RunID     string `json:"run_id,omitempty"`
-	Arguments string `json:"arguments,omitempty"`
-	Outcome   string `json:"outcome"`
-	Times     int    `json:"times"`
-	Via       string `json:"via,omitempty"`
-	Branch    bool   `json:"branch,omitempty"`
-	// SameAs holds the IDs of the waiting calls that have the same tool and arguments.
-	SameAs []string `json:"same_as,omitempty"`
-	// Approximate means that the calls in SameAs may still differ. Arguments keeps only the start and the length of a long
-	// text, so the rest of that text was not compared.
-	Approximate bool `json:"approximate,omitempty"`
-	// Uncompared is how many of the calls that are only counted may have the arguments of a waiting call. The others are
-	// known to differ.
-	Uncompared int `json:"uncompared,omitempty"`
+// NewBriefer returns a Briefer for a command, which may have no runtime.
+func NewBriefer(store journal.Store) Briefer {
+	return Briefer{runs: Runs{store, new(storeext.Resolve(store))}, historyLimit: math.MaxInt64}
 }
 
-// Brief returns the briefing for the approver of a Run, or the zero value if no call waits for approval. It does not check
-// access. It reads only Runs of the same Scope, which a caller who may see this Run may see too. If one of them is
-// unreadable, the briefing reports that, so that this Run can still be read and decided.
-func (e *Engine) Brief(ctx context.Context, run *journal.RunStarted, id string, waits []Wait) (briefing Briefing) {
+// BriefRun is like [Briefer.Brief] for a caller that has not read the Run's waits. It fails if it cannot read them.
+func (b Briefer) BriefRun(ctx context.Context, id string) (approval.Briefing, error) {
+	run, err := runstore.Summarize(ctx, b.runs.store, id)
+	if err != nil {
+		return approval.Briefing{}, err
+	}
+	return b.Brief(ctx, run.Started, id, Waits(run)), nil
+}
+
+// Brief returns the briefing for the approver of a Run, or the zero value if no call waits for approval. It reads only
+// Runs of the same Scope, which a caller who may see this Run may see too. If one of them is unreadable, the briefing
+// reports that, so that this Run can still be read and decided.
+func (b Briefer) Brief(ctx context.Context, run *journal.RunStarted, id string, waits []Wait) (briefing approval.Briefing) {
 	held := slices.DeleteFunc(slices.Clone(waits), func(wait Wait) bool { return wait.Reason != journal.ReasonApproval })
 	if len(held) == 0 || run.Client != "" { // a gateway call has no conversation
-		return Briefing{}
+		return approval.Briefing{}
 	}
 	if run.Parent != nil {
 		id = run.Parent.Root
@@ -95,9 +73,9 @@ func (e *Engine) Brief(ctx context.Context, run *journal.RunStarted, id string, 
 	ctx, cancel := context.WithTimeout(ctx, briefingTimeout)
 	defer cancel()
 	var err error
-	briefing.LaterMessages, briefing.LaterMessagesOmitted, err = e.laterMessages(ctx, id)
+	briefing.LaterMessages, briefing.LaterMessagesOmitted, err = b.laterMessages(ctx, id)
 	briefing.LaterMessagesUnavailable = err != nil
-	briefing.EarlierWrites, err = e.earlierWrites(ctx, id, held)
+	briefing.EarlierWrites, err = b.earlierWrites(ctx, id, held)
 	briefing.EarlierWritesUnavailable = err != nil
 	return briefing
 }
@@ -105,14 +83,14 @@ func (e *Engine) Brief(ctx context.Context, run *journal.RunStarted, id string, 
 // laterMessages returns the steering messages that a root Run's model has not read, and the messages of the conversation's
 // newer Runs. Those Runs are usually queued behind this one, but a follow-up to an earlier Run is on another branch.
 // Together with an error, it returns the messages that it could read.
-func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMessage, omitted bool, failed error) {
-	own, err := e.readMessages(ctx, id)
+func (b Briefer) laterMessages(ctx context.Context, id string) (later []approval.LaterMessage, omitted bool, failed error) {
+	own, err := b.readMessages(ctx, id)
 	if own == nil {
 		return nil, false, err
 	}
 	later = own.messages[own.read:]
 	scope := own.started.Scope
-	newest, err := e.Runs().Search(ctx, journal.Filter{
+	newest, err := b.runs.Search(ctx, journal.Filter{
 		Query:        journal.Query{Tenant: scope.Tenant, Principal: scope.Principal, Limit: maxLaterMessages + 1},
 		Conversation: cmp.Or(own.started.Conversation, id),
 		Kind:         journal.KindAgent,
@@ -128,13 +106,13 @@ func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMes
 			omitted = true
 			break
 		}
-		newer, err := e.readMessages(ctx, info.RunID)
+		newer, err := b.readMessages(ctx, info.RunID)
 		failed = cmp.Or(failed, err)
 		if newer != nil && !newer.withdrawn && info.Scope == scope {
 			later = slices.Concat(newer.messages, later)
 		}
 	}
-	slices.SortStableFunc(later, func(a, b LaterMessage) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(later, func(x, y approval.LaterMessage) int { return x.At.Compare(y.At) })
 	excess := max(len(later)-maxLaterMessages, 0)
 	return later[excess:], omitted || excess > 0, failed
 }
@@ -142,7 +120,7 @@ func (e *Engine) laterMessages(ctx context.Context, id string) (later []LaterMes
 // runMessages holds the user's messages to one Run.
 type runMessages struct {
 	started  *journal.RunStarted
-	messages []LaterMessage
+	messages []approval.LaterMessage
 	// read is how many of the messages the Run's latest turn shows to the model.
 	read int
 	// withdrawn means that the Run was cancelled while it was queued.
@@ -150,10 +128,10 @@ type runMessages struct {
 }
 
 // readMessages returns nil if the Run has been deleted.
-func (e *Engine) readMessages(ctx context.Context, id string) (*runMessages, error) {
+func (b Briefer) readMessages(ctx context.Context, id string) (*runMessages, error) {
 	defer memory.Mark(ctx)()
 	var run runMessages
-	summary, err := e.Runs().Retain(ctx, id, run.observe)
+	summary, err := b.runs.Retain(ctx, id, run.observe)
 	if errors.Is(err, runlog.ErrUnknownRun) {
 		return nil, nil
 	}
@@ -166,7 +144,7 @@ func (e *Engine) readMessages(ctx context.Context, id string) (*runMessages, err
 }
 
 func (r *runMessages) observe(record journal.Record) {
-	message := LaterMessage{RunID: record.RunID, Seq: record.Seq, At: record.At}
+	message := approval.LaterMessage{RunID: record.RunID, Seq: record.Seq, At: record.At}
 	switch entry := record.Entry.(type) {
 	case journal.TurnStarted:
 		r.read = len(r.messages)
@@ -176,17 +154,17 @@ func (r *runMessages) observe(record journal.Record) {
 		}
 		message.Relayed = trust.Relayed(&entry)
 		message.AttachmentCount = len(entry.Attachments)
-		r.messages = append(r.messages, message.withInput(entry.Input, entry.TypedFrom))
+		r.messages = append(r.messages, withInput(message, entry.Input, entry.TypedFrom))
 	case journal.MessageReceived:
 		message.Relayed = trust.RelayedMessage(entry)
 		message.AttachmentCount = len(entry.Attachments)
-		r.messages = append(r.messages, message.withInput(entry.Input, entry.TypedFrom))
+		r.messages = append(r.messages, withInput(message, entry.Input, entry.TypedFrom))
 	}
 }
 
 // withInput sets the message's text. A chat client may have put long passages before what the user typed, so each of the two
 // parts has its own limit.
-func (m LaterMessage) withInput(input string, typedFrom int) LaterMessage {
+func withInput(m approval.LaterMessage, input string, typedFrom int) approval.LaterMessage {
 	typedFrom = min(typedFrom, len(input))
 	passages := truncate.Bytes(input[:typedFrom], maxPassages)
 	m.Input = strings.Clone(passages + truncate.Bytes(input[typedFrom:], maxTyped))
@@ -196,17 +174,17 @@ func (m LaterMessage) withInput(input string, typedFrom int) LaterMessage {
 }
 
 // earlierWrites returns the calls of the held tools in a root Run's conversation, within the limit of the model's own list.
-func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (earlier []EarlierWrite, _ error) {
+func (b Briefer) earlierWrites(ctx context.Context, id string, held []Wait) (earlier []approval.EarlierWrite, _ error) {
 	account := memory.From(ctx).Sibling("") // the request's own account may draw on the small budget for outlines
 	defer account.Close()
-	ctx = historycache.With(memory.With(ctx, account), e.Histories)
+	ctx = historycache.With(memory.With(ctx, account), b.histories)
 
 	var tools []string
 	for _, wait := range held {
 		tools = append(tools, wait.Name)
 	}
 	waiting := indexByArguments(held)
-	writes, err := runstore.ConversationWrites(ctx, e.Store, id, tools, e.HistoryLimit)
+	writes, err := runstore.ConversationWrites(ctx, b.runs.store, id, tools, b.historyLimit)
 	if err != nil {
 		return nil, err
 	}
@@ -228,7 +206,7 @@ func (e *Engine) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 			different := waiting.countDifferent(writes, write) - waiting.countDifferent(listed, write)
 			uncompared = write.Times - different
 		}
-		earlier = append(earlier, EarlierWrite{
+		earlier = append(earlier, approval.EarlierWrite{
 			Tool:        write.Tool,
 			RunID:       write.RunID,
 			Arguments:   write.Arguments,

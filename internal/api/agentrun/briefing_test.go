@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -17,7 +18,7 @@ func TestLaterMessage_KeepsTheTypedTextAfterLongPassages(t *testing.T) {
 		var run runMessages
 		run.observe(journal.Record{Entry: entry})
 		got := run.messages[0]
-		want := LaterMessage{Input: strings.Repeat("€", 341) + "not 7", TypedFrom: 1023, Relayed: true, Truncated: true}
+		want := approval.LaterMessage{Input: strings.Repeat("€", 341) + "not 7", TypedFrom: 1023, Relayed: true, Truncated: true}
 		if got != want {
 			t.Errorf("%s gives %+v", entry.Type(), got)
 		}

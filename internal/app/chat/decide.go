@@ -82,6 +82,14 @@ func (d Decider) authorize(ctx context.Context, wait journal.Suspended) error {
 }
 
 func (d Decider) approve(ctx context.Context, wait journal.Suspended) error {
+	briefing, err := agentrun.NewBriefer(d.Recorder.Store).BriefRun(ctx, d.RunID)
+	if err != nil {
+		return err
+	}
+	// The waiting call has just been printed. The arguments of earlier calls are omitted, because they would stand between
+	// it and the prompt.
+	view := d.Screen.newView()
+	view.print(view.transcript.Cautions(briefing, wait))
 	for {
 		line, err := d.ask(ctx, "Approve "+visible.Line(wait.Name)+forAgent(wait)+"? [y/N] (e to edit) ")
 		if err != nil {

@@ -73,12 +73,13 @@ func (p *program) approveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "approve ID --by NAME",
 		Short: "Approve a held call",
-		Long: `Approve a held call; "runs show" prints it. --arguments replaces all of its arguments.
+		Long: `Approve a held call; "runs show" prints it, with the user's later messages, the earlier
+calls of its tool and the number for --seen. --arguments replaces all of its arguments.
 They must match the tool's schema and must not be denied by a rule of the configuration
 or of the tenant. Otherwise the command exits with 2, and the call keeps waiting.
 With approvals.by_other, --by must name someone other than the Run's user.`,
-		Example: `  runtime runs approve run_4kq… --call call_2_1 --by ann --config runtime.yaml
-  runtime runs approve run_4kq… --call call_2_1 --by ann --arguments '{"order": 1043, "amount": 50}'`,
+		Example: `  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --config runtime.yaml
+  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --arguments '{"order": 1043, "amount": 50}'`,
 		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()

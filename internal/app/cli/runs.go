@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
@@ -29,7 +31,7 @@ sub-agent, write run_4kq7-1.
 A Run that needs approval or input is suspended and uses no memory. Use approve, deny
 or answer. A serving process then continues the Run, or resume continues it here.`,
 		Example: `  runtime runs ls --config runtime.yaml
-  runtime runs approve run_4kq… --call call_2_1 --by ann --config runtime.yaml
+  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --config runtime.yaml
   runtime runs resume run_4kq… --config runtime.yaml`,
 	}, p.listCommand(), p.showCommand(), p.recordsCommand(), p.requestCommand(), p.approveCommand(), p.denyCommand(),
 		p.answerCommand(), p.cancelCommand(), p.resumeCommand(), p.retryCommand(), p.removeCommand())
@@ -78,7 +80,8 @@ func (p *program) showCommand() *cobra.Command {
 	})
 }
 
-// showRun prints a Run's transcript. If the Run is suspended, it adds the value for a decision's --seen.
+// showRun prints a Run's transcript. If the Run waits for a decision, it adds the approver's briefing and the value for
+// --seen.
 func (p *program) showRun(ctx context.Context, store journal.Store, id string) error {
 	transcript := terminal.NewTranscript(terminal.ColorFor(p.out), p.width())
 	transcript.Whole = true
@@ -93,6 +96,18 @@ func (p *program) showRun(ctx context.Context, store journal.Store, id string) e
 		for _, line := range transcript.Lines(record) {
 			fmt.Fprintln(p.out, line)
 		}
+	}
+	if standing.Status.Ended() {
+		return nil
+	}
+	// A held call can be approved while the turn's other calls are still running, so a running Run may have a briefing too.
+	run, err := runstore.Summarize(ctx, store, id)
+	if err != nil {
+		return err
+	}
+	briefing := agentrun.NewBriefer(store).Brief(ctx, run.Started, id, agentrun.Waits(run))
+	for _, line := range slices.Concat(transcript.EarlierWrites(briefing), transcript.Cautions(briefing, run.Waits()...)) {
+		fmt.Fprintln(p.out, line)
 	}
 	if standing.Status == journal.StatusSuspended {
 		fmt.Fprintln(p.out, transcript.DecisionHint(seen))
