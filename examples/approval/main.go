@@ -1,7 +1,7 @@
 // Command approval suspends a Run for approval and continues it in a later process.
 //
-// Without arguments it starts a Run and prints the IDs of the Run and its held call. Given those IDs, it approves the
-// call and continues the Run. State is kept in approval.db in the current directory.
+// Without arguments it starts a Run and prints its ID. Given that ID, it shows the held call, asks for approval and
+// continues the Run. State is kept in approval.db in the current directory.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/model/scripted"
 )
 
-func step(ctx context.Context, out io.Writer, runID, callID string) error {
+func step(ctx context.Context, in io.Reader, out io.Writer, runID string) error {
 	store, err := sqlite.Open(ctx, "approval.db")
 	if err != nil {
 		return err
@@ -32,7 +32,7 @@ func step(ctx context.Context, out io.Writer, runID, callID string) error {
 		Tools: []psych.HostTool{refund.Destructive()},
 		Model: psych.UseModel(scripted.New(
 			scripted.Turn{ToolCalls: []scripted.Call{{Name: "refund"}}},
-			scripted.Turn{Text: "Your order is refunded."},
+			scripted.Turn{Text: "Your request has been decided."},
 		)),
 	})
 	if err != nil {
@@ -45,15 +45,15 @@ func step(ctx context.Context, out io.Writer, runID, callID string) error {
 	if runID == "" {
 		runID, err = requestRefund(ctx, ann)
 	} else {
-		// The IDs come from outside, and need no check: Bob's handle reaches only the Runs of acme.
-		err = runtime.AsApprover(psych.Scope{Tenant: "acme", Principal: "bob"}).Approve(ctx, runID, callID)
+		// The ID comes from outside, and needs no check: Bob's handle reaches only the Runs of acme.
+		err = decide(ctx, in, out, runtime.AsApprover(psych.Scope{Tenant: "acme", Principal: "bob"}), runID)
 	}
 	if err != nil {
 		return err
 	}
 	result, err := ann.Wait(ctx, runID)
 	if result.State == psych.StateSuspended {
-		fmt.Fprintln(out, result.Waits[0].Name, "needs approval; run this again with", runID, result.Waits[0].CallID)
+		fmt.Fprintln(out, result.Waits[0].Name, "needs approval; run this again with", runID)
 	} else {
 		fmt.Fprintln(out, result.Text)
 	}
@@ -70,7 +70,7 @@ func requestRefund(ctx context.Context, user psych.User) (runID string, _ error)
 
 func main() {
 	flag.Parse()
-	if err := step(context.Background(), os.Stdout, flag.Arg(0), flag.Arg(1)); err != nil {
+	if err := step(context.Background(), os.Stdin, os.Stdout, flag.Arg(0)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

@@ -1,6 +1,7 @@
 name: assistant
 model: gpt-6.2-sol
 instructions: You help the user with the tasks of the workspace that they have open. Let the researcher read them.
+context: [metadata]              # the model learns when the workspace changes
 show_tools: true                 # the page sees the researcher's calls
 limits: {max_cost: 0.50}
 mcp_servers:

@@ -1,6 +1,6 @@
-// The product's backend, with the chat page's route and the MCP server.
+// The product's backend, with the chat page's routes and the MCP server.
 import { Hono } from "hono";
-import { relayChat, type Runtime } from "./chat.js";
+import { chatRoutes, type Runtime } from "./chat.js";
 import { toolsHandler, type Identity, type Workspace } from "./tools.js";
 
 export function sampleWorkspaces(): Map<string, Workspace> {
@@ -19,10 +19,6 @@ export function createApp(workspaces: Map<string, Workspace>, runtime: Runtime, 
   const tools = toolsHandler(workspaces, identity);
   const app = new Hono();
   app.all("/mcp", (context) => tools(context.req.raw));
-  app.post("/workspaces/:workspace/chat", (context) => {
-    const user = signedInUser(context.req.raw);
-    if (!user) return context.text("Sign in first.", 401);
-    return relayChat(context.req.raw, runtime, user, context.req.param("workspace"));
-  });
+  app.route("/", chatRoutes(runtime, signedInUser));
   return app;
 }

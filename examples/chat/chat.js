@@ -15,6 +15,16 @@
  * @property {{message: string} | null} [error]
  */
 
+/**
+ * The fields of a Run that may change an approver's decision.
+ * @typedef {object} Briefing
+ * @property {{input: string}[]} [later_messages]
+ * @property {{tool: string, arguments?: string, outcome: string, times: number, same_as?: string[], uncompared?: number}[]} [earlier_writes]
+ * @property {boolean} [later_messages_omitted]
+ * @property {boolean} [later_messages_unavailable]
+ * @property {boolean} [earlier_writes_unavailable]
+ */
+
 const form = /** @type {HTMLFormElement} */ (document.querySelector("form"));
 const log = /** @type {HTMLElement} */ (document.querySelector("#log"));
 
@@ -89,14 +99,53 @@ function add(className, textContent = "") {
 /** @param {unknown} error */
 const showError = (error) => add("note", String(error));
 
+/**
+ * Describes the earlier calls of a held call's tool, and what the user has written since.
+ * @param {RunEvent} wait
+ */
+async function readBriefing(wait) {
+  /** @type {Briefing} */
+  const run = await api(`runs/${wait.run_id}`).then((response) => response.json()).catch(() => ({ later_messages_unavailable: true }));
+  let text = "";
+  for (const write of run.earlier_writes ?? []) {
+    if (write.tool !== wait.name) continue;
+    const warning = write.same_as?.includes(wait.call_id ?? "") || write.uncompared ? " This call may repeat that." : "";
+    text += `Sent earlier: ${write.times} × ${write.arguments ?? write.tool} (${write.outcome}).${warning}\n`;
+  }
+  for (const { input } of run.later_messages ?? []) text += `Message since the call: ${JSON.stringify(input)}\n`;
+  if (run.later_messages_omitted || run.later_messages_unavailable || run.earlier_writes_unavailable) {
+    text += "There may be messages or earlier calls that are not shown.\n";
+  }
+  return text;
+}
+
+/**
+ * Sends a decision. A message may have arrived while the prompt was open, so an approval first reads the briefing again.
+ * @param {RunEvent} wait
+ * @param {string} action
+ * @param {HTMLElement} briefing
+ */
+async function decide(wait, action, briefing) {
+  if (action === "approve") {
+    const shown = briefing.textContent;
+    briefing.textContent = await readBriefing(wait);
+    if (briefing.textContent !== shown) throw new Error("Nothing was approved, because the conversation has changed. Decide again.");
+  }
+  await api(`runs/${wait.run_id}/${action}`, { call_id: wait.call_id, seen: wait.seq });
+}
+
 /** @param {RunEvent} wait */
-function showWait(wait) {
+async function showWait(wait) {
   const note = add("note", `${wait.name ?? "A server"} needs ${wait.reason}: ${JSON.stringify(wait.arguments ?? {})}`);
   if (wait.reason !== "approval") return;
+  const briefing = Object.assign(document.createElement("strong"), { textContent: await readBriefing(wait) });
+  note.prepend(briefing);
   for (const textContent of ["Approve", "Deny"]) {
     const button = note.appendChild(Object.assign(document.createElement("button"), { type: "button", textContent, value: wait.call_id }));
-    const decision = { call_id: wait.call_id, seen: wait.seq };
-    button.addEventListener("click", () => api(`runs/${wait.run_id}/${textContent.toLowerCase()}`, decision).catch(showError));
+    button.addEventListener("click", (click) => {
+      if (click.detail > 1) return; // the second half of a double click must not approve what the first has just shown
+      decide(wait, textContent.toLowerCase(), briefing).catch(showError);
+    });
   }
 }
 
@@ -121,7 +170,7 @@ async function showRun(run) {
         add("note", `${event.name}: ${event.outcome}`);
         break;
       case "suspended":
-        showWait(event);
+        await showWait(event);
         break;
       case "resumed":
       case "run_finished":

@@ -22,7 +22,7 @@ import (
 type pausingModel chan struct{}
 
 func (resume pausingModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
-	if len(request.Messages) > 1 {
+	if request.Messages[len(request.Messages)-1].Text != "Refund my order." {
 		return model.Response{Text: fmt.Sprint(len(request.Messages), " messages")}, nil
 	}
 	onText("<b>One")
@@ -90,6 +90,16 @@ func TestChatPage_StreamsReconnectsAndApproves(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("the page shows %q, want %q", got, want)
 	}
+	tab.Do(`
+		await page.getByLabel("Message").fill("Refund my order.");
+		await page.getByRole("button", {name: "Send"}).click();
+		await page.getByText("Sent earlier: 1 × {} (ok). This call may repeat that.").waitFor();
+		const headers = {Authorization: "Bearer psych_example_cho"};
+		const {runs} = await (await page.request.get(given + "/v1/runs", {headers})).json();
+		await page.request.post(given + "/v1/conversations/" + runs[0].conversation + "/messages", {headers, data: {input: "<b>No</b>"}});
+		await page.getByRole("button", {name: "Approve"}).click();
+		await page.getByText("Nothing was approved").waitFor();
+		await page.getByText('Message since the call: "<b>No</b>"').waitFor();`, api.URL, nil)
 	if violations := tab.Violations(); len(violations) > 0 {
 		t.Errorf("accessibility: %v", violations)
 	}

@@ -17,13 +17,14 @@ import {
 } from "ai";
 import { useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
+import { Approval, type Wait } from "./approval";
 
 type Chat = UseChatHelpers<UIMessage>;
 
 const defaults = { API: "http://127.0.0.1:8080", Token: "psych_example_cho", Spec: "support" };
 
-/** spec is the URL of the Spec, and id that of the thread. */
-type Thread = { spec: string; token: string; id: string };
+/** api and spec are the URLs of the runtime and the Spec, and id is the thread's ID. */
+type Thread = { api: string; spec: string; token: string; id: string };
 type History = { messages: UIMessage[]; running?: string };
 
 /** Loads a thread's messages, and then shows them. */
@@ -38,7 +39,7 @@ function Restored(thread: Thread) {
   return history && <Conversation {...thread} {...history} />;
 }
 
-function Conversation({ spec, token, id, messages, running }: Thread & History) {
+function Conversation({ api, spec, token, id, messages, running }: Thread & History) {
   // The Run continues if the page is closed. After a reload, the stream of the Run in Psych-Run is sent again.
   const headers = { Authorization: `Bearer ${token}`, "Psych-Disconnect": "continue", "Psych-Run": running ?? "" };
   const stop = () => fetch(`${spec}/threads/${id}/cancel`, { method: "POST", headers }); // the stream then ends
@@ -57,7 +58,8 @@ function Conversation({ spec, token, id, messages, running }: Thread & History) 
       <div role="log" aria-busy={busy}>
         {chat.messages.flatMap(({ id: message, role, parts }) =>
           parts.map((part, i) => {
-            if (isToolUIPart(part)) return <Call key={part.toolCallId} part={part} chat={chat} />;
+            const loadRun = () => fetch(`${api}/v1/runs/${message}`, { headers }); // a response has the ID of its Run
+            if (isToolUIPart(part)) return <Call key={`${message}/${part.toolCallId}`} part={part} chat={chat} loadRun={loadRun} />;
             return part.type === "text" && <p key={`${message}/${i}`} className={role}>{part.text}</p>;
           }),
         )}
@@ -76,7 +78,7 @@ function Conversation({ spec, token, id, messages, running }: Thread & History) 
   );
 }
 
-function Call({ part, chat }: { part: ToolUIPart | DynamicToolUIPart; chat: Chat }) {
+function Call({ part, chat, loadRun }: { part: ToolUIPart | DynamicToolUIPart; chat: Chat; loadRun: () => Promise<Response> }) {
   const tool = getToolName(part);
   if (tool === "request_input" && part.state === "input-available") {
     const { message } = part.input as { message: string };
@@ -84,13 +86,7 @@ function Call({ part, chat }: { part: ToolUIPart | DynamicToolUIPart; chat: Chat
   }
   if (part.state === "approval-requested") {
     const decide = (approved: boolean) => chat.addToolApprovalResponse({ id: part.approval.id, approved });
-    return (
-      <p className="note">
-        {tool} needs approval: {JSON.stringify(part.input)}
-        <button onClick={() => decide(true)}>Approve</button>
-        <button onClick={() => decide(false)}>Deny</button>
-      </p>
-    );
+    return <Approval key={part.approval.id} wait={part.approval.descriptor as Wait} load={loadRun} decide={decide} />;
   }
   const outcomes: Record<string, string> = { "output-available": "done", "output-error": "failed", "output-denied": "denied" };
   return <p className="note">{tool}: {outcomes[part.state] ?? "started"}</p>;
@@ -124,7 +120,7 @@ function App() {
           </label>
         ))}
       </details>
-      <Restored key={JSON.stringify(settings)} spec={`${settings.API}/v1/specs/${settings.Spec}`} token={settings.Token} id={id} />
+      <Restored key={JSON.stringify(settings)} api={settings.API} spec={`${settings.API}/v1/specs/${settings.Spec}`} token={settings.Token} id={id} />
     </>
   );
 }

@@ -15,8 +15,10 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/mcptest/npm"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // recentNode returns the path of Node.js 22 or newer, which the clients require.
@@ -72,7 +74,7 @@ func TestNodeClients(t *testing.T) {
 func buildExample(t *testing.T) string {
 	t.Helper()
 	files := fstest.MapFS{}
-	for _, name := range []string{"package.json", "package-lock.json", "tsconfig.json", "index.html", "app.tsx"} {
+	for _, name := range []string{"package.json", "package-lock.json", "tsconfig.json", "index.html", "app.tsx", "approval.tsx"} {
 		data, err := os.ReadFile(testenv.Path("examples", "usechat", name))
 		if err != nil {
 			t.Fatal(err)
@@ -151,6 +153,24 @@ func TestUseChat_ApprovesStopsReloadsAndReconnects(t *testing.T) {
 		t.Errorf("after a reload, the page shows %q, want %q", got, want)
 	}
 	f.wantRuns(4)
+
+	tab.Do(helpers+`
+		await page.getByText("New chat").click();
+		await say("drop");
+		await click("Approve");
+		await page.getByText("I read: dropped").waitFor();`, nil, nil)
+	f.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer {
+		return mcptest.Ask(mcptest.ModelCall{ID: "again", Name: "shop__drop", Arguments: "{}"})
+	})
+	tab.Do(helpers+`
+		await click("Regenerate");
+		await page.getByText("Sent earlier: 1 × {} (ok). This call may repeat that.").waitFor();`, nil, nil)
+	held := f.all()[0]
+	_, err := f.runtimes[0].As(held.Scope).Send(t.Context(), held.RunID, harness.Agent(t, nil), "keep it")
+	check(t, err)
+	tab.Do(helpers+`
+		await click("Approve");
+		await page.getByText('Message since the call: "keep it" Nothing was approved').waitFor();`, nil, nil)
 	if violations := tab.Violations(); len(violations) > 0 {
 		t.Errorf("accessibility: %v", violations)
 	}
