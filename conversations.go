@@ -75,7 +75,8 @@ func Replacing(runID string) StartOption {
 }
 
 // Steer makes [Runtime.Send] add the message to the next turn of the Run in progress, even if that Run was about to
-// complete. If no Run has a turn left, or if the message brings other [Instructions] than the Run has, it is queued.
+// complete. The message is queued instead if no Run has a turn left, if it brings other [Instructions] or client tools
+// than the Run has, or if its [Metadata] has another value for a key that a server's send_metadata lists.
 func Steer() StartOption {
 	return func(o *startOptions) { o.Mode = string(conversation.Steer) }
 }

@@ -126,6 +126,8 @@ func (u User) Stream(ctx context.Context, id string) iter.Seq2[Update, error] {
 // Wait blocks until one of the user's Runs has finished or is suspended, or until ctx is done, which does not cancel the
 // Run. For a Run that finished unsuccessfully, it returns both the result and the error. After any other error,
 // [Result.State] is empty.
+//
+// Wait keeps waiting after [Runtime.Close], because another process may finish the Run. To shut down, cancel ctx first.
 func (u User) Wait(ctx context.Context, id string) (Result, error) {
 	if _, err := u.Find(ctx, id); err != nil {
 		return Result{}, err

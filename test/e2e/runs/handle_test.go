@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -18,6 +19,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/postgres"
@@ -42,7 +45,7 @@ type handleDesk struct {
 	t       testing.TB
 	runtime *psych.Runtime
 	version psych.Version
-	// refunded is the sum of the refunds. A refund of 13 loses its response.
+	// refunded is the sum of the refunds. A refund of 13 loses its response, and one of 50 takes five seconds.
 	refunded atomic.Int64
 	// recovered stops the model from failing.
 	recovered atomic.Bool
@@ -55,12 +58,15 @@ func newHandleDesk(t testing.TB, options psych.Options) *handleDesk {
 		options.Store = harness.NewStore(t)
 	}
 	options.Model = psych.UseModel(d)
-	options.Tools = []psych.HostTool{psych.NewTool("refund", "Refunds.", func(_ context.Context, _ psych.Scope, in struct {
+	options.Tools = []psych.HostTool{psych.NewTool("refund", "Refunds.", func(ctx context.Context, _ psych.Scope, in struct {
 		Amount int64 `json:"amount"`
 	}) (string, error) {
 		d.refunded.Add(in.Amount)
 		if in.Amount == 13 {
 			return "", failure.New(failure.KindOutcomeUnknown, "the bank did not respond", nil)
+		}
+		if in.Amount == 50 {
+			return "refunded", backoff.Sleep(ctx, 5*time.Second)
 		}
 		return "refunded", nil
 	})}
@@ -76,7 +82,8 @@ func newHandleDesk(t testing.TB, options psych.Options) *handleDesk {
 }
 
 // Generate follows a script, and uses 100 tokens. It blocks for the message "hang". If the user's latest message ends
-// with "fail", it fails instead of giving the final response.
+// with "fail", it fails instead of giving the final response. In place of a call of "halt", the provider stops the
+// conversation.
 func (d *handleDesk) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	var latest string
 	for _, message := range request.Messages {
@@ -91,6 +98,10 @@ func (d *handleDesk) Generate(ctx context.Context, request model.Request, onText
 	response, err := harness.ScriptFollower{}.Generate(ctx, request, onText)
 	if strings.HasSuffix(latest, "fail") && len(response.ToolCalls) == 0 && !d.recovered.Load() {
 		return model.Response{}, failure.New(failure.KindAccessDenied, "the model is switched off", nil)
+	}
+	if len(response.ToolCalls) > 0 && response.ToolCalls[0].Name == "halt" && !d.recovered.Load() {
+		rejection := provider.ParseRejection(http.StatusForbidden, []byte(`{"code":"misalignment_policy_violation"}`))
+		return model.Response{}, failure.New(failure.KindModelError, "review its actions", rejection)
 	}
 	response.Usage = model.Usage{Input: new(int64(90)), Output: new(int64(10))}
 	return response, err

@@ -2,13 +2,14 @@ package runs_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
+	"math"
+	"sync"
 	"testing"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -17,71 +18,71 @@ import (
 
 // Job stands in for a message of the reader's queue in docs/guides/embedding.md.
 type Job struct {
-	ID, Text   string
-	Deliveries int
+	ID, Text string
+	Attempt  int
 	// outcome describes the worker's last call.
 	outcome string
 }
+
+func newJob(text string) *Job { return &Job{ID: "1", Text: text, Attempt: 1} }
 
 func (j *Job) Ack() error {
 	j.outcome = "acknowledged"
 	return nil
 }
 
-func (j *Job) Escalate(calls []journal.UnknownCall) error {
-	j.outcome = "escalated " + calls[0].Name
+func (j *Job) Escalate(_ string, calls []journal.UnknownCall, err error) error {
+	j.outcome = "escalated " + string(failure.KindOf(err))
+	if len(calls) > 0 {
+		j.outcome = "escalated " + calls[0].Name
+	}
 	return nil
 }
 
 func (j *Job) DeliverAt(at time.Time) error {
-	j.outcome = "deferred until " + at.Format(time.Stamp)
+	j.outcome = "deferred until " + at.UTC().Format("Jan 2 15:04")
 	return nil
 }
 
-func work(ctx context.Context, user psych.User, agent psych.Version, job *Job) error {
-	id, err := user.Admit(ctx, agent, job.Text, psych.Key(job.ID)) // a redelivery gets the first Run
-	for attempt := 1; err == nil; attempt++ {
-		result, failed := user.Wait(ctx, id)
-		limit, overBudget := errors.AsType[*failure.BudgetLimit](failed)
-		switch {
-		case result.State == "": // the Run continues without this worker
-			return failed
-		case len(result.UnknownCalls) > 0: // a write may have happened, even if the Run failed
-			return job.Escalate(result.UnknownCalls)
-		case result.State != journal.StateFailed: // completed, cancelled, or waiting for a person
-			return job.Ack()
-		case overBudget && time.Now().Before(limit.ResetsAt):
-			return job.DeliverAt(limit.ResetsAt)
-		case attempt >= job.Deliveries: // one new attempt per delivery
-			return failed
-		}
-		id, err = user.Retry(ctx, id, agent) // returns the Run's retry if it has one
-	}
-	return err
+// Queue stands in for the reader's queue.
+type Queue struct {
+	cancel context.CancelFunc
+	jobs   sync.WaitGroup
 }
 
-func TestDocs_QueueWorkerIsTheTestedOne(t *testing.T) {
-	t.Parallel()
-	shown := harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "go queue")[0]
-	if !strings.Contains(harness.ReadFile(t, "test/e2e/runs/handlequeue_test.go"), shown) {
-		t.Errorf("the guide's worker differs from the function work:\n%s", shown)
-	}
+func (q *Queue) StopAndCancel(context.Context) error {
+	q.cancel()
+	q.jobs.Wait()
+	return nil
 }
 
-// deliver passes a job to the guide's worker once more, and describes the outcome and the desk's totals.
-func (d *handleDesk) deliver(job *Job) string {
-	job.Deliveries++
-	if err := work(d.t.Context(), d.runtime.As(harness.Acme), d.version, job); err != nil {
+// attempt passes a job to the guide's worker once more.
+func (d *handleDesk) attempt(ctx context.Context, job *Job) {
+	if err := work(ctx, d.runtime.As(harness.Acme), d.version, job); err != nil {
+		job.Attempt++
 		job.outcome = string(failure.KindOf(err))
 	}
+}
+
+// describe returns the job's outcome and the desk's totals.
+func (d *handleDesk) describe(job *Job) string {
 	return fmt.Sprintf("%s; %d runs refunded %d", job.outcome, len(d.settledRuns()), d.refunded.Load())
 }
+
+func (d *handleDesk) deliver(job *Job) string {
+	d.attempt(harness.Timeout(d.t, time.Minute), job)
+	return d.describe(job)
+}
+
+const slowRefund, smallRefund = `refund {"amount":50}`, `refund {"amount":1}`
+
+func viaClerk(script string) string { return harness.Steps(fmt.Sprintf(`clerk {"task":%q}`, script)) }
 
 func TestQueueWorker_RetriesOncePerDelivery(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		d := newHandleDesk(t, psych.Options{Approvals: harness.NoApprovals})
-		job := &Job{ID: "1", Text: refundScript + "\nfail"}
+		job := newJob(refundScript + "\nfail")
 		got := []string{d.deliver(job), d.deliver(job)}
 		d.recovered.Store(true)
 		d.version = harness.Agent(t, func(s *spec.Spec) { s.Instructions = "The Spec has changed since the first delivery." })
@@ -95,7 +96,7 @@ func TestQueueWorker_EscalatesAFailedRunWithALostWrite(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		d := newHandleDesk(t, psych.Options{Approvals: harness.NoApprovals})
-		job := &Job{ID: "1", Text: harness.Script([]string{`refund {"amount":13}`}) + "\nfail"}
+		job := newJob(harness.Script([]string{`refund {"amount":13}`}) + "\nfail")
 		wantSteps(t, []string{d.deliver(job), d.deliver(job)}, "escalated refund; 1 runs refunded 13", "escalated refund; 1 runs refunded 13")
 	})
 }
@@ -105,11 +106,163 @@ func TestQueueWorker_WaitsUntilTheBudgetResets(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		time.Sleep(24*time.Hour - time.Minute) // before the runtime starts, so that it does not poll for a day
 		d := newHandleDesk(t, psych.Options{Approvals: harness.NoApprovals, Tenants: perUserTokens(50)})
-		job := &Job{ID: "1", Text: refundScript}
+		job := newJob(refundScript)
 		got := []string{d.deliver(job), d.deliver(job)}
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Minute)
 		wantSteps(t, append(got, d.deliver(job)),
-			"deferred until Jan  2 00:00:00; 1 runs refunded 200", "deferred until Jan  2 00:00:00; 1 runs refunded 200",
+			"deferred until Jan 2 00:01; 1 runs refunded 200", "deferred until Jan 2 00:01; 1 runs refunded 200",
 			"acknowledged; 2 runs refunded 200")
 	})
+}
+
+func TestQueueWorker_NeverRetriesAProvidersStop(t *testing.T) {
+	t.Parallel()
+	script := harness.Steps(smallRefund, "halt {}", smallRefund)
+	for text, want := range map[string]string{
+		script:           "escalated ModelError; 1 runs refunded 1",
+		viaClerk(script): "escalated ModelError; 2 runs refunded 1",
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			d := newHandleDesk(t, psych.Options{Approvals: harness.NoApprovals})
+			job := newJob(text)
+			first := d.deliver(job)
+			d.recovered.Store(true)
+			job.Attempt++ // as after a crash before the queue has stored the escalation
+			wantSteps(t, []string{first, d.deliver(job)}, want, want)
+		})
+	}
+}
+
+func TestQueueWorker_NoticesAFailureAfterAnApproval(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		d := newHandleDesk(t, psych.Options{})
+		job := newJob(refundScript + "\nfail")
+		got := []string{d.deliver(job), d.deliver(job)}
+		check(t, d.runtime.AsApprover(bobScope).Approve(t.Context(), d.settledRuns()[0].RunID, ""))
+		wantSteps(t, append(got, d.deliver(job)),
+			"deferred until Jan 1 00:01; 1 runs refunded 0", "deferred until Jan 1 00:01; 1 runs refunded 0", "AccessDenied; 1 runs refunded 200")
+	})
+}
+
+func TestQueueWorker_EscalatesAnExpiredApproval(t *testing.T) {
+	t.Parallel()
+	for text, runs := range map[string]int{refundScript: 1, delegateScript: 2} {
+		harness.Virtual(t, func(t testing.TB) {
+			d := newHandleDesk(t, psych.Options{Patience: 30 * time.Second})
+			job := newJob(text)
+			d.deliver(job)
+			time.Sleep(time.Minute)
+			wantSteps(t, []string{d.deliver(job)}, fmt.Sprintf("escalated DeadlineExceeded; %d runs refunded 0", runs))
+		})
+	}
+}
+
+func TestQueueWorker_CancelsTheNewestRunOfAJobThatIsGivenUp(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		d := newHandleDesk(t, psych.Options{Approvals: harness.NoApprovals})
+		job := newJob(harness.Steps(smallRefund, slowRefund, smallRefund))
+		discard := func() string {
+			job.outcome = "given up"
+			check(t, giveUp(t.Context(), d.runtime.As(harness.Acme), job))
+			time.Sleep(10 * time.Second)
+			return d.describe(job)
+		}
+		got := []string{discard()} // it was never admitted
+
+		unlimited := d.version
+		limited := d.version.Spec()
+		limited.Limits.MaxTokens = 50
+		d.version = harness.Agent(t, func(s *spec.Spec) { *s = limited })
+		got = append(got, d.deliver(job), discard()) // its Run has failed
+
+		d.version = unlimited
+		d.attempt(harness.Timeout(t, 2*time.Second), job) // the retry is in its slow refund
+		_, _, err := d.run(d.runtime.As(harness.Acme), "another job")
+		check(t, err)
+		wantSteps(t, append(got, discard(), discard(), fmt.Sprint("attempt ", job.Attempt)),
+			"given up; 0 runs refunded 0", "BudgetExceeded; 1 runs refunded 1", "given up; 1 runs refunded 1",
+			"escalated refund; 3 runs refunded 51", "escalated refund; 3 runs refunded 51", "attempt 3")
+	})
+}
+
+func TestQueueWorker_ShutsDownWithoutLosingAWriteOrAnAttempt(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		options := psych.Options{Store: harness.NewStore(t), Approvals: harness.NoApprovals}
+		old := newHandleDesk(t, options)
+		job := newJob(harness.Steps(slowRefund, slowRefund, slowRefund))
+		ctx, cancel := context.WithCancel(t.Context())
+		queue := &Queue{cancel: cancel}
+		queue.jobs.Go(func() { old.attempt(ctx, job) })
+		id := old.settledRuns()[0].RunID
+		check(t, shutDown(harness.Timeout(t, 7*time.Second), queue, old.runtime))
+		got := []string{old.describe(job)}
+
+		next := newHandleDesk(t, options)
+		result, err := old.runtime.Wait(t.Context(), id) // a closed runtime still gets another process's result
+		check(t, err)
+		wantSteps(t, append(got, string(result.State), next.deliver(job), fmt.Sprint("attempt ", job.Attempt)),
+			"deferred until Jan 1 00:00; 1 runs refunded 50", "completed", "acknowledged; 1 runs refunded 100", "attempt 1")
+	})
+}
+
+// crashDuring starts a job in a process that dies two seconds later.
+func crashDuring(t testing.TB, options psych.Options, job *Job) {
+	store := &crashing{Store: options.Store, left: math.MaxInt}
+	options.Store = store
+	d := newHandleDesk(t, options)
+	d.attempt(harness.Timeout(t, 2*time.Second), job)
+	store.mu.Lock()
+	store.left = 0
+	store.mu.Unlock()
+	_ = d.runtime.Close(harness.Timeout(t, time.Second)) // it cannot release its Run
+}
+
+func TestQueueWorker_NeedsTheRuleAgainstARepeatAfterACrash(t *testing.T) {
+	t.Parallel()
+	for want, rules := range map[string][]approval.Rule{
+		"escalated refund; 1 runs refunded 0":  {afterUnknown},
+		"escalated refund; 1 runs refunded 50": nil,
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			options := psych.Options{Store: harness.NewStore(t), Approvals: harness.NoApprovals}
+			options.Approvals.Custom = rules
+			job := newJob(harness.Steps(slowRefund, slowRefund))
+			crashDuring(t, options, job)
+			wantSteps(t, []string{newHandleDesk(t, options).deliver(job)}, want)
+		})
+	}
+}
+
+func TestRemovedHostTool_RunWaitsUntilItIsCancelledAndRetried(t *testing.T) {
+	t.Parallel()
+	for name, stop := range map[string]func(testing.TB, psych.Options, *Job){
+		"crash": crashDuring,
+		"shutdown": func(t testing.TB, options psych.Options, job *Job) {
+			d := newHandleDesk(t, options)
+			d.attempt(harness.Timeout(t, 2*time.Second), job)
+			check(t, d.runtime.Close(t.Context()))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				options := psych.Options{Store: harness.NewStore(t), Approvals: harness.NoApprovals}
+				stop(t, options, newJob(harness.Steps(slowRefund)))
+				options.Model = psych.UseModel(harness.ScriptFollower{})
+				d := &handleDesk{t: t, runtime: harness.Start(t, options)}
+				go d.runtime.Serve(t.Context())
+				time.Sleep(30 * time.Second)
+				waiting := d.settledRuns()[0]
+
+				ann := d.runtime.As(harness.Acme)
+				check(t, ann.Cancel(t.Context(), waiting.RunID))
+				cancelled, _ := ann.Wait(harness.Timeout(t, 10*time.Minute), waiting.RunID)
+				retry, err := ann.Retry(t.Context(), waiting.RunID, harness.Agent(t, nil))
+				check(t, err)
+				wantSteps(t, []string{string(waiting.Status), string(cancelled.State), string(d.finish(ann, retry).State)}, "running", "aborted", "completed")
+			})
+		})
+	}
 }

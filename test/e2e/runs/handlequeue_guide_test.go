@@ -1,0 +1,107 @@
+package runs_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func TestDocs_QueueWorkerIsTheTestedOne(t *testing.T) {
+	t.Parallel()
+	shown := strings.Join(harness.Fenced(harness.ReadFile(t, "docs/guides/embedding.md"), "go queue"), "\n")
+	_, tested, _ := strings.Cut(harness.ReadFile(t, "test/e2e/runs/handlequeue_guide_test.go"), "the guide's code.\n\n")
+	if shown != tested {
+		t.Errorf("the guide's worker differs from the one in this file:\n%s", shown)
+	}
+}
+
+// The rest of this file is the guide's code.
+
+func work(ctx context.Context, user psych.User, agent psych.Version, job *Job) error {
+	id, result, err := followRuns(ctx, user, agent, job)
+	switch {
+	case errors.Is(ctx.Err(), context.Canceled): // the worker shuts down, and another one continues
+		return job.DeliverAt(time.Now())
+	case needsPerson(result, err):
+		return job.Escalate(id, result.UnknownCalls, err)
+	case result.State == psych.StateSuspended: // it waits for a decision, and can still fail or expire
+		return job.DeliverAt(time.Now().Add(time.Minute))
+	case result.State == journal.StateCompleted, result.State == journal.StateAborted: // aborted means cancelled
+		return job.Ack()
+	case time.Now().Before(budgetReset(err)):
+		return job.DeliverAt(budgetReset(err))
+	default:
+		return err
+	}
+}
+
+// followRuns waits for the job's newest Run. Each attempt after the first may retry one failure.
+func followRuns(ctx context.Context, user psych.User, agent psych.Version, job *Job) (string, psych.Result, error) {
+	label := psych.Metadata(map[string]string{"job": job.ID})
+	id, err := user.Admit(ctx, agent, job.Text, psych.Key(job.ID), label) // a redelivery gets the first Run
+	for failures := 0; err == nil; {
+		result, failed := user.Wait(ctx, id)
+		if result.State != journal.StateFailed || needsPerson(result, failed) {
+			return id, result, failed
+		}
+		reset := budgetReset(failed)
+		if reset.IsZero() {
+			failures++
+		}
+		if failures >= job.Attempt || time.Now().Before(reset) {
+			return id, result, failed
+		}
+		id, err = user.Retry(ctx, id, agent) // returns the Run's retry if it has one
+	}
+	return "", psych.Result{}, err
+}
+
+func needsPerson(result psych.Result, err error) bool {
+	return len(result.UnknownCalls) > 0 || // a write may have happened, whatever the Run's state
+		errors.Is(err, failure.ErrProviderStop) || // after a retry, the agent would make its next write
+		result.State == journal.StateAbandoned // an approval or a question has expired
+}
+
+// budgetReset returns when to continue after a daily or monthly budget was used up, or else the zero time.
+func budgetReset(err error) time.Time {
+	limit, overBudget := errors.AsType[*failure.BudgetLimit](err)
+	if !overBudget || limit.ResetsAt.IsZero() {
+		return time.Time{}
+	}
+	return limit.ResetsAt.Add(time.Minute) // another machine's clock may be behind
+}
+
+var afterUnknown = approval.Rule{Name: "after-unknown", When: "tool.name in unknown", Then: journal.VerdictAsk}
+
+func giveUp(ctx context.Context, user psych.User, job *Job) error {
+	found, err := user.Conversations(ctx, journal.Filter{Metadata: map[string]string{"job": job.ID}})
+	if len(found) == 0 {
+		return err
+	}
+	id := found[0].LastRunID
+	err = user.Cancel(ctx, id)
+	if err != nil && failure.KindOf(err) != failure.KindInvalidArguments { // that kind means that it has finished
+		return err
+	}
+	result, err := user.Wait(ctx, id) // the cancellation can itself make a call unknown
+	if result.State == "" {
+		return err
+	}
+	if needsPerson(result, err) {
+		return job.Escalate(id, result.UnknownCalls, err)
+	}
+	return nil
+}
+
+func shutDown(grace context.Context, queue *Queue, runtime *psych.Runtime) error {
+	err := queue.StopAndCancel(grace) // cancels the jobs' contexts, and waits until work has returned
+	return errors.Join(err, runtime.Close(grace))
+}
