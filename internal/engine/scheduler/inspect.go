@@ -80,7 +80,7 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 		err = s.deps.Capabilities.Check(found.drive.Version)
 	}
 	if err != nil {
-		return &unsupportedError{err}
+		return s.fillUnsupported(ctx, e, summary, found, err)
 	}
 	found.idle = awaitClaimedWrites(summary)
 	if !found.idle.until.IsZero() {
@@ -101,6 +101,25 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 		}
 	}
 	return err
+}
+
+// fillUnsupported completes fill for a Run whose Spec this process cannot execute, as after a deployment has removed a host
+// tool. Another process may have the tool, so the Run normally keeps waiting. But perhaps none has, so a cancelled Run
+// is finished here, if that needs no actor.
+func (s *Scheduler) fillUnsupported(ctx context.Context, e inspect, summary *runlog.Summary, found *snapshot, cause error) error {
+	orphan := takeover{from: summary.Owner}
+	switch {
+	case summary.Cancelled == nil:
+	case found.ownership == ownerExpired && orphan.end(&summary.State, time.Now()) != nil:
+		found.takeover = orphan
+		found.ends = true
+		return nil
+	case found.ownership == unowned && summary.HasChildren() && !e.cancel:
+		// The cancellation had to wait for sub-agents, which may have stopped by now.
+		e.cancel = true
+		return s.fill(ctx, e, found)
+	}
+	return &unsupportedError{cause}
 }
 
 // isPermanent reports whether reading a Run will keep failing in this process.
