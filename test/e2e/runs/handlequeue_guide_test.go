@@ -25,8 +25,11 @@ func TestDocs_QueueWorkerIsTheTestedOne(t *testing.T) {
 
 // The rest of this file is the guide's code.
 
-func work(ctx context.Context, user psych.User, agent psych.Version, job *Job) error {
-	id, result, err := followRuns(ctx, user, agent, job)
+func work(ctx context.Context, runtime *psych.Runtime, agent psych.Version, job *Job) error {
+	id, result, err := followRuns(ctx, runtime.As(job.Scope), agent, job)
+	if result.State == journal.StateCompleted {
+		err = checkSubAgents(ctx, runtime, job)
+	}
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled): // the worker shuts down, and another one continues
 		return job.DeliverAt(time.Now())
@@ -34,7 +37,7 @@ func work(ctx context.Context, user psych.User, agent psych.Version, job *Job) e
 		return job.Escalate(id, result.UnknownCalls, err)
 	case result.State == psych.StateSuspended: // it waits for a decision, and can still fail or expire
 		return job.DeliverAt(time.Now().Add(time.Minute))
-	case result.State == journal.StateCompleted, result.State == journal.StateAborted: // aborted means cancelled
+	case err == nil, result.State == journal.StateAborted: // completed or cancelled
 		return job.Ack()
 	case time.Now().Before(budgetReset(err)):
 		return job.DeliverAt(budgetReset(err))
@@ -67,7 +70,22 @@ func followRuns(ctx context.Context, user psych.User, agent psych.Version, job *
 func needsPerson(result psych.Result, err error) bool {
 	return len(result.UnknownCalls) > 0 || // a write may have happened, whatever the Run's state
 		errors.Is(err, failure.ErrProviderStop) || // after a retry, the agent would make its next write
-		result.State == journal.StateAbandoned // an approval or a question has expired
+		result.State == journal.StateAbandoned || errors.Is(err, errExpired) // no one decided in time
+}
+
+var errExpired = errors.New("a sub-agent's wait for a decision has expired")
+
+// checkSubAgents looks for an abandoned sub-agent, because its parent continues, and can complete.
+func checkSubAgents(ctx context.Context, runtime *psych.Runtime, job *Job) error {
+	abandoned, err := runtime.Runs().Search(ctx, journal.Filter{
+		Query:    journal.Query{Tenant: job.Scope.Tenant, Principal: job.Scope.Principal, Status: "abandoned"},
+		Kind:     journal.KindChild,
+		Metadata: map[string]string{"job": job.ID},
+	})
+	if len(abandoned) > 0 {
+		return errExpired
+	}
+	return err
 }
 
 // budgetReset returns when to continue after a daily or monthly budget was used up, or else the zero time.
@@ -81,7 +99,8 @@ func budgetReset(err error) time.Time {
 
 var afterUnknown = approval.Rule{Name: "after-unknown", When: "tool.name in unknown", Then: journal.VerdictAsk}
 
-func giveUp(ctx context.Context, user psych.User, job *Job) error {
+func giveUp(ctx context.Context, runtime *psych.Runtime, job *Job) error {
+	user := runtime.As(job.Scope)
 	found, err := user.Conversations(ctx, journal.Filter{Metadata: map[string]string{"job": job.ID}})
 	if len(found) == 0 {
 		return err

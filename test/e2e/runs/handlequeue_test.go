@@ -2,6 +2,7 @@ package runs_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -19,12 +20,13 @@ import (
 // Job stands in for a message of the reader's queue in docs/guides/embedding.md.
 type Job struct {
 	ID, Text string
+	Scope    psych.Scope
 	Attempt  int
 	// outcome describes the worker's last call.
 	outcome string
 }
 
-func newJob(text string) *Job { return &Job{ID: "1", Text: text, Attempt: 1} }
+func newJob(text string) *Job { return &Job{ID: "1", Text: text, Scope: harness.Acme, Attempt: 1} }
 
 func (j *Job) Ack() error {
 	j.outcome = "acknowledged"
@@ -33,6 +35,9 @@ func (j *Job) Ack() error {
 
 func (j *Job) Escalate(_ string, calls []journal.UnknownCall, err error) error {
 	j.outcome = "escalated " + string(failure.KindOf(err))
+	if errors.Is(err, errExpired) {
+		j.outcome = "escalated a sub-agent"
+	}
 	if len(calls) > 0 {
 		j.outcome = "escalated " + calls[0].Name
 	}
@@ -58,7 +63,7 @@ func (q *Queue) StopAndCancel(context.Context) error {
 
 // attempt passes a job to the guide's worker once more.
 func (d *handleDesk) attempt(ctx context.Context, job *Job) {
-	if err := work(ctx, d.runtime.As(harness.Acme), d.version, job); err != nil {
+	if err := work(ctx, d.runtime, d.version, job); err != nil {
 		job.Attempt++
 		job.outcome = string(failure.KindOf(err))
 	}
@@ -147,13 +152,16 @@ func TestQueueWorker_NoticesAFailureAfterAnApproval(t *testing.T) {
 
 func TestQueueWorker_EscalatesAnExpiredApproval(t *testing.T) {
 	t.Parallel()
-	for text, runs := range map[string]int{refundScript: 1, delegateScript: 2} {
+	for text, want := range map[string]string{
+		refundScript:   "escalated DeadlineExceeded; 1 runs refunded 0",
+		delegateScript: "escalated a sub-agent; 2 runs refunded 0",
+	} {
 		harness.Virtual(t, func(t testing.TB) {
 			d := newHandleDesk(t, psych.Options{Patience: 30 * time.Second})
 			job := newJob(text)
 			d.deliver(job)
 			time.Sleep(time.Minute)
-			wantSteps(t, []string{d.deliver(job)}, fmt.Sprintf("escalated DeadlineExceeded; %d runs refunded 0", runs))
+			wantSteps(t, []string{d.deliver(job)}, want)
 		})
 	}
 }
@@ -165,7 +173,7 @@ func TestQueueWorker_CancelsTheNewestRunOfAJobThatIsGivenUp(t *testing.T) {
 		job := newJob(harness.Steps(smallRefund, slowRefund, smallRefund))
 		discard := func() string {
 			job.outcome = "given up"
-			check(t, giveUp(t.Context(), d.runtime.As(harness.Acme), job))
+			check(t, giveUp(t.Context(), d.runtime, job))
 			time.Sleep(10 * time.Second)
 			return d.describe(job)
 		}
@@ -182,8 +190,8 @@ func TestQueueWorker_CancelsTheNewestRunOfAJobThatIsGivenUp(t *testing.T) {
 		_, _, err := d.run(d.runtime.As(harness.Acme), "another job")
 		check(t, err)
 		wantSteps(t, append(got, discard(), discard(), fmt.Sprint("attempt ", job.Attempt)),
-			"given up; 0 runs refunded 0", "BudgetExceeded; 1 runs refunded 1", "given up; 1 runs refunded 1",
-			"escalated refund; 3 runs refunded 51", "escalated refund; 3 runs refunded 51", "attempt 3")
+			"given up; 0 runs refunded 0", "BudgetExceeded; 1 runs refunded 0", "given up; 1 runs refunded 0",
+			"escalated refund; 3 runs refunded 50", "escalated refund; 3 runs refunded 50", "attempt 3")
 	})
 }
 
@@ -240,6 +248,9 @@ func TestRemovedHostTool_RunWaitsUntilItIsCancelledAndRetried(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]func(testing.TB, psych.Options, *Job){
 		"crash": crashDuring,
+		"crash of a sub-agent": func(t testing.TB, options psych.Options, job *Job) {
+			crashDuring(t, options, newJob(viaClerk(job.Text)))
+		},
 		"shutdown": func(t testing.TB, options psych.Options, job *Job) {
 			d := newHandleDesk(t, options)
 			d.attempt(harness.Timeout(t, 2*time.Second), job)
@@ -254,7 +265,8 @@ func TestRemovedHostTool_RunWaitsUntilItIsCancelledAndRetried(t *testing.T) {
 				d := &handleDesk{t: t, runtime: harness.Start(t, options)}
 				go d.runtime.Serve(t.Context())
 				time.Sleep(30 * time.Second)
-				waiting := d.settledRuns()[0]
+				runs := d.settledRuns()
+				waiting := runs[len(runs)-1]
 
 				ann := d.runtime.As(harness.Acme)
 				check(t, ann.Cancel(t.Context(), waiting.RunID))
