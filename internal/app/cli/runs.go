@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
@@ -97,22 +98,27 @@ func (p *program) showRun(ctx context.Context, store journal.Store, id string) e
 			fmt.Fprintln(p.out, line)
 		}
 	}
-	if standing.Status.Ended() {
-		return nil
-	}
 	// A held call can be approved while the turn's other calls are still running, so a running Run may have a briefing too.
-	run, err := runstore.Summarize(ctx, store, id)
-	if err != nil {
-		return err
-	}
-	briefing := agentrun.NewBriefer(store).Brief(ctx, run.Started, id, agentrun.Waits(run))
-	for _, line := range slices.Concat(transcript.EarlierWrites(briefing), transcript.Cautions(briefing, run.Waits()...)) {
-		fmt.Fprintln(p.out, line)
+	if !standing.Status.Ended() {
+		for _, line := range briefingLines(ctx, transcript, store, id) {
+			fmt.Fprintln(p.out, line)
+		}
 	}
 	if standing.Status == journal.StatusSuspended {
 		fmt.Fprintln(p.out, transcript.DecisionHint(seen))
 	}
 	return nil
+}
+
+// briefingLines formats the briefing of a Run's approver. A user may be looking at the Run because its records are corrupt,
+// so an error only marks the briefing as unavailable.
+func briefingLines(ctx context.Context, transcript *terminal.Transcript, store journal.Store, id string) []string {
+	run, err := runstore.Summarize(ctx, store, id)
+	if err != nil {
+		return transcript.Cautions(approval.Briefing{LaterMessagesUnavailable: true, EarlierWritesUnavailable: true})
+	}
+	briefing := agentrun.NewBriefer(store).Brief(ctx, run.Started, id, agentrun.Waits(run))
+	return slices.Concat(transcript.EarlierWrites(briefing), transcript.Cautions(briefing, run.Waits()...))
 }
 
 func (p *program) recordsCommand() *cobra.Command {
