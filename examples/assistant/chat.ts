@@ -59,5 +59,5 @@ export function chatRoutes(runtime: Runtime, signedInUser: (request: Request) =>
     .get("/:thread/messages", (context) => relay(context, `${spec}/ai-sdk/${checkedID(context, "thread")}/messages`))
     .get("/:thread/stream", (context) => relay(context, `${spec}/ai-sdk/${checkedID(context, "thread")}/stream`))
     .post("/:thread/cancel", (context) => relay(context, `${spec}/threads/${checkedID(context, "thread")}/cancel`))
-    .get("/runs/:run/briefing", briefing);
+    .get("/runs/:run/briefing", (context) => briefing(context));
 }
