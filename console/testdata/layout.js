@@ -159,6 +159,22 @@ export async function missRepeat(page) {
 }
 
 /** @type {Scenario} */
+export async function doubleClickApprove(page) {
+  const run = await hold(page, [refund(1, 15), refund(2, 9000), refund(3, 9000)]);
+  await visit(page, "waiting/" + run.run_id);
+  const cards = page.getByRole("article");
+  await approveButton(cards.first()).click();
+  await eventually(async () => assert.equal(await cards.count(), 2));
+  await approveButton(cards.first()).hover();
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  assert.equal(await approveButton(cards).count(), 2, "the second click has started an approval");
+  for (const wait of run.waits.slice(1)) await post(page, "cho", `/runs/${run.run_id}/deny`, { call_id: wait.call_id, wait: true });
+  await visit(page, "run/" + run.run_id);
+  await seeFinished(page);
+}
+
+/** @type {Scenario} */
 export async function selectRefundAmongTags(page, given) {
   const tags = Array.from({ length: 19 }, (_, i) => call("tag", { task: `T-${i + 1}`, label: "done", notify: false }));
   const run = await hold(page, tags.toSpliced(13, 0, refund(4, 9000)));

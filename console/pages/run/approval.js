@@ -95,13 +95,24 @@ function Buttons({ run, wait, caller, decide }) {
   const obstacle = whyNotApprove(run, caller);
   const approver = obstacle === "";
   const label = "Reason to deny (shown to the model)";
-  return h("div", { class: "stack" },
+  return h("div", { class: "stack", onClickCapture: ignoreRepeatedClick },
     !approver && h("p", { class: "muted" }, obstacle, " You can deny it."),
     editing ? h(Editor, { wait, decide, close: () => setEditing(false) }) : h("div", { class: "row" },
       approver && h(Button, { class: "primary", action: () => decide("approve", {}, `${wait.name} is approved.`) }, "Approve"),
       approver && h("button", { type: "button", onClick: () => setEditing(true) }, "Edit"),
       h("input", { class: "grow", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),
       h(Button, { action: () => decide("deny", { why }, `${wait.name} is denied.`) }, "Deny")));
+}
+
+/**
+ * When a call is decided, the next card moves into its place. The second half of a double click would then decide a call
+ * that no one has read.
+ * @param {MouseEvent} click
+ */
+function ignoreRepeatedClick(click) {
+  if (click.detail <= 1) return;
+  click.preventDefault();
+  click.stopPropagation();
 }
 
 /** @param {{wait: Wait, decide: Decide, close: () => void}} props */
