@@ -14,7 +14,7 @@ export async function pasteRunIDs(page) {
   });
   /** @param {string} pasted @param {number} rows */
   async function find(pasted, rows) {
-    await page.getByRole("searchbox").fill("run_" + "a".repeat(26));
+    await page.getByRole("searchbox").fill("no such text");
     await see(page, /^No \w+ match/);
     await page.getByRole("searchbox").fill(pasted);
     await seeRows(page, rows);
@@ -26,5 +26,11 @@ export async function pasteRunIDs(page) {
   await visit(page, "conversations");
   await page.getByRole("heading", { name: "Conversations" }).waitFor();
   await find(id, 1);
-  assert.deepEqual([...new Set(scans)], ["run_code"]);
+  assert.deepEqual([...new Set(scans)], ["no such text", "run_code"]);
+
+  const unknownID = "run_" + "a".repeat(26);
+  await post(page, "ann", "/runs", { spec: "team", input: "explain " + unknownID, wait: true });
+  await find(unknownID, 1);
+  await page.route(`**/v1/runs/${id}`, (request) => request.fulfill({ status: 500, json: { error: { message: "The records are corrupt." } } }));
+  await find(id, 1);
 }

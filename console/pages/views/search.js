@@ -1,5 +1,5 @@
 // The search box of the tables of Runs and conversations.
-import { getRun, statusOf } from "../api.js";
+import { getRun } from "../api.js";
 
 const wholeRunID = /^run_([a-z0-9]{26}|[a-z0-9]{32})(-\d+)*$/;
 
@@ -15,8 +15,8 @@ const wholeRunID = /^run_([a-z0-9]{26}|[a-z0-9]{32})(-\d+)*$/;
 export async function search(list, params, signal) {
   const id = String(params.q).toLowerCase();
   if (params.conversation || !wholeRunID.test(id)) return list(params, signal);
-  const run = await getRun(id, signal).catch((error) => {
-    if (statusOf(error) !== 404) throw error;
-  });
-  return run ? list({ ...params, conversation: run.conversation }, signal) : [];
+  // If the lookup fails, the text may still match: a Run with unreadable records, the start of a longer ID, or a message
+  // that mentions a deleted Run.
+  const run = await getRun(id, signal).catch(() => null);
+  return list({ ...params, conversation: run?.conversation }, signal);
 }
