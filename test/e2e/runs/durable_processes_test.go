@@ -303,7 +303,10 @@ func TestLease_PartitionedProcessLosesRun(t *testing.T) {
 		store := openPostgres(t, at)
 		t.Cleanup(func() { _ = store.Close() })
 		model := psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__write", `{}`)), harness.Say("done")))
-		return newDurableRuntime(t, store, model, func(o *psych.Options) { o.Approvals = harness.NoApprovals }), store
+		return newDurableRuntime(t, store, model, func(o *psych.Options) {
+			o.Approvals = harness.NoApprovals
+			o.Lease = 8 * time.Second
+		}), store
 	}
 	proxy, far := newDBProxy(t, address)
 	first, _ := process(far)
