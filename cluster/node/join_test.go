@@ -35,6 +35,21 @@ func (l cancelOnRenew) Renew(ctx context.Context, id string, lease time.Duration
 
 var gossipThrottle = goleak.IgnoreAnyFunction(testenv.GossipThrottle())
 
+// cancelOnRetry cancels a context when the second attempt to join starts.
+type cancelOnRetry struct {
+	membership.Leases
+	cancel context.CancelFunc
+	tried  bool
+}
+
+func (c *cancelOnRetry) Join(ctx context.Context, member membership.Member, lease time.Duration) (membership.Member, error) {
+	if c.tried {
+		c.cancel()
+	}
+	c.tried = true
+	return c.Leases.Join(ctx, member, lease)
+}
+
 // A failed join leaves no lease, open port or goroutine.
 func TestJoin_CleansUpOnFailure(t *testing.T) {
 	authority := linktest.NewCA(t)
@@ -60,11 +75,11 @@ func TestJoin_CleansUpOnFailure(t *testing.T) {
 			isTaken,
 			[]membership.Member{holder},
 		},
-		"timeout while its name is taken": {
+		"canceled while its name is taken": {
 			func(leases membership.Leases, address string) error {
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				return join(ctx, leases, time.Hour, address)
+				return join(ctx, &cancelOnRetry{Leases: leases, cancel: cancel}, time.Hour, address)
 			},
 			isTaken,
 			[]membership.Member{holder},

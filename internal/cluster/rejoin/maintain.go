@@ -158,7 +158,12 @@ func (m *Member) acquire(ctx context.Context, self membership.Member) (<-chan st
 		m.options.Logger.Warn("a member has a different identity key; waiting for its lease to expire", zap.Error(err))
 	}
 	for isConflict(err) && time.Now().Before(deadline) && sleep(ctx, retryInterval) {
+		conflict := err
 		joined, err = m.start(ctx, options)
+		// If the caller's time ran out during this attempt, the conflict is still the reason why the node has not joined.
+		if err != nil && ctx.Err() != nil {
+			return nil, conflict
+		}
 	}
 	if err != nil {
 		return nil, err
