@@ -44,7 +44,7 @@ func Redact(value any) any {
 	return fmt.Sprintf("a value of type %T, which is omitted because it may contain a secret", value)
 }
 
-// Recover, when deferred, logs a panic and stores its [Failure] in *err. logger and err may be nil.
+// Recover must be deferred. It logs a panic and stores its [Failure] in *err. logger and err may be nil.
 //
 // The embedding program cannot recover on a goroutine or timer that the runtime starts, so a panic of its store or
 // callback would end the process. Recover in the step whose error is already handled, and not at the top of the goroutine,

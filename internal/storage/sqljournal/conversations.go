@@ -55,7 +55,7 @@ func (s *Store) latestByIndex(ctx context.Context, f journal.Filter) (_ []journa
 		return nil, err
 	}
 	q.where(isLatestRun)
-	return Select(ctx, s.db, scanRunInfo, q.page(s.runInfoColumns(), "DESC"), q.args...)
+	return Select(ctx, s.db, scanRunInfo, q.page(s.runInfoColumns()), q.args...)
 }
 
 // isRareMetadata reports whether one of a filter's metadata entries is on fewer than limit Runs of the filter's tenant.
@@ -93,7 +93,7 @@ func (s *Store) latestAmongNewest(ctx context.Context, f journal.Filter, limit i
 	q.where(q.startedAt + ` >= ` + q.bind(oldest))
 	// CASE fixes the order of the conditions, so that a conversation is searched once, and not for each of its Runs.
 	q.where(`CASE WHEN ` + isLatestRun + ` THEN ` + q.conversationHas(labelled) + ` END`)
-	found, err := Select(ctx, s.db, scanRunInfo, HintReplanned+q.page(s.runInfoColumns(), "DESC"), q.args...)
+	found, err := Select(ctx, s.db, scanRunInfo, HintReplanned+q.page(s.runInfoColumns()), q.args...)
 	return found, len(found) == q.limit || count < limit, err
 }
 

@@ -44,7 +44,7 @@ func Runs(ctx context.Context, s *Store, query journal.Query) ([]journal.Summary
 	if err != nil {
 		return nil, err
 	}
-	return Select(ctx, s.db, func(row Row) (journal.Summary, error) { return scanSummary(row) }, q.page(summaryColumns, "DESC"), q.args...)
+	return Select(ctx, s.db, func(row Row) (journal.Summary, error) { return scanSummary(row) }, q.page(summaryColumns), q.args...)
 }
 
 // Search implements [journal.Searcher].
@@ -68,7 +68,7 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 	if err != nil {
 		return nil, err
 	}
-	query := q.page(s.runInfoColumns(), "DESC")
+	query := q.page(s.runInfoColumns())
 	if mayScan(filter) {
 		return selectLimited(ctx, s, filter.Tenant, scanRunInfo, query, q.args...)
 	}
@@ -87,7 +87,7 @@ func (s *Store) searchIfIndexed(ctx context.Context, filter journal.Filter) (fou
 		complete = false
 		return nil
 	}}
-	search := Query{Statement{q.page(s.runInfoColumns(), "DESC"), q.args}, func(row Row) error {
+	search := Query{Statement{q.page(s.runInfoColumns()), q.args}, func(row Row) error {
 		info, err := scanRunInfo(row)
 		found = append(found, info)
 		return err
