@@ -246,7 +246,7 @@ func (q *runQuery) union(columns, suffix string) string {
 	return strings.Join(selects, " UNION ALL ")
 }
 
-// positions is like [runQuery.page] for the Runs' start times and row IDs, in the columns sort_time and sort_id.
+// positions is like [runQuery.page] for the Runs' start times and row IDs, in the columns sort_time and sort_id. The direction is ASC or DESC.
 func (q *runQuery) positions(direction string) string {
 	limited := ` ORDER BY sort_time ` + direction + `, sort_id ` + direction + ` LIMIT ` + strconv.Itoa(q.limit)
 	return q.union(q.startedAt+` AS sort_time, `+q.id+` AS sort_id`, limited) + limited
