@@ -75,7 +75,7 @@ func (a allowlist) format(value []byte) int {
 }
 
 // The allowlists describe released formats only, so whatever is added later is tagged with
-// [Current] by default. If that format has been released, raise it before you add such a field.
+// [Current] by default.
 //
 // Some fields that were added later are listed under format 1, because its readers can safely ignore them.
 // "canonical_definition" duplicates "definition", and the records whose meaning depends on "guard" get a newer

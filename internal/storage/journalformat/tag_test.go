@@ -112,6 +112,10 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 		},
 		"@8": {journal.RunStarted{Requires: "by_other"}, journal.RunStarted{Requires: "conditions limits by_other"}},
 		"@9": {
+			withSpec(`{"mcp_servers":[{"send_metadata":["page"]}]}`),
+			journal.Suspended{Metadata: map[string]string{"page": "7"}},
+		},
+		"@10": {
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
@@ -151,7 +155,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@9"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@10"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
