@@ -12,7 +12,7 @@ type Briefing struct {
 	// LaterMessagesUnavailable means that LaterMessages may lack any message, because a Run could not be read.
 	LaterMessagesUnavailable bool `json:"later_messages_unavailable,omitempty"`
 	// EarlierWrites holds the conversation's calls of the tools that wait for approval. Those with the arguments of a
-	// waiting call come first, and then the newest.
+	// waiting call come first, and then the newest. If a call of a sub-agent or of run_code waits, it holds the calls made through that.
 	EarlierWrites []EarlierWrite `json:"earlier_writes,omitempty"`
 	// EarlierWritesUnavailable means that EarlierWrites could not be read.
 	EarlierWritesUnavailable bool `json:"earlier_writes_unavailable,omitempty"`

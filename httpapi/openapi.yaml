@@ -2423,7 +2423,7 @@ components:
         earlier_writes:
           type: array
           items: {$ref: "#/components/schemas/EarlierWrite"}
-          description: "The conversation's earlier calls of the tools that wait for approval, on any branch. Only readRun returns them"
+          description: "The conversation's earlier calls of the tools that wait for approval, and those made through a waiting sub-agent or run_code, on any branch. Only readRun returns them"
         earlier_writes_unavailable: {type: boolean, description: "earlier_writes could not be read, so there may be some"}
         reached_length_limit: {type: boolean, description: "The Run failed because its answer was too long. incomplete_text has that answer"}
         text: {type: string}

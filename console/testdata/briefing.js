@@ -186,8 +186,9 @@ export async function approveWithoutCheck(page, given) {
   const unavailable = {};
   await page.route(route, async (request) => request.fulfill({ json: { ...await (await request.fetch()).json(), ...unavailable } }));
   const counted = { tool: "shop__drop", outcome: "ok", times: 2, uncompared: 2 };
+  const indirect = { tool: "shop__refund", via: "shop__drop", outcome: "unknown", times: 3 };
   for (const [fields, reason, warning] of /** @type {[object, string, string][]} */ ([
-    [{ earlier_writes: [counted] }, "further calls have been sent", "2 earlier calls of this tool could not be compared"],
+    [{ earlier_writes: [counted, indirect] }, "further calls have been sent", "2 earlier calls of this tool could not be compared"],
     [{ later_messages_unavailable: true }, "the check for new messages has failed", "not all messages could be read"],
     [{ earlier_writes_unavailable: true }, "the check for earlier calls has failed", "earlier calls could not be read"],
   ])) {
@@ -196,6 +197,7 @@ export async function approveWithoutCheck(page, given) {
     await see(page, reason);
     await see(page, warning);
   }
+  await see(page, "3 earlier calls through this tool: 3 unknown");
   await page.unroute(route);
 }
 

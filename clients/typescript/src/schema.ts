@@ -2762,7 +2762,7 @@ export interface components {
             later_messages_omitted?: boolean;
             /** @description Some of later_messages could not be read, so there may be more */
             later_messages_unavailable?: boolean;
-            /** @description The conversation's earlier calls of the tools that wait for approval, on any branch. Only readRun returns them */
+            /** @description The conversation's earlier calls of the tools that wait for approval, and those made through a waiting sub-agent or run_code, on any branch. Only readRun returns them */
             earlier_writes?: components["schemas"]["EarlierWrite"][];
             /** @description earlier_writes could not be read, so there may be some */
             earlier_writes_unavailable?: boolean;

@@ -25,17 +25,24 @@ export function countUncompared(run, wait) {
 }
 
 /**
- * Returns a line with the number and the outcomes of a tool's earlier calls, which opens to list them.
+ * Returns a line with the number and the outcomes of a tool's earlier calls, which opens to list them. For a sub-agent or
+ * run_code, another line has the calls that were made through it.
  * @param {Run} run @param {Wait[]} waits One or more waits for the same tool.
  */
 export function earlierWrites(run, waits) {
-  const writes = writesOfTool(run, waits[0]);
+  const indirect = run.earlier_writes?.filter((write) => write.via === waits[0].name && write.tool !== write.via) ?? [];
+  return [writeList(run, waits, writesOfTool(run, waits[0]), "of this tool"), writeList(run, waits, indirect, "through this tool")];
+}
+
+/** @param {Run} run @param {Wait[]} waits @param {EarlierWrite[]} writes @param {string} relation */
+function writeList(run, waits, writes, relation) {
   if (writes.length === 0) return null;
   /** @param {EarlierWrite} write */
   const isRepeated = (write) => waits.some((wait) => write.same_as?.includes(wait.call_id));
   /** @param {EarlierWrite} write */
   const show = (write) => h("li", { class: "stack" },
     facts([statusBadge(write.outcome), isRepeated(write) && [" ", badge(write.approximate ? "possibly the same arguments" : "same arguments", "warn")]],
+      write.tool !== waits[0].name && code(write.tool),
       write.times > 1 && plural(write.times, "call"),
       write.branch && "on another branch",
       write.via && ["through ", code(write.via)],
@@ -45,7 +52,7 @@ export function earlierWrites(run, waits) {
   const outcomes = [...Map.groupBy(writes, (write) => write.outcome)].map(([outcome, some]) => `${number(countOf(some))} ${outcome}`);
   const repeatedFirst = [...writes.filter(isRepeated), ...writes.filter((write) => !isRepeated(write))];
   return h("details", { class: "earlier", "aria-label": "Earlier calls" },
-    h("summary", null, `${plural(countOf(writes), "earlier call")} of this tool: ${outcomes.join(", ")}`),
+    h("summary", null, `${plural(countOf(writes), "earlier call")} ${relation}: ${outcomes.join(", ")}`),
     h("ul", { class: "stack" }, repeatedFirst.map(show)));
 }
 

@@ -197,11 +197,11 @@ func (b Briefer) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 		}
 	}
 	// Fit keeps the arguments of the last calls, so put those last that a waiting call would repeat.
-	listed := fitAcrossRuns(slices.Concat(others, same))
+	listed := fitAcrossRuns(slices.Concat(others, same), tools)
 	for _, write := range slices.Backward(listed) {
 		equal := waiting.equalTo(write)
 		uncompared := 0
-		if write.Arguments == "" {
+		if write.Arguments == "" && slices.Contains(tools, write.Tool) {
 			// A count includes the calls that were found to differ, and only then lost their arguments.
 			different := waiting.countDifferent(writes, write) - waiting.countDifferent(listed, write)
 			uncompared = write.Times - different
@@ -267,12 +267,15 @@ func (h heldCalls) countDifferent(writes []model.Write, like model.Write) (count
 }
 
 // fitAcrossRuns is like [writelist.Fit], but the calls without arguments become one count for each tool and outcome, instead
-// of one for each Run.
-func fitAcrossRuns(writes []model.Write) []model.Write {
+// of one for each Run. If a count's tool is not among the held ones, it keeps Via, which is why it is listed.
+func fitAcrossRuns(writes []model.Write, held []string) []model.Write {
 	writes = writelist.Fit(writes, writelist.MaxBytes)
 	for i, write := range writes {
 		if write.Arguments == "" {
 			writes[i] = model.Write{Tool: write.Tool, Outcome: write.Outcome, Times: write.Times}
+		}
+		if !slices.Contains(held, write.Tool) {
+			writes[i].Via = write.Via
 		}
 	}
 	return writelist.Fit(writes, writelist.MaxBytes)

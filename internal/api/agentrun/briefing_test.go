@@ -7,6 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
 )
 
 func TestLaterMessage_KeepsTheTypedTextAfterLongPassages(t *testing.T) {
@@ -21,6 +22,19 @@ func TestLaterMessage_KeepsTheTypedTextAfterLongPassages(t *testing.T) {
 		want := approval.LaterMessage{Input: strings.Repeat("€", 341) + "not 7", TypedFrom: 1023, Relayed: true, Truncated: true}
 		if got != want {
 			t.Errorf("%s gives %+v", entry.Type(), got)
+		}
+	}
+}
+
+func TestFitAcrossRuns_KeepsTheAgentOfACountWhoseToolIsNotHeld(t *testing.T) {
+	writes := []model.Write{
+		{RunID: "a", Tool: "refund", Outcome: "ok", Times: 2, Via: "helper"},
+		{RunID: "b", Tool: "refund", Outcome: "ok", Times: 3, Via: "helper"},
+	}
+	for held, via := range map[string]string{"helper": "helper", "refund": ""} {
+		want := model.Write{Tool: "refund", Outcome: "ok", Times: 5, Via: via}
+		if got := fitAcrossRuns(writes, []string{held}); len(got) != 1 || got[0] != want {
+			t.Errorf("with %s held, got %+v, want %+v", held, got, want)
 		}
 	}
 }

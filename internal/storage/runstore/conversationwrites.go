@@ -14,6 +14,8 @@ import (
 // they were read-only. It is the list that a follow-up would inherit now, together with the Run's unfinished turn. A call
 // that is in flight has the outcome "unknown". The Run's own calls come last, and those of deleted Runs are omitted. It
 // fails if the Run's records and history need more than limit bytes.
+//
+// A sub-agent or run_code changes nothing by itself. If tools names one, the list has the calls that were made through it.
 func ConversationWrites(ctx context.Context, store journal.Store, id string, tools []string, limit int64) ([]model.Write, error) {
 	followed, err := LoadFollowed(ctx, store, runlog.Roster{Of: id}, limit)
 	if err != nil {
@@ -44,7 +46,9 @@ func ConversationWrites(ctx context.Context, store journal.Store, id string, too
 	for _, call := range own.calls {
 		writes = append(writes, call.write)
 	}
-	writes = slices.DeleteFunc(writes, func(write model.Write) bool { return !slices.Contains(tools, write.Tool) })
+	writes = slices.DeleteFunc(writes, func(write model.Write) bool {
+		return !slices.Contains(tools, write.Tool) && !slices.Contains(tools, write.Via)
+	})
 	return withoutDeleted(ctx, store, followed, writes)
 }
 

@@ -125,8 +125,13 @@ func (l *walkLog) checkEarlierWrites(run *walkRun, shown gjson.Result) {
 		order := gjson.Get(write.Get("arguments").Str, "order").Str
 		listed[listedWrite{maker.id, order, journal.Outcome(write.Get("outcome").Str)}] = true
 	}
+	isOfAServer := func(name gjson.Result) bool { return name.Str != "helper" }
+	onlyDelegates := !slices.ContainsFunc(shown.Get(`waits.#(kind=="approval")#.name`).Array(), isOfAServer)
 	for _, call := range l.sameConversation(run) {
 		maker := call.run.root
+		if onlyDelegates && call.run == maker { // the refund is neither of the waiting tool nor made through it
+			continue
+		}
 		want := listedWrite{maker.id, call.order(), cmp.Or(call.outcome, journal.OutcomeUnknown)}
 		if call.received != never && maker.deleting == never && !listed[want] {
 			l.fail("the approver of %v is not shown %s, whose outcome is %s", run.messages, call, want.outcome)

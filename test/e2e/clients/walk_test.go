@@ -96,6 +96,8 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"a sibling's lost write":               "send siblings drop; answer; approve-all",
 		"a sub-agent that outlives its parent": "send delegate respond hang; strand; send single; regenerate",
 		"a retry without a sub-agent's report": "send siblings respond hang; strand; retry; send chat",
+		"a delegation after a lost one":        "send delegate respond hang; strand; send delegate; approve",
+		"a regenerated lost delegation":        "send delegate respond hang; strand; regenerate; approve",
 		"a retry":                              "send single hang; cancel; retry; deny",
 		"a deleted Run":                        "send chat; send single drop; edit chat; delete 1; edit single 1",
 		"a message behind a deleted Run":       "send single drop; deny; send single; queue chat; cancel; cancel 1; delete 1; follow single",
