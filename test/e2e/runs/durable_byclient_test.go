@@ -17,6 +17,10 @@ import (
 // The process that recovers a Run whose client has disconnected aborts it without calling the model.
 func TestByClient_AbortsRunOfDisconnectedClient(t *testing.T) {
 	t.Parallel()
+	harness.Virtual(t, abortsRunOfDisconnectedClient) // an approved call waits for its client for one lease
+}
+
+func abortsRunOfDisconnectedClient(t testing.TB) {
 	store, server := harness.NewStore(t), harness.NewLedger(t)
 	version := harness.Agent(t, nil, harness.ServerSpec(server.Server))
 	model := harness.Play(harness.Say("I was not meant to be asked"))

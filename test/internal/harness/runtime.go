@@ -86,7 +86,7 @@ func Start(t testing.TB, options psych.Options) *psych.Runtime {
 		settings.Dial = network.Dial
 		options = testhook.With(options, settings)
 	} else if options.Lease == 0 {
-		options.Lease = testenv.HangTimeout
+		options.Lease = testenv.HangTimeout / 2 // a wait for the lease must not look like a hang
 	}
 	runtime, err := psych.New(options)
 	testfail.On(t, err)
