@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"context"
 	"encoding/json"
 	"io"
 	"net"
@@ -43,18 +44,15 @@ func (b *faultyTransport) RoundTrip(request *http.Request) (*http.Response, erro
 			return nil, err
 		}
 	}
-	response, err := b.next.RoundTrip(request)
-	if err != nil || !hit {
-		return response, err
+	if hit && fault.What == EndStream {
+		return b.endAfter(request, fault.For)
 	}
-	switch fault.What {
-	case ResetAfter:
+	response, err := b.next.RoundTrip(request)
+	if err == nil && hit && fault.What == ResetAfter {
 		closeBody(response.Body)
 		return nil, reset("read")
-	case EndStream:
-		response.Body = endAfter(response.Body, fault.For)
 	}
-	return response, nil
+	return response, err
 }
 
 func closeBody(body io.Closer) {
@@ -104,17 +102,27 @@ func methodInBody(request *http.Request) string {
 // truncatedBody ends early, as when a server or a proxy closes the stream.
 type truncatedBody struct {
 	io.ReadCloser
-	over  atomic.Bool
-	timer *time.Timer
+	over   atomic.Bool
+	timer  *time.Timer
+	cancel context.CancelFunc
 }
 
-func endAfter(body io.ReadCloser, wait time.Duration) io.ReadCloser {
-	e := &truncatedBody{ReadCloser: body}
-	e.timer = time.AfterFunc(wait, func() {
-		e.over.Store(true)
-		_ = body.Close()
+// endAfter sends a request, and ends its response's body after wait. Since Go 1.27, closing a body first drains it, which
+// would compete with the reader. So endAfter cancels the request instead.
+func (b *faultyTransport) endAfter(request *http.Request, wait time.Duration) (*http.Response, error) {
+	ctx, cancel := context.WithCancel(request.Context())
+	response, err := b.next.RoundTrip(request.WithContext(ctx))
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	body := &truncatedBody{ReadCloser: response.Body, cancel: cancel}
+	body.timer = time.AfterFunc(wait, func() {
+		body.over.Store(true)
+		cancel()
 	})
-	return e
+	response.Body = body
+	return response, nil
 }
 
 // Read implements [io.Reader].
@@ -128,6 +136,7 @@ func (e *truncatedBody) Read(buffer []byte) (int, error) {
 
 // Close implements [io.Closer].
 func (e *truncatedBody) Close() error {
+	defer e.cancel()
 	e.timer.Stop()
 	return e.ReadCloser.Close()
 }
