@@ -30,8 +30,8 @@ var addedFields = map[string]string{
 // one lives, as when the older node owns the connection to the server.
 var addedSpecFields = map[string]string{
 	"mcp_servers.*.send_metadata": runmeta.SendSince,
-	"mcp_servers.*.on_demand":     "0.10.0+dev",
-	"mcp_servers.*.description":   "0.10.0+dev",
+	"mcp_servers.*.on_demand":     "0.11.0",
+	"mcp_servers.*.description":   "0.11.0",
 }
 
 // UnreadableByOthers returns the sorted fields, functions and variables of a valid policy that another process on the store
