@@ -215,8 +215,11 @@ func (a *alignment) branchPoint(ctx context.Context) (branch bool, follows strin
 	default:
 		return true, before.RunID, nil
 	}
-	if len(a.attempts) == 0 || a.isLone() {
+	if len(a.attempts) == 0 {
 		return false, "", nil
+	}
+	if a.isLone() {
+		return a.retryBranchPoint(ctx)
 	}
 	follows, err = a.Runs().Predecessor(ctx, a.attempts[len(a.attempts)-1].RunID)
 	return true, follows, err

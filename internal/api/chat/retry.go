@@ -88,5 +88,25 @@ func (a *alignment) checkAttempt(ctx context.Context, run journal.RunInfo) error
 	if writes {
 		return &UnsafeRetry{First: run.RunID}
 	}
+	if a.latest != nil && a.latest.RunID == run.RunID {
+		a.retriesLatest = true
+	}
 	return nil
+}
+
+// retryBranchPoint is [alignment.branchPoint] for a lone message, which normally continues the thread. If it is a retry of
+// the latest Run, the model would then read the message twice, so the retry replaces that Run.
+//
+// The Run stays if other messages would be lost with it: those that steered it, or that it has from a deleted Run. It also
+// stays if it never left the queue, because the Run before it may be unfinished.
+func (a *alignment) retryBranchPoint(ctx context.Context) (branch bool, follows string, err error) {
+	if !a.retriesLatest {
+		return false, "", nil
+	}
+	attempt, err := a.Runs().Summarize(ctx, a.latest.RunID)
+	if attempt == nil || attempt.Queued || len(attempt.Received) > 0 {
+		return false, "", err
+	}
+	follows, err = a.Runs().Predecessor(ctx, a.latest.RunID)
+	return follows == attempt.Started.Follows, follows, err
 }

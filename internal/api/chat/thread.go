@@ -175,6 +175,8 @@ type alignment struct {
 	// newest first. There are several if it was regenerated or edited.
 	latest   *journal.RunInfo
 	attempts []journal.RunInfo
+	// retriesLatest is set if the request is an SDK's retry, and latest is an earlier attempt that made no write.
+	retriesLatest bool
 }
 
 func (s Service) align(ctx context.Context, r *Request) (*alignment, error) {

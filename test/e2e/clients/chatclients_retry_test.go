@@ -135,6 +135,21 @@ func (f *retryFixture) attempt(timeout time.Duration, fields, text string, heade
 	return chatReply{response.StatusCode, response.Header, response.Header.Get("Psych-Run"), string(got)}
 }
 
+// request sends a request of the HTTP API as ann, which must succeed.
+func (f *retryFixture) request(method, path, body string) gjson.Result {
+	request, _ := http.NewRequestWithContext(f.t.Context(), method, f.url+path, strings.NewReader(body))
+	request.Header = http.Header{"Authorization": {"Bearer ann"}, "Content-Type": {"application/json"}}
+	response, err := nettest.Transport(f.t).RoundTrip(request)
+	check(f.t, err)
+	defer response.Body.Close()
+	got, err := io.ReadAll(response.Body)
+	check(f.t, err)
+	if response.StatusCode >= http.StatusBadRequest {
+		f.t.Fatalf("%s %s: %d %s", method, path, response.StatusCode, got)
+	}
+	return gjson.ParseBytes(got)
+}
+
 // roots returns the root Runs as they are stored, with their labels.
 func (f *retryFixture) roots() []journal.RunInfo {
 	runs, err := f.Searcher.Search(f.t.Context(), journal.Filter{Kind: journal.KindAgent})
@@ -216,6 +231,44 @@ func TestSDKRetry_IsRejectedOnlyIfItCouldRepeatAWrite(t *testing.T) {
 	}
 }
 
+func TestSDKRetry_ReplacesItsAbortedAttemptInAThread(t *testing.T) {
+	t.Parallel()
+	const replaced, kept = "earlier", "aborted"
+	for name, c := range map[string]struct {
+		count, between, follows string
+	}{
+		"a retry":             {count: "1", follows: replaced},
+		"the same text again": {count: "0", follows: kept},
+		"a steered attempt":   {count: "1", between: "steer", follows: kept},
+		"a deleted Run":       {count: "1", between: "delete", follows: kept},
+		"a later message":     {count: "1", between: "send", follows: "later"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				f := newRetryFixture(t, "host")
+				runs := map[string]string{}
+				runs["earlier"] = f.attempt(time.Minute, "", harness.Steps(), "Psych-Thread", "t").run
+				go f.attempt(2*time.Second, "", onlyWaits, "Psych-Thread", "t")
+				time.Sleep(time.Second)
+				runs["aborted"] = f.roots()[0].RunID
+				if c.between == "steer" {
+					f.request(http.MethodPost, "/v1/conversations/"+runs["earlier"]+"/messages", `{"input":"in euros","mode":"steer"}`)
+				}
+				time.Sleep(3 * time.Second)
+				switch c.between {
+				case "delete":
+					f.request(http.MethodDelete, "/v1/runs/"+runs["earlier"], "")
+				case "send":
+					runs["later"] = f.attempt(time.Minute, "", paysFirst, "Psych-Thread", "t").run
+				}
+				got := f.attempt(time.Minute, "", onlyWaits, "Psych-Thread", "t", retryCount, c.count)
+				equal(t, got.body, got.status, http.StatusOK)
+				equal(t, "the preceding Run", f.request(http.MethodGet, "/v1/runs/"+got.run, "").Get("follows").Str, runs[c.follows])
+			})
+		})
+	}
+}
+
 // Any caller of the HTTP API can copy a label. Those Runs neither hide the first attempt nor count as one.
 func TestSDKRetry_LooksPastAPageOfOtherRuns(t *testing.T) {
 	t.Parallel()
@@ -259,20 +312,12 @@ func TestSDKRetry_HidesItsLabelFromClientsAndRules(t *testing.T) {
 		const metadata = `{"ticket":"7"}`
 		f := newRetryFixture(t, "host")
 		id := f.attempt(time.Minute, `"metadata":`+metadata+",", onlyWaits).run
-		client := &http.Client{Transport: nettest.Transport(t)}
 		for route, field := range map[string]string{
 			"/v1/runs":                "runs.0.metadata",
 			"/v1/runs/" + id:          "metadata",
 			"/v1/conversations/" + id: "runs.0.metadata",
 		} {
-			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, f.url+route, nil)
-			request.Header.Set("Authorization", "Bearer ann")
-			response, err := client.Do(request)
-			check(t, err)
-			body, err := io.ReadAll(response.Body)
-			response.Body.Close()
-			check(t, err)
-			equal(t, route, gjson.GetBytes(body, field).Raw, metadata)
+			equal(t, route, f.request(http.MethodGet, route, "").Get(field).Raw, metadata)
 		}
 		stored := &journal.State{Started: &journal.RunStarted{Metadata: f.roots()[0].Metadata}}
 		equal(t, "the entries that a rule sees", len(gate.NewCall(stored, "", nil).Metadata), 1)

@@ -62,21 +62,3 @@ func (l *walkLog) checkNotRepeated(aborted string, retried tick) {
 		}
 	}
 }
-
-// hasEveryCopy reports whether messages have id as often as it was sent. If an SDK's first attempt is aborted without a
-// write, its retry adds the message to the thread again, and an edit replaces only one of the two. The caller holds the lock.
-func (l *walkLog) hasEveryCopy(messages []string, id string) bool {
-	attempts := 0
-	for _, run := range l.runs {
-		if run.root == run && run.start.Metadata[bodylabel.Key] != "" && strings.HasPrefix(run.start.Input, id+" ") {
-			attempts++
-		}
-	}
-	copies := 0
-	for _, message := range messages {
-		if message == id {
-			copies++
-		}
-	}
-	return copies >= max(attempts, 1)
-}
