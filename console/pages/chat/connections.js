@@ -29,7 +29,8 @@ function Connections({ spec, caller }) {
   // The user may also have logged in for a sub-agent, for a required server or for another agent.
   const others = stored.data?.grants.filter((grant) => isOwn(grant, caller) && !servers.some((server) => server.grant === grant.id)) ?? [];
   return h("div", { class: "stack connections" },
-    h("p", { class: "muted" }, "The agent can use these services once you have connected them."),
+    h("p", { class: "muted" }, servers.length > 0 ? "The agent can use these services once you have connected them."
+      : "The agent asks in the chat when it needs you to connect a service."),
     loaded(offer, () => h("ul", { class: "list" },
       servers.toSorted((a, b) => rank(a) - rank(b)).map((server) => h(Row, { key: server.name, spec, server })))),
     errorBox(stored.error),

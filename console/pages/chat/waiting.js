@@ -16,7 +16,12 @@ const onlyAsksToConnect = (run) => run.waits.length > 0 && run.waits.every((wait
  * @param {Caller} caller @param {(run: Run) => Promise<unknown>} cancel
  */
 export function stillWaiting([run, ...queued], caller, cancel) {
-  if (run?.status !== "suspended" || onlyAsksToConnect(run)) return null;
+  if (run?.status !== "suspended") return null;
+  if (onlyAsksToConnect(run)) {
+    // A message that was queued before the agent asked declines nothing, so it waits for the user's choice.
+    const wasQueuedEarlier = queued.some(({ started_at }) => Date.parse(started_at) <= Date.parse(run.changed_at));
+    return wasQueuedEarlier && h("p", { class: "muted", role: "status" }, "Your next message is answered once you choose Connect or Not now.");
+  }
   const calls = run.waits.filter((wait) => wait.reason === "approval").length;
   const isSteered = run.messages?.some(({ at }) => Date.parse(at) >= Date.parse(run.changed_at)); // since it was suspended
   if (queued.length === 0 && !isSteered) {

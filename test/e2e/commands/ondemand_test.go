@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -20,6 +21,8 @@ type assistant struct {
 	guide, token           string
 	issuer                 *mcptest.AuthorizationServer
 	notion, linear, github *mcptest.Server
+	// holdModel delays the model's responses while it is locked.
+	holdModel sync.RWMutex
 }
 
 func newAssistant(t *testing.T) *assistant {
@@ -36,7 +39,11 @@ func newAssistant(t *testing.T) *assistant {
 	a.edit("agent.yaml", "https://api.githubcopilot.com/mcp/", a.github.URL())
 	a.edit("runtime.yaml", "allow_cidrs: []", "allow_cidrs: [127.0.0.1/32]")
 	a.edit("runtime.yaml", "allow_http: false", "allow_http: true")
-	a.useModel().AnswerWith(searchNamedServer)
+	a.useModel().AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+		a.holdModel.RLock()
+		defer a.holdModel.RUnlock()
+		return searchNamedServer(request)
+	})
 	return a
 }
 
@@ -191,5 +198,22 @@ func TestOnDemand_GuideWorksInBrowser(t *testing.T) {
 		await say(page, "List my issues in Linear");
 		await press(page, "Not now");
 		await see(page, "I will do without linear.");
+	`)
+
+	// A message that is queued before the agent asks does not decline.
+	a.holdModel.Lock()
+	release := sync.OnceFunc(a.holdModel.Unlock)
+	defer release()
+	step("queued", `
+		await say(page, "Find the holidays in Notion");
+		await page.locator(".exchange", { hasText: "Find the holidays" }).waitFor();
+		await say(page, "Never mind");
+		await page.locator(".exchange", { hasText: "Never mind" }).waitFor();
+	`)
+	release()
+	step("queued-answered", `
+		await see(page, "Your next message is answered once you choose Connect or Not now.");
+		await press(page, "Not now");
+		await see(page, "That needs no server.");
 	`)
 }
