@@ -140,6 +140,19 @@ func TestThreads_ResumeFindsARunThatHasFinishedSince(t *testing.T) {
 	}
 }
 
+func TestIsolation_CancellingAThreadSparesThoseOfOthers(t *testing.T) {
+	f := newChatFixture(t)
+	id := f.do("ann", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":[`+sdkMessage("1", "delegate")+`]}`).run
+	f.awaitStatus(id, journal.StatusSuspended)
+	const cancel = "POST /v1/specs/support/threads/t/cancel"
+	for _, token := range []string{"bob", "cho", "eve"} {
+		equal(t, "the response to "+token, strings.TrimSpace(f.do(token, cancel, "").body), "{}")
+		equal(t, "the status after "+token, f.readJSON("ann", "GET /v1/runs/"+id, "").Get("status").Str, string(journal.StatusSuspended))
+	}
+	f.do("ann", cancel, "")
+	f.awaitStatus(id, journal.Status(journal.StateAborted))
+}
+
 func TestThreads_DeletionIsRefusedWholeUntilEveryRunHasFinished(t *testing.T) {
 	f := newChatFixture(t)
 	id := f.do("ann", "POST /v1/specs/support/ai-sdk", `{"id":"t","messages":[`+sdkMessage("1", "hello")+`]}`).run

@@ -162,8 +162,8 @@ var matrix = []struct {
 	{pattern: "GET /v1/specs/{spec}", want: platformRead, request: "GET /v1/specs/support?tenant=*"},
 	{pattern: "GET /v1/specs/{spec}/versions", want: adminRead, request: "GET /v1/specs/{spec}/versions?tenant=acme"},
 	{pattern: "GET /v1/specs/{spec}/versions/{version}", want: adminRead, request: "GET /v1/specs/{spec}/versions/{version}?tenant=acme"},
-	{pattern: "GET /v1/specs/{spec}/versions/{version}/skills/{digest}/files", want: adminRead, permitted: 404, request: "GET /v1/specs/{spec}/versions/{version}/skills/a/files?tenant=acme"},
-	{pattern: "GET /v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path...}", want: adminRead, permitted: 404, request: "GET /v1/specs/{spec}/versions/{version}/skills/a/files/b?tenant=acme"},
+	{pattern: "GET /v1/specs/{spec}/versions/{version}/skills/{digest}/files", want: adminRead, request: "GET /v1/specs/skilled/versions/{skilled}/skills/{skill}/files?tenant=acme"},
+	{pattern: "GET /v1/specs/{spec}/versions/{version}/skills/{digest}/files/{path...}", want: adminRead, request: "GET /v1/specs/skilled/versions/{skilled}/skills/{skill}/files/SKILL.md?tenant=acme"},
 	{pattern: "GET /v1/specs/{spec}/reach", want: adminRead, request: "GET /v1/specs/{spec}/reach?tenant=acme"},
 	{pattern: "GET /v1/specs/{spec}/reach", want: platformRead, request: "GET /v1/specs/new/reach?tenant=*"},
 	{pattern: "POST /v1/specs/{spec}/drafts", want: adminWrite, request: "POST /v1/specs/{spec}/drafts?tenant=acme", permitted: 202, body: `{"definition":"{name: {spec}, model: m}","input":"hi"}`},
@@ -272,6 +272,10 @@ func newFixture(n *adminNode) fixture {
 	f.values["{filed}"] = n.want(200, "owner", "POST /v1/runs",
 		`{"spec":"filed","input":"hello","wait":true,"attachments":[{"name":"notes.txt","media_type":"text/plain","data":"bm90ZXM="}]}`).Get("run_id").Str
 	f.values["{version}"] = n.want(200, "admin", "GET /v1/specs/private", "").Get("version").Str
+	skilled := n.want(201, "admin", "PUT /v1/specs/skilled",
+		`{"name":"skilled","model":"m","skills":[{"files":{"SKILL.md":"---\nname: refunds\ndescription: Refunds.\n---\nSteps"}}]}`)
+	f.values["{skilled}"] = skilled.Get("version").Str
+	f.values["{skill}"] = skilled.Get("definition.skills.0.digest").Str
 	return f
 }
 

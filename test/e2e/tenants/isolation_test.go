@@ -73,6 +73,9 @@ func (f fixture) readRoutes() (routes []string) {
 		route = f.expand(route)
 		path, _, _ := strings.Cut(route, "?")
 		routes = append(routes, route, path)
+		if !strings.HasSuffix(path, "/export") { // a permitted export adds to the audit log
+			routes = append(routes, strings.Replace(path, "/acme", "/globex", 1))
+		}
 		if !strings.Contains(row.pattern, "{") {
 			routes = append(routes, path+"?principal=owner", path+"?tenant=acme&principal=owner")
 		}
@@ -81,7 +84,7 @@ func (f fixture) readRoutes() (routes []string) {
 	return slices.Compact(routes)
 }
 
-var timestamp = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.Z+-]+`)
+var timeDependent = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.Z+-]+|"catalogue_age_ms":\d+`)
 
 // view returns a caller's response to each route, without the parts that depend on the time.
 func (f fixture) view(token string, routes []string) map[string]string {
@@ -91,7 +94,7 @@ func (f fixture) view(token string, routes []string) map[string]string {
 		if got.status == http.StatusBadRequest { // the message names any one of the unknown parameters
 			got.text = got.Get("error.code").Str
 		}
-		responses[route] = fmt.Sprint(got.status, " ", timestamp.ReplaceAllString(got.text, "TIME"))
+		responses[route] = fmt.Sprint(got.status, " ", timeDependent.ReplaceAllString(got.text, "TIME"))
 	}
 	return responses
 }
@@ -109,8 +112,13 @@ func TestIsolation_DeletionsChangeNothingThatBystandersRead(t *testing.T) {
 		f.want(200, token, "POST /v1/runs/"+run+"/feedback", `{"score":1}`)
 		f.want(200, token, "PUT /v1/memory/private/MEMORY.md", token)
 		f.want(201, token, "POST /v1/schedules", strings.Replace(newSchedule, "{spec}", "plain", 1))
+		f.want(200, token, "GET /v1/specs/oauth/tools", "") // opens a connection, and stores a grant
 	}
-	f.expand("{grant}") // gives the owner a grant
+	// The other tenant has the same names as those that are deleted.
+	f.want(201, "root", "PUT /v1/tenants/globex", "{}")
+	f.want(201, "root", "PUT /v1/specs/private?tenant=globex", f.spec("private", ""))
+	f.want(201, "root", "PUT /v1/tenants/globex/secrets/item", `{"value":"v"}`)
+	f.want(201, "root", "POST /v1/tenants/globex/tokens", `{"name":"item","principal":"bot"}`)
 	routes := f.readRoutes()
 	before := map[string]map[string]string{}
 	for _, token := range []string{"peer", "namesake", "outsider"} {
@@ -126,10 +134,22 @@ func TestIsolation_DeletionsChangeNothingThatBystandersRead(t *testing.T) {
 			}
 		}
 	}
-	for _, path := range []string{"/v1/memory/private/MEMORY.md", "/v1/schedules/{schedule}", "/v1/conversations/{conversation}"} {
-		f.want(200, "owner", "DELETE "+f.expand(path), "")
+	f.want(200, "owner", f.expand("POST /v1/runs/{run}/feedback"), `{"score":1}`)
+	for _, route := range []string{
+		"POST /v1/grants/{grant}/disconnect",
+		"POST /v1/connections/{connection}/disconnect",
+		"DELETE /v1/memory/private/MEMORY.md",
+		"DELETE /v1/schedules/{schedule}",
+		"DELETE /v1/runs/{run}/feedback",
+		"DELETE /v1/runs/{filed}",
+		"DELETE /v1/conversations/{conversation}",
+	} {
+		f.want(200, "owner", f.expand(route), "{}")
 	}
 	expectNoChange(psych.Scope{Tenant: "acme", Principal: "owner"}, "peer")
+	for _, path := range []string{"specs/private?tenant=acme", "tenants/acme/secrets/item", "tenants/acme/tokens/item", "tenants/acme"} {
+		f.want(200, "root", "DELETE /v1/"+path, "", anyETag...)
+	}
 	expectNoChange(psych.Scope{Tenant: "acme"}, "namesake", "outsider")
 }
 
