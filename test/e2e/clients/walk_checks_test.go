@@ -25,7 +25,7 @@ func (l *walkLog) checkRequest(request model.Request, read walkReading) {
 		return
 	}
 	for _, id := range read.messages {
-		if slices.Contains(read.messages, l.edits[id]) {
+		if slices.Contains(l.withoutKeptAttempt(read.messages, l.edits[id]), l.edits[id]) {
 			l.fail("a request has both %s and its edit %s", l.edits[id], id)
 		}
 	}

@@ -1,9 +1,11 @@
 package clients_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,4 +63,34 @@ func (l *walkLog) checkNotRepeated(aborted string, retried tick) {
 			}
 		}
 	}
+}
+
+// withoutKeptAttempt removes one copy of id from messages, if an SDK's retry of that message could not replace its first
+// attempt. The thread then has two messages with one ID, and an edit replaces only one. The caller holds the lock.
+func (l *walkLog) withoutKeptAttempt(messages []string, id string) []string {
+	var attempts []*walkRun
+	for _, run := range l.runs {
+		if run.root == run && run.start.Metadata[bodylabel.Key] != "" && messageID(run.start.Input) == id {
+			attempts = append(attempts, run)
+		}
+	}
+	slices.SortFunc(attempts, func(a, b *walkRun) int { return cmp.Compare(a.started, b.started) })
+	at := slices.Index(messages, id)
+	if at < 0 || len(attempts) < 2 || !l.holdsOtherMessages(attempts[0], attempts[1]) {
+		return messages
+	}
+	return slices.Delete(slices.Clone(messages), at, at+1)
+}
+
+// holdsOtherMessages reports whether replacing first with retry would have dropped another message from the history.
+func (l *walkLog) holdsOtherMessages(first, retry *walkRun) bool {
+	for _, run := range l.runs {
+		isBetween := run.started > first.started && run.started < retry.started
+		if isBetween && run.root == run && run.start.Scope == first.start.Scope {
+			return true
+		}
+	}
+	wasSteered := len(first.messages) > 1
+	followed := l.runs[first.start.Follows]
+	return wasSteered || (followed != nil && followed.deleting < retry.started)
 }
