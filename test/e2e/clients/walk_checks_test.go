@@ -214,11 +214,17 @@ func (l *walkLog) approvedBefore(run *walkRun, before tick) []*walkCall {
 	return approved
 }
 
+// wasShown reports whether a held call's approver was shown a lost call, so that the approval may have cleared it. A call
+// that waits a second time, as for a total, also shows the calls that were lost since its first wait.
+func (c *walkCall) wasShown(lost *walkCall) bool {
+	return c.held > lost.started || (c.heldAgain > lost.finished && strings.Contains(c.lastReason, lost.order()))
+}
+
 // checkUndecided checks that a call which was sent without an approval needed none.
 func (l *walkLog) checkUndecided(call *walkCall) {
 	approved := l.approvedBefore(call.run, call.started)
 	for _, lost := range l.lostBefore(call) {
-		i := slices.IndexFunc(approved, func(repeat *walkCall) bool { return repeat.held > lost.started })
+		i := slices.IndexFunc(approved, func(repeat *walkCall) bool { return repeat.wasShown(lost) })
 		if i < 0 {
 			l.fail("%s was sent without a decision, although %s was lost", call, lost)
 			break
@@ -272,7 +278,7 @@ func (l *walkLog) checkWait(call *walkCall) {
 	run := call.run.root
 	approved := l.approvedBefore(run, call.held)
 	for _, lost := range l.lostBefore(call) {
-		mayBeCleared := slices.ContainsFunc(approved, func(repeat *walkCall) bool { return repeat.held > lost.started })
+		mayBeCleared := slices.ContainsFunc(approved, func(repeat *walkCall) bool { return repeat.wasShown(lost) })
 		if !mayBeCleared && !strings.Contains(call.wait.Because, lost.order()) && !strings.Contains(call.wait.Because, " more") {
 			l.fail("the approver of %s is not shown %s: %s", call, lost, call.wait.Because)
 		}

@@ -88,6 +88,9 @@ type walkCall struct {
 	// decided is when the call was last approved, and showsTotal whether its last wait named the total.
 	decided    tick
 	showsTotal bool
+	// heldAgain is when the call last began to wait for a new reason, and lastReason is that reason.
+	heldAgain  tick
+	lastReason string
 	// informed is that of the call's Run when the call reached the gate.
 	informed tick
 }
@@ -336,6 +339,10 @@ func (l *walkLog) apply(run *walkRun, entry journal.Entry) {
 		if entry.Name == "shop__refund" && entry.Origin == (journal.Origin{}) {
 			call := l.call(run, entry.CallID, entry.ParentCallID)
 			call.showsTotal = strings.Contains(entry.Because, "would exceed the limit")
+			if call.wait != nil && entry.Because != cmp.Or(call.lastReason, call.wait.Because) {
+				call.heldAgain = l.clock
+				call.lastReason = entry.Because
+			}
 			if call.wait == nil {
 				call.arguments = string(entry.Arguments)
 				call.wait = &entry

@@ -107,6 +107,7 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"an SDK's retry of a delegation":       "send chat; sdk-retry delegate respond hang",
 		"an edit of a message sent twice":      "sdk-retry stream; regenerate openai; sdk-retry chat; send ai-sdk delegate; edit ai-sdk single 2",
 		"a message between an SDK's attempts":  "send chat; sdk-retry stream + queue chat; edit single",
+		"a second wait that shows a new loss":  "send ag-ui chat; edit ag-ui report drop; send openai parallel; approve drop respond; raise; vouch; approve",
 		"a deleted Run":                        "send chat; send single drop; edit chat; delete 1; edit single 1",
 		"a message behind a deleted Run":       "send single drop; deny; send single; queue chat; cancel; cancel 1; delete 1; follow single",
 		"a write that finishes on a branch":    "send chat; send single hang; follow chat 1; release; send single",
