@@ -125,8 +125,14 @@ func (l *walkLog) checkEarlierWrites(run *walkRun, shown gjson.Result) {
 		order := gjson.Get(write.Get("arguments").Str, "order").Str
 		listed[listedWrite{maker.id, order, journal.Outcome(write.Get("outcome").Str)}] = true
 	}
+	// A mail can wait too, while another is in flight. The list has only the calls of the waiting tools, and so no refunds.
+	isMail := func(name gjson.Result) bool { return name.Str == "shop__mail" }
+	waiting := slices.DeleteFunc(shown.Get(`waits.#(kind=="approval")#.name`).Array(), isMail)
+	if len(waiting) == 0 {
+		return
+	}
 	isOfAServer := func(name gjson.Result) bool { return name.Str != "helper" }
-	onlyDelegates := !slices.ContainsFunc(shown.Get(`waits.#(kind=="approval")#.name`).Array(), isOfAServer)
+	onlyDelegates := !slices.ContainsFunc(waiting, isOfAServer)
 	for _, call := range l.sameConversation(run) {
 		maker := call.run.root
 		if onlyDelegates && call.run == maker { // the refund is neither of the waiting tool nor made through it
