@@ -75,9 +75,9 @@ func TestGateway_OnDemandUsesOnlyConnectedServers(t *testing.T) {
 		}
 		checkTools(`["s0__find0","s1__find1","s2__find2"]`)
 		stream := ann.send(http.MethodGet, "")
-		defer stream.Body.Close()
 		changes := make(chan struct{}, 100)
-		go func() {
+		go func() { // it ends with the test's context
+			defer stream.Body.Close()
 			defer close(changes)
 			for lines := bufio.NewScanner(stream.Body); lines.Scan(); {
 				if strings.Contains(lines.Text(), "list_changed") {
