@@ -189,17 +189,17 @@ func (s *Scheduler) work(failed string, do func(context.Context) error, fields .
 // execute asks the supervisor of the Run actors to start one, and arranges for a stopped event when that actor stops.
 func (s *Scheduler) execute(e execute) {
 	id := e.drive.RunID
-	suspectAfter := int64(math.MaxInt64)
-	if e.suspect {
-		suspectAfter = int64(len(e.drive.Log))
+	recoversAfter := int64(math.MaxInt64)
+	if e.recovering {
+		recoversAfter = int64(len(e.drive.Log))
 	}
 	follower := &execution{
-		Handle:       e.handle,
-		scheduler:    s,
-		id:           id,
-		claimed:      e.claimed,
-		suspectAfter: suspectAfter,
-		loaded:       int64(len(e.drive.Log)),
+		Handle:        e.handle,
+		scheduler:     s,
+		id:            id,
+		claimed:       e.claimed,
+		recoversAfter: recoversAfter,
+		loaded:        int64(len(e.drive.Log)),
 	}
 	follower.version = e.drive.Version
 	follower.owns.Store(e.drive.Begun)
@@ -222,9 +222,9 @@ type execution struct {
 	id        string
 	version   spec.Version
 	claimed   bool
-	// suspectAfter is the last sequence number from before this execution if the Run is on [probation], and otherwise
-	// math.MaxInt64. The probation ends at the first later record that shows progress.
-	suspectAfter int64
+	// recoversAfter is the last sequence number from before this execution if the Run was just taken over, and otherwise
+	// math.MaxInt64. Its recovery ends at the first later record that shows progress.
+	recoversAfter int64
 	// loaded is the number of records that the Run had when this actor started.
 	loaded int64
 	// owns is set once the journal names this process as the Run's owner: from the start for a new Run, and otherwise
@@ -238,8 +238,8 @@ func (e *execution) Recorded(record journal.Record) {
 	if record.Seq > e.loaded && record.Entry.Type() == journal.TypeRunContinued {
 		e.owns.Store(true)
 	}
-	if record.Seq > e.suspectAfter && journal.IsProgress(record.Entry) {
-		e.suspectAfter = math.MaxInt64
+	if record.Seq > e.recoversAfter && journal.IsProgress(record.Entry) {
+		e.recoversAfter = math.MaxInt64
 		e.scheduler.post(progressed{e.id})
 	}
 }

@@ -58,7 +58,7 @@ func (m *machine) execute(r *entry, drive run.Drive) {
 		r.handle = m.newHandle(r.id)
 	}
 	drive.Client = r.client
-	m.emit(execute{drive: drive, handle: r.handle, claimed: !r.held, suspect: m.onProbation == r})
+	m.emit(execute{drive: drive, handle: r.handle, claimed: !r.held, recovering: m.isRecovering(r)})
 	if r.cancel {
 		m.emit(forward{run.Cancel{RunID: r.id}})
 	}
@@ -229,6 +229,7 @@ func (m *machine) wants(r *entry, s snapshot) bool {
 // it to the waiting phase.
 func (m *machine) claim(r *entry, s snapshot) {
 	r.suspect = false
+	r.behindSuspect = false
 	r.idle = s.idle
 	switch {
 	case s.queued:
@@ -257,12 +258,8 @@ func (m *machine) claim(r *entry, s snapshot) {
 		m.inspectAndTake(r, s.takeover)
 	case s.ownership != ownerExpired && s.drive.Log == nil, !m.hasMemory(r.tenant):
 		m.park(r, r.claimAt)
-	case s.takeovers >= suspectTakeovers && s.ownership == ownerExpired && !m.startProbation(r):
-		m.park(r, m.now.Add(reconcileInterval))
-		r.suspect = true
 	case s.ownership == ownerExpired:
-		m.takeSlot(r)
-		m.inspectAndTake(r, s.takeover)
+		m.takeOver(r, s)
 	default:
 		m.execute(r, s.drive)
 	}

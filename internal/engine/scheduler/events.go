@@ -88,7 +88,7 @@ type (
 		hold bool
 	}
 	cancel struct{ id string }
-	// progressed reports that a Run on [probation] has made progress.
+	// progressed reports that a Run has made its first progress after a takeover; see [probation].
 	progressed struct{ id string }
 	// stopped reports the end of an execution.
 	stopped struct {
@@ -147,8 +147,8 @@ type (
 		drive   run.Drive
 		handle  Handle
 		claimed bool
-		// suspect is set for a Run on [probation]. Its first progress is reported with a progressed event.
-		suspect bool
+		// recovering is set for a Run that was just taken over. Its first progress is reported with a progressed event.
+		recovering bool
 	}
 	// forward sends a message to the supervisor of the Run actors.
 	forward struct{ message any }

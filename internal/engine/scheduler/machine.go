@@ -70,8 +70,13 @@ type entry struct {
 	// cancel means that the Run is to be cancelled. The machine passes that on to the Run's actor, or has an inspection
 	// record it.
 	cancel bool
-	// suspect is set while the Run waits for another Run's [probation] to end, before it can be taken over.
+	// suspect is set while the Run waits for its turn on [probation], before it can be taken over.
 	suspect bool
+	// behindSuspect is set while a Run that is not a suspect waits for another Run's probation to end.
+	behindSuspect bool
+	// recoveringUntil is set from the Run's takeover until it makes progress or stops. After that time, the Run no longer
+	// delays other takeovers.
+	recoveringUntil time.Time
 	// claimAt is the earliest time at which the Run may be claimed. If the field tracked is set, the machine also reads
 	// the Run from the store at checkAt, even if it cannot claim it yet.
 	claimAt, checkAt time.Time
@@ -165,7 +170,7 @@ func (m *machine) step(event any, current conditions) {
 	case hinted:
 		m.onHinted(e)
 	case progressed:
-		m.endProbation(m.runs[e.id])
+		m.endRecovery(m.runs[e.id])
 	case stopped:
 		m.onStopped(e)
 		m.repeatHint(e.id, e.standing.Status)
@@ -405,7 +410,7 @@ func (m *machine) takeSlot(r *entry) {
 }
 
 func (m *machine) freeSlot(r *entry) {
-	m.endProbation(r)
+	m.endRecovery(r)
 	if !r.hasSlot {
 		return
 	}

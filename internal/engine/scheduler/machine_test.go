@@ -49,6 +49,8 @@ func TestMachine_FinishesOrSuspendsAllRunsAfterFaults(t *testing.T) {
 				s.advance(renewInterval(simulatedLease) + simulatedStep)
 			case action == 31 && serving && n != s.nodes[0]:
 				n.dead = true
+			case action > 31 && action < 35 && serving:
+				s.orphan(s.random.IntN(maxTakeovers))
 			default:
 				s.advance(time.Second)
 			}

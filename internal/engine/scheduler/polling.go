@@ -93,7 +93,7 @@ func (m *machine) onTick(e tick) {
 		m.wake() // only the Runs that continue here are still waiting
 		return
 	}
-	m.nextSuspect()
+	m.continueRecovery()
 	m.wake()
 	m.poll()
 	if !m.reconciling && !m.now.Before(m.reconcileAt) {

@@ -2,12 +2,13 @@ package scheduler
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
-// maxProbation is how long a Run on [probation] can delay the recovery of other suspect Runs, if it neither makes
-// progress nor stops.
-const maxProbation = time.Minute
+// maxRecovery is how long a Run counts as recovering if it neither makes progress nor stops. It limits how long that
+// Run can delay other takeovers; see [probation].
+const maxRecovery = time.Minute
 
 // suspectTakeovers is the number of takeovers without progress after which a Run is a suspect, so that only its last
 // takeover is on [probation]. Two crashes in a row are common during a deployment, and many Runs would reach their
@@ -17,50 +18,118 @@ const suspectTakeovers = maxTakeovers - 1
 // probation protects healthy Runs from one that crashes its process. Such a crash also interrupts the other Runs there,
 // and if they were all recovered together each time, they would all reach [maxTakeovers] and fail.
 //
-// So a Run becomes a suspect once three of its owners have died without it making progress in between, and a process
-// recovers only one suspect at a time. That Run is on probation until it makes progress or stops.
+// A Run is recovering from its takeover until it makes progress or stops. It becomes a suspect once three of its owners
+// have died without it making progress in between. A suspect recovers on probation, which means that the process
+// recovers no other Run at the same time.
+//
+// Runs that are not suspects must wait for the probation too, because one of them may be the culprit. A healthy Run
+// becomes a suspect before the culprit does if an earlier, unrelated crash has also interrupted it. The waiting Runs recover
+// together when the probation ends, and the next suspect follows them.
 type probation struct {
-	// onProbation is the suspect Run that is being recovered, or nil. It blocks the other suspects until
-	// probationUntil.
-	onProbation    *entry
-	probationUntil time.Time
+	// onProbation is the suspect Run that is being recovered, or nil.
+	onProbation *entry
+	// othersFirstUntil is when the next suspect stops waiting for Runs that are not suspects. During a long deployment,
+	// one of those may always be recovering.
+	othersFirstUntil time.Time
 	// suspectTurns holds, for each tenant, the value of machine.attempts when one of its suspects last started
-	// recovery. The tenant with the lowest value goes next.
+	// recovery. The tenant with the lowest value goes next. The map is nil only if no suspect waits or is on probation.
 	suspectTurns map[string]uint64
 }
 
-// startProbation puts r on [probation], so that it can be recovered. It returns false, and does nothing, if another Run
-// has been on probation for less than maxProbation.
-func (m *machine) startProbation(r *entry) bool {
-	if m.onProbation != r && m.probationTaken() {
+// takeOver starts to recover a Run whose owner has died, or parks it if [probation] does not allow that yet.
+func (m *machine) takeOver(r *entry, s snapshot) {
+	isSuspect := s.takeovers >= suspectTakeovers
+	if isSuspect && m.suspectTurns == nil {
+		m.suspectTurns = map[string]uint64{}
+		m.othersFirstUntil = m.now.Add(maxRecovery)
+	}
+	switch {
+	case isSuspect && m.onProbation != r && !m.mayStartProbation():
+		m.park(r, m.now.Add(reconcileInterval))
+		r.suspect = true
+		return
+	case isSuspect:
+		m.startProbation(r)
+	case m.probationTaken() && !s.cancelled: // a cancelled Run must stop its tasks and sub-agents without delay
+		m.park(r, m.now.Add(reconcileInterval))
+		r.behindSuspect = true
+		return
+	default:
+		m.startRecovery(r)
+	}
+	m.takeSlot(r)
+	m.inspectAndTake(r, s.takeover)
+}
+
+func (m *machine) startRecovery(r *entry) { r.recoveringUntil = m.now.Add(maxRecovery) }
+
+func (m *machine) isRecovering(r *entry) bool { return m.now.Before(r.recoveringUntil) }
+
+func (m *machine) probationTaken() bool { return m.onProbation != nil && m.isRecovering(m.onProbation) }
+
+func (m *machine) mayStartProbation() bool {
+	if m.probationTaken() {
 		return false
 	}
-	if m.suspectTurns == nil {
-		m.suspectTurns = map[string]uint64{}
+	for _, r := range m.runs {
+		if m.isRecovering(r) || r.behindSuspect {
+			return !m.now.Before(m.othersFirstUntil)
+		}
 	}
-	m.onProbation = r
-	m.probationUntil = m.now.Add(maxProbation)
-	m.suspectTurns[r.tenant] = m.attempts
 	return true
 }
 
-func (m *machine) probationTaken() bool {
-	return m.onProbation != nil && m.now.Before(m.probationUntil)
+func (m *machine) startProbation(r *entry) {
+	m.startRecovery(r)
+	m.onProbation = r
+	m.othersFirstUntil = r.recoveringUntil.Add(maxRecovery)
+	m.suspectTurns[r.tenant] = m.attempts
 }
 
-func (m *machine) endProbation(r *entry) {
-	if r != nil && m.onProbation == r {
+func (m *machine) endRecovery(r *entry) {
+	if r == nil {
+		return
+	}
+	r.recoveringUntil = time.Time{}
+	if m.onProbation == r {
 		m.onProbation = nil
+		m.othersFirstUntil = m.now.Add(maxRecovery)
 		m.pollSoon()
 	}
 }
 
-// nextSuspect puts the next waiting suspect Run on [probation] and inspects it, unless another Run is on probation or
-// there is no free slot. Tenants take turns.
-func (m *machine) nextSuspect() {
+// continueRecovery inspects the Runs whose turn has come, unless a Run is on [probation].
+func (m *machine) continueRecovery() {
 	if m.suspectTurns == nil || m.probationTaken() || !m.mayClaim() {
 		return
 	}
+	m.recoverOthers()
+	m.nextSuspect()
+}
+
+// recoverOthers starts to recover the Runs that have waited behind a suspect. Those that find no free slot are claimed
+// later, like any other Run.
+func (m *machine) recoverOthers() {
+	var others []*entry
+	for _, r := range m.parked {
+		if r.behindSuspect && r.phase == waiting {
+			others = append(others, r)
+		}
+	}
+	slices.SortFunc(others, func(a, b *entry) int { return cmp.Compare(a.attempt, b.attempt) })
+	for _, r := range others {
+		r.behindSuspect = false
+		if m.hasCapacity(r.tenant) {
+			m.takeSlot(r)
+			m.startRecovery(r)
+			m.inspect(r)
+		}
+	}
+}
+
+// nextSuspect puts the next waiting suspect Run on [probation] and inspects it, unless other Runs must recover first or
+// there is no free slot. Tenants take turns.
+func (m *machine) nextSuspect() {
 	var next *entry
 	waiters := false
 	for _, r := range m.parked {
@@ -75,7 +144,7 @@ func (m *machine) nextSuspect() {
 	if !waiters {
 		m.suspectTurns = nil
 	}
-	if next != nil {
+	if next != nil && m.mayStartProbation() {
 		next.suspect = false
 		m.takeSlot(next)
 		m.startProbation(next)

@@ -2,6 +2,7 @@ package tenants_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -88,6 +90,39 @@ func TestRecovery_IsCountedBeforeLoadingAndBounded(t *testing.T) {
 		recovered.Store(true)
 		memoryWait(t, memoryMust(runtime.Retry(t.Context(), "fourth", spec.Version{}))(t), journal.StateCompleted)
 	})
+}
+
+// Each Run gets its first response after ten seconds, and then waits for its second until the test ends.
+func TestRecovery_SuspectAndOtherRunWaitOnlyForTheFirstProgress(t *testing.T) {
+	t.Parallel()
+	const responseTime = 10 * time.Second
+	for _, takeovers := range [][]int{{0, 2}, {2, 0}} {
+		harness.Virtual(t, func(t testing.TB) {
+			store := harness.NewStore(t)
+			agent := harness.Agent(t, nil)
+			requested := make(chan time.Time, len(takeovers))
+			slow := modelFunc(func(ctx context.Context, request model.Request) (model.Response, error) {
+				if request.Messages[len(request.Messages)-1].Role == model.RoleTool {
+					<-ctx.Done()
+					return model.Response{}, ctx.Err()
+				}
+				requested <- time.Now()
+				return harness.Ask(harness.Call("c", "missing", "{}")), backoff.Sleep(ctx, responseTime)
+			})
+			runtime := harness.Start(t, psych.Options{Lease: 3 * time.Second, Store: store, Model: psych.UseModel(slow)})
+			go runtime.Serve(t.Context())
+			var times []time.Time
+			for _, count := range takeovers {
+				id := fmt.Sprint("run", count)
+				entries := append([]journal.Entry{lostStart(agent)}, lostTakeovers(count)...)
+				check(t, store.Append(t.Context(), id, 0, numbered(id, 0, entries...)))
+				times = append(times, <-requested)
+			}
+			if waited := times[1].Sub(times[0]); waited < responseTime || waited > responseTime+time.Second {
+				t.Errorf("after %v takeovers, the second Run waited %s, want %s", takeovers, waited, responseTime)
+			}
+		})
+	}
 }
 
 func TestRecovery_GracefulShutdownsAreNotCountedAsCrashes(t *testing.T) {
