@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/journal"
@@ -97,14 +98,19 @@ func (a *alignment) checkAttempt(ctx context.Context, run journal.RunInfo) error
 // retryBranchPoint is [alignment.branchPoint] for a lone message, which normally continues the thread. If it is a retry of
 // the latest Run, the model would then read the message twice, so the retry replaces that Run.
 //
-// The Run stays if other messages would be lost with it: those that steered it, or that it has from a deleted Run. It also
-// stays if it never left the queue, because the Run before it may be unfinished.
+// The Run stays if other input would be lost with it: a message that steered it, a user's answer or decision, or the
+// messages that it has from a deleted Run. It also stays if it never left the queue, because the Run before it may be
+// unfinished.
 func (a *alignment) retryBranchPoint(ctx context.Context) (branch bool, follows string, err error) {
 	if !a.retriesLatest {
 		return false, "", nil
 	}
-	attempt, err := a.Runs().Summarize(ctx, a.latest.RunID)
-	if attempt == nil || attempt.Queued || len(attempt.Received) > 0 {
+	defer memory.Mark(ctx)()
+	wasResumed := false
+	attempt, err := a.Runs().Retain(ctx, a.latest.RunID, func(record journal.Record) {
+		wasResumed = wasResumed || record.Entry.Type() == journal.TypeResumed
+	})
+	if attempt == nil || attempt.Queued || len(attempt.Received) > 0 || wasResumed {
 		return false, "", err
 	}
 	follows, err = a.Runs().Predecessor(ctx, a.latest.RunID)

@@ -269,6 +269,24 @@ func TestSDKRetry_ReplacesItsAbortedAttemptInAThread(t *testing.T) {
 	}
 }
 
+// The first response is lost. Before the SDK retries, the user denies the waiting call elsewhere, and stops the Run.
+func TestSDKRetry_KeepsAnAttemptThatAUserHasAnswered(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		f := newRetryFixture(t, "host", func(o *psych.Options) { o.Approvals.Selectors = []string{"@write", "@destructive"} })
+		f.attempt(time.Minute, "", harness.Steps(), "Psych-Thread", "t")
+		f.attempt(2*time.Second, "", paysFirst, "Psych-Thread", "t")
+		first := f.roots()[0].RunID
+		f.request(http.MethodPost, "/v1/runs/"+first+"/deny", `{"why":"It is paid already."}`)
+		time.Sleep(time.Second)
+		f.request(http.MethodPost, "/v1/runs/"+first+"/cancel", `{}`)
+		time.Sleep(2 * time.Second)
+		got := f.attempt(time.Minute, "", paysFirst, "Psych-Thread", "t", retryCount, "1")
+		equal(t, got.body, got.status, http.StatusOK)
+		equal(t, "the preceding Run", f.request(http.MethodGet, "/v1/runs/"+got.run, "").Get("follows").Str, first)
+	})
+}
+
 // Any caller of the HTTP API can copy a label. Those Runs neither hide the first attempt nor count as one.
 func TestSDKRetry_LooksPastAPageOfOtherRuns(t *testing.T) {
 	t.Parallel()

@@ -67,6 +67,8 @@ type walkRun struct {
 	incomplete string
 	// queued, thinking and replaces mean that the Run has no history yet, waits for the model, and is an edit or a Regenerate.
 	queued, thinking, replaces bool
+	// resumed means that the Run has received an answer or a decision.
+	resumed bool
 	// sent is when the user took the step that started the Run, and stopped is when it was cancelled or finished.
 	sent, started, turn, responded, stopped, finished tick
 	// deleting is when the user asked to delete the Run, and deleted is when that was confirmed.
@@ -350,6 +352,7 @@ func (l *walkLog) apply(run *walkRun, entry journal.Entry) {
 			}
 		}
 	case journal.Resumed:
+		run.resumed = true
 		if run.root != run {
 			run.informed = l.clock
 		}

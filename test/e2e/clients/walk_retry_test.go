@@ -82,7 +82,7 @@ func (l *walkLog) withoutKeptAttempt(messages []string, id string) []string {
 	return slices.Delete(slices.Clone(messages), at, at+1)
 }
 
-// holdsOtherMessages reports whether replacing first with retry would have dropped another message from the history.
+// holdsOtherMessages reports whether replacing first with retry would have dropped other input from the history.
 func (l *walkLog) holdsOtherMessages(first, retry *walkRun) bool {
 	for _, run := range l.runs {
 		isBetween := run.started > first.started && run.started < retry.started
@@ -92,5 +92,5 @@ func (l *walkLog) holdsOtherMessages(first, retry *walkRun) bool {
 	}
 	wasSteered := len(first.messages) > 1
 	followed := l.runs[first.start.Follows]
-	return wasSteered || (followed != nil && followed.deleting < retry.started)
+	return wasSteered || first.resumed || (followed != nil && followed.deleting < retry.started)
 }
