@@ -5,6 +5,7 @@ import (
 
 	"github.com/psych-systems/psych-go/mcptest"
 	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // A user authorizes a server in the console, and the waiting Run resumes.
@@ -73,4 +74,31 @@ func TestAuthorization_IgnoresUnsolicitedCallback(t *testing.T) {
 	if came := s.authority.Requests(mcptest.Any); len(came) > 0 {
 		t.Errorf("the authorization server received %s", came[0].Path)
 	}
+}
+
+func TestConnections_ExplainsThatARequiredLoginComesFirst(t *testing.T) {
+	s := newFixture(t)
+	sales := s.specs["sales"].Spec()
+	notes := spec.Server{Name: "notes", URL: s.shop.URL(), OnDemand: true, OAuth: &spec.OAuth{Grant: spec.GrantAuthorizationCode}}
+	sales.MCPServers = append(sales.MCPServers, notes)
+	version, err := spec.New(sales)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.specs["sales"] = version
+	s.signIn("ann", drive.Look{}).Do(`
+		await page.goto(given + "#/chat?agent=sales");
+		await page.getByRole("button", { name: "Connections" }).click();
+		await page.getByText("The agent first needs your login").waitFor();
+		if (await page.getByRole("dialog").getByRole("alert").count()) throw new Error("the dialog shows an error");
+		await page.getByText("Details", { exact: true }).click();
+		await page.getByRole("dialog").getByText("crm").waitFor();
+		await page.keyboard.press("Escape");
+		await page.getByRole("textbox", { name: "Message" }).fill("hello");
+		await page.keyboard.press("Enter");
+		await page.getByRole("button", { name: "Authorize" }).click();
+		await page.getByText("crm is authorized.").waitFor();
+		await page.getByRole("button", { name: "Connections" }).click();
+		await page.getByRole("button", { name: "Connect notes" }).waitFor();
+	`, s.url, nil)
 }

@@ -1,5 +1,5 @@
 // The servers of an agent that each user connects for themselves.
-import { get, path, post, query } from "../api.js";
+import { APIError, get, path, post, query } from "../api.js";
 import { authorize } from "../consent.js";
 import { refresh, useAction, useQuery } from "../hooks.js";
 import { h, useRef } from "../lib/preact.js";
@@ -15,10 +15,31 @@ export function connectionsButton(spec, caller) {
     icon("server"), h("span", { class: "wide-only" }, "Connections"));
 }
 
+/**
+ * Returns an agent's servers. The API cannot list them while a server without on_demand needs the user's login. That is
+ * normal for a new user, so it is no error here.
+ * @param {string} spec @param {AbortSignal} signal
+ * @returns {Promise<{servers: OfferedServer[], missingLogin?: string}>}
+ */
+async function listServers(spec, signal) {
+  try {
+    return await get(path`/specs/${spec}/tools`, signal);
+  } catch (error) {
+    if (error instanceof APIError && error.kind === "AuthorizationRequired") return { servers: [], missingLogin: error.message };
+    throw error;
+  }
+}
+
+/** @param {OfferedServer[]} servers @param {string} [missingLogin] */
+function introduction(servers, missingLogin) {
+  if (missingLogin) return "The agent first needs your login for a service that it always uses. Send it a message to log in, and the other services then appear here.";
+  if (servers.length === 0) return "The agent asks in the chat when it needs you to connect a service.";
+  return "The agent can use these services once you have connected them.";
+}
+
 /** @param {{spec: string, caller: Caller}} props */
 function Connections({ spec, caller }) {
-  /** @type {Query<{servers: OfferedServer[]}>} */
-  const offer = useQuery((signal) => get(path`/specs/${spec}/tools`, signal), [spec]);
+  const offer = useQuery((signal) => listServers(spec, signal), [spec]);
   /** @type {Query<{grants: StoredGrant[]}>} */
   const stored = useQuery((signal) => get("/grants" + query({ ...caller.scope }), signal), []);
   const servers = offer.data?.servers.filter((server) => server.on_demand) ?? [];
@@ -29,8 +50,8 @@ function Connections({ spec, caller }) {
   // The user may also have logged in for a sub-agent, for a required server or for another agent.
   const others = stored.data?.grants.filter((grant) => isOwn(grant, caller) && !servers.some((server) => server.grant === grant.id)) ?? [];
   return h("div", { class: "stack connections" },
-    h("p", { class: "muted" }, servers.length > 0 ? "The agent can use these services once you have connected them."
-      : "The agent asks in the chat when it needs you to connect a service."),
+    offer.data && h("p", { class: "muted" }, introduction(servers, offer.data.missingLogin)),
+    offer.data?.missingLogin && h("details", null, h("summary", null, "Details"), h("p", { class: "muted" }, text(offer.data.missingLogin))),
     loaded(offer, () => h("ul", { class: "list" },
       servers.toSorted((a, b) => rank(a) - rank(b)).map((server) => h(Row, { key: server.name, spec, server })))),
     errorBox(stored.error),
