@@ -148,6 +148,7 @@ func (s *testCluster) injectFaults(until time.Duration) {
 				nodeFaults[at].do(s)
 				s.awaitReady(s.nodes...)
 				s.sleep(2 * time.Second)
+				s.awaitNoSuspects()
 			}
 		}
 		if time.Since(s.began) >= until {

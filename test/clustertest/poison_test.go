@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -91,6 +92,21 @@ func (s *testCluster) poisonousRun() {
 		s.errorf("the retry of the poisonous Run ended %s with %+v", finished.State, finished.Error)
 	}
 	s.note("its retry finished")
+}
+
+// awaitNoSuspects waits until no Run is at its last takeover, or would be after its next one. A healthy Run can share three
+// crashes with the poisonous Run, and then wait for a dead node's claim on its grant. If an unrelated fault removed its
+// fourth owner, its journal would look like the poisonous Run's, which the cluster is required to fail.
+func (s *testCluster) awaitNoSuspects() {
+	const suspectTakeovers = 2
+	isSuspect := func(run journal.Summary) bool {
+		summary, err := runlog.Summarize(s.t.Context(), s.load.store, run.RunID)
+		return err != nil || summary.Takeovers >= suspectTakeovers
+	}
+	await(s.t, "every suspect Run has made progress", func() bool {
+		running, err := s.load.store.Runs(s.t.Context(), journal.Query{Status: journal.StatusRunning, Limit: -1})
+		return err == nil && !slices.ContainsFunc(running, isSuspect)
+	})
 }
 
 // awaitFinished returns the last record of a Run once it has finished.

@@ -117,7 +117,7 @@ func (v *verdict) checkRun(t *testing.T, o *servers, l *load, id string, one adm
 		v.violate("the run %s of %s is lost: %s %s, owner %q", id, one.tenant, standing.Status, standing.Reason, standing.Owner)
 	} else if state.Finished.State != journal.StateCompleted {
 		v.failed++
-		v.violate("the run %s of %s ended %s: %+v", id, one.tenant, state.Finished.State, state.Finished.Error)
+		v.violate("the run %s of %s ended %s: %+v\n%s", id, one.tenant, state.Finished.State, state.Finished.Error, timeline(records))
 	}
 	v.checkUnknown(o, id, one, records)
 	started := map[string]time.Time{}
@@ -153,6 +153,18 @@ func (v *verdict) checkRun(t *testing.T, o *servers, l *load, id string, one adm
 			v.violate("the call %s of the run %s has %d outcomes", call, id, times)
 		}
 	}
+}
+
+// timeline lists the time, type and owner of a Run's last records.
+func timeline(records []journal.Record) string {
+	const shown = 16
+	var standing journal.Standing
+	var lines []string
+	for i, record := range records {
+		standing, _ = standing.After(records[i : i+1])
+		lines = append(lines, fmt.Sprintf("  %s %s %s", record.At.Format("15:04:05.000"), record.Entry.Type(), standing.Owner))
+	}
+	return strings.Join(lines[max(0, len(lines)-shown):], "\n")
 }
 
 // checkUnknown classifies a Run's unknown outcomes for calls that the tool never received.
