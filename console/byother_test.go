@@ -20,7 +20,10 @@ func TestApprovals_OfferNoButtonThatByOtherWouldRefuse(t *testing.T) {
 		await card.getByText("Someone else must approve the calls of your own Runs.").waitFor();
 		if (await card.getByRole("button", { name: /Approve|Edit/ }).count()) throw new Error("cho may approve her own call");
 		await card.getByRole("button", { name: "Deny" }).waitFor();
-		await page.goto(given.url + "#/run/" + given.other);
+		// The address changes before the page does. A response that arrives in between renders the old card once more.
+		await page.evaluate((id) => history.pushState(null, "", "#/run/" + id), given.other);
+		await page.evaluate(() => document.querySelector(".menu-toggle").click());
+		await page.evaluate(() => dispatchEvent(new HashChangeEvent("hashchange")));
 		await card.getByRole("button", { name: "Approve" }).click();
 		await page.getByText("cho approved shop__drop").waitFor();
 	`, object{"url": s.url, "own": own, "other": other}, nil)

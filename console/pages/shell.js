@@ -11,6 +11,7 @@ import { useEvent, useQuery } from "./hooks.js";
 import { h, useErrorBoundary, useLayoutEffect, useState } from "./lib/preact.js";
 import { currentRoute, link, setParams } from "./router.js";
 import { usePendingCalls } from "./run/pending.js";
+import { forgetVanished } from "./run/vanished.js";
 import { canDecide } from "./run/wait.js";
 import { Menu, valueOf } from "./ui/controls.js";
 import { Page, empty, errorBox, focusTitle, icon, logo, tabs } from "./ui/layout.js";
@@ -92,6 +93,7 @@ export function Shell({ caller, signOut }) {
   useEvent("keydown", focusSearchOnSlash);
   useLayoutEffect(() => {
     setOpen(false);
+    forgetVanished();
     // A search returns to the first page while the user is still typing, so its box keeps the focus.
     if (!isChat && !document.activeElement?.matches("main [type=search]")) focusTitle();
     scrollTo(0, 0);

@@ -54,6 +54,14 @@ export async function expectVanishing(run, waits, request) {
   }
 }
 
+/**
+ * Is called once another page is shown. The address changes before the page does, so a card of the old page that was
+ * rendered in between has recorded the new address.
+ */
+export function forgetVanished() {
+  vanished = [];
+}
+
 /** Fails if a card has just vanished unexpectedly. */
 export function checkNoneVanished() {
   if (recentlyVanished().length > 0) throw new Error("Nothing was approved, because the list has just changed. Check the call, and decide again.");
