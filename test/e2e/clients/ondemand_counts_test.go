@@ -3,7 +3,6 @@ package clients_test
 import (
 	"context"
 	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -144,10 +143,11 @@ func TestOnDemand_StatementsOnPostgres(t *testing.T) {
 	for _, alias := range aliases[:3] {
 		a.logIn(alias)
 	}
-	// Background work and cold caches add to some messages, so the cheapest of several counts.
+	// Background work and cold caches add requests to some messages, and a few messages lack a read. So the median counts.
 	cost := func(version spec.Version) (trips, statements int) {
-		trips, statements = math.MaxInt, math.MaxInt
-		for range 20 {
+		const samples = 41
+		var tripCounts, statementCounts []int
+		for range samples {
 			from := time.Now()
 			harness.RunAgent(t, a.runtime, version)
 			var counted []string
@@ -158,10 +158,12 @@ func TestOnDemand_StatementsOnPostgres(t *testing.T) {
 					counted = append(counted, trip.Statements...)
 				}
 			}
-			trips = min(trips, requests)
-			statements = min(statements, len(counted))
+			tripCounts = append(tripCounts, requests)
+			statementCounts = append(statementCounts, len(counted))
 		}
-		return trips, statements
+		slices.Sort(tripCounts)
+		slices.Sort(statementCounts)
+		return tripCounts[samples/2], statementCounts[samples/2]
 	}
 	baseTrips, baseStatements := cost(a.onlyThree())
 	trips, statements := cost(a.version)
