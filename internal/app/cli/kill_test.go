@@ -27,6 +27,9 @@ const (
 	killRecords = 1 + 4*killTurns + 2 + 1
 )
 
+// turnStart returns the number of the record that starts a turn. Turns are counted from 0.
+func turnStart(turn int) int { return 2 + 4*turn }
+
 // killFixture provides a server with a write tool, and a model that calls it once per turn.
 type killFixture struct {
 	server *mcptest.Server
@@ -35,6 +38,9 @@ type killFixture struct {
 	mu sync.Mutex
 	// wrote counts the tool's executions by argument.
 	wrote map[string]int
+	// killAt is the record at which the current process will be killed. killed is closed when that process has exited.
+	killAt int
+	killed chan struct{}
 }
 
 func newKillFixture(t *testing.T) *killFixture {
@@ -68,6 +74,7 @@ func newKillFixture(t *testing.T) *killFixture {
 		if len(open) > 0 {
 			t.Errorf("the model's history has no results for %v", open)
 		}
+		h.awaitDueKill(turn)
 		if turn == killTurns {
 			return mcptest.Say("done")
 		}
@@ -76,6 +83,18 @@ func newKillFixture(t *testing.T) *killFixture {
 		})
 	})
 	return h
+}
+
+// awaitDueKill holds the model's response if the process is to be killed at an earlier record. A busy machine can delay
+// the signal, and the process would otherwise finish its Run in the meantime.
+func (h *killFixture) awaitDueKill(turn int) {
+	h.mu.Lock()
+	isDue := h.killAt <= turnStart(turn)
+	killed := h.killed
+	h.mu.Unlock()
+	if isDue {
+		<-killed
+	}
 }
 
 // writes returns how often the write tool ran with the given argument, and whether the server received a call
@@ -103,6 +122,13 @@ func (h *killFixture) directory(t *testing.T, store string) string {
 // returns the Run's ID.
 func (h *killFixture) startAndKill(t *testing.T, directory, label string, records int) (id string) {
 	t.Helper()
+	killed := make(chan struct{})
+	defer close(killed)
+	h.mu.Lock()
+	h.killAt = records
+	h.killed = killed
+	h.mu.Unlock()
+
 	cmd := exec.Command("runtime", "run", "agent.yaml", "--config", "runtime.yaml", "--input", label, "--json")
 	cmd.Dir = directory
 	stdout, err := cmd.StdoutPipe()
@@ -122,9 +148,14 @@ func (h *killFixture) startAndKill(t *testing.T, directory, label string, record
 			_ = cmd.Process.Kill()
 		}
 	}
-	var ended *exec.ExitError
-	if err := cmd.Wait(); records < killRecords && (!errors.As(err, &ended) || ended.Exited()) {
-		t.Fatalf("it was not killed: %v, %s", err, stderr.String())
+	err = cmd.Wait()
+	// The final response and the Run's end are stored in one commit. A process that has printed either has no work left,
+	// so it may exit before the signal arrives.
+	if err == nil && records > turnStart(killTurns) {
+		return id
+	}
+	if ended, ok := errors.AsType[*exec.ExitError](err); !ok || ended.Exited() {
+		t.Fatalf("the process was not killed at record %d: %v, %s", records, err, stderr.String())
 	}
 	return id
 }
