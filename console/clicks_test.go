@@ -18,6 +18,12 @@ func TestApprove_PausesAfterACardVanishes(t *testing.T) {
 	d.checkCalled("refund", refund(3), refund(4), refund(6))
 }
 
+func TestApprove_DoesNotPauseAfterAFilterChanges(t *testing.T) {
+	d := newDesk(t)
+	scenario(t, d.page, "clicks.js", "approveAfterFilter", nil, nil)
+	d.checkCalled("refund", `{"order":2,"amount":15,"currency":"EUR","reason":"broken"}`)
+}
+
 func TestApprove_DoesNotPauseBetweenASubAgentsCalls(t *testing.T) {
 	s := newFixture(t)
 	scenario(t, s.signIn("cho", drive.Look{}), "clicks.js", "approveCallsOfSubAgent", nil, nil)

@@ -93,11 +93,11 @@ export function Shell({ caller, signOut }) {
   useEvent("keydown", focusSearchOnSlash);
   useLayoutEffect(() => {
     setOpen(false);
-    forgetVanished();
     // A search returns to the first page while the user is still typing, so its box keeps the focus.
     if (!isChat && !document.activeElement?.matches("main [type=search]")) focusTitle();
     scrollTo(0, 0);
   }, [view, id, params.before]);
+  useLayoutEffect(forgetVanished, [view, id, JSON.stringify(params)]);
   const suspended = useQuery((signal) => listWaiting({ tenant: params.tenant }, maxCounted, signal), [params.tenant], 5000);
   const waiting = { ...suspended, data: suspended.data?.filter((run) => canDecide(run, run.reason, caller)) };
   const pendingCalls = usePendingCalls(suspended.data ?? [], caller, maxCounted);

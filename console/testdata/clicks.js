@@ -55,6 +55,25 @@ export async function clickAfterCardVanishes(page) {
   await press(page, "Approve");
   await seeFinished(page);
   await visit(page, "run/" + run.run_id);
+  await see(page, run.run_id);
+  await seeFinished(page);
+}
+
+/** @type {Scenario} */
+export async function approveAfterFilter(page) {
+  const run = await hold(page, [refund(1, 9000), refund(2, 15)]);
+  await setClock(page, 0);
+  await visit(page, "waiting/" + run.run_id);
+  await seeCards(page, 2);
+  // The address changes before the page does. A response that arrives in between renders both cards once more.
+  await page.evaluate(() => history.pushState(null, "", location.hash + "?call=call2"));
+  await page.locator(".menu-toggle").dispatchEvent("click");
+  await page.evaluate(() => dispatchEvent(new HashChangeEvent("hashchange")));
+  await seeCards(page, 1);
+  await press(page, "Approve");
+  await seeCards(page, 0);
+  await post(page, "ada", `/runs/${run.run_id}/deny`, { call_id: "call", wait: true });
+  await visit(page, "run/" + run.run_id);
   await seeFinished(page);
 }
 

@@ -55,8 +55,8 @@ export async function expectVanishing(run, waits, request) {
 }
 
 /**
- * Is called once another page is shown. The address changes before the page does, so a card of the old page that was
- * rendered in between has recorded the new address.
+ * Is called once another page or filter is shown. The address changes before the page does, so a card of the old page that
+ * was rendered in between has recorded the new address.
  */
 export function forgetVanished() {
   vanished = [];
