@@ -151,6 +151,7 @@ export async function payCustomer(page, given) {
   await visit(page, "chat?agent=bank");
   await say(page, given.request);
   assert.equal(await page.locator("article legend").first().textContent(), given.question);
+  await page.locator(".call").nth(2).waitFor(); // the earlier calls move the card when they appear
   await page.getByRole("radio").first().check();
   await checkReadable(page, given, "question");
   await press(page, "Send");
@@ -176,7 +177,10 @@ export async function payCustomer(page, given) {
 
   await say(page, given.thanks);
   await page.locator(".markdown").getByText(given.thanks).waitFor();
+  await page.getByRole("button", { name: "Regenerate" }).waitFor(); // it moves the link when it appears
   await page.getByRole("link", { name: "Trace" }).last().click();
+  await page.getByRole("heading", { name: "Timeline" }).waitFor();
+  await page.getByText("live", { exact: true }).waitFor({ state: "detached" }); // all records have arrived
   await page.getByRole("button", { name: "Context compacted" }).last().click();
   assert.equal(await page.getByLabel("Summary of the context").textContent(), given.request);
   await checkReadable(page, given, "summary");

@@ -36,7 +36,7 @@ export async function openSevenTabs(page) {
 export async function hideDuringResponse(page) {
   const run = await post(page, "cho", "/runs", { spec: "support", input: "pause here" });
   await visit(page, "chat/" + run.run_id);
-  await see(page, "I read:");
+  await see(page, /^I read:\s*$/); // the previous chat shows "I read: dropped"
   await Promise.all([page.waitForEvent("requestfailed", (request) => request.url().endsWith("/events")), setHidden(page, true)]);
   await Promise.all([page.waitForResponse("**/events"), setHidden(page, false)]);
   await post(page, "cho", `/conversations/${run.run_id}/messages`, { input: "thanks", mode: "steer" });
