@@ -287,6 +287,28 @@ func TestSDKRetry_KeepsAnAttemptThatAUserHasAnswered(t *testing.T) {
 	})
 }
 
+// The first attempt times out in the queue, behind a call that cannot be interrupted. That call is still executing when
+// the retry arrives, so the retry cannot branch from its Run, and follows the attempt instead.
+func TestSDKRetry_WaitsInTheQueueAsItsAttemptDid(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		slowPay := psych.NewTool("pay", "Pays.", func(ctx context.Context, _ psych.Scope, _ struct{}) (string, error) {
+			return "paid", backoff.Sleep(ctx, 25*time.Second)
+		})
+		f := newRetryFixture(t, "host", func(o *psych.Options) { o.Tools[0] = slowPay.Uninterruptible() })
+		f.attempt(time.Second, "", paysFirst, "Psych-Thread", "t")
+		f.attempt(time.Second, "", onlyWaits, "Psych-Thread", "t")
+		time.Sleep(20 * time.Second)
+		runs := f.roots()
+		equal(t, "the attempt's status", runs[0].Status, journal.Status(journal.StateAborted))
+		equal(t, "the earlier Run's status", runs[1].Status, journal.StatusCancelling)
+
+		got := f.attempt(time.Minute, "", onlyWaits, "Psych-Thread", "t", retryCount, "1")
+		equal(t, got.body, got.status, http.StatusOK)
+		equal(t, "the preceding Run", f.request(http.MethodGet, "/v1/runs/"+got.run, "").Get("follows").Str, runs[0].RunID)
+	})
+}
+
 // Any caller of the HTTP API can copy a label. Those Runs neither hide the first attempt nor count as one.
 func TestSDKRetry_LooksPastAPageOfOtherRuns(t *testing.T) {
 	t.Parallel()
