@@ -117,8 +117,13 @@ test-race-all: ## like test-race, but with all of test/e2e; this runs every nigh
 test-e2e: peers ## run the tests in test/e2e that test-race does not select, without the detector
 	@tests=$$(tools/tests-in $(RACE_E2E)); RAPID_CHECKS=$${RAPID_CHECKS:-25} $(GOTEST) -parallel 4 -skip "$$tests" $(E2E_PACKAGES)
 
+# The official suite allows a notification 1.5 s, and the gateway polls once a second. Beside the other packages, the
+# remaining half second may be too little, so that scenario runs alone.
+TIMED_SCENARIO := '^TestGateway_PassesApplicableScenarios$$//^server-stateless$$'
+
 test-slow: peers ## run all tests of the packages that test-race-all leaves out, such as conformance, except the console
-	RAPID_CHECKS=$${RAPID_CHECKS:-75} $(GOTEST) -parallel 4 $(filter-out ./console,$(NO_RACE))
+	RAPID_CHECKS=$${RAPID_CHECKS:-75} $(GOTEST) -parallel 4 -skip $(TIMED_SCENARIO) $(filter-out ./console,$(NO_RACE))
+	$(GOTEST) -run $(TIMED_SCENARIO) ./test/conformance
 
 # The packages of test-slow keep dozens of threads runnable, and beside them a page can miss its deadline. So these tests run alone.
 test-console: peers ## test the console in a browser

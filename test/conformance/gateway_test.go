@@ -93,7 +93,7 @@ const (
 	noResumption = "the gateway never closes a stream before its response, and does not resume one"
 )
 
-// notOffered lists the scenarios that do not apply. A key may have a revision as its prefix.
+// notOffered lists the scenarios that do not apply.
 var notOffered = map[string]string{
 	"completion-complete": onlyTools, "logging-set-level": onlyTools, "resources-list": onlyTools, "resources-read-text": onlyTools,
 	"resources-read-binary": onlyTools, "resources-templates-read": onlyTools, "resources-subscribe": onlyTools, "resources-unsubscribe": onlyTools,
@@ -135,12 +135,10 @@ func TestGateway_PassesApplicableScenarios(t *testing.T) {
 				}
 			}
 			for _, scenario := range scenarios {
+				delete(unused, scenario)
 				t.Run(scenario, func(t *testing.T) {
-					for _, name := range []string{scenario, revision + "/" + scenario} {
-						if reason, known := notOffered[name]; known {
-							delete(unused, name)
-							t.Skip("NOT OFFERED: " + reason)
-						}
+					if reason, known := notOffered[scenario]; known {
+						t.Skip("NOT OFFERED: " + reason)
 					}
 					checks := slices.DeleteFunc(suite.play(t, scenario, revision, "server", "--url", at), func(one check) bool {
 						return skippedChecks[one.ID] != ""
