@@ -82,7 +82,7 @@ func testRestore(t *testing.T, db *database, original, current string) {
 	queued := p.post("conversations/"+running+"/messages", `{"input": "write", "mode": "queue"}`).Get("run_id").Str
 	p.kill()
 	schedule := gjson.Get(execute(t, p.directory, original, "schedules", "create", "support", "--scope", "acme/ann", "--input", "write",
-		"--at", time.Now().Add(4*time.Second).Format(time.RFC3339)), "id").Str
+		"--at", time.Now().Add(10*time.Second).Format(time.RFC3339)), "id").Str
 
 	// The manual's commands expect the databases in their directory.
 	directory, kind, env := p.directory, "sqlite", []string(nil)
@@ -101,9 +101,9 @@ func testRestore(t *testing.T, db *database, original, current string) {
 	p.await(queued, "completed")
 	harness.WaitUntil(t, "the scheduled Run", func() bool { return writes.Load() == 2 })
 	p.kill()
-	delivered := deliveries.Load()
 
 	followManual(t, directory, current, kind+"-restore", env...)
+	delivered := deliveries.Load() // includes a request that was in flight at the kill
 	if db.server != nil {
 		db.url = strings.TrimPrefix(env[1], "NEW_DATABASE_URL=")
 		directory = configure(t, db, peers, settings)

@@ -15,11 +15,10 @@ import (
 
 const (
 	waitTimeout = 2 * time.Minute
-	// A long lease outlives a test, and a short one expires during it. A medium lease is one that a test first renews and
-	// then lets expire. It must survive the pause that a busy machine may cause between two renewals.
+	// A long lease outlives a test, and a medium one expires during it. A medium lease must survive the pause that a
+	// busy machine may cause during a join, or between two renewals.
 	long   = 2 * time.Hour
 	medium = 5 * time.Second
-	short  = time.Second
 	// clockSkew is how far the store's clock may drift from the lease holder's clock during a medium lease,
 	// since either clock may be adjusted. Package membership tolerates a drift of a third of a lease.
 	clockSkew    = medium / 100
@@ -171,7 +170,7 @@ func testUniqueNames(t *testing.T, open func() membership.Leases) {
 	refused(other)
 	checkMembers(t, store, a)
 	testfail.On(t, store.Leave(testContext(t), a.ID))
-	b := join(t, store, next, short)
+	b := join(t, store, next, medium)
 	awaitGone(t, store, b.ID)
 	if c := join(t, store, named("a"), long); c.Epoch <= b.Epoch || b.Epoch <= a.Epoch {
 		t.Errorf("epochs = %d, %d, %d, want increasing", a.Epoch, b.Epoch, c.Epoch)
@@ -235,7 +234,7 @@ func testRenew(t *testing.T, open func() membership.Leases) {
 
 func testExpiry(t *testing.T, open func() membership.Leases) {
 	store := open()
-	a := join(t, store, named("a"), short)
+	a := join(t, store, named("a"), medium)
 	awaitGone(t, store, a.ID)
 	_, err := store.Renew(testContext(t), a.ID, long)
 	checkLost(t, "Renew after expiry", err, a.ID)

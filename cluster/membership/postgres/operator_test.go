@@ -127,7 +127,7 @@ func TestWatch_FailsWhenConnectionBreaks(t *testing.T) {
 // The error passed to Lost includes the connection error, but not the password.
 func TestStore_ServerCrashFencesNode(t *testing.T) {
 	server := start(t)
-	node, lost, _ := startNode(t, server, time.Second)
+	node, lost, _ := startNode(t, server, 12*time.Second)
 	server.Crash()
 	why := awaitLoss(t, lost)
 	// The member's validity may expire, which cancels the last renewal, before the connection is refused.

@@ -89,7 +89,7 @@ func newKillFixture(t *testing.T) *killFixture {
 // the signal, and the process would otherwise finish its Run in the meantime.
 func (h *killFixture) awaitDueKill(turn int) {
 	h.mu.Lock()
-	isDue := h.killAt <= turnStart(turn)
+	isDue := h.killAt > 0 && h.killAt <= turnStart(turn)
 	killed := h.killed
 	h.mu.Unlock()
 	if isDue {
@@ -129,7 +129,9 @@ func (h *killFixture) startAndKill(t *testing.T, directory, label string, record
 	h.killed = killed
 	h.mu.Unlock()
 
-	cmd := exec.Command("runtime", "run", "agent.yaml", "--config", "runtime.yaml", "--input", label, "--json")
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "runtime", "run", "agent.yaml", "--config", "runtime.yaml", "--input", label, "--json")
 	cmd.Dir = directory
 	stdout, err := cmd.StdoutPipe()
 	if err != nil {
@@ -149,6 +151,9 @@ func (h *killFixture) startAndKill(t *testing.T, directory, label string, record
 		}
 	}
 	err = cmd.Wait()
+	if ctx.Err() != nil {
+		t.Fatalf("the process did not print record %d in time: %s", records, stderr.String())
+	}
 	// The final response and the Run's end are stored in one commit. A process that has printed either has no work left,
 	// so it may exit before the signal arrives.
 	if err == nil && records > turnStart(killTurns) {

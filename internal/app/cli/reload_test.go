@@ -333,6 +333,9 @@ func TestServe_ReloadsOnSIGHUPAndDrainsOnSIGTERM(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.awaitLine("stopping")
+	awaitCondition(t, "the process is not ready", 10*time.Millisecond, func() bool {
+		return s.request("GET", "/readyz", "").Get("ready").Raw == "false"
+	})
 	for range 3 { // a SIGHUP during shutdown must not kill the process
 		hangUp()
 		time.Sleep(100 * time.Millisecond)
