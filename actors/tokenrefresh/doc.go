@@ -6,7 +6,7 @@
 //
 //	none                 no token exists or has been requested
 //	acquiring            requesting the first token or additional scopes
-//	valid                a token is available
+//	valid                a token is available, or has expired and the next caller may refresh it
 //	refreshing           requesting the next token
 //	backing-off          the last request failed; callers get its error immediately
 //	needs-authorization  the user must authorize

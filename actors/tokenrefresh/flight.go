@@ -23,6 +23,8 @@ type flight struct {
 	scopes  []string
 	// attempt counts from 1.
 	attempt int
+	// awaited is true if a request has waited for the flight, even if that request has since timed out.
+	awaited bool
 }
 
 type flightKind int
@@ -239,6 +241,12 @@ func (m *machine) becomeFailed(finished flight, err error, now time.Time) []effe
 		m.why = err
 		m.failures++
 		effects = append(effects, backOff{m.flights, m.failures})
+	case finished.kind == renew && !finished.awaited && isTransient(err):
+		// The token has expired, and a background refresh has failed. That refresh had only one attempt, so the endpoint
+		// may work. A backoff would fail the next request without any attempt, so let that request start its own flight.
+		m.state = Valid
+		m.why = err
+		m.failures++
 	default:
 		effects = m.becomeBackingOff(err)
 	}

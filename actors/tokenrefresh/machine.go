@@ -129,6 +129,7 @@ func (m *machine) onNeed(asked supervision.Asked, wanted tokenRequest, now time.
 }
 
 func (m *machine) join(one waiter, on *flight) {
+	on.awaited = true
 	one.flight = on.number
 	m.waiting = append(m.waiting, one)
 }

@@ -1,0 +1,46 @@
+package tokenrefresh
+
+import (
+	"testing"
+	"time"
+
+	"github.com/psych-systems/psych-go/actors/supervision"
+)
+
+// A background refresh fails after the token has expired, and a request then arrives.
+func TestMachine_FailedBackgroundRefreshLeavesNextRequestItsAttempts(t *testing.T) {
+	for name, test := range map[string]struct {
+		err          error
+		timedOut     bool
+		wantAttempts int
+	}{
+		"a temporary error":         {err: errUnavailable, wantAttempts: maxAttempts},
+		"a permanent error":         {err: errDenied},
+		"a request timed out on it": {err: errUnavailable, timedOut: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			obtained := time.Unix(1_000_000, 0)
+			expiry := obtained.Add(time.Hour)
+			m := newMachine(rules{server: "crm", used: func(uint64) bool { return true }})
+			m.onStart()
+			m.onFlightDone(1, Token{Version: 1, Obtained: obtained, Expires: expiry, Renewable: true}, nil, obtained)
+			m.onRefreshDue(1, expiry.Add(-time.Second))
+			wanted := tokenRequest{have: 1}
+			if test.timedOut {
+				m.onNeed(supervision.Asked{ID: "earlier"}, wanted, expiry)
+				m.onOverdue(supervision.Asked{ID: "earlier"})
+			}
+			m.onFlightDone(2, Token{}, test.err, expiry)
+
+			m.onNeed(supervision.Asked{ID: "next"}, wanted, expiry)
+			attempts := 0
+			for m.flight != nil {
+				attempts++
+				m.onFlightDone(m.flight.number, Token{}, errUnavailable, expiry)
+			}
+			if attempts != test.wantAttempts || m.state != BackingOff {
+				t.Errorf("the grant is %s after %d attempts, want backing-off after %d", m.state, attempts, test.wantAttempts)
+			}
+		})
+	}
+}
