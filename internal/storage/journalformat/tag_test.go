@@ -32,6 +32,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	for tag, entries := range map[string][]journal.Entry{
 		"": {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
+			withSpec(`{"mcp_servers":[{"name":"conversation","session":"shared"},{"session":"run"}]}`),
 			journal.RunStarted{Unknown: []journal.UnknownWrite{{Name: "n"}}}, journal.Suspended{Unknown: &journal.UnknownWrite{Name: "n"}},
 			journal.RunFinished{IncompleteText: "t"},
 			journal.RunFinished{ModelMessage: "m"}, journal.ModelCallFinished{Blocked: `{"1":0}`},
@@ -116,6 +117,12 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.Suspended{Metadata: map[string]string{"page": "7"}},
 		},
 		"@11": {
+			withSpec(`{"mcp_servers":[{"on_demand":true,"session":"run"}]}`), withSpec(`{"mcp_servers":[{"description":"conversation"}]}`),
+			journal.Suspended{Deniable: true}, journal.RunStarted{Parent: &journal.Parent{Declined: []string{"s"}}},
+		},
+		"@12": {
+			withSpec(`{"call_order":"none"}`), withSpec(`{"mcp_servers":[{"session":"conversation"}]}`),
+			withSpec(`{"agents":[{"spec":{"mcp_servers":[{"session":"shared"},{"session":"conversation"}]}}]}`),
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
@@ -155,7 +162,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@11"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@12"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
