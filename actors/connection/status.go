@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -19,6 +20,8 @@ type status struct {
 	// due is true while a report is scheduled. reported is the previous report, kept to suppress duplicates.
 	due      bool
 	reported statusSnapshot
+	// processes is the previous report about stdio processes, or nil.
+	processes *toolcall.Processes
 	// server is the alias by which the most recent request referred to the server.
 	server string
 	// catalogue holds the version, ETag and fetch time of the tool list that the status describes, without the tools.
@@ -111,6 +114,7 @@ func (c *connection) reportStatus(ctx actor.Context) {
 	c.status.due = false
 	c.sweepLater()
 	c.logBreaker()
+	c.reportProcesses(ctx)
 	catalogue := c.status.catalogue
 	now := statusSnapshot{
 		state:      c.machine.state().String(),

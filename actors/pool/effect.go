@@ -1,6 +1,9 @@
 package pool
 
-import "github.com/psych-systems/psych-go/actors/supervision"
+import (
+	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
+)
 
 // effect is an action that the machine asks the actor to perform.
 type effect interface{ isEffect() }
@@ -8,6 +11,11 @@ type effect interface{ isEffect() }
 type (
 	spawn struct{ *entry }
 	stop  struct{ *entry }
+	// stopProcess asks a connection to stop one of its stdio processes.
+	stopProcess struct {
+		*entry
+		spare toolcall.SpareProcess
+	}
 	route struct {
 		*entry
 		envelope
@@ -28,6 +36,7 @@ type (
 
 func (spawn) isEffect()       {}
 func (stop) isEffect()        {}
+func (stopProcess) isEffect() {}
 func (route) isEffect()       {}
 func (reject) isEffect()      {}
 func (respond) isEffect()     {}

@@ -4,12 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/psych-systems/psych-go/internal/core/toolcall"
-	"github.com/psych-systems/psych-go/internal/mcp/inprocess"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
@@ -211,42 +206,4 @@ func compareBools(a, b bool) int {
 	default:
 		return 1
 	}
-}
-
-// onProcessNeeded stops at most one idle stdio server, so that another can start. A connection requests this when its
-// tenant or the node has reached the limit on processes. A server that holds a Run's private session is never stopped.
-//
-// If the tenant is at its limit, the tenant's longest-idle server is stopped. If the node is full, the servers of
-// tenants with more processes are candidates too, and the tenant with the most loses one first.
-//
-// A process may hold state, so it must normally have been idle for minPrivateIdle. A tenant could exploit that by using
-// each of its processes twice a minute. So if a tenant has at least two more processes than the requesting tenant, one
-// idle second is enough.
-func (m *machine) onProcessNeeded(need toolcall.ProcessNeeded, now time.Time) []effect {
-	var candidates []*entry
-	counts := map[string]int{}
-	for key, one := range m.entries {
-		inProcess := strings.TrimSuffix(key.CredentialIdentity(), toolcall.AppsTag) == inprocess.Identity
-		isProcess := key.Transport() == messages.TransportStdio && !inProcess
-		if isProcess && one.state == Running && one.status.GetState() == "ready" {
-			counts[tenantOf(key)]++
-			candidates = append(candidates, one)
-		}
-	}
-	candidates = slices.DeleteFunc(candidates, func(one *entry) bool {
-		tenant := tenantOf(one.key)
-		idle := minPrivateIdle
-		surplus := counts[tenant] - counts[need.Tenant]
-		if surplus >= 2 {
-			idle = statusLag
-		}
-		mayStop := tenant == need.Tenant || (need.NodeFull && surplus > 0)
-		return !mayStop || one.status.GetOwnSession() || !one.unused(idle, now)
-	})
-	if len(candidates) == 0 {
-		return nil
-	}
-	return m.becomeStopping(slices.MinFunc(candidates, func(a, b *entry) int {
-		return cmp.Or(cmp.Compare(counts[tenantOf(b.key)], counts[tenantOf(a.key)]), a.lastUsed.Compare(b.lastUsed))
-	}))
 }

@@ -22,13 +22,15 @@ type sessions struct {
 	needed atomic.Bool
 	// abandoned is set before [Abandon] is forwarded, so that an actor that restarts does not continue the Run.
 	abandoned atomic.Bool
+	// ofConversation caches the name of the Run's session on servers that have "session: conversation".
+	ofConversation atomic.Pointer[string]
 
 	mu    sync.Mutex
 	known []*messages.Target
 }
 
 // add remembers a target so that the supervisor can release its MCP session later. It ignores a target whose session is
-// shared, either by the Scope's Runs or by the calls of a [Client].
+// shared, by the Scope's Runs, by those of a conversation, or by the calls of a [Client].
 func (s *sessions) add(target *messages.Target) {
 	if target.GetSession() == "" || toolcall.IsClientSession(target.GetSession()) {
 		return

@@ -19,5 +19,42 @@ func ClientSession(spec, id string) string {
 	return prefix + spec + "/" + id
 }
 
-// IsClientSession reports whether name was returned by [ClientSession].
+// IsClientSession reports whether name was returned by [ClientSession] or [ConversationSession.Name]. Such a session
+// outlives the Runs that use it.
 func IsClientSession(name string) bool { return strings.HasPrefix(name, prefix) }
+
+// conversationPrefix starts the name of a conversation's session. A node of release 0.11.0 may own the connection. It
+// would take any other name for a Run's ID, find no such Run, and close the session within seconds. So the name is that
+// of a client's session, which such a node keeps until it is idle. No real client has it, because a Spec's name is not empty.
+const conversationPrefix = prefix + "/"
+
+// ConversationSession identifies a session on a server that has "session: conversation".
+type ConversationSession struct {
+	// Conversation is the conversation's ID, and Opener the ID of the first Run that used the session. A conversation
+	// has several sessions if two of its branches have been active at the same time.
+	Conversation, Opener string
+}
+
+// Name returns the session's name in a target.
+func (s ConversationSession) Name() string {
+	return conversationPrefix + s.Conversation + "/" + s.Opener
+}
+
+// AsConversationSession is the inverse of [ConversationSession.Name]. It reports false for any other name.
+func AsConversationSession(name string) (ConversationSession, bool) {
+	rest, found := strings.CutPrefix(name, conversationPrefix)
+	conversation, opener, _ := strings.Cut(rest, "/")
+	return ConversationSession{Conversation: conversation, Opener: opener}, found
+}
+
+// SessionState indicates whether a conversation still needs one of its sessions.
+type SessionState int
+
+const (
+	// SessionInUse means that an unfinished Run uses the session or may do so, or that the store could not be read.
+	SessionInUse SessionState = iota
+	// SessionSpare means that the session is only kept for a follow-up. Its process may be stopped if another needs the slot.
+	SessionSpare
+	// SessionOver means that the conversation has been idle for too long, or was deleted.
+	SessionOver
+)

@@ -49,6 +49,7 @@ func (a *Admitter) inherit(ctx context.Context, c *Checked) error {
 	} else if c.Position.Conversation != "" || c.ClientThread != "" {
 		c.inherited.history, err = runstore.BranchFromStart(ctx, a.Store, c.thread(), c.Position.Conversation, "")
 	}
+	c.inherited.history.Sessions = runstore.ContinuedSessions(c.inherited.history.Sessions, c.Version)
 	if err != nil || c.AgentSession == "" {
 		return err
 	}

@@ -117,6 +117,7 @@ func (a *Admitter) inheritanceOfRetry(ctx context.Context, retried *runstore.Fol
 			Unknown:         state.Unknown,
 			Files:           state.Files,
 			ToolDefinitions: state.ToolDefinitions,
+			Sessions:        state.Sessions,
 		},
 		conversation: conversation,
 		timeZone:     messagecontext.LatestZone(state),

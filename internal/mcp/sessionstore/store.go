@@ -21,8 +21,9 @@ type Store struct {
 	Key     messages.PoolKey
 	Tokens  tokenstore.Store
 	Journal journal.Store
-	// Idle is the time after which an unused client session expires.
-	Idle time.Duration
+	// Idle is the time after which an unused session of a client or a conversation expires.
+	Idle          time.Duration
+	Conversations Conversations
 }
 
 func (s Store) key(name string) tokenstore.Key {
@@ -58,8 +59,12 @@ func (s Store) Delete(ctx context.Context, name string) error {
 }
 
 // RunEnded reports whether a Run is known to have finished or not to exist. If runID instead names a gateway
-// client's session, it reports whether that session was ended or has not been used by any process for s.Idle.
+// client's session, it reports whether that session was ended or has not been used by any process for s.Idle. If it
+// names a conversation's session, it reports whether that is [toolcall.SessionOver].
 func (s Store) RunEnded(ctx context.Context, runID string) bool {
+	if session, ok := toolcall.AsConversationSession(runID); ok {
+		return s.Conversations.State(ctx, s.Key.Scope(), session, s.Idle) == toolcall.SessionOver
+	}
 	if toolcall.IsClientSession(runID) {
 		saved, err := s.Load(ctx, runID)
 		return err == nil && time.Since(gjson.GetBytes(saved, "used_at").Time()) >= s.Idle
