@@ -64,7 +64,7 @@ const maxFetches = 3
 // list makes one attempt of [Session.ListTools]: it fetches and parses all pages. moved is true if a tool appeared on
 // two pages, which suggests that the list changed during pagination.
 func (s *Session) list(ctx context.Context, credential, previousEtag string) (listing *messages.Listing, moved bool, fault *Fault) {
-	l, fault := s.fetch(ctx, credential)
+	l, fault := s.fetchInitialized(ctx, credential)
 	if fault != nil {
 		return nil, false, fault
 	}

@@ -279,8 +279,11 @@ func (s *streamable) open(ctx context.Context, credential string) (*negotiated, 
 		return nil, s.malformed("changed its protocol revision", nil)
 	}
 	ready := &Message{Method: methodInitialized, Credential: credential}
-	if fault := s.post(ctx, agreed, ready, ready.encode(0)); fault != nil && fault.Class != ClassStatus {
-		return nil, fault
+	if fault := s.post(ctx, agreed, ready, ready.encode(0)); fault != nil {
+		if fault.Class != ClassStatus {
+			return nil, fault
+		}
+		s.missedInitialized.Store(true)
 	}
 	return agreed, nil
 }

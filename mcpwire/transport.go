@@ -48,6 +48,8 @@ type transport struct {
 	handshake    []byte // the latest result
 	probeFault   *Fault // the fault of server/discover
 	initFault    *Fault // the fault of the initialize handshake
+	// missedInitialized is true if notifications/initialized has failed; see initialized.go.
+	missedInitialized bool
 }
 
 func newTransport(ctx context.Context, exchanger handshaker, options *Options, credential string) *transport {
@@ -92,7 +94,9 @@ func (t *transport) Write(_ context.Context, message jsonrpc.Message) error {
 	}
 	m := &Message{Method: request.Method, Params: request.Params, Credential: t.credential}
 	if !request.IsCall() {
-		if fault := t.exchanger.Notify(t.ctx, m); fault != nil && fault.Class != ClassStatus {
+		fault := t.exchanger.Notify(t.ctx, m)
+		t.missedInitialized = fault != nil
+		if fault != nil && fault.Class != ClassStatus {
 			t.initFault = fault
 		}
 		return nil
@@ -183,6 +187,23 @@ func (t *transport) shouldRetryProbe() bool {
 		return false
 	}
 	return t.probeFault.Class == ClassTimeout || (t.probeFault.Server == nil && t.initFault.Server.asksForModern())
+}
+
+// probeProvedNothing reports whether the server/discover probe got a response that an outage or a proxy could explain,
+// such as a 503, a 404 or a web page. The server may then support 2026-07-28 although initialize has succeeded.
+//
+// An older server rejects the probe with a JSON-RPC error or a 400, or ignores it. An outage can cause silence too, but
+// probing a silent server again would delay each of its sessions.
+func (t *transport) probeProvedNothing() bool {
+	fault := t.probeFault
+	switch {
+	case fault == nil, fault.Class == ClassTimeout, fault.Status == http.StatusBadRequest:
+		return false
+	case fault.Server == nil:
+		return true
+	default:
+		return !fault.Server.isStandard()
+	}
 }
 
 // bestFault returns the fault to report for a failed negotiation, which is normally the fault of initialize. It returns

@@ -50,6 +50,8 @@ func TestWatch_ReportsChangesAndWhetherToRetry(t *testing.T) {
 		{"no such method", modern, raw(404, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"x"}}`), 0, 0, false, true},
 		{"no such method, in a stream", modern, events(`data: {"jsonrpc":"2.0","id":$ID,"error":{"code":-32601,"message":"x"}}` + "\n\n"), 0, 0, false, true},
 		{"400", modern, raw(400, "-", ""), 0, 0, false, true},
+		{"a proxy's 404", modern, raw(404, "text/html", "<html>"), 0, 0, true, true},
+		{"405", modern, raw(405, "-", ""), 0, 0, false, true},
 		{"500", modern, raw(500, "-", ""), 0, 0, true, true},
 		{"502 of the type of a stream", modern, raw(502, "text/event-stream", changedOnce), 0, 0, true, true},
 		{"too large an event", modern, func(w http.ResponseWriter, r *request) {
@@ -124,10 +126,11 @@ func TestWatch_RetriesPreviouslyOpenedStream(t *testing.T) {
 		again    bool
 		sessions int
 	}{
-		"400": {raw(400, "text/plain", "session already exists"), true, 1},
-		"404": {raw(404, "-", ""), true, 2},
-		"405": {raw(405, "-", ""), false, 1},
-		"502": {raw(502, "text/event-stream", ""), true, 1},
+		"400":    {raw(400, "text/plain", "session already exists"), true, 1},
+		"404":    {raw(404, "-", ""), true, 2},
+		"405":    {raw(405, "-", ""), false, 1},
+		"502":    {raw(502, "text/event-stream", ""), true, 1},
+		"a page": {raw(200, "text/html", "<html>"), true, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPeer(t, legacy)
@@ -144,6 +147,18 @@ func TestWatch_RetriesPreviouslyOpenedStream(t *testing.T) {
 				t.Errorf("%d sessions were opened", n)
 			}
 		})
+	}
+}
+
+// A web server that serves a static maintenance page rejects a POST with 405.
+func TestWatch_RetriesPreviouslyOpenedSubscriptionAfter405(t *testing.T) {
+	p := newPeer(t, modern)
+	s := connect(t, p)
+	for _, response := range []behaviour{events(acknowledged), raw(405, "text/html", "<html>")} {
+		p.handle("subscriptions/listen", response)
+		if again, err := s.Watch(t.Context(), "", func() {}, func() {}); !again {
+			t.Error(again, err)
+		}
 	}
 }
 
