@@ -63,6 +63,38 @@ func TestGenerate_KeepsOnlyGuessesThatWereNeededAndWorked(t *testing.T) {
 	}
 }
 
+// A gateway may say "parameters" of any field. Only an error that names a tool or a schema is trusted the first time.
+func TestGenerate_ConfirmsVagueErrorBeforeSimplifyingSchemas(t *testing.T) {
+	for message, isTrusted := range map[string]bool{
+		"Invalid request parameters":                              false,
+		"Invalid parameters. Please try again.":                   false,
+		"Invalid parameters for a function":                       true,
+		"Unknown name in 'declarations.parameters'":               true,
+		"Unknown name at 'function_declarations[1].parameters'":   true,
+		"parameters.properties[x]: the keyword is not recognized": true,
+		unknownSchema: true,
+	} {
+		for _, isPermanent := range []bool{false, true} {
+			request, _ := guessable()
+			rejected := false
+			s := serve(t, chat, func(w http.ResponseWriter, r *http.Request, body string) bool {
+				if rejected && !isPermanent {
+					return false
+				}
+				rejected = true
+				return rejects(`"example"`, message)(w, r, body)
+			})
+			if _, err := s.Generate(provider.WithPurpose(t.Context(), provider.FirstTry), request, nil); err != nil {
+				t.Errorf("%s: %v", message, err)
+			}
+			response, body := s.generate(t, request, 1)
+			if isSimplified := !strings.Contains(body, `"example"`); isSimplified != (isTrusted || isPermanent) || response.OmittedTools != nil {
+				t.Errorf("%s, permanent %t: the next request is %s", message, isPermanent, body)
+			}
+		}
+	}
+}
+
 func TestGenerate_WarnsIfSimplifiedSchemaTellsLess(t *testing.T) {
 	for schema, want := range map[string]string{
 		`{"pattern":"^a$","example":"a","x-enum-descriptions":["A"]}`: "t3 lacks example, x-enum-descriptions",
