@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -40,7 +41,8 @@ type relayed struct {
 // reportStall notifies the sender of a new tool list request if the server has stalled, so that a Run does not wait long
 // for an optional server. The request stays pending.
 func (c *connection) reportStall(ctx actor.Context, asked supervision.Asked, request *messages.GetCatalogue) {
-	stalled := c.listings.stall.onRequest(asked, time.Now())
+	wait := max(time.Duration(request.GetWaitMs())*time.Millisecond, toolcall.OptionalServerWait)
+	stalled := c.listings.stall.onRequest(asked, wait, time.Now())
 	waitsForUs := c.machine.consentErr != nil || c.delayed.Load() > 0
 	if stalled && !waitsForUs && request.GetReportQueue() {
 		ctx.Send(actor.NewPID(asked.Address, asked.Asker), &messages.CallProgress{CallId: asked.ID, Stalled: true})

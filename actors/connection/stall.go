@@ -21,17 +21,20 @@ type stall struct {
 	// timed is the request that is being timed, and since is when it arrived. since is zero if there is none.
 	timed supervision.Asked
 	since time.Time
-	// until is the end of stallMemory.
-	until time.Time
+	// until is the end of stallMemory, and lasted is how long the request that started it has taken.
+	until  time.Time
+	lasted time.Duration
 }
 
-// onRequest registers a tool list request, and reports whether the server has stalled.
-func (s *stall) onRequest(asked supervision.Asked, now time.Time) bool {
+// onRequest registers a tool list request, and reports whether the server has stalled for at least wait, which is how long
+// the request's sender would wait for it.
+func (s *stall) onRequest(asked supervision.Asked, wait time.Duration, now time.Time) bool {
 	if s.since.IsZero() {
 		s.timed = asked
 		s.since = now
 	}
-	return now.Sub(s.since) >= toolcall.OptionalServerWait || now.Before(s.until)
+	stalledRecently := now.Before(s.until) && s.lasted >= wait
+	return now.Sub(s.since) >= wait || stalledRecently
 }
 
 // onFailed registers the failure of a request. Time that it spent waiting for a login or for this process does not count
@@ -44,6 +47,7 @@ func (s *stall) onFailed(asked supervision.Asked, why error, now time.Time) {
 	waitedForUs := errors.Is(why, messages.ErrOwnFault) || kind == failure.KindBusy || kind == failure.KindAuthorizationRequired
 	if !waitedForUs && now.Sub(s.since) >= toolcall.OptionalServerWait {
 		s.until = now.Add(stallMemory)
+		s.lasted = now.Sub(s.since)
 	}
 	s.since = time.Time{}
 }

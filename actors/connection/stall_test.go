@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -25,10 +26,27 @@ func TestStall_CountsOnlyTheServersOwnDelay(t *testing.T) {
 	} {
 		var s stall
 		start := time.Now()
-		s.onRequest(timed, start)
+		s.onRequest(timed, toolcall.OptionalServerWait, start)
 		s.onFailed(test.failed, test.why, start.Add(test.after))
-		if got := s.onRequest(supervision.Asked{ID: "next"}, start.Add(10*time.Second)); got != test.stalled {
+		if got := s.onRequest(supervision.Asked{ID: "next"}, toolcall.OptionalServerWait, start.Add(10*time.Second)); got != test.stalled {
 			t.Errorf("after %s: stalled = %t", name, got)
+		}
+	}
+}
+
+func TestStall_MustLastAsLongAsTheSenderWaits(t *testing.T) {
+	const wait = 10 * time.Second
+	timed := supervision.Asked{ID: "timed"}
+	for lasts, stalled := range map[time.Duration]bool{5 * time.Second: false, wait: true} {
+		var s stall
+		start := time.Now()
+		s.onRequest(timed, wait, start)
+		if got := s.onRequest(supervision.Asked{ID: "second"}, wait, start.Add(lasts)); got != stalled {
+			t.Errorf("while a request has been pending for %s: stalled = %t", lasts, got)
+		}
+		s.onFailed(timed, errOverdueCatalogue, start.Add(lasts))
+		if got := s.onRequest(supervision.Asked{ID: "third"}, wait, start.Add(lasts)); got != stalled {
+			t.Errorf("after a request has failed in %s: stalled = %t", lasts, got)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/panics"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -83,7 +84,7 @@ func (r *run) onProgress(report *messages.CallProgress) {
 		return
 	}
 	if report.GetStalled() {
-		r.resetListingTimeout(report.GetCallId(), slowServerWait)
+		r.resetListingTimeout(report.GetCallId(), toolcall.SlowServerWait)
 		return
 	}
 	if report.GetResultWaits() {

@@ -4,23 +4,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 )
 
-func TestSlowServers_ShortensWaitAfterTimeoutUntilServerResponds(t *testing.T) {
-	var servers slowServers
+func TestBriefListings_ShortenTheWaitOnlyWhileAnEarlierRequestIsOpen(t *testing.T) {
+	const usual = 3 * time.Second
+	listings := briefListings{}
+	now := time.Now()
 	expect := func(requestID, alias string, want time.Duration) {
 		t.Helper()
-		if got := servers.wait(requestID, alias, []journal.OfferedServer{{Name: "recorded", Reason: errListingTimeout.Error()}}, optionalServerWait); got != want {
-			t.Errorf("request %s waits %v, want %v", requestID, got, want)
+		if got := listings.add(requestID, briefListing{alias: alias, wait: usual, deadline: now.Add(time.Minute)}, now); got != want {
+			t.Errorf("the request %q waits %v, want %v", requestID, got, want)
 		}
 	}
-	expect("0", "recorded", slowServerWait)
-	expect("1", "a", optionalServerWait)
-	servers.onTimeout("1")
-	servers.onResponse("1", false)
-	expect("2", "a", slowServerWait)
-	servers.onTimeout("2")
-	servers.onResponse("2", true)
-	expect("3", "a", optionalServerWait)
+	expect("first", "a", usual)
+	expect("of another server", "b", usual)
+	expect("while the first is open", "a", toolcall.SlowServerWait)
+	delete(listings, "first")
+	expect("after a response", "a", usual)
+	now = now.Add(2 * time.Minute)
+	expect("after a lost response", "a", usual)
 }

@@ -13,9 +13,25 @@ import (
 const (
 	// OptionalServerWait limits the wait for the tools of an optional server that no call needs yet.
 	OptionalServerWait = 3 * time.Second
-	// SlowServerWait replaces OptionalServerWait for a server that was unavailable the last time.
+	// onDemandServerWait replaces OptionalServerWait for a server with on_demand. The user has connected it and expects its
+	// tools, and the first message of a day may have to refresh a token before it can open a session.
+	onDemandServerWait = 10 * time.Second
+	// SlowServerWait replaces both for a server that was unavailable the last time.
 	SlowServerWait = 100 * time.Millisecond
 )
+
+// BriefWait returns how long to wait for the tools of an optional server that no call needs yet. onDemand specifies
+// whether the server has on_demand.
+func BriefWait(onDemand bool) time.Duration {
+	if onDemand {
+		return onDemandServerWait
+	}
+	return OptionalServerWait
+}
+
+// ErrForbiddenURL is a cause of the error for a server whose URL the egress policy forbids as the Spec has it, before any
+// DNS lookup.
+var ErrForbiddenURL = errors.New("the egress policy forbids the server's URL")
 
 // IsServerFailure reports whether a listing failed because the server is unreachable or responded with something other
 // than its tools, such as a maintenance page. A turn then continues without an optional server.
@@ -24,6 +40,8 @@ const (
 // limit. Such a server is healthy, and would otherwise be left out of every Run.
 func IsServerFailure(err error) bool {
 	switch failure.KindOf(err) {
+	case failure.KindEgressDenied: // the server's owner decides what its name resolves to, and which issuer it names
+		return !errors.Is(err, ErrForbiddenURL)
 	case failure.KindMcpServerUnreachable, failure.KindMcpProtocolError, failure.KindMcpHeaderMismatchError,
 		failure.KindMcpMissingClientCapabilityError, failure.KindMcpUnsupportedProtocolVersion,
 		failure.KindMcpInputRequiredError, failure.KindInsufficientScope:
