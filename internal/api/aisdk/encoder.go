@@ -34,9 +34,9 @@ type encoder struct {
 	// broken off in that text, so Start removes the step and the text is sent again.
 	continued    string
 	hasLooseText bool
-	// announced holds the calls and approval requests that the client already has, according to its request. denied
-	// holds the calls that the user has denied.
-	announced, denied map[chat.ID]bool
+	// announced holds the calls and approval requests that the client already has, according to its request. decided
+	// holds the calls that the user has approved or denied, and denied only the latter.
+	announced, decided, denied map[chat.ID]bool
 	// stepCalls is the set of calls in the last step of the client's message. unfinished is true for each call, in any
 	// step, for which the client has no result yet.
 	stepCalls, unfinished map[chat.ID]bool
@@ -54,6 +54,7 @@ func newEncoder(events *chat.Events) *encoder {
 	return &encoder{
 		events:     events,
 		announced:  map[chat.ID]bool{},
+		decided:    map[chat.ID]bool{},
 		denied:     map[chat.ID]bool{},
 		stepCalls:  map[chat.ID]bool{},
 		unfinished: map[chat.ID]bool{},
@@ -244,8 +245,8 @@ func (e *encoder) addWaits(waits []chat.Wait) {
 
 // addApprovals sends approval requests. The protocol attaches each one to a tool call, and the client sends the
 // decisions only when every call of the last step has a result or a decision. So addApprovals uses the real calls only
-// if they are exactly the unfinished calls of that step. Otherwise, as when the call is a sub-agent's, it starts a new
-// step with a placeholder call for each approval.
+// if that step has no other call without one. Otherwise, as when the call is a sub-agent's, it starts a new step with a
+// placeholder call for each approval.
 func (e *encoder) addApprovals(waits []chat.Wait) {
 	others := maps.Clone(e.stepCalls)
 	maps.DeleteFunc(others, func(id chat.ID, _ bool) bool { return !e.unfinished[id] })
@@ -256,6 +257,7 @@ func (e *encoder) addApprovals(waits []chat.Wait) {
 		delete(others, wait.ID)
 	}
 	waits = slices.DeleteFunc(waits, func(wait chat.Wait) bool { return e.announced[wait.ID] })
+	maps.DeleteFunc(others, func(id chat.ID, _ bool) bool { return e.decided[id] })
 	separate = separate || len(others) > 0
 	if separate && len(waits) > 0 {
 		e.startStep()

@@ -197,6 +197,7 @@ func addCall(r *chat.Request, e *encoder, id chat.ID, p part) {
 	if wait, ok := chat.ParseID(rawjson.Text(p.Approval, "id")); ok && wait.Run == id.Run {
 		e.announced[wait] = true
 		if approved := rawjson.Member(p.Approval, "approved"); !rawjson.Absent(approved) {
+			e.decided[id] = true
 			e.denied[id] = string(approved) == "false"
 			r.Replies = append(r.Replies, chat.Reply{Wait: wait, Approval: p.approval})
 		}

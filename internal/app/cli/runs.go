@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -104,13 +105,17 @@ func (p *program) showRun(ctx context.Context, store journal.Store, id string) e
 	}
 	// A held call can be approved while the turn's other calls are still running, so a running Run may have a briefing too.
 	if !standing.Status.Ended() {
-		briefing, waits := readBriefing(ctx, store, id)
+		briefing, run := readBriefing(ctx, store, id)
+		waits := run.Waits()
 		blocks = append(blocks, transcript.EarlierWrites(briefing))
 		// An approver sees the end of the output, and other calls could fill the screen. So move the waiting calls there.
 		for _, wait := range waits {
 			if i, found := waitBlocks[wait.CallID]; found {
 				blocks = append(blocks, blocks[i])
 				blocks[i] = nil
+			}
+			if blocked := agentrun.BlockedBy(&run.State, wait.CallID); len(blocked) > 0 {
+				blocks = append(blocks, transcript.Queued(agentrun.DescribeBlocked(blocked)))
 			}
 		}
 		blocks = append(blocks, transcript.Cautions(briefing, waits...))
@@ -128,14 +133,14 @@ func (p *program) printBlocks(blocks [][]string) {
 	}
 }
 
-// readBriefing returns the briefing of a Run's approver, and the Run's waits. A user may be looking at the Run because its
-// records are corrupt, so an error only marks the briefing as unavailable.
-func readBriefing(ctx context.Context, store journal.Store, id string) (approval.Briefing, []journal.Suspended) {
+// readBriefing returns the briefing of a Run's approver, and the Run's summary. A user may be looking at the Run because its
+// records are corrupt, so an error only marks the briefing as unavailable, and leaves the summary empty.
+func readBriefing(ctx context.Context, store journal.Store, id string) (approval.Briefing, *runlog.Summary) {
 	run, err := runstore.Summarize(ctx, store, id)
 	if err != nil {
-		return approval.Briefing{LaterMessagesUnavailable: true, EarlierWritesUnavailable: true}, nil
+		return approval.Briefing{LaterMessagesUnavailable: true, EarlierWritesUnavailable: true}, &runlog.Summary{}
 	}
-	return agentrun.NewBriefer(store).Brief(ctx, run.Started, id, agentrun.Waits(run)), run.Waits()
+	return agentrun.NewBriefer(store).Brief(ctx, run.Started, id, agentrun.Waits(run)), run
 }
 
 func (p *program) recordsCommand() *cobra.Command {

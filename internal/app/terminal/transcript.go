@@ -157,6 +157,9 @@ func (s *Transcript) lines(record journal.Record) []string {
 	}
 }
 
+// Queued formats a note about calls that wait for their turn.
+func (s *Transcript) Queued(note string) []string { return s.labelled(s.paint.warning, "queued", note) }
+
 // DecisionHint returns a line that advises the user to pass --seen with a decision. seq is the sequence number
 // of the suspended Run's last record.
 func (s *Transcript) DecisionHint(seq int64) string {
@@ -305,11 +308,13 @@ func (s *Transcript) model(entry journal.ModelCallFinished) []string {
 	}
 	s.usage = s.usage.Add(entry.Usage)
 	text := elapsed(entry.DurationMS) + usageSuffix(entry.Usage)
-	switch len(names) {
-	case 0:
+	switch {
+	case len(names) == 0:
 		text += ", responds"
-	case 1:
+	case len(names) == 1:
 		text += ", calls " + names[0]
+	case slices.ContainsFunc(entry.ToolCalls, func(call journal.RequestedCall) bool { return call.Queued }):
+		text += fmt.Sprintf(", makes %d calls in order: %s", len(names), strings.Join(names, ", "))
 	default:
 		text += fmt.Sprintf(", makes %d parallel calls: %s", len(names), strings.Join(names, ", "))
 	}

@@ -1,0 +1,65 @@
+package agentrun
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// BlockedCall is a call that has been approved, but cannot start before another call of its response has finished.
+type BlockedCall struct {
+	CallID string `json:"call_id"`
+	Name   string `json:"name"`
+}
+
+// BlockedBy returns the approved calls of a suspended Run that wait for the call callID. An approver who has decided one
+// of them would otherwise see no reason why nothing happens.
+func BlockedBy(run *journal.State, callID string) (blocked []BlockedCall) {
+	if !run.Resting {
+		return nil
+	}
+	if blocker := firstBlocker(run.Calls); blocker == nil || blocker.CallID != callID {
+		return nil
+	}
+	for _, call := range run.Calls {
+		isApproved := call.Decision != nil && call.Decision.Approved && call.Decision.Reason == journal.ReasonApproval
+		if isApproved && call.Started == nil && call.Wait != nil {
+			blocked = append(blocked, BlockedCall{CallID: call.CallID, Name: call.Wait.Name})
+		}
+	}
+	return blocked
+}
+
+// firstBlocker returns the waiting call that has to finish before any queued call can start, or nil. No call overtakes one
+// that its server has already received, as when the server has requested input. Without such a call, it is the first
+// undecided one. The waits of sub-agents and of built-in tools block nothing.
+func firstBlocker(calls []journal.Call) *journal.Call {
+	var undecided *journal.Call
+	for i := range calls {
+		call := &calls[i]
+		if call.Wait == nil || call.Decision != nil || call.Delegated() {
+			continue
+		}
+		if call.Started != nil && call.Started.Server != "" {
+			return call
+		}
+		_, builtIn := toolkind.BuiltIn(call.Wait.Name)
+		if undecided == nil && call.Started == nil && builtIn == nil {
+			undecided = call
+		}
+	}
+	return undecided
+}
+
+// DescribeBlocked returns the line that tells a user which approved calls wait for the one that they are asked about.
+func DescribeBlocked(blocked []BlockedCall) string {
+	var names []string
+	for _, call := range blocked {
+		if !slices.Contains(names, call.Name) {
+			names = append(names, call.Name)
+		}
+	}
+	return "Already approved, and waiting for this call: " + strings.Join(names, ", ")
+}
