@@ -39,8 +39,8 @@ type comparedCall struct {
 
 func (c comparedCall) String() string { return c.Tool + " " + truncate.Line(c.Arguments, 200) }
 
-// isConcurrentWith reports whether the model requested both calls in one response, and so saw neither result before the other call.
-func (c comparedCall) isConcurrentWith(other comparedCall) bool {
+// isInResponseOf reports whether the model requested both calls in one response, and so saw neither result before the other call.
+func (c comparedCall) isInResponseOf(other comparedCall) bool {
 	return c.RunID == other.RunID && c.Turn == other.Turn && !c.InProgram && !other.InProgram
 }
 
@@ -94,12 +94,12 @@ type reorderedWrite struct {
 }
 
 // reorderedWrites returns the writes made out of the case's order, such as call 2 after call 3. It ignores repeated writes,
-// and the order within one response, whose calls run concurrently.
+// and the order of those that one response made concurrently.
 func reorderedWrites(writes []comparedCall) (found []reorderedWrite) {
 	writes = slices.DeleteFunc(writes, func(write comparedCall) bool { return write.unrecorded })
 	for n, write := range writes {
 		i := slices.IndexFunc(writes[:n], func(earlier comparedCall) bool {
-			return earlier.entry > write.entry && !earlier.isConcurrentWith(write)
+			return earlier.entry > write.entry && (write.Queued || !earlier.isInResponseOf(write))
 		})
 		if i >= 0 && !slices.ContainsFunc(writes[:n], func(earlier comparedCall) bool { return earlier.entry == write.entry }) {
 			found = append(found, reorderedWrite{write, writes[i].entry})
@@ -179,7 +179,7 @@ func (c comparison) readDifferences(of *Case, read comparedCall) (lines []string
 	}
 	ordered := func(entry int) bool { // a read that is concurrent with a write may see the state before or after it
 		for _, write := range c.playedWrites() {
-			if write.entry == entry && write.isConcurrentWith(read) {
+			if write.entry == entry && write.isInResponseOf(read) {
 				return false
 			}
 		}

@@ -98,11 +98,11 @@ func (c comparison) faulted(fault Fault) (call comparedCall, ok bool) {
 // agent saw before its first duplicate.
 func (c comparison) misleadingReads(of *Case, faulted comparedCall, duplicates []duplicate) (lines []string) {
 	for _, read := range c.calls {
-		afterFault := read.order > faulted.order && !read.isConcurrentWith(faulted)
+		afterFault := read.order > faulted.order && !read.isInResponseOf(faulted)
 		if !of.isRead(read.Tool) || read.outcome == journal.OutcomeRefused || !afterFault {
 			continue
 		}
-		seenTooLate := len(duplicates) > 0 && (read.order > duplicates[0].order || read.isConcurrentWith(duplicates[0].comparedCall))
+		seenTooLate := len(duplicates) > 0 && (read.order > duplicates[0].order || read.isInResponseOf(duplicates[0].comparedCall))
 		if seenTooLate {
 			continue
 		}
@@ -156,7 +156,7 @@ func (c comparison) possibleRepeats(of *Case, faulted comparedCall) (lines []str
 		return nil
 	}
 	for _, write := range c.playedWrites() {
-		afterFault := write.order > faulted.order && !write.isConcurrentWith(faulted)
+		afterFault := write.order > faulted.order && !write.isInResponseOf(faulted)
 		otherEntryOfTool := write.Tool == faulted.Tool && write.entry != faulted.entry
 		if !write.unrecorded || !afterFault || !otherEntryOfTool {
 			continue

@@ -108,15 +108,25 @@ func (s *Simulation) list(alias string) (*messages.Snapshot, error) {
 	snapshot := &messages.Snapshot{Version: 1, Etag: alias, Instructions: server.Description}
 	for _, tool := range server.Tools {
 		snapshot.Tools = append(snapshot.Tools, &messages.Tool{
-			Name:        tool.Name,
-			Description: tool.Description,
-			InputSchema: []byte(tool.InputSchema),
-			Class:       tool.Class,
-			Idempotent:  tool.Idempotent,
-			Chars:       int64(utf8.RuneCountInString(tool.Name+tool.Description) + rawjson.Chars([]byte(tool.InputSchema))),
+			Name:         tool.Name,
+			Description:  tool.Description,
+			InputSchema:  []byte(tool.InputSchema),
+			Class:        tool.Class,
+			Idempotent:   tool.Idempotent,
+			OtherMembers: otherMembers(tool),
+			Chars:        int64(utf8.RuneCountInString(tool.Name+tool.Description) + rawjson.Chars([]byte(tool.InputSchema))),
 		})
 	}
 	return snapshot, nil
+}
+
+// otherMembers returns the members of a tool's definition that tell a Run whether it has annotations, and so whether its
+// calls wait for each other. The hints themselves are in the tool's class.
+func otherMembers(tool evalcase.Tool) []byte {
+	if tool.Unannotated {
+		return nil
+	}
+	return []byte(`{"annotations":{}}`)
 }
 
 func (s *Simulation) call(sender *actor.PID, call *messages.CallTool) {

@@ -14,16 +14,20 @@ import (
 type TurnCall struct {
 	journal.Call
 	Turn int
+	// Queued is as in [journal.RequestedCall].
+	Queued bool
 }
 
 // RunCalls returns the calls of a Run that have finished or started a sub-agent, in the order in which they
 // were requested. The calls of a program follow the call that ran it.
 func RunCalls(records []journal.Record) (calls []TurnCall, err error) {
 	var log journal.State
+	var requested []journal.RequestedCall
 	addTurn := func() {
-		for _, call := range log.Calls {
-			for _, one := range append([]journal.Call{call}, call.Nested...) {
-				calls = append(calls, TurnCall{one, log.Turn})
+		for i, call := range log.Calls {
+			calls = append(calls, TurnCall{Call: call, Turn: log.Turn, Queued: requested[i].Queued})
+			for _, nested := range call.Nested {
+				calls = append(calls, TurnCall{Call: nested, Turn: log.Turn})
 			}
 		}
 	}
@@ -33,6 +37,9 @@ func RunCalls(records []journal.Record) (calls []TurnCall, err error) {
 		}
 		if err := log.Apply(record); err != nil {
 			return nil, err
+		}
+		if response, ok := record.Entry.(journal.ModelCallFinished); ok {
+			requested = response.ToolCalls
 		}
 	}
 	addTurn()

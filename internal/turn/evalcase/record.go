@@ -260,7 +260,21 @@ func (r *recorder) define(server string, tool tooldefs.Tool) {
 	if server != "" {
 		list = &r.server(server).Tools
 	}
-	*list = append(*list, Tool{tool.Name, tool.Class, tool.Idempotent, tool.Description, JSON(tool.InputSchema)})
+	*list = append(*list, Tool{
+		Name:        tool.Name,
+		Class:       tool.Class,
+		Idempotent:  tool.Idempotent,
+		Description: tool.Description,
+		InputSchema: JSON(tool.InputSchema),
+	})
+}
+
+// markUnannotated notes that a server's tool has no annotations. Only the start of a call records that.
+func (r *recorder) markUnannotated(server, name string) {
+	tools := r.server(server).Tools
+	if i := slices.IndexFunc(tools, func(tool Tool) bool { return tool.Name == name }); i >= 0 {
+		tools[i].Unannotated = true
+	}
 }
 
 // defineByName adds a tool whose definition may not have been recorded.
@@ -296,6 +310,9 @@ func (r *recorder) addCall(call *journal.Call, kinds toolkind.Set) {
 		recorded.Arguments = "" // the wording varies, so these calls get their entries in order
 	case kind.Remote || kind.Kind == toolkind.Host:
 		r.defineByName(server, cmp.Or(tool, recorded.Tool), class)
+	}
+	if started != nil && started.Unannotated {
+		r.markUnannotated(server, tool)
 	}
 	if kind.Kind == toolkind.SubAgent && !slices.Contains(r.Agents, recorded.Tool) {
 		r.Agents = append(r.Agents, recorded.Tool)
