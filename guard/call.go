@@ -41,6 +41,11 @@ type Call struct {
 	// Harmless reports that the call cannot have changed anything at its server, because the tool is read-only or
 	// the call was not executed.
 	Harmless bool
+	// MadeChange reports that a tool which is not read-only has succeeded, in this call or in a program or sub-agent that
+	// it ran.
+	MadeChange bool
+	// MayBeCheck reports that the call's tool is read-only, or is a server's tool without annotations.
+	MayBeCheck bool
 }
 
 // failed reports whether the call counts as a failure of its tool. An error in a program that the model wrote

@@ -27,10 +27,7 @@ const StoppedRules = 4
 // Of describes one call, without its outcome. It reports false if the call's tool is read-only. The arguments
 // are the fields of journal.ToolCallStarted with the same names.
 func Of(server, name, class string, arguments []byte) (model.Write, bool) {
-	// The class is absent for some built-in tools, and in the oldest Runs. Any other tool may have changed something.
-	if builtIn, row := toolkind.BuiltIn(name); class == "" && server == "" && row != nil {
-		class = string(builtIn.Class)
-	}
+	class = classOf(server, name, class)
 	if class == string(narrow.ReadOnly) {
 		return model.Write{}, false
 	}
@@ -40,6 +37,20 @@ func Of(server, name, class string, arguments []byte) (model.Write, bool) {
 		Times:       1,
 		Destructive: class == string(narrow.Destructive),
 	}, true
+}
+
+// IsReadOnly reports whether a call's tool is read-only. The arguments are as for [Of].
+func IsReadOnly(server, name, class string) bool {
+	return classOf(server, name, class) == string(narrow.ReadOnly)
+}
+
+// classOf returns the class of a call's tool. The recorded class is absent for some built-in tools, and in the oldest Runs.
+// Any other tool without a class may have changed something.
+func classOf(server, name, recorded string) string {
+	if builtIn, row := toolkind.BuiltIn(name); recorded == "" && server == "" && row != nil {
+		return string(builtIn.Class)
+	}
+	return recorded
 }
 
 // Fit returns the same calls, oldest first, with identical ones merged. Those that do not fit in limit bytes lose their
