@@ -1,11 +1,8 @@
 package offer
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -294,13 +291,5 @@ func parseArguments(tool, arguments string) (json.RawMessage, error) {
 	if data[0] == '{' && rawjson.Valid(data) {
 		return data, nil
 	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	var value json.RawMessage
-	if err := decoder.Decode(&value); err != nil {
-		return nil, invalidArguments(tool, "they are not JSON: "+shorten(text, 200), err)
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, invalidArguments(tool, "unexpected data after the JSON object: "+shorten(text, 200), err)
-	}
-	return nil, invalidArguments(tool, "they must be a JSON object: "+shorten(text, 200), nil)
+	return nil, invalidArguments(tool, whyNotObject(text), nil)
 }
