@@ -26,15 +26,16 @@ type Result struct {
 	Waits []journal.Suspended
 	// Seq is the sequence number of the last record. Pass it to [Seen] when deciding.
 	Seq int64
-	// Text is the model's final response, if the Run completed. If it failed at its turn limit, Text is the report that
-	// limits.wrap_up requests.
+	// Text is the model's final response, if the Run completed or that response crossed a limit of tokens or cost. If the Run
+	// failed at its turn limit, Text is the report that limits.wrap_up requests.
 	Text string
 	// IncompleteText is what the model had written of its response when a cancellation or an interrupt ended it.
 	IncompleteText string
 	// EarlierAnswers lists the responses that would have been final if a steering message had not arrived, in order. Show
 	// them before Text: after "thanks" during a report, Text may be only "You are welcome."
 	EarlierAnswers []string
-	// Output is the validated JSON result, if the Spec has an output_schema.
+	// Output is the JSON value of Text, if that matches the Spec's output_schema. A Run that failed at a limit may have one
+	// too, so check State, or use the function [Output].
 	Output journal.JSON
 	// Refusal is the reason why the model declined the request in the Run's last response; "" if it did not.
 	// A Run completes if the refusal is a whole response, and fails if the refusal cut the response off.
@@ -140,11 +141,17 @@ func (r *Runtime) Wait(ctx context.Context, id string) (Result, error) {
 }
 
 // Output decodes the validated output of a completed Run. It fails with
-// [failure.InvalidArguments] if the Run has no output or the output does not fit T.
+// [failure.InvalidArguments] if the Run did not complete, has no output, or the output does not fit T.
+// For the output of a Run that failed at a limit, decode [Result.Output].
 func Output[T any](result Result) (T, error) {
 	var value T
 	if result.Output == "" {
 		return value, failure.New(failure.KindInvalidArguments, "the run has no output: it did not complete, or its Spec has no output_schema", nil)
+	}
+	// A Result that has output but no State was not returned by a Run. A test may have built it.
+	if result.State != journal.StateCompleted && result.State != "" {
+		message := fmt.Sprintf("the run did not complete (its state is %s), so its output may be partial; to use it anyway, decode Result.Output", result.State)
+		return value, failure.New(failure.KindInvalidArguments, message, nil)
 	}
 	if err := json.Unmarshal([]byte(result.Output), &value); err != nil {
 		return value, failure.New(failure.KindInvalidArguments, fmt.Sprintf("cannot decode the run's output: %v", err), err)

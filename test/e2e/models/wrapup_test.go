@@ -95,7 +95,6 @@ func TestWrapUp_EndsWithoutTextIfThereIsNoReport(t *testing.T) {
 		"call as text":  {mcptest.Say(`<tool_call>{"name":"crm__page","arguments":{}}</tool_call>`), unchanged, 3},
 		"empty":         {mcptest.Say(""), unchanged, 3},
 		"not asked for": {mcptest.Say(turnReport), func(s *spec.Spec) { s.Limits.WrapUp = false }, 2},
-		"output schema": {mcptest.Say(turnReport), func(s *spec.Spec) { s.OutputSchema = `{"type":"object"}` }, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,0 +1,37 @@
+package policy_test
+
+import (
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func TestEval_AnswerOfARunThatFailedAtALimitDoesNotPass(t *testing.T) {
+	for _, test := range []struct {
+		limits spec.Limits
+		expect string
+		want   eval.Status
+	}{
+		{spec.Limits{}, "output.total == 2", eval.Passed},
+		{spec.Limits{MaxTokens: 50}, "output.total == 2", eval.Failed},
+		{spec.Limits{MaxTokens: 50}, `text.contains("total")`, eval.Failed},
+		{spec.Limits{MaxTurns: 1, WrapUp: true}, "output.total == 2", eval.Failed},
+		{spec.Limits{MaxTurns: 1, WrapUp: true}, `state == "failed" && text.contains("total")`, eval.Passed},
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			suite := scriptedSuite(t, func(s *spec.Spec) {
+				s.Limits = test.limits
+				s.OutputSchema = `{"type":"object"}`
+			})
+			answer := model.Response{Text: `{"total":2}`, Usage: model.Usage{Output: new(int64(100))}}
+			read := harness.Ask(harness.Call("c", "crm__read", "{}"))
+			read.Usage.Output = new(int64(1))
+			suite.Options.Model = psych.UseModel(harness.Play(read, answer))
+			wantDetails(t, suite.Run(t.Context(), load(t, ledgerCase+"expect: ['"+test.expect+"']")).Trials[0], test.want)
+		})
+	}
+}
