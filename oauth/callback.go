@@ -52,7 +52,8 @@ func callbackError(server Server, state string, callback url.Values) error {
 		return &ClientForgotten{detail{"the authorization server " + identifier(server.Issuer) + " does not recognize the client" + words,
 			failure.KindAuthorizationRequired, nil}}
 	case "access_denied":
-		return denied(code, "consent was denied at %s%s", identifier(server.Issuer), words)
+		// The user has usually pressed Cancel, and reads this message. The description may name another cause.
+		return denied(code, "the login was cancelled or declined%s", errorSuffix("", callback.Get("error_description"), secrets))
 	}
 	return denied(code, "the authorization server %s rejected the request%s", identifier(server.Issuer), words)
 }

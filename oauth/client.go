@@ -71,6 +71,10 @@ func (a reply) ok() bool { return a.status >= 200 && a.status < 300 }
 
 func (a reply) notFound() bool { return a.status == http.StatusNotFound || a.status == http.StatusGone }
 
+func (a reply) demandsCredential() bool {
+	return a.status == http.StatusUnauthorized || a.status == http.StatusForbidden
+}
+
 // transient reports whether the status reflects a temporary condition of the server rather than a problem with
 // the request.
 func (a reply) transient() bool {

@@ -136,5 +136,6 @@ func (c *Client) LegacyServer(ctx context.Context, accept string) (_ Server, err
 		TokenEndpoint:         origin + "/token",
 		RegistrationEndpoint:  origin + "/register",
 		CodeChallengeMethods:  []string{methodS256},
+		guessed:               true,
 	}), nil
 }

@@ -86,6 +86,8 @@ func (c *Client) DiscoverResource(ctx context.Context, challenge Challenge) (res
 			first = err
 		case got.transient() || got.status < 400:
 			return ProtectedResource{}, false, got.statusError(resourceMetadata, candidate.url)
+		case got.demandsCredential() && named == "" && first == nil:
+			first = unusable("%v%s", got.statusError(resourceMetadata, candidate.url), mayNeedKey)
 		case !got.notFound() && first == nil:
 			first = got.statusError(resourceMetadata, candidate.url)
 		}

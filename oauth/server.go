@@ -42,6 +42,9 @@ type Server struct {
 	ClientIDMetadataDocuments bool
 	// IssInResponse reports whether authorization responses include iss (RFC 9207).
 	IssInResponse bool
+
+	// guessed reports that there is no metadata, so that the endpoints are only the defaults of revision 2025-03-26.
+	guessed bool
 }
 
 // DiscoverServer fetches an issuer's metadata from the well-known locations, in the order
