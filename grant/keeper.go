@@ -74,7 +74,7 @@ type Keeper struct {
 	// restored is closed when the first call to Restore returns.
 	restored chan struct{}
 	once     sync.Once
-	// exchanging is a semaphore held during an exchange. It guards the fields from id to sighted.
+	// exchanging is a semaphore held during an exchange. It guards the fields from id to rediscovered.
 	exchanging chan struct{}
 	// id distinguishes this Keeper from the grant's other owners.
 	id string
@@ -93,6 +93,8 @@ type Keeper struct {
 	// sighted records when this Keeper first saw the claim of another owner, so that it can tell when the
 	// claim expires. Only the most recent such claim is recorded.
 	sighted firstSeen
+	// rediscovered is when a failed refresh last caused a discovery, or zero.
+	rediscovered time.Time
 
 	// used is the version of the last token that Value returned. accepted is the version of the last token
 	// that the MCP server accepted.
@@ -105,7 +107,9 @@ type Token struct {
 	Issuer  string
 	Scopes  []string
 	// Tried lists the scopes already requested in step-up authorization, after a 403 response.
-	Tried             []string
+	Tried []string
+	// TriedUntil is when those scopes may be requested again, or zero if only the user may request them.
+	TriedUntil        time.Time
 	Obtained, Expires time.Time
 	Renewable         bool
 	// Adopted reports that another owner obtained the token, and that it was read from the store instead of
@@ -283,13 +287,14 @@ func (k *Keeper) setCurrent(r *record) Token {
 	k.proofs.key.Store(r.proofKey)
 	k.current.Store(r)
 	return Token{
-		Version:   r.version,
-		Issuer:    r.server.Issuer,
-		Scopes:    r.scopes,
-		Tried:     r.tried,
-		Obtained:  r.obtained,
-		Expires:   r.expires,
-		Renewable: !k.interactive() || !r.refresh.IsZero(),
+		Version:    r.version,
+		Issuer:     r.server.Issuer,
+		Scopes:     r.scopes,
+		Tried:      r.tried,
+		TriedUntil: k.triedUntil(r),
+		Obtained:   r.obtained,
+		Expires:    r.expires,
+		Renewable:  !k.interactive() || !r.refresh.IsZero(),
 	}
 }
 

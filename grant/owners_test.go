@@ -99,6 +99,8 @@ type tokenRequest struct {
 	by      int
 	ctx     context.Context
 	refused bool
+	// failed reports that the sender saw the request fail.
+	failed bool
 }
 
 // process is one owner. It is also that owner's token store and HTTP transport.
@@ -219,10 +221,14 @@ func (p *process) RoundTrip(request *http.Request) (*http.Response, error) {
 	if err := after(back, nil); err != nil || injected == loseResponse {
 		p.mu.Lock()
 		one.refused = false
+		one.failed = true
 		p.mu.Unlock()
 		return nil, io.ErrUnexpectedEOF
 	}
 	if err := request.Context().Err(); err != nil {
+		p.mu.Lock()
+		one.failed = true
+		p.mu.Unlock()
 		return nil, err
 	}
 	return &http.Response{StatusCode: status, Header: http.Header{"Content-Type": {"application/json"}}, Body: io.NopCloser(strings.NewReader(answer))}, nil
@@ -239,8 +245,9 @@ func (p *process) serveToken(ctx context.Context, refresh string, injected fault
 	}
 	p.inFlight[one] = true
 	if refresh != "" {
+		// Each process renews its token after a 401, and the tokens have no lifetime, so they count as expired.
 		for _, before := range p.sent[refresh] {
-			if before.by != p.number && !before.refused {
+			if before.by != p.number && !before.refused && !before.failed {
 				p.violate("process %d sends %q, which %d has sent", p.number, refresh, before.by)
 			}
 		}
@@ -372,8 +379,9 @@ func (s *simulation) run() {
 	}
 }
 
-// Owners crash, lose responses and are delayed at random steps. In every schedule, only one owner sends a
-// given refresh token, at most one request is in flight, and a stored token is replaced only by its successor.
+// Owners crash, lose responses and are delayed at random steps. In every schedule, a second owner sends a refresh token
+// only after the first has seen its request fail, at most one request is in flight, and a stored token is replaced only
+// by its successor.
 func TestOwnership_InvariantsHoldUnderRandomFaults(t *testing.T) {
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: "acme", Principal: "ann"}, "https://mcp.example.com/", "http", "a grant")
 	if err != nil {

@@ -39,6 +39,10 @@ type claim struct {
 	Lasts time.Duration `json:"lasts_ns"`
 }
 
+// hasFailed reports whether the claim's owner has recorded that its request failed, so that no result can follow. The
+// owner does so by shortening the claim, as all releases do.
+func (c *claim) hasFailed() bool { return c.Lasts == retryWindow }
+
 // firstSeen records when this process first saw a version of the ownership record.
 type firstSeen struct {
 	version uint64

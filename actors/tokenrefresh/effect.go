@@ -11,15 +11,17 @@ type effect interface{ isEffect() }
 
 type (
 	startFlight struct{ flight flight }
-	// retryAfter schedules onFlightDue after a backoff.
+	// retryAfter schedules onFlightDue after a backoff, which lasts at least as long as the issuer has requested.
 	retryAfter struct {
-		number   uint64
-		failures int
+		number    uint64
+		failures  int
+		requested time.Duration
 	}
-	// backOff schedules onBackoffEnded.
+	// backOff schedules onBackoffEnded in the same way.
 	backOff struct {
-		number   uint64
-		failures int
+		number    uint64
+		failures  int
+		requested time.Duration
 	}
 	// refreshAt schedules onRefreshDue for a random time between at and at+spread.
 	refreshAt struct {

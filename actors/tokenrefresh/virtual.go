@@ -56,9 +56,11 @@ func (v *Virtual) apply(effects []effect) {
 		case startFlight:
 			v.runFlight(e.flight)
 		case retryAfter:
-			v.world.After(backoff.Draw(e.failures, v.world.Draw), func() { v.apply(v.machine.onFlightDue(e.number)) })
+			wait := max(backoff.Draw(e.failures, v.world.Draw), e.requested)
+			v.world.After(wait, func() { v.apply(v.machine.onFlightDue(e.number)) })
 		case backOff:
-			v.world.After(backoff.Draw(e.failures, v.world.Draw), func() { v.apply(v.machine.onBackoffEnded(e.number, v.world.Now())) })
+			wait := max(backoff.Draw(e.failures, v.world.Draw), e.requested)
+			v.world.After(wait, func() { v.apply(v.machine.onBackoffEnded(e.number, v.world.Now())) })
 		case refreshAt:
 			v.world.After(e.wait(v.world.Now(), v.world.Draw), func() { v.apply(v.machine.onRefreshDue(e.version, v.world.Now())) })
 		case respondReady:

@@ -1,0 +1,94 @@
+package tokenrefresh
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+)
+
+// A step-up is a request for more scopes, made because the server rejected an operation with insufficient_scope (RFC 6750
+// section 3.1).
+
+const (
+	// stepUpMemory is how long a step-up is not repeated after it has finished, whatever its result.
+	stepUpMemory = time.Minute
+	// maxStepUps limits the step-ups within stepUpMemory, so that a server that keeps naming new scopes cannot cause a
+	// flood of token requests.
+	maxStepUps = 256
+)
+
+// stepUp handles a request that the server rejected for insufficient scope. It requests a token with the current scopes
+// plus those that the server's challenge names. If those have been requested recently, the user has withheld them, or
+// the challenge names none, it fails the request instead.
+func (m *machine) stepUp(one waiter, now time.Time) []effect {
+	named := m.rules.scopes(one.need.refusal.Challenge)
+	step := one.need.operation + "\n" + strings.Join(named, " ")
+	denied := failure.New(failure.KindInsufficientScope, fmt.Sprintf(
+		"server %q requires additional scopes%s", m.rules.server, scopeSuffix(named)), nil)
+	if m.consent != nil && !one.need.background && covers(m.consent.scopes, named) {
+		m.join(one, m.consent)
+		return nil
+	}
+	maps.DeleteFunc(m.stepUps, func(_ string, finished time.Time) bool { return now.Sub(finished) >= stepUpMemory })
+	_, isRecent := m.stepUps[step]
+	requested := isRecent && !one.need.needsConsent
+	if len(named) == 0 || m.tried(named, now) || requested || len(m.stepUps) >= maxStepUps {
+		return []effect{respondFailure{one.asked, denied}}
+	}
+	wanted := flight{kind: obtain, refusal: one.need.refusal, scopes: union(m.token.Scopes, named), step: step}
+	if !m.rules.interactive {
+		return m.requestToken(one, wanted, now)
+	}
+	if !m.rules.reachable || one.need.background {
+		denied = failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
+			"server %q requires additional scopes%s; the user must authorize them", m.rules.server, scopeSuffix(named)), nil)
+	}
+	return m.needConsent(one, wanted, denied)
+}
+
+// tried reports whether an earlier step-up has already requested all the given scopes. m.stepUps cannot tell after a
+// consent, because a consent changes the pool key and so starts a new actor. This record is stored with the token, and
+// keeps the new actor from prompting the user again for scopes that were not granted.
+func (m *machine) tried(scopes []string, now time.Time) bool {
+	hasExpired := !m.token.TriedUntil.IsZero() && !now.Before(m.token.TriedUntil)
+	return !hasExpired && covers(m.token.Tried, scopes)
+}
+
+// hasWithheldScopes reports whether the token lacks a scope that a step-up has requested.
+func (m *machine) hasWithheldScopes() bool {
+	return slices.ContainsFunc(m.token.Tried, func(scope string) bool { return !isGranted(scope, m.token.Scopes) })
+}
+
+// isGranted reports whether a requested scope is among the granted ones. Issuers often do not list the scopes of OpenID
+// Connect. Microsoft Entra ID also changes the case of a scope, and omits its resource: it reports
+// https://graph.microsoft.com/mail.read as Mail.Read.
+func isGranted(scope string, granted []string) bool {
+	if scope == "offline_access" || scope == "openid" {
+		return true
+	}
+	withoutResource := scope[strings.LastIndex(scope, "/")+1:]
+	return slices.ContainsFunc(granted, func(one string) bool {
+		return strings.EqualFold(one, scope) || strings.EqualFold(one, withoutResource)
+	})
+}
+
+func scopeSuffix(scopes []string) string {
+	if len(scopes) == 0 {
+		return ""
+	}
+	return ": " + strings.Join(scopes, " ")
+}
+
+// covers reports whether the first slice contains every element of the second.
+func covers(all, some []string) bool {
+	for _, one := range some {
+		if !slices.Contains(all, one) {
+			return false
+		}
+	}
+	return true
+}
