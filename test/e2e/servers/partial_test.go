@@ -90,18 +90,7 @@ var partialFaults = []partialFault{
 			return failure.New(failure.KindModelError, "the model returned 503", &model.Unavailable{})
 		}
 	}},
-	{name: "the token endpoint returns 503", random: true, arrange: func(s *site) {
-		as := mcptest.NewAuthorizationServer(s.t, mcptest.Authority{Lifetime: 2 * time.Second})
-		s.serve(mcptest.Protected(as, mcptest.Protection{}))
-		s.entry.Credential = ""
-		s.entry.OAuth = harness.ClientGrant
-		as.On(mcptest.TokenEndpoint, mcptest.Do("a random fault", func(x *mcptest.Exchange) {
-			if s.draws() {
-				s.mark(func(c *chat) { c.met = true }) // the request does not name its principal
-				x.Writer().WriteHeader(http.StatusServiceUnavailable)
-			}
-		}))
-	}},
+	failingTokenEndpoint(),
 	{name: "appends fail", random: true, arrange: func(s *site) {
 		s.serve()
 		s.options.Store = flakyJournal{harness.NewStore(s.t), s}
@@ -147,6 +136,46 @@ var partialFaults = []partialFault{
 	crashedDeployment(),
 	providerIncident(),
 	interruptedRepair(),
+}
+
+// failingTokenEndpoint has the token endpoint return 503. If all four attempts of a refresh fail, the grant backs off. A chat
+// that starts then gets the last error without a request of its own, so it has met the fault too.
+func failingTokenEndpoint() partialFault {
+	// window exceeds both the time of four attempts and the backoff after them.
+	const attempts, window = 4, 2 * time.Second
+	return partialFault{name: "the token endpoint returns 503", random: true, arrange: func(s *site) {
+		as := mcptest.NewAuthorizationServer(s.t, mcptest.Authority{Lifetime: 2 * time.Second})
+		s.serve(mcptest.Protected(as, mcptest.Protection{}))
+		s.entry.Credential = ""
+		s.entry.OAuth = harness.ClientGrant
+		var failures []time.Time
+		as.On(mcptest.TokenEndpoint, mcptest.Do("a random fault", func(x *mcptest.Exchange) {
+			if !s.draws() {
+				return
+			}
+			s.mark(func(c *chat) { c.met = true }) // the request does not name its principal
+			x.Writer().WriteHeader(http.StatusServiceUnavailable)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			failures = slices.DeleteFunc(append(failures, time.Now()), func(at time.Time) bool { return time.Since(at) > window })
+			if len(failures) >= attempts {
+				s.excuseFailures("the token endpoint", window)
+			}
+		}))
+	}}
+}
+
+// excuseFailures counts a chat as having met the fault if it starts within the next period, and fails within that period
+// with an error that contains text. The caller holds s.mu.
+func (s *site) excuseFailures(text string, period time.Duration) {
+	first := len(s.chats)
+	time.AfterFunc(period, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, one := range s.chats[first:] {
+			one.met = one.met || strings.Contains(one.problem, text)
+		}
+	})
 }
 
 // crashRuns makes the actor of a Run panic, from the first response of the tool flaky until its supervisor stops it.
@@ -233,8 +262,10 @@ func failingSchedule() partialFault {
 	}
 }
 
-// A partial fault reaches only the chats that meet it. If half of the requests fail, the dependency is nearly down. No write
-// may repeat then either, and chats must be normal 30 seconds after the fault.
+// Real dependencies often fail for one tool, or for one request in five. The test injects such faults in virtual time, with
+// one principal and with many. Chats are unharmed unless they meet the fault, or the backoff after four failed token
+// requests in a row. If half of the requests fail, the dependency is nearly down. No write may repeat then either, and all
+// chats must be normal 30 seconds after the fault.
 func TestPartialFaults_ReachOnlyChatsThatMeetThem(t *testing.T) {
 	testenv.Computing(t)
 	t.Parallel()
