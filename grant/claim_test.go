@@ -234,6 +234,38 @@ func TestRenew_DoesNotResendTokenOfAbandonedClaim(t *testing.T) {
 	}
 }
 
+// Every release records a failed refresh by shortening its claim to five seconds. A dead owner's claim is longer.
+func TestRenew_ResendsTokenOnlyAfterRecordedFailureAndExpiry(t *testing.T) {
+	for _, test := range []struct {
+		lasts, age time.Duration
+		want       []string
+	}{
+		{5 * time.Second, time.Hour, []string{"refresh-0"}},
+		{5 * time.Second, time.Minute, nil},
+		{20 * time.Second, time.Hour, nil},
+	} {
+		nettest.Virtual(t, func(t testing.TB) {
+			f := newFixture(t)
+			key := keyOf(f.key, f.server.URL)
+			stored, err := f.store.Load(t.Context(), key)
+			if err != nil {
+				t.Fatal(err)
+			}
+			former := fmt.Appendf(nil, `{"epoch":7,"id":"former","claim":{"name":%q,"version":%d,"lasts_ns":%d}}`, key.Name, stored.Version, test.lasts)
+			if _, err := f.store.Swap(t.Context(), ownershipKey(f.key), 0, former); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(test.age)
+			keeper, held := f.owner("two")
+			_, err = keeper.Renew(t.Context(), held.Version, Refusal{Status: http.StatusUnauthorized})
+			if needsLogin := failure.KindOf(err) == failure.KindAuthorizationRequired; needsLogin != (test.want == nil) {
+				t.Errorf("a claim of %s, after %s: %v", test.lasts, test.age, err)
+			}
+			f.expectSent(test.want...)
+		})
+	}
+}
+
 // Forget deletes the ownership record too, so that an exchange in flight stores nothing.
 func TestForget_DeletesOwnershipRecord(t *testing.T) {
 	f := newFixture(t)

@@ -153,22 +153,29 @@ func (o *servers) respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	return mcptest.Ask(calls...)
 }
 
-// refreshRequest records when and from where a refresh token was sent.
+// refreshRequest records when, from where and for whom a refresh token was sent.
 type refreshRequest struct {
-	at   time.Time
-	from string
+	at           time.Time
+	from, tenant string
 }
 
 // refreshes returns the requests for each refresh token, oldest first.
 func (o *servers) refreshes() map[string][]refreshRequest {
 	sent := map[string][]refreshRequest{}
+	tenants := map[string]string{}
+	secrets := o.authority.Secrets()
+	for i := 1; i < len(secrets); i++ { // a refresh token follows its access token
+		owner, _ := o.authority.Owner(secrets[i-1])
+		tenants[secrets[i]] = owner.Subject
+	}
 	for _, request := range o.authority.Requests(mcptest.TokenEndpoint) {
 		form, err := url.ParseQuery(string(request.Body))
 		if err != nil || form.Get("grant_type") != "refresh_token" {
 			continue
 		}
 		host, _, _ := net.SplitHostPort(request.From)
-		sent[form.Get("refresh_token")] = append(sent[form.Get("refresh_token")], refreshRequest{request.At, host})
+		token := form.Get("refresh_token")
+		sent[token] = append(sent[token], refreshRequest{at: request.At, from: host, tenant: tenants[token]})
 	}
 	return sent
 }

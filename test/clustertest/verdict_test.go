@@ -18,10 +18,11 @@ import (
 // verdict is the result of comparing the servers' request logs with the journal.
 type verdict struct {
 	runs, children, calls, refreshes, consents int
-	// resent counts refresh tokens that their owner resent after getting no response.
-	resent   int
-	outcomes map[string]int
-	states   map[string]int
+	// resent counts refresh tokens that their owner resent after getting no response, and inherited those that the
+	// next owner resent.
+	resent, inherited int
+	outcomes          map[string]int
+	states            map[string]int
 	// longest is the longest time between a call's start and its outcome.
 	longest    time.Duration
 	violations []string
@@ -63,7 +64,10 @@ func verify(t *testing.T, o *servers, l *load, nodes []*node) *verdict {
 		}
 	}
 	for _, sent := range o.refreshes() {
-		v.checkRefresh(t, sent, nodes)
+		if len(sent) > 1 {
+			t.Logf("a refresh token was sent %d times: %v", len(sent), sent)
+		}
+		v.checkRefresh(sent, nodes)
 	}
 	for id, one := range l.all() {
 		v.checkRun(t, o, l, id, one)
@@ -74,27 +78,6 @@ func verify(t *testing.T, o *servers, l *load, nodes []*node) *verdict {
 		v.violate("the calls name %d children, but the store has %+v (%v)", children, stored, err)
 	}
 	return v
-}
-
-// checkRefresh distinguishes a retry from a second owner: all requests with one refresh token must come from
-// one process.
-func (v *verdict) checkRefresh(t *testing.T, sent []refreshRequest, nodes []*node) {
-	t.Helper()
-	v.refreshes++
-	if len(sent) == 1 {
-		return
-	}
-	first, last := sent[0], sent[len(sent)-1]
-	t.Logf("a refresh token was sent %d times, within %s: %v", len(sent), last.at.Sub(first.at).Round(time.Millisecond), sent)
-	for _, one := range sent[1:] {
-		if one.from != first.from || !slices.ContainsFunc(nodes, func(n *node) bool {
-			return n.address == one.from && n.instanceAt(one.at) == n.instanceAt(first.at)
-		}) {
-			v.violate("a refresh token was sent by two owners: %v", sent)
-			return
-		}
-	}
-	v.resent += len(sent) - 1
 }
 
 func (v *verdict) checkRun(t *testing.T, o *servers, l *load, id string, one admitted) {
@@ -212,7 +195,7 @@ func (v *verdict) checkCall(o *servers, one admitted, done journal.ToolCallFinis
 
 func (v *verdict) String() string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "%d runs (%d of them children), %d calls, %d refreshes, %d sent again by their owner, %d consents given again, the longest call %s\n", v.runs, v.children, v.calls, v.refreshes, v.resent, v.consents, v.longest.Round(time.Millisecond))
+	fmt.Fprintf(&text, "%d runs (%d of them children), %d calls, %d refreshes, %d sent again by their owner, %d by the next, %d consents given again, the longest call %s\n", v.runs, v.children, v.calls, v.refreshes, v.resent, v.inherited, v.consents, v.longest.Round(time.Millisecond))
 	fmt.Fprintf(&text, "%d failed, %d stranded, %d double writes, %d foreign tokens, %d process exits\n", v.failed, v.stranded, v.doubleWrites, v.foreignTokens, v.exits)
 	fmt.Fprintf(&text, "unknown but never received: %d by the Run's own process, %d after a takeover, %d as the server stopped\n", len(v.unsentUnknown), v.takenOver, v.interrupted)
 	for _, counted := range []map[string]int{v.states, v.outcomes} {
