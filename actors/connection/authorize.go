@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -49,4 +50,32 @@ func (c *connection) onTokenObtained(ctx actor.Context, result tokenObtained) {
 	}
 	c.active = time.Now()
 	c.list(ctx, result.asked, result.request)
+}
+
+// onLoginStatus handles news of a login for which no request waits. Closing the connection would cancel that login, so it
+// counts as a request until it ends. If it has succeeded, the pool key is stale. A caller whose process has not noticed
+// that yet must be told so, and not get the error of a dial from before the login.
+func (c *connection) onLoginStatus(ctx actor.Context, status webconsent.Status) {
+	c.setLoginOpen(status.Open)
+	if !status.Consented {
+		return
+	}
+	for _, s := range c.machine.slots {
+		c.machine.onRetry(s.name, s.epoch)
+	}
+	c.machine.staleKey = true
+	c.offerClose(ctx)
+}
+
+func (c *connection) setLoginOpen(open bool) {
+	if open == c.authorizer.loginOpen {
+		return
+	}
+	c.authorizer.loginOpen = open
+	if open {
+		c.listings.authorizing++
+	} else {
+		c.listings.authorizing--
+	}
+	c.scheduleStatus()
 }

@@ -26,6 +26,8 @@ type record struct {
 	Taken bool `json:"taken,omitempty"`
 	// Page is the authorization URL.
 	Page string `json:"page,omitempty"`
+	// Detached reports that no request should wait for the flow; see [Redirect.Detach].
+	Detached bool `json:"detached,omitempty"`
 	// Back is the query of the callback.
 	Back url.Values `json:"back,omitempty"`
 	// Ended reports that the flow has finished. Kind and Why describe its error, if any.

@@ -11,7 +11,9 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -36,7 +38,7 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 		f.redirectURI = cmp.Or(found.RedirectURI, r.Back)
 		if len(about.RedirectURIs) > 0 && !slices.Contains(about.RedirectURIs, f.redirectURI) {
 			what := fmt.Sprintf("server %q requires user authorization", about.Server)
-			return modeltext.Failure(failure.KindAuthorizationRequired, what, ", but its redirect_uris do not include "+f.redirectURI, nil)
+			return modeltext.Failure(failure.KindAuthorizationRequired, what, ", but its redirect_uris do not include "+f.redirectURI, webconsent.ErrNotStarted)
 		}
 		if found.Proof == "" || found.Taken {
 			return errFlowGone
@@ -47,7 +49,7 @@ func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.
 	})
 	if errors.Is(err, errFlowGone) {
 		return nil, failure.New(failure.KindAuthorizationRequired,
-			fmt.Sprintf("server %q requires user authorization: %s can authorize it in the console", about.Server, about.Scope), nil)
+			fmt.Sprintf("server %q requires user authorization: %s can authorize it in the console", about.Server, about.Scope), webconsent.ErrNotStarted)
 	}
 	return f, err
 }
@@ -73,11 +75,28 @@ func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
 
 // Callback implements [grant.Redirection].
 func (f *flow) Callback(ctx context.Context) (url.Values, error) {
-	found, err := f.redirect.await(ctx, f.key, f.proof, func(one record) bool { return one.Back != nil })
+	found, err := f.await(ctx, func(one record) bool { return one.Back != nil || one.Detached })
+	if err == nil && found.Back == nil {
+		webconsent.Detach(ctx)
+		found, err = f.await(ctx, func(one record) bool { return one.Back != nil })
+	}
 	if errors.Is(err, errFlowGone) {
 		return nil, context.DeadlineExceeded // the user restarted or abandoned the flow
 	}
 	return found.Back, err
+}
+
+// await is like [Redirect.await], but outlasts an outage of the token store, because the user is still logging in.
+func (f *flow) await(ctx context.Context, wanted func(record) bool) (record, error) {
+	for {
+		found, err := f.redirect.await(ctx, f.key, f.proof, wanted)
+		if !errors.Is(err, tokenstore.ErrAway) {
+			return found, err
+		}
+		if err := backoff.Sleep(ctx, pollInterval); err != nil {
+			return record{}, err
+		}
+	}
 }
 
 // Finish implements [grant.Redirection].
