@@ -1,0 +1,46 @@
+package history
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/model"
+)
+
+func TestText_LacksWhatAModelHasNotAccepted(t *testing.T) {
+	h := History{Messages: []model.Message{
+		{Role: model.RoleUser, Text: "accepted"},
+		{Role: model.RoleUser, Text: "BLOCKED"},
+		{Role: model.RoleAssistant, Text: "REFUSED"},
+		{Role: model.RoleUser, Text: "OMITTED"},
+		{Role: model.RoleUser, Text: "start" + strings.Repeat(" ", 500) + "MIDDLE" + strings.Repeat(" ", 500) + "end"},
+	}}
+	h.Compaction.Blocked = `{"2":0,"3":0}`
+	h.Compaction.Shortened = `{"4":0,"5":300}`
+	h.summarize(len(h.Messages), "a summary")
+	text, err := h.Text(nil, func(int) error { return nil })
+	if err != nil || text != strings.ToLower(text) || !strings.Contains(text, "accepted\n") || !strings.Contains(text, "start") {
+		t.Errorf("got %q, %v", text, err)
+	}
+}
+
+func TestText_LoadsResultsUpToALimitAndReservesFirst(t *testing.T) {
+	h := withTurn(History{}, 0, "first excerpt", "second excerpt", "third excerpt")
+	for i, size := range []int{maxLoadedBytes / 2, maxLoadedBytes / 2, 100} {
+		h.Messages[i+1].Full = &model.FullText{Bytes: size}
+	}
+	reserved := 0
+	load := func(full model.FullText) (string, error) {
+		if reserved < full.Bytes {
+			t.Errorf("%d bytes were reserved before loading %d", reserved, full.Bytes)
+		}
+		return strings.Repeat("x", full.Bytes), nil
+	}
+	text, err := h.Text(load, func(bytes int) error {
+		reserved = bytes
+		return nil
+	})
+	if err != nil || reserved != len(text) || strings.Count(text, " excerpt") != 1 || !strings.Contains(text, "second excerpt") {
+		t.Errorf("got %d bytes with %d excerpts, of which %d are reserved: %v", len(text), strings.Count(text, " excerpt"), reserved, err)
+	}
+}
