@@ -51,8 +51,9 @@ func TestRank_RecallInOtherScripts(t *testing.T) {
 	}
 }
 
-func TestTrigrams_CoverOnlyThreeScripts(t *testing.T) {
-	if got := trigrams("refund größe 注文番号 Счёт на حوّل ١٢٣"); !slices.Equal(got, []string{"счё", "чёт", "حول"}) {
+func TestTrigrams_CoverOnlySomeScripts(t *testing.T) {
+	want := []string{"счё", "чёт", "حول", "ספר", "カート", "くださ", "ださい"}
+	if got := trigrams("refund größe 注文番号 Счёт на حوّل ١٢٣ סֵפֶר カート・ください"); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -42,15 +42,21 @@ func split(text string) (words []string) {
 	return words
 }
 
-// trigrams returns each sequence of three letters in the Cyrillic, Arabic and Thai words of a text. Whole words rarely
-// match in those scripts: Russian changes their endings, Arabic attaches articles and pronouns, and Thai has no spaces.
+// longVowel is a part of many words in kana, as in "カート", but Unicode assigns it to no script.
+const longVowel = 'ー'
+
+// trigrams returns each sequence of three letters in the Cyrillic, Arabic, Hebrew, Thai and kana words of a text. Whole words
+// rarely match in those scripts: Russian changes their endings, Arabic and Hebrew attach articles and pronouns, and Thai and
+// Japanese have no spaces.
 func trigrams(text string) (found []string) {
 	text = strings.Map(func(r rune) rune {
 		switch {
 		case unicode.In(r, unicode.Cyrillic, unicode.Arabic, unicode.Thai) && unicode.In(r, unicode.L, unicode.M):
 			return unicode.ToLower(r)
-		case unicode.IsMark(r): // Arabic's vowel marks are optional
+		case unicode.IsMark(r): // the vowel marks of Arabic and Hebrew are optional
 			return -1
+		case unicode.In(r, unicode.Hebrew, unicode.Hiragana, unicode.Katakana) && unicode.IsLetter(r), r == longVowel:
+			return r
 		default:
 			return ' '
 		}
