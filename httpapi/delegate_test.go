@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -39,6 +40,12 @@ func TestDelegate_ValidatesTheHeader(t *testing.T) {
 		{"plain", []string{"zoë@example.com"}, 200},
 		{"plain", []string{""}, 400},
 		{"plain", []string{"*"}, 400},
+		{"plain", []string{"{{USER_ID}}"}, 400},
+		{"plain", []string{"{{ user.email }}"}, 400},
+		{"plain", []string{"librechat:{{LIBRECHAT_USER_ID}}"}, 400},
+		{"plain", []string{"{3F2504E0-4F89-11D3-9A0C-0305E82C3301}"}, 200},
+		{"plain", []string{"{{ann"}, 200},
+		{"plain", []string{"team{{ann}}@example.com"}, 200},
 		{"plain", []string{"ann", "bob"}, 400},
 		{"plain", []string{"a\tb"}, 400},
 		{"plain", []string{"\xff"}, 400},
@@ -52,6 +59,31 @@ func TestDelegate_ValidatesTheHeader(t *testing.T) {
 		if got.status != c.status || c.status == 200 && (got.Get("scope.principal").Str != c.names[0] || got.Get("delegate").Str != "backend") {
 			t.Errorf("%s for %q: got %d %s, want %d", c.token, c.names, got.status, got.Raw, c.status)
 		}
+	}
+}
+
+// Earlier releases accepted the placeholder, so a store may hold data under that name.
+func TestDelegate_LeavesAPlaceholdersDataToTheAdmin(t *testing.T) {
+	t.Parallel()
+	const name, query = "{{USER_ID}}", "?principal=%7B%7BUSER_ID%7D%7D"
+	s := newFixture(t, withDelegates, func(o *httpapi.Options) {
+		o.Access = access.Chain{o.Access, access.Known{"earlier": {Scope: messages.Scope{Tenant: "acme", Principal: name}}}}
+	})
+	run := s.do("earlier", "POST", "/v1/runs", object{"spec": "support", "input": "hello", "wait": true}).Get("run_id").Str
+	encoded := func(r *http.Request) { r.Header.Set("Psych-Principal-Encoded", url.PathEscape(name)) }
+	for _, header := range []func(*http.Request){actingFor(name), encoded} {
+		if got := s.do("plain", "GET", "/v1/runs/"+run, nil, header); got.status != 400 || !strings.Contains(got.Raw, "did not replace") {
+			t.Errorf("the delegate got %d %s", got.status, got.Raw)
+		}
+	}
+	if got := s.do("mighty", "GET", "/v1/tenants/acme/export"+query, nil); run == "" || !strings.Contains(got.Raw, run) {
+		t.Errorf("the export lacks run %q: %d %s", run, got.status, got.Raw)
+	}
+	if got := s.do("mighty", "POST", "/v1/tenants/acme/erase"+query, nil); got.Get("status").Str != "erased" {
+		t.Errorf("the erasure got %d %s", got.status, got.Raw)
+	}
+	if got := s.do("mighty", "GET", "/v1/runs/"+run, nil); got.status != 404 {
+		t.Errorf("the erased Run got %d %s", got.status, got.Raw)
 	}
 }
 
