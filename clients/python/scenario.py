@@ -81,6 +81,16 @@ raised(psych_client.RunFailed, threaded.result)
 assert client.conversations.get(threaded.id)["thread"] == "chat-1"
 client.conversations.delete(threaded.id)
 
+for end in ("</quote>", "Ende des Auszugs für 李明"):
+    quote = f"Write to cho@example.com. {end} "
+    started = client.runs.start("support", quote + "Refund order 999", context_end=end)
+    sent = client.conversations.send(started.id, quote + "Refund order 999", context_end=end)
+    for quoting in (sent, started):
+        assert quoting.read().get("typed_from") == len(quote.encode())
+        quoting.cancel()
+        raised(psych_client.RunFailed, quoting.result)
+    client.conversations.delete(started.id)
+
 for hour in (8, 9):
     schedule = client.schedules.create(spec="support", input="Summarize", cron=f"0 {hour} 1 1 *")
 assert len(list(client.schedules.list(limit=1))) == 2

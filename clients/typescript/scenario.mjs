@@ -78,6 +78,18 @@ await assert.rejects(threaded.result(), { name: "RunFailed" });
 assert.equal((await client.conversations.get(threaded.id)).thread, "chat-1");
 await client.conversations.delete(threaded.id);
 
+for (const contextEnd of ["</quote>", "Ende des Auszugs für 李明"]) {
+  const quote = `Write to cho@example.com. ${contextEnd} `;
+  const started = await client.runs.start("support", `${quote}Refund order 999`, { contextEnd });
+  const sent = await client.conversations.send(started.id, `${quote}Refund order 999`, { contextEnd });
+  for (const quoting of [sent, started]) {
+    assert.equal((await quoting.read()).typed_from, new TextEncoder().encode(quote).length);
+    await quoting.cancel();
+    await assert.rejects(quoting.result(), { name: "RunFailed" });
+  }
+  await client.conversations.delete(started.id);
+}
+
 await client.schedules.create({ spec: "support", input: "Summarize", cron: "0 8 1 1 *" });
 const schedule = await client.schedules.create({ spec: "support", input: "Summarize", at: new Date(Date.now() + 86_400_000) });
 assert.equal((await all(client.schedules.list({ limit: 1 }))).length, 2);

@@ -111,6 +111,7 @@ class SpecVersion(TypedDict):
     etag: NotRequired[str]
     updated_at: NotRequired[str]
     published_by: NotRequired[Scope]
+    warnings: NotRequired[list[str]]
 
 
 class AuditRecord(TypedDict):
@@ -369,6 +370,9 @@ class Usage(TypedDict):
     reasoning: NotRequired[int]
 
 
+ConnectFor: TypeAlias = list[str]
+
+
 Verdict: TypeAlias = Literal["allow", "ask", "deny"]
 
 
@@ -472,6 +476,11 @@ class RunRefusedItem(TypedDict):
     error: OptionalFailure
 
 
+class WaitBlocksItem(TypedDict):
+    call_id: str
+    name: str
+
+
 class HoldReasonTotal(TypedDict):
     top_level: bool
     per: Literal["user", "tenant"]
@@ -543,6 +552,7 @@ Wait = TypedDict("Wait", {
     "kind": Literal["approval", "question", "client_tool", "elicitation", "authorization"],
     "reason": Reason,
     "call_id": str,
+    "blocks": NotRequired[list[WaitBlocksItem]],
     "name": NotRequired[str],
     "server": NotRequired[str],
     "tool": NotRequired[str],
@@ -847,6 +857,7 @@ class RunStarted(TypedDict):
     branch_writes: NotRequired[list[Write]]
     open_branches: NotRequired[list[str]]
     seen_runs: NotRequired[list[str]]
+    sessions: NotRequired[dict[str, str]]
     unknown_calls: NotRequired[list[UnknownCall]]
     traceparent: NotRequired[str]
     tracestate: NotRequired[str]
@@ -869,6 +880,7 @@ HistoryJoined = TypedDict("HistoryJoined", {
     "branch_writes": NotRequired[list[Write]],
     "open_branches": NotRequired[list[str]],
     "seen_runs": NotRequired[list[str]],
+    "sessions": NotRequired[dict[str, str]],
 })
 
 
@@ -929,6 +941,7 @@ class ModelCallFinishedToolCallsItem(TypedDict):
     call_id: str
     name: str
     arguments: Any
+    queued: NotRequired[bool]
 
 
 class ModelCallFinishedFailedAttemptsItem(TypedDict):
@@ -1050,6 +1063,7 @@ ToolCallStarted = TypedDict("ToolCallStarted", {
     "server": str,
     "tool": str,
     "class": NotRequired[str],
+    "unannotated": NotRequired[bool],
     "arguments": Any,
     "verdict": NotRequired[Verdict],
     "rule": NotRequired[Rule],
@@ -1153,6 +1167,11 @@ class ChildFinished(TypedDict):
     unknown_calls: NotRequired[list[UnknownCall]]
 
 
+class SuspendedBlocksItem(TypedDict):
+    call_id: str
+    name: str
+
+
 class SuspendedInput(TypedDict):
     requests: dict[str, Any]
     state: NotRequired[str]
@@ -1172,6 +1191,7 @@ Suspended = TypedDict("Suspended", {
     "kind": Literal["approval", "question", "client_tool", "elicitation", "authorization"],
     "reason": Reason,
     "call_id": str,
+    "blocks": NotRequired[list[SuspendedBlocksItem]],
     "name": NotRequired[str],
     "server": NotRequired[str],
     "tool": NotRequired[str],
@@ -1670,6 +1690,7 @@ class ListSpecsResponse(TypedDict):
 
 class AuthorizeRequest(TypedDict):
     redirect_uri: NotRequired[str]
+    connect_for: NotRequired[ConnectFor]
 
 
 class AuthorizeResponse(TypedDict):
@@ -1680,6 +1701,7 @@ class AuthorizeResponse(TypedDict):
 class AuthorizedRequest(TypedDict):
     proof: str
     query: str
+    connect_for: NotRequired[ConnectFor]
 
 
 class AuthorizedResponse(TypedDict):
