@@ -76,7 +76,7 @@ func agentResult(run *agentrun.Snapshot, files []mcp.Content, problem error) []b
 		next = fmt.Sprintf("To continue this conversation, call this tool with conversation %q.", run.ConversationID())
 	}
 	end := run.Finished
-	waits := agentrun.Waits(&run.Summary)
+	waits := run.LinkedWaits()
 	switch {
 	case end != nil && end.Error != nil:
 		text = fmt.Sprintf("Run %s did not complete (%s): %s", run.RunID, end.State, end.Error.Message)

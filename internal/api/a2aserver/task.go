@@ -172,7 +172,7 @@ type waitData struct {
 // describeWaits returns a text part about the first wait, to which a plain reply applies, and a data part that lists
 // all of them.
 func describeWaits(run *agentrun.Snapshot) []*a2a.Part {
-	waits := agentrun.Waits(&run.Summary)
+	waits := run.LinkedWaits()
 	if len(waits) == 0 {
 		return nil
 	}

@@ -22,8 +22,8 @@ func (a Agent) MayWrite(ctx context.Context, run journal.RunInfo) (bool, error) 
 	if seen.wrote {
 		return true, nil
 	}
-	if seen.finished {
-		return a.Runs().anyMayWrite(ctx, seen.children)
+	if seen.finished { // a sub-agent that has outlived the Run may still write
+		return a.Runs().anyInTrees(ctx, seen.children, func(child activity) bool { return child.wrote || !child.finished })
 	}
 	if run.Version != a.Version.Hash() { // the Spec was replaced, and may have had other tools
 		return true, nil
@@ -32,6 +32,11 @@ func (a Agent) MayWrite(ctx context.Context, run journal.RunInfo) (bool, error) 
 		return couldWrite(agent, journal.TurnStarted{})
 	})
 	return subAgentCould || couldWrite(a.Version, seen.turn), nil
+}
+
+// HasWritten reports whether a Run, one of its programs or one of its sub-agents has started a call that is not read-only.
+func (r Runs) HasWritten(ctx context.Context, id string) (bool, error) {
+	return r.anyInTrees(ctx, []string{id}, func(seen activity) bool { return seen.wrote })
 }
 
 // activity is what one Run's own records show about its writes.
@@ -66,17 +71,17 @@ func (r Runs) readActivity(ctx context.Context, id string) (seen activity, _ err
 	return seen, nil
 }
 
-// anyMayWrite reports whether a finished Run's sub-agents, at any depth, have started a write or have outlived it.
-func (r Runs) anyMayWrite(ctx context.Context, children []string) (bool, error) {
-	for len(children) > 0 {
-		seen, err := r.readActivity(ctx, children[0])
+// anyInTrees reports whether the activity of one of the Runs, or of one of their sub-agents at any depth, matches.
+func (r Runs) anyInTrees(ctx context.Context, ids []string, matches func(activity) bool) (bool, error) {
+	for len(ids) > 0 {
+		seen, err := r.readActivity(ctx, ids[0])
 		if err != nil {
 			return false, err
 		}
-		if seen.wrote || !seen.finished {
+		if matches(seen) {
 			return true, nil
 		}
-		children = append(children[1:], seen.children...)
+		ids = append(ids[1:], seen.children...)
 	}
 	return false, nil
 }

@@ -36,6 +36,8 @@ type Snapshot struct {
 	// DecidedBy names the user who made the Run's latest decision, such as an approval, or is "" if there was none.
 	DecidedBy string
 
+	// console is [Engine.ConsoleURL].
+	console string
 	// firstWait is the sequence number of the first record that suspends a call, or 0.
 	firstWait int64
 	// text is the total size in bytes of the text in Messages. partial means that [Snapshot.Release] has dropped
@@ -58,7 +60,7 @@ type Message struct {
 // Load returns the state of a Run after the record with the sequence number until, or after its last record if until is
 // [Latest]. It does not check access; see [Agent.Find]. The snapshot stays charged to the context's memory account.
 func (a Agent) Load(ctx context.Context, id string, until int64) (*Snapshot, error) {
-	s := &Snapshot{}
+	s := &Snapshot{console: a.Engine.ConsoleURL}
 	err := runlog.Fold(ctx, a.Engine.Store, id, s.Size, func(record journal.Record) (bool, error) {
 		return record.Seq != until, s.add(record)
 	})

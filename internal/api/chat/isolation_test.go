@@ -36,7 +36,7 @@ func TestIsolation_ThreadsAndRetriesFindOnlyTheCallersRuns(t *testing.T) {
 		{Tenant: "globex", Principal: "ann"}: false,
 	} {
 		agent := agentrun.Service{Engine: engine, Caller: access.Caller{Scope: scope}}.Agent(version)
-		a := &alignment{Service: Service{Agent: agent}}
+		a := &alignment{Service: Service{Agent: agent}, Request: &Request{IsRetry: true}}
 		run, err := a.find(t.Context(), "run_1")
 		if err != nil || (run != nil) != want {
 			t.Errorf("%s finds %v: %v", scope, run, err)

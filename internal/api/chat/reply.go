@@ -35,7 +35,7 @@ func (s Service) reply(ctx context.Context, run string, r *Request) error {
 		latest[reply.Wait] = reply
 	}
 	var decisions []agentrun.Decision
-	for _, wait := range waitsOf(summary) {
+	for _, wait := range s.waitsOf(summary) {
 		reply, ok := latest[wait.ID]
 		if !ok {
 			continue
@@ -89,7 +89,7 @@ func (s Service) pendingAnswers(ctx context.Context, run string, replies []Reply
 	if err != nil {
 		return nil, err
 	}
-	for _, wait := range waitsOf(summary) {
+	for _, wait := range s.waitsOf(summary) {
 		i := slices.IndexFunc(replies, func(reply Reply) bool { return reply.Wait == wait.ID })
 		ofSubAgent := wait.Origin != journal.Origin{}
 		takesAnswer := wait.Kind == waitkind.ClientTool || wait.Kind == waitkind.Question

@@ -54,6 +54,8 @@ type subAgents struct {
 	runs   agentrun.Runs
 	logger *zap.Logger
 	flush  func(delta bool)
+	// translate passes an event of the parent Run to the stream. The caller holds mu.
+	translate func(live.Event)
 	// stop ends the polling and waits for it. It is nil until polling has started.
 	stop func()
 
@@ -94,7 +96,7 @@ func (a *subAgents) apply(ctx context.Context, event live.Event) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.t.apply(event)
+	a.translate(event)
 	a.observe(event.Record)
 	if len(a.working) > 0 && a.stop == nil {
 		a.startPolling(ctx)

@@ -46,7 +46,8 @@ func TestSubAgents_FollowsTheChildOfAProgramUntilClosed(t *testing.T) {
 		engine := &agentrun.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{}}}
 		engine.Store = store
 		log := &progressLog{}
-		agents := &subAgents{runs: engine.Runs(), flush: func(bool) {}, t: newTranslator(testRun, Known{}, log)}
+		stream := newTranslator(testRun, Known{}, log)
+		agents := &subAgents{runs: engine.Runs(), flush: func(bool) {}, translate: stream.apply, t: stream}
 		for _, entry := range []journal.Entry{
 			journal.TurnStarted{Turn: 1},
 			journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "program", Name: "run_code"}}},

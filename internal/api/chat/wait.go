@@ -55,8 +55,8 @@ type Approval struct {
 
 // waitsOf returns the pending waits of a Run that concern a chat client. It omits the calls of a backend's functions, so
 // a client is never handed one, and has nothing to which it could attach a result.
-func waitsOf(run *runlog.Summary) (waits []Wait) {
-	for _, pending := range agentrun.Waits(run) {
+func (s Service) waitsOf(run *runlog.Summary) (waits []Wait) {
+	for _, pending := range s.Waits(run) {
 		if runlog.IsClaimable(&run.State, pending.Suspended) {
 			continue
 		}

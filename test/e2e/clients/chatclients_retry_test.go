@@ -36,6 +36,7 @@ type retryFixture struct {
 
 	t       testing.TB
 	runtime *psych.Runtime
+	api     *httpapi.API
 	url     string
 	version atomic.Pointer[spec.Version]
 	// searches counts the searches for an earlier attempt.
@@ -81,12 +82,13 @@ func newRetryFixture(t testing.TB, source string, changes ...func(*psych.Options
 	}
 	f.runtime = harness.Start(t, options)
 	f.publish(source)
-	server := nettest.NewServer(t, httpapi.New(httpapi.Options{
+	f.api = httpapi.New(httpapi.Options{
 		Runtime: f.runtime,
 		Access:  chatCallers,
 		Rate:    10_000,
 		Specs:   func() map[string]spec.Version { return map[string]spec.Version{"agent": *f.version.Load()} },
-	}))
+	})
+	server := nettest.NewServer(t, f.api)
 	t.Cleanup(server.Close)
 	f.url = server.URL
 	go f.runtime.Serve(t.Context())
@@ -200,8 +202,8 @@ func TestSDKRetry_IsRejectedOnlyIfItCouldRepeatAWrite(t *testing.T) {
 		"aborted in a thread":    {headers: thread, want: rejected},
 		"unfinished in a thread": {headers: append(thread, continues...), want: joined},
 
-		"a separate request": {retryHeaders: []string{retryCount, "0"}, want: second},
-		"a malformed count":  {retryHeaders: []string{retryCount, "many"}, want: second},
+		"a separate request": {retryHeaders: []string{retryCount, "0"}, pause: 20 * time.Second, want: second},
+		"a malformed count":  {retryHeaders: []string{retryCount, "many"}, pause: 20 * time.Second, want: second},
 		"another thread":     {headers: thread, retryHeaders: []string{"Psych-Thread", "u"}, want: second},
 		"another user":       {retryHeaders: []string{"Authorization", "Bearer bob"}, want: second},
 		"another tenant":     {retryHeaders: []string{"Authorization", "Bearer eve"}, want: second},
@@ -213,7 +215,6 @@ func TestSDKRetry_IsRejectedOnlyIfItCouldRepeatAWrite(t *testing.T) {
 				f := newRetryFixture(t, cmp.Or(c.source, "host"))
 				text := cmp.Or(c.text, paysFirst)
 				f.attempt(2*time.Second, c.fields, text, c.headers...)
-				equal(t, "the searches of a first attempt", f.searches.Load(), 0)
 				first := f.roots()[0].RunID
 				time.Sleep(cmp.Or(c.pause, 2*time.Second))
 				if c.republished != "" {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -101,18 +102,22 @@ func (a *assistant) start() *assistant {
 	version, err := spec.New(a.definition)
 	check(t, err)
 	runtime := harness.Start(t, a.options)
+	specs := func() map[string]spec.Version { return map[string]spec.Version{"waits": version} }
 	api := httpapi.New(httpapi.Options{
 		Runtime:  runtime,
 		Access:   protocolCallers,
-		Specs:    func() map[string]spec.Version { return map[string]spec.Version{"waits": version} },
+		Specs:    specs,
 		Consents: a.options.MCP.Redirect.(*browser.Redirect),
 		Rate:     1 << 20,
 		Burst:    1 << 20,
 	})
+	agents := gateway.New(gateway.Options{Runtime: runtime, Door: api, Specs: specs})
+	api.Mount(gateway.AgentPath, agents)
 	server := httptest.NewServer(api)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = runtime.Serve(t.Context()) })
 	t.Cleanup(func() {
+		agents.EndListening()
 		api.EndStreams()
 		server.Close()
 		serving.Wait()
