@@ -57,8 +57,10 @@ const make = (issuer) =>
     }),
     scopes: ["openid", "offline_access", "read"],
     // A person of any name exists.
-    findAccount: (_, accountId) => ({ accountId, claims: () => ({ sub: accountId, ...membership }) }),
-    claims: { openid: ["sub", ...Object.keys(membership)] },
+    findAccount: (_, accountId) => ({ accountId, claims: () => ({ sub: accountId, email: `${accountId}@example.com`, email_verified: true, ...membership }) }),
+    claims: { openid: ["sub", ...Object.keys(membership)], email: ["email", "email_verified"] },
+    // As with most providers, an ID token has the claims of all requested scopes.
+    conformIdTokenClaims: false,
     extraTokenClaims: (_, token) => (token.accountId ? membership : undefined),
     // A page may call the endpoints if the client redirects to its origin.
     clientBasedCORS: (_, origin, client) => client.redirectUris.some((uri) => new URL(uri).origin === origin),

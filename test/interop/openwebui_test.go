@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"image"
 	"image/png"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,18 +28,42 @@ const screenshots = "PSYCH_SCREENSHOTS"
 // emptyMemory ends the first message of a conversation whose user has saved no memory.
 const emptyMemory = "[Memory is empty.]"
 
-// Two users chat through Open WebUI in Chromium. Each scenario starts a new chat.
+// Two users chat through Open WebUI in Chromium. Each scenario starts a new chat:
+//
+//   - Both sign in through the identity provider. Ann follows the chat's link to the console, connects a server there, and gets
+//     her answer. Bob is still asked to connect it.
+//   - While a required server rejects the Run's requests, the chat shows why.
+//   - Text appears before the model finishes, the chat gets its title, and no request for a title reaches an agent with tools.
+//   - After an approval, Regenerate and Continue Response get the answer, and the call runs once. Regenerating that answer
+//     needs a new approval.
+//   - After the user goes back to an earlier response, the next message continues that one.
+//   - Stop cancels the Run during text, a call or an approved call. Regenerate does not reuse the approval.
+//   - After a reload, the response continues, and its call runs once.
+//   - The model reads an attached document and image. Tool results and approvals survive, although each request has other passages.
+//   - If both send the same message, Ann's approval does not apply to Bob's call, and his agent reads none of her messages,
+//     memory or files.
+//   - With show_reasoning and show_tools, the reasoning and each call's line appear under "Thought", also after an approval,
+//     and the next message continues the conversation.
+//   - Open WebUI executes a call of its built-in tool, and the model reads the result.
+//
+// Set PSYCH_SCREENSHOTS to a directory to see the pages. The connection is set through environment variables, not in the
+// admin pages, and embeddings come from a mock. The 740 MB environment omits the packages for local models, speech and OCR.
+// To update it, give "uv pip compile" an --excludes file with the names in the first lines of testdata/python/openwebui.txt.
 func TestLargePeer_OpenWebUI(t *testing.T) {
 	testenv.LargePeer(t, "needs Open WebUI")
 	env := pythonEnv(t, "openwebui")
 	npm.Install(t, "browser", os.DirFS(testenv.Path("mcptest", "browser"))) // while the registry can be reached
+	npm.Install(t, "oidcprovider", os.DirFS(testenv.Path("mcptest", "oidcprovider")))
 	testenv.RuntimeBinary(t)
 	if !venv.Isolate(t) {
 		return
 	}
 	w, chromium := startWebUI(t, env), browser.Start(t)
-	admin := w.call(w.url+"/api/v1/auths/signup", "", account("admin")).Get("token").Str
-	ann, bob := w.signIn(chromium, admin, "ann"), w.signIn(chromium, admin, "bob")
+	w.signIn(chromium, "admin")
+	ann, bob := w.signIn(chromium, "ann"), w.signIn(chromium, "bob")
+	w.wantNoLocalAccounts()
+	connectServer(ann, bob)
+	waitForServer(ann)
 
 	for _, scenario := range []func(*webUser){chatWithTitle, approveAndRegenerate, approveAndContinue, stopResponses, reloadPage, attachDocument} {
 		ann.newChat("support")
@@ -57,6 +82,45 @@ func TestLargePeer_OpenWebUI(t *testing.T) {
 		}
 	}
 	w.wantExecuted()
+}
+
+// connectServer follows the chat's link to the console, and logs in to a server there.
+func connectServer(ann, bob *webUser) {
+	ann.newChat("librarian")
+	run := noticeRun(ann.send("search", "is waiting for authorization"))
+	ann.screenshot("connect")
+	ann.page.Do(lastMessage+`
+		const opened = page.context().waitForEvent("page");
+		await last.getByRole("link", { name: given }).click();
+		const tab = await opened;
+		await tab.getByRole("button", { name: "Sign in with SSO" }).click(); // the provider still knows the user
+		await tab.getByRole("button", { name: "Connect", exact: true }).click();
+		await tab.getByText("wiki is connected").waitFor();
+		await tab.close();
+	`, "#/waiting/"+run, nil)
+	ann.awaitStatus(run, "completed")
+	ann.regenerate("Result: find 10 is done")
+	ann.screenshot("connected")
+	ann.wantExecuted("find 10")
+
+	bob.newChat("librarian")
+	bob.send("search", "is waiting for authorization")
+	bob.wantExecuted()
+}
+
+// waitForServer sends a message while a required server rejects every listing.
+func waitForServer(u *webUser) {
+	u.crm.On("tools/list", mcptest.Status(http.StatusTooManyRequests, "text/plain", "monthly quota exceeded"))
+	u.newChat("sales")
+	u.start("hello", "Waiting for the server crm")
+	u.page.Do(lastMessage+`await last.getByText("monthly quota exceeded").first().waitFor()`, nil, nil) // it is visible without a click
+	u.screenshot("quota")
+	u.crm.On("tools/list")
+	if shown := u.await("You wrote: hello"); strings.Contains(shown, "quota") {
+		u.t.Errorf("after the wait, the page shows %q", shown)
+	}
+	u.send("thanks", "You wrote: thanks")
+	u.wantRead("hello", "You wrote: hello", "thanks")
 }
 
 func chatWithTitle(u *webUser) {
@@ -218,20 +282,31 @@ type webUser struct {
 	page *browser.Page
 }
 
-func account(name string) string {
-	return fmt.Sprintf(`{"name": %q, "email": "%[1]s@example.com", "password": "password-of-%[1]s", "role": "user"}`, name)
-}
-
-func (w *webUI) signIn(chromium *browser.Browser, admin, name string) *webUser {
-	u := &webUser{w, w.call(w.url+"/api/v1/auths/add", admin, account(name)).Get("id").Str, chromium.Open(w.t, browser.Look{})}
+// signIn signs a user in at the identity provider. The first becomes the admin of Open WebUI.
+func (w *webUI) signIn(chromium *browser.Browser, name string) *webUser {
+	u := &webUser{w, name + "@example.com", chromium.Open(w.t, browser.Look{})}
 	u.page.Do(`
-		await page.goto(given.url + "/auth");
-		await page.locator("input[type=email]").fill(given.name + "@example.com");
-		await page.locator("input[type=password]").fill("password-of-" + given.name);
-		await page.keyboard.press("Enter");
+		await page.goto(given.url + "/oauth/oidc/login");
+		await page.getByLabel("User").fill(given.name);
+		await page.getByRole("button", { name: "Log in" }).click();
 		await page.locator("#chat-input").waitFor();
 	`, map[string]string{"url": w.url, "name": name}, nil)
 	return u
+}
+
+// wantNoLocalAccounts checks that the guide's settings keep a user from choosing a colleague's address.
+func (w *webUI) wantNoLocalAccounts() {
+	for _, route := range []string{"signup", "signin"} {
+		account := strings.NewReader(`{"name": "Cho", "email": "cho@example.com", "password": "password-of-cho"}`)
+		request, err := http.NewRequestWithContext(w.t.Context(), http.MethodPost, w.url+"/api/v1/auths/"+route, account)
+		must(w.t, err)
+		request.Header.Set("Content-Type", "application/json")
+		response, err := http.DefaultClient.Do(request)
+		must(w.t, err)
+		if _ = response.Body.Close(); response.StatusCode != http.StatusForbidden {
+			w.t.Errorf("%s got %s", route, response.Status)
+		}
+	}
 }
 
 const (

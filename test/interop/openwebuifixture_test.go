@@ -11,15 +11,18 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
 	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/mcptest/oidcprovider"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -33,21 +36,28 @@ type webUI struct {
 	executed chan string
 	// release is closed to let the tools wait and ship return.
 	release chan struct{}
+	// wiki needs each user's login, and crm is the required server of the Spec "sales".
+	wiki, crm *mcptest.Server
+	// provider is the identity provider of Open WebUI and of the console.
+	provider *oidcprovider.Provider
 }
 
 func startWebUI(t *testing.T, env venv.Env) *webUI {
 	w := &webUI{t: t, model: mcptest.NewModel(t), executed: make(chan string, 100), release: make(chan struct{})}
 	w.model.AnswerWith(shopAssistant)
-	w.serveRuntime()
+	w.provider = oidcprovider.Start(t, time.Hour)
+	guide := strings.ReplaceAll(harness.ReadSection(t, "docs/guides/clients.md", "Open WebUI"), "https://id.example.com", w.provider.Origin())
+	w.serveRuntime(harness.Fenced(guide, "yaml")[0])
 
-	guide := harness.ReadSection(t, "docs/guides/clients.md", "Open WebUI")
 	address, data, embeddings := testenv.ReservePort(t, "127.0.0.1"), t.TempDir(), httptest.NewServer(http.HandlerFunc(embedRandomly))
 	t.Cleanup(embeddings.Close)
+	client := w.call(w.provider.Origin()+"/reg", "none", fmt.Sprintf(`{"redirect_uris": ["http://%s/oauth/oidc/callback"]}`, address))
+	guide = strings.NewReplacer("=open-webui", "="+client.Get("client_id").Str, "CLIENT-SECRET", client.Get("client_secret").Str).Replace(guide)
 	w.url = listen(t, address, func() *exec.Cmd {
 		command := env.Command(t, "open-webui", "serve", "--host", "127.0.0.1", "--port", strconv.Itoa(int(address.Port())))
 		command.Dir = data
 		command.Env = append(command.Env, "DATA_DIR="+data, "STATIC_DIR="+filepath.Join(data, "static"), "OFFLINE_MODE=true", "ENABLE_OLLAMA_API=false",
-			"DEFAULT_MODELS=support", "RAG_EMBEDDING_ENGINE=openai", "RAG_OPENAI_API_BASE_URL="+embeddings.URL,
+			"DEFAULT_MODELS=support", "DEFAULT_USER_ROLE=user", "RAG_EMBEDDING_ENGINE=openai", "RAG_OPENAI_API_BASE_URL="+embeddings.URL,
 			// These are the connection's fields in the admin settings.
 			"OPENAI_API_BASE_URL="+w.api+"/v1", "OPENAI_API_KEY=webui", `OPENAI_API_CONFIGS={"0": {"headers": `+harness.Fenced(guide, "json")[0]+"}}")
 		command.Env = append(command.Env, strings.Fields(harness.Fenced(guide, "ini")[0])...)
@@ -56,7 +66,8 @@ func startWebUI(t *testing.T, env venv.Env) *webUI {
 	return w
 }
 
-func (w *webUI) serveRuntime() {
+// serveRuntime starts the runtime. sso holds the fields that the guide adds to its http section.
+func (w *webUI) serveRuntime(sso string) {
 	tool := func(name, annotations string) mcptest.Tool {
 		tool := harness.Tool(name, func(call mcptest.Call) mcptest.Result {
 			executed := name + " " + gjson.GetBytes(call.Arguments, "order").String()
@@ -74,16 +85,23 @@ func (w *webUI) serveRuntime() {
 	const reads, destroys = `{"readOnlyHint":true}`, `{"destructiveHint":true}`
 	desk := mcptest.NewServer(w.t, mcptest.Tools(tool("find", reads), tool("wait", reads), tool("refund", destroys), tool("ship", destroys)))
 	address, directory := testenv.ReservePort(w.t, "127.0.0.1"), w.t.TempDir()
+	w.wiki = mcptest.NewServer(w.t, mcptest.Tools(tool("find", reads)), mcptest.Protected(mcptest.NewAuthorizationServer(w.t, mcptest.Authority{}), mcptest.Protection{}))
+	w.crm = mcptest.NewServer(w.t, mcptest.Tools(tool("find", reads)))
+	origin := "http://" + address.String()
+	sso = strings.NewReplacer("https://agents.example.com", origin, "psych-console", w.provider.RegisterPage(origin+"/console/"), "\n", "\n  ").Replace(sso)
 	must(w.t, os.Mkdir(filepath.Join(directory, "specs"), 0o700))
 	for name, content := range map[string]string{
 		"specs/support.yaml": fmt.Sprintf("{name: support, model: support, memory: true, files: true, mcp_servers: [{name: desk, url: %q}]}", desk.URL()),
 		"specs/thinker.yaml": fmt.Sprintf("{name: thinker, model: thinker, show_reasoning: true, show_tools: true, mcp_servers: [{name: desk, url: %q}]}", desk.URL()),
+		"specs/librarian.yaml": fmt.Sprintf("{name: librarian, model: support, mcp_servers: [{name: wiki, url: %q, oauth: {grant: authorization_code}, on_demand: true, description: Pages}]}",
+			w.wiki.URL()),
+		"specs/sales.yaml":   fmt.Sprintf("{name: sales, model: support, mcp_servers: [{name: crm, url: %q}]}", w.crm.URL()),
 		"specs/builtin.yaml": "{name: builtin, model: support, client_tools: true}",
 		"specs/titles.yaml":  "{name: titles, model: titles}",
 		"tokens.yaml": fmt.Sprintf("- {sha256: %x, tenant: acme, principal: webui, roles: [delegate]}\n- {sha256: %x, tenant: acme, principal: cho, roles: [approver]}\n",
 			sha256.Sum256([]byte("webui")), sha256.Sum256([]byte("cho"))),
-		"runtime.yaml": fmt.Sprintf("store: sqlite:psych.db\nspecs: specs\nmodel: {base_url: %q}\nhttp: {listen: %q, tokens: tokens.yaml}\n"+
-			"egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\napprovals: {never: [client__get_current_timestamp]}\n", w.model.URL(), address),
+		"runtime.yaml": fmt.Sprintf("store: sqlite:psych.db\nspecs: specs\nmodel: {base_url: %q}\nhttp:\n  listen: %q\n  tokens: tokens.yaml\n  %s\n"+
+			"egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\napprovals: {never: [client__get_current_timestamp]}\n", w.model.URL(), address, sso),
 	} {
 		must(w.t, os.WriteFile(filepath.Join(directory, name), []byte(content), 0o600))
 	}
@@ -97,6 +115,7 @@ func (w *webUI) serveRuntime() {
 //	refund 7       It calls desk__refund for order 7. "find", "wait" and "ship" call their tools likewise.
 //	remember tea   It writes "tea" to /memory/MEMORY.md.
 //	list /files    It calls list_files for that path.
+//	search         It connects the server wiki if necessary, and calls wiki__find.
 //	time           It calls the client's tool get_current_timestamp.
 //	ramble         It starts a long response, and stalls in the middle.
 //
@@ -108,6 +127,10 @@ func shopAssistant(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		_, first, _ := strings.Cut(last.Content, "USER: ")
 		first, _, _ = strings.Cut(first, "\n")
 		return mcptest.Say(fmt.Sprintf(`{"title": %q, "tags": ["Shop"], "follow_ups": ["And then?"], "queries": ["orders"]}`, "About "+first))
+	}
+	canSearch := slices.ContainsFunc(request.Tools, func(tool mcptest.ModelTool) bool { return tool.Name == "wiki__find" })
+	if canSearch && !strings.HasSuffix(last.Content, "is done") {
+		return mcptest.Ask(mcptest.ModelCall{Name: "wiki__find", Arguments: `{"order":10}`})
 	}
 	if last.Role == "tool" {
 		return mcptest.Say("Result: " + last.Content)
@@ -128,6 +151,8 @@ func shopAssistant(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.Ask(mcptest.ModelCall{Name: "write_file", Arguments: fmt.Sprintf(`{"path":"/memory/MEMORY.md","content":%q}`, object)})
 	case "list":
 		return mcptest.Ask(mcptest.ModelCall{Name: "list_files", Arguments: fmt.Sprintf(`{"path":%q}`, object)})
+	case "search":
+		return mcptest.Ask(mcptest.ModelCall{Name: "connect_server", Arguments: `{"server":"wiki"}`})
 	case "time":
 		return mcptest.Ask(mcptest.ModelCall{Name: "client__get_current_timestamp", Arguments: "{}"})
 	case "ramble":
