@@ -94,13 +94,25 @@ const percentFormat = new Intl.NumberFormat("en", { style: "percent", maximumFra
  */
 export const failureRate = ({ failed, finished }) => (finished > 0 ? percentFormat.format(failed / finished) : none);
 
-/** @type {[Intl.RelativeTimeFormatUnit, number][]} */
-const units = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000], ["second", 1000]];
+/** @type {{name: Intl.RelativeTimeFormatUnit, ms: number, perNext: number, limit: number}[]} From limit on, the next unit is used. */
+const units = [
+  { name: "second", ms: 1000, perNext: 60, limit: 90 },
+  { name: "minute", ms: 60_000, perNext: 60, limit: 90 },
+  { name: "hour", ms: 3_600_000, perNext: 24, limit: 48 },
+  { name: "day", ms: 86_400_000, perNext: Infinity, limit: Infinity },
+];
 
-/** @param {number} ms The time from now, negative for the past. */
+/**
+ * Rounds a time to the nearest unit. "1 hour" would be far off for 80 minutes, so those stay minutes, unlike exactly 60.
+ * @param {number} ms The time from now, negative for the past.
+ */
 export function relative(ms) {
-  const unit = units.find(([, size]) => Math.abs(ms) >= size);
-  return unit ? relativeFormat.format(Math.trunc(ms / unit[1]), unit[0]) : "now";
+  if (Math.abs(ms) < 1000) return "now";
+  for (const unit of units) {
+    const count = Math.round(Math.abs(ms) / unit.ms);
+    if (count < unit.limit && count !== unit.perNext) return relativeFormat.format(Math.sign(ms) * count, unit.name);
+  }
+  return none; // the time is invalid
 }
 
 /** @param {Usage} [usage] */

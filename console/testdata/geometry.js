@@ -16,7 +16,7 @@ export function geometryProblems() {
   /** @type {{name: string, box: {left: number, top: number, right: number, bottom: number}}[]} */
   const placed = [];
   for (const control of root.querySelectorAll("input, select, textarea, button, .button")) {
-    // The link that skips the menu and a notification are meant to cover the page.
+    // The link that skips the menu is meant to cover the page, and the page scrolls behind a notification.
     if (!control.checkVisibility() || control.closest(".skip, .notification")) continue;
     const name = control.outerHTML.slice(0, 100);
     const { left, top, right, bottom, width, height } = control.getBoundingClientRect();
@@ -43,6 +43,18 @@ export function geometryProblems() {
     placed.push({ name, box });
   }
   return problems;
+}
+
+/** Runs in the page. Returns the controls that the notification still covers after they were scrolled into view. */
+export function coveredByNotification() {
+  const bar = /** @type {Element} */ (document.querySelector(".notification"));
+  const controls = [...document.querySelectorAll("a, input, select, textarea, button")].filter((one) => one.checkVisibility() && !bar.contains(one));
+  return controls.filter((control) => {
+    control.scrollIntoView({ block: "nearest" });
+    const own = control.getBoundingClientRect();
+    const other = bar.getBoundingClientRect();
+    return own.bottom > other.top + 1 && own.top < other.bottom && own.right > other.left && own.left < other.right;
+  }).map((control) => control.outerHTML.slice(0, 100));
 }
 
 /**

@@ -16,8 +16,8 @@ const waitTexts = {
 };
 
 /** @param {Run} run */
-function endText({ status, reached_length_limit: isTooLong }) {
-  if (isTooLong) return "The agent has answered, but not completely.";
+function endText({ status, text, reached_length_limit: isTooLong }) {
+  if (isTooLong || (status === "failed" && text)) return "The agent has answered, but not completely.";
   if (status === "completed") return "The agent has answered.";
   return status === "aborted" ? "The agent's work has ended early." : "The agent has not been able to answer.";
 }

@@ -1,13 +1,14 @@
 // The messages of one Run in a conversation.
 import { plural } from "../format.js";
-import { h, useState } from "../lib/preact.js";
+import { h } from "../lib/preact.js";
 import { runLink, turnLink } from "../router.js";
-import { exactJSON, textOrJSON } from "../ui/json.js";
+import { textOrJSON } from "../ui/json.js";
 import { icon } from "../ui/layout.js";
 import { Markdown } from "../ui/markdown.js";
 import { person } from "../ui/person.js";
-import { badge, runBadge, statusBadge } from "../ui/status.js";
+import { badge, runBadge } from "../ui/status.js";
 import { block, code, facts, text, time } from "../ui/text.js";
+import { Call, inWords, queuedCalls } from "./calls.js";
 import { decisionNote } from "./decision.js";
 import { attachments, producedFiles } from "./parts.js";
 import { subAgentProgress } from "./subagents.js";
@@ -43,6 +44,9 @@ const stateBadge = (run) => h("p", { class: "state" }, run.status === "aborted" 
 
 const tooLong = () => h("p", null, badge("too long, so this answer is incomplete"));
 
+/** Follows the text or the output of a Run that has failed at a limit, which could be mistaken for a success. */
+const unfinishedWork = () => h("p", null, badge("reached a limit, so the work may be incomplete", "warn"));
+
 /**
  * Returns what the model had written when it was stopped.
  * @param {string | undefined} source @param {Files} files
@@ -75,6 +79,7 @@ export function answers(run, { files, note }) {
     ]),
     !isQueued(run) && message("bot", text(run.spec), [note], [
       run.text && h(Markdown, { source: run.text, files }),
+      run.text && run.status === "failed" && unfinishedWork(),
       run.reached_length_limit ? [h(Markdown, { source: run.incomplete_text ?? "", files }), tooLong()]
         : incomplete(run.incomplete_text, files) || (run.status !== "completed" && stateBadge(run)),
       producedFiles(run),
@@ -153,7 +158,10 @@ function step(record, { trace }, { files }) {
   const input = trace.spans.find((span) => span.records.includes(record))?.arguments;
   const title = record.title ?? titleOf(record.call_id, trace.records, record.seq);
   return [
-    h(Call, { name: record.name, title, status: record.outcome, input, result: record.result, ...connectionRequest(record, trace.records) }),
+    h(Call, {
+      name: record.name, title, server: trace.serverOf(record.name), status: record.outcome, input, result: record.result, hasExcerpt: !question,
+      ...connectionRequest(record, trace.records),
+    }),
     question && [h("p", { class: "verbatim" }, text(question)), h("blockquote", { class: "answer verbatim" }, text(record.result))],
     attachments(record.run_id, record.parts),
   ];
@@ -171,7 +179,7 @@ function connectionRequest(finished, records) {
   const wait = turn.find((record) => record.type === "suspended" && record.call_id === finished.call_id && record.deniable);
   if (wait?.type !== "suspended") return undefined;
   const isDeclined = turn.some((record) => record.type === "resumed" && record.call_id === finished.call_id && !record.approved);
-  return { title: `Connect ${wait.server}`, status: isDeclined ? "declined" : finished.outcome };
+  return { title: `Connect ${wait.server}`, status: isDeclined ? "declined" : finished.outcome, hasExcerpt: false };
 }
 
 /**
@@ -186,46 +194,40 @@ function titleOf(callID, records, before = Infinity) {
 /** @param {RunRecord} record */
 const isOfCall = (record) => record.type === "tool_call_started" || record.type === "tool_call_finished";
 
-/**
- * Makes a title for a tool that has none: "desk__refund_order" and "desk__refundOrder" give "Refund order".
- * @param {string} name
- */
-function inWords(name) {
-  const words = name.replace(/^.*?__(?=.)/, "").replace(/(?<=[a-z])[A-Z](?=[a-z])/g, (letter) => " " + letter.toLowerCase()).replace(/[_-]+/g, " ").trim();
-  return words ? words[0].toUpperCase() + words.slice(1) : name;
-}
+// A Run that waits for a server writes these between its attempts.
+const betweenAttempts = new Set(["run_continued", "takeover_started", "message_received"]);
 
 /**
- * A tool call, which opens to show the tool's exact name, the arguments and the result.
- * @param {{name: string, title?: string, status: string, input?: string, result?: string}} props
+ * Says which server a Run waits for and why, from its first failed attempt until it makes progress.
+ * @param {RunRecord[]} records
  */
-function Call({ name, title, status, input, result }) {
-  const [open, setOpen] = useState(false);
-  const onToggle = (/** @type {Event} */ event) => setOpen(/** @type {HTMLDetailsElement} */ (event.currentTarget).open);
-  return h("details", { class: "call", onToggle },
-    h("summary", { class: "muted" }, icon("wrench"), text(title ?? inWords(name)), statusBadge(status)),
-    open && h("div", { class: "stack" },
-      h("span", { class: "label" }, "Tool"), code(name),
-      input && [h("span", { class: "label" }, "Arguments"), block(input, `What ${name} received`, exactJSON)],
-      result && [h("span", { class: "label" }, "Result"), block(result, `What ${name} returned`, textOrJSON)]));
+function serverOutage(records) {
+  const last = records.findLast((record) => !betweenAttempts.has(record.type));
+  if (last?.type !== "retry_scheduled" || last.dependency !== "mcp_server") return null;
+  return h("p", { class: "muted", role: "status" }, "Waiting for the server ", text(last.name), ", which is unavailable: ", text(last.because));
 }
 
 /** @param {Run} run @param {LiveRun} live @param {Display} display */
-function ending(run, { trace: { records, finished, spans }, draft, reasoning }, { files, collapsed }) {
+function ending(run, { trace, draft, reasoning }, { files, collapsed }) {
+  const { records, finished, spans } = trace;
   const lastText = records.findLast((record) => record.type === "model_call_finished")?.text;
+  const outputLabel = finished?.state === "completed" ? "Validated output" : "Output of the failed Run";
   const unsuccessful = finished && finished.state !== "completed" && stateBadge({ ...run, status: finished.state, waits_for: undefined });
   return [
     ...spans.filter((span) => span.kind === "tool" && !span.end)
       .flatMap((span) => [
-        h(Call, { name: span.name, title: titleOf(span.callID, records), status: "running", input: span.arguments }),
+        h(Call, { name: span.name, title: titleOf(span.callID, records), server: trace.serverOf(span.name), status: "running", input: span.arguments }),
         subAgentProgress(run, span, spans, inWords),
       ]),
+    queuedCalls(trace),
     reasoningOf(reasoning, !draft && !collapsed),
     draft && h(Markdown, { source: draft, files }),
+    serverOutage(records),
     !finished && run.status === "running" && !isQueued(run) && h("span", { class: "typing", role: "img", "aria-label": "The agent is working" }),
     run.status === "suspended" && stateBadge(run),
     finished?.text && finished.text !== lastText && h(Markdown, { source: finished.text, files }),
-    finished?.output && [h("h3", { class: "label" }, "Validated output"), block(finished.output, "Validated output", textOrJSON)],
+    finished?.output && [h("h3", { class: "label" }, outputLabel), block(finished.output, outputLabel, textOrJSON)],
+    finished?.state === "failed" && (finished.text || finished.output) && unfinishedWork(),
     run.reached_length_limit ? tooLong() : incomplete(finished?.incomplete_text, files) || unsuccessful,
     ...producedFiles(run),
   ];

@@ -11,7 +11,7 @@ import { facts, plain, text } from "../ui/text.js";
 const routeOf = (run, part) => path`/runs/${run}/parts/${part.digest}`;
 
 /** @param {string} route @param {string} name @param {string} type */
-const previewButton = (route, name, type) => canPreview(type) &&
+export const previewButton = (route, name, type) => canPreview(type) &&
   h(DialogButton, { title: `Preview ${plain(name)}`, class: "quiet small", content: () => h(Preview, { route, name, type }) }, "Preview");
 
 /** @param {Part} part */
@@ -47,6 +47,25 @@ export function producedFiles({ run_id: run, files = [] }) {
 }
 
 /** @typedef {import("../ui/preview.js").Props} LinkedFile */
+
+/**
+ * Returns the last image that one of a Run's calls has returned or written to a file, together with that call. It skips a file
+ * that a later call has replaced or deleted.
+ * @param {string} run @param {RecordOf<"tool_call_finished">[]} calls
+ * @returns {{call: RecordOf<"tool_call_finished">, image: LinkedFile} | undefined}
+ */
+export function lastImage(run, calls) {
+  const name = "the latest image";
+  const changed = new Set();
+  for (const call of calls.toReversed()) {
+    const part = call.parts?.findLast((one) => imageTypes.has(one.media_type));
+    if (part) return { call, image: { route: routeOf(run, part), name, type: part.media_type } };
+    const file = call.files?.findLast((one) => imageTypes.has(one.media_type) && !one.deleted && !changed.has(one.path));
+    if (file) return { call, image: { route: fileRoute(run, file), name, type: file.media_type } };
+    for (const other of call.files ?? []) changed.add(other.path);
+  }
+  return undefined;
+}
 
 /**
  * @typedef {object} Files The files to which a response can link.

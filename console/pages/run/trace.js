@@ -60,6 +60,19 @@ export class Trace {
   /** @type {Map<string, string>} The requested arguments by call ID. A refused call has no others. */
   #requested = new Map();
 
+  /** @type {Set<string>} The names of the Spec's servers. */
+  #servers = new Set();
+
+  /**
+   * Returns the name of a tool's server if the Spec has several, and otherwise undefined.
+   * @param {string} tool Its public name, such as "shop__find".
+   */
+  serverOf(tool) {
+    if (this.#servers.size < 2) return undefined;
+    const matching = [...this.#servers].filter((server) => tool.startsWith(server.replace(/[^\w-]/g, "_") + "__"));
+    return matching.toSorted((a, b) => b.length - a.length)[0];
+  }
+
   /** The outcome of a gateway Run's call. */
   get outcome() {
     return this.started?.client && this.spans.findLast((span) => span.kind === "tool")?.outcome;
@@ -80,6 +93,7 @@ export class Trace {
         this.started = record;
         break;
       case "turn_started":
+        for (const server of record.servers) this.#servers.add(server.name);
         if (record.warning_details) this.#event("Warning", record).outcome = "error";
         this.#startModel(record);
         break;

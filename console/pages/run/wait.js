@@ -13,6 +13,7 @@ import { userMessages } from "./briefing.js";
 import { Bulk } from "./bulk.js";
 import { answerForm } from "./elicitation.js";
 import { isOwn, keyOfWait, originLink, toolOf } from "./held.js";
+import { requestedAt, useRecent } from "./recent.js";
 import { isForClient } from "./trace.js";
 import { expectVanishing, useVanishing } from "./vanished.js";
 
@@ -42,6 +43,8 @@ export function waitCards(run, waits, caller, inChat) {
 function WaitCard({ run, wait, caller, inChat }) {
   const id = useId();
   useVanishing(run, wait);
+  const recent = useRecent(run, wait);
+  const requested = requestedAt(wait, recent.data);
   const ref = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => {
     const card = ref.current;
@@ -72,11 +75,24 @@ function WaitCard({ run, wait, caller, inChat }) {
     h("div", { class: "panel-head" },
       h("h2", { id, class: "row", tabIndex: -1 }, heading(run, wait, inChat)),
       facts(originLink(wait),
-        !inChat && h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)), ["expires ", h(RelativeTime, { at: wait.expires_at })])),
-    wait.reason === "approval" ? h(Approval, { run, wait, caller, inChat, decide }) : h("div", { class: "columns padded" },
+        !inChat && h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)),
+        requested && ["requested ", h(RelativeTime, { at: requested, isPast: true })],
+        ["expires ", h(RelativeTime, { at: wait.expires_at })])),
+    blockedCalls(wait),
+    wait.reason === "approval" ? h(Approval, { run, wait, caller, inChat, recent, decide }) : h("div", { class: "columns padded" },
       wait.reason === "input" && answerForm(wait, decide),
       wait.reason === "authorization" && h(Authorization, { run, wait, caller, decide }),
       !inChat && h("div", { class: "stack" }, userMessages(run))));
+}
+
+/**
+ * Names the approved calls that cannot start before a wait has ended.
+ * @param {Wait} wait
+ */
+function blockedCalls({ blocks = [] }) {
+  const names = [...Map.groupBy(blocks, (call) => call.name)]
+    .map(([name, calls], i) => [i > 0 && ", ", calls.length > 1 && `${calls.length} × `, code(name)]);
+  return blocks.length > 0 && h("p", { class: "blocked" }, "Already approved, and waiting for this call: ", names);
 }
 
 /** @param {Run} run @param {Wait} wait @param {boolean} [inChat] */

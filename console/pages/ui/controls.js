@@ -14,8 +14,23 @@ export function Notification() {
   const [message, setMessage] = useState("");
   useEvent("notify", (/** @type {CustomEvent<string>} */ event) => setMessage(event.detail));
   useEvent("hashchange", () => setMessage(""));
-  return h("div", { role: "status" }, message && h("div", { class: "notification" }, text(message),
+  return h("div", { role: "status" }, message && h(BottomBar, null, text(message),
     h("button", { class: "quiet small", "aria-label": "Dismiss", onClick: () => setMessage("") }, icon("x"))));
+}
+
+/**
+ * A bar at the bottom of the window. It publishes its height as --bar-height, which the style sheets subtract from that of the
+ * window, so that the bar covers no control.
+ * @param {{children?: Children}} props
+ */
+function BottomBar({ children }) {
+  const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const { style } = document.documentElement;
+  const publishHeight = () => style.setProperty("--bar-height", `${ref.current?.offsetHeight ?? 0}px`);
+  useLayoutEffect(publishHeight);
+  useEvent("resize", publishHeight);
+  useLayoutEffect(() => () => void style.removeProperty("--bar-height"), []);
+  return h("div", { ref, class: "notification" }, children);
 }
 
 /**

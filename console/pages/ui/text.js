@@ -69,7 +69,8 @@ export const time = (at) => h("time", { dateTime: at, title: new Date(at).toStri
 /** @param {string} at @param {string} [zone] */
 export const zonedTime = (at, zone) => h("time", { dateTime: at, title: new Date(at).toString() }, zonedTimestamp(at, zone));
 
-/** @param {{at: string}} props */
-export function RelativeTime({ at }) {
-  return h("time", { dateTime: at, title: new Date(at).toString() }, relative(Date.parse(at) - useNow(5000)));
+/** @param {{at: string, isPast?: boolean}} props With isPast, a browser whose clock is behind does not show a time in the future. */
+export function RelativeTime({ at, isPast }) {
+  const ms = Date.parse(at) - useNow(5000);
+  return h("time", { dateTime: at, title: new Date(at).toString() }, relative(isPast ? Math.min(ms, -1000) : ms));
 }
