@@ -51,6 +51,12 @@ func TestConnections_ResumeNoChat(t *testing.T) {
 	s.checkCalled("contacts")
 }
 
+func TestConnect_ExplainsACancelledLogin(t *testing.T) {
+	s := newAssistant(t)
+	s.authority.Change(func(a *mcptest.Authority) { a.Callback = mcptest.Deny("access_denied", "") })
+	playConnecting(t, s.signIn("ann", drive.Look{}), "cancelLogin")
+}
+
 func TestChat_InterruptsARunThatAsksToConnect(t *testing.T) {
 	s := newAssistant(t)
 	playConnecting(t, s.signIn("ann", drive.Look{}), "writeInstead")

@@ -59,6 +59,14 @@ export function useQuery(load, keyParts, interval = 0) {
   return state.key === key ? state : {};
 }
 
+/** Reports whether the window is so narrow that the style sheets use a single column. */
+export function useIsNarrow() {
+  const measure = () => matchMedia("(width < 50rem)").matches;
+  const [isNarrow, setNarrow] = useState(measure);
+  useEvent("resize", () => setNarrow(measure()));
+  return isNarrow;
+}
+
 /** Runs one action at a time, and keeps the error of the last one. */
 export function useAction() {
   const running = useRef(false);

@@ -53,12 +53,22 @@ export async function connectInDialog(page) {
 }
 
 /** @type {Scenario} */
+export async function cancelLogin(page) {
+  const run = await askToConnect(page, "crm__contacts {}");
+  await visit(page, "chat/" + run.run_id);
+  await press(page, "Connect");
+  await see(page, /^crm is not connected: the login was cancelled or declined( \(.*\))?\.$/);
+  await see(page, "Connect crm?");
+}
+
+/** @type {Scenario} */
 export async function writeInstead(page, given) {
   const run = await askToConnect(page, "shop__find {}");
   await visit(page, "chat/" + run.run_id);
   await see(page, "Connect crm?");
   await say(page, "Never mind");
   await see(page, "I read: Never mind");
+  await see(page, "declined");
   await capture(page, given, "never-mind");
   assert.equal(await page.getByText("Next I call").count(), 0);
 }
@@ -106,7 +116,7 @@ export async function followLink(page, given) {
   await see(page, /requested \d+ (second|minute)s? ago/);
   await capture(page, given, "link-card");
   await press(page, "Connect");
-  await see(page, "crm is connected.");
+  await see(page, /^crm is connected\.$/);
   await see(page, "return to it for the answer");
   assert.equal(page.url(), given.link);
   await capture(page, given, "link-connected");

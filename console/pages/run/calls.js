@@ -60,7 +60,7 @@ export function Call({ name, title, server, status, input, result, hasExcerpt = 
       h("span", { class: "call-line" },
         h("span", null, server && [text(server), ": "], text(title ?? inWords(name))),
         statusBadge(status),
-        excerpt.length > 0 && h("span", { class: "excerpt truncate" }, excerpt.map((one, i) => [i > 0 && ", ", text(one)])))),
+        excerpt.length > 0 && h("span", { class: "excerpt" }, excerpt.map((one, i) => [i > 0 && ", ", text(one)])))),
     open && h("div", { class: "stack" },
       h("span", { class: "label" }, "Tool"), code(name),
       input && [h("span", { class: "label" }, "Arguments"), block(input, `What ${name} received`, exactJSON)],

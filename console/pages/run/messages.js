@@ -169,7 +169,7 @@ function step(record, { trace }, { files }) {
 
 /**
  * If a call has asked the user to connect a server, returns a title that names the server, and a status that does not make
- * "Not now" look like an error.
+ * "Not now" or a new message look like an error.
  * @param {RecordOf<"tool_call_finished">} finished @param {RunRecord[]} records
  */
 function connectionRequest(finished, records) {
@@ -179,7 +179,8 @@ function connectionRequest(finished, records) {
   const wait = turn.find((record) => record.type === "suspended" && record.call_id === finished.call_id && record.deniable);
   if (wait?.type !== "suspended") return undefined;
   const isDeclined = turn.some((record) => record.type === "resumed" && record.call_id === finished.call_id && !record.approved);
-  return { title: `Connect ${wait.server}`, status: isDeclined ? "declined" : finished.outcome, hasExcerpt: false };
+  const isInterrupted = finished.outcome === "refused" && turn.some((record) => record.type === "cancel_requested");
+  return { title: `Connect ${wait.server}`, status: isDeclined || isInterrupted ? "declined" : finished.outcome, hasExcerpt: false };
 }
 
 /**
