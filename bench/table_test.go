@@ -43,7 +43,7 @@ func TestTable(t *testing.T) {
 			for _, line := range lines {
 				table.WriteString("| " + name + " " + line + "\n")
 			}
-			if err := page.Update("../docs/internals/performance.md", name, lines); err != nil {
+			if err := page.Update("../docs/internals/performance.md", "README.md", name, lines); err != nil {
 				t.Fatal(err)
 			}
 		})

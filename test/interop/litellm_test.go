@@ -50,6 +50,9 @@ var proxiedModels = map[string]proxiedModel{
 	"messages-anthropic":      {psych.Endpoint.Anthropic, mcptest.Anthropic, "anthropic/claude-sonnet-4-6", true},
 }
 
+// LiteLLM is a proxy in front of our provider mocks, in a network namespace that has only loopback. proxiedModels pairs each
+// of the runtime's APIs with a mock, also with and without the request for encrypted reasoning. The test covers parallel
+// tool calls, reasoning state, usage, retries, a broken stream, a rejected key and a full context window.
 func TestLargePeer_LiteLLM(t *testing.T) {
 	testenv.LargePeer(t, "needs LiteLLM")
 	env := pythonEnv(t, "litellm")

@@ -22,7 +22,9 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// The environment has the packages that the guide to programs installs, and the sandbox has its default limits.
+// A mock model's program turns an attached workbook into a chart and a Word report, and the test checks the bars' heights
+// and the report's text. The environment has pandas, openpyxl, matplotlib and python-docx, which the guide to programs
+// installs, and the sandbox has its default limits.
 func TestLargePeer_WorkbookBecomesChartAndReport(t *testing.T) {
 	env, public := programVenv(t)
 	directory := t.TempDir()

@@ -20,8 +20,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
 )
 
-// Every word and number that both markitdown and LibreOffice find in a file must be in our text, unless one of
-// officeRules explains why it is not. PSYCH_OFFICE_FILES names a directory of files to use instead of generated ones.
+// Every word and number that both markitdown and LibreOffice find in a file must be in our text, unless one of officeRules
+// explains why it is not. The names of bookmarks and of pictures' files are not compared. The test checks presence, not
+// order or position; the tests of document/office cover those.
+//
+// Python's libraries write four files, and LibreOffice saves each again. To use other files:
+//
+//	PSYCH_OFFICE_FILES=/path/to/files PSYCH_LARGE_PEERS=1 go test ./test/interop -v -run TestLargePeer_OfficeText
 func TestLargePeer_OfficeTextHasWhatOtherReadersFind(t *testing.T) {
 	testenv.LargePeer(t, "needs LibreOffice and markitdown")
 	testenv.Program(t, "soffice")

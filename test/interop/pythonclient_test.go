@@ -73,6 +73,9 @@ func serveAgent(t *testing.T) servedAgent {
 	return servedAgent{scriptedAgent{runtime, version}, server.URL, ledger}
 }
 
+// The clients of mcp and fastmcp use the gateway and the agent endpoint, in each protocol generation that they support:
+// calls, approvals, forms and follow-ups. The client of a2a-sdk runs with and without streaming: follow-ups, approvals,
+// questions, listing, cancellation and errors.
 func TestPythonClients_UseGatewayAndAgent(t *testing.T) {
 	t.Parallel()
 	for script, client := range map[string]struct {
@@ -90,6 +93,7 @@ func TestPythonClients_UseGatewayAndAgent(t *testing.T) {
 	}
 }
 
+// An agent on a2a-sdk serves JSON-RPC and HTTP+JSON: messages, artifacts, failures, questions and cancellation.
 func TestPythonAgent_IsPeer(t *testing.T) {
 	t.Parallel()
 	server := servePython(t, "mcp2", "a2a_server.py")

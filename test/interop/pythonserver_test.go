@@ -92,6 +92,8 @@ func sandboxed(t *testing.T, env venv.Env, program string, arguments ...string) 
 	return config
 }
 
+// Servers on mcp and fastmcp run over HTTP, and over stdio in the sandbox. The test covers pydantic schemas, images,
+// resources, and elicitation in both protocol generations.
 func TestPythonServers_ToolsResourcesAndElicitation(t *testing.T) {
 	t.Parallel()
 	for script, requirements := range map[string]string{"sdk1_server.py": "mcp1", "sdk2_server.py": "mcp2", "fastmcp_server.py": "mcp2"} {
@@ -139,6 +141,7 @@ func useFeatures(t *testing.T, agent scriptedAgent) {
 	agent.expect(t, `s__read_resource {"uri":"doc://missing"}`, journal.OutcomeError, "doc://missing")
 }
 
+// FastMCP's in-memory OAuth provider serves a dynamic registration with scopes, a consent and a refresh.
 func TestFastMCP_RegistersAuthorizesAndRefreshes(t *testing.T) {
 	t.Parallel()
 	server, consent := servePython(t, "mcp2", "fastmcp_server.py", "features", "oauth"), &harness.Consent{}
@@ -157,6 +160,7 @@ func TestFastMCP_RegistersAuthorizesAndRefreshes(t *testing.T) {
 	}
 }
 
+// mcp-server-git and mcp-server-time each get calls that succeed or fail.
 func TestPythonReferenceServers_RunInSandbox(t *testing.T) {
 	t.Parallel()
 	env := pythonEnv(t, "mcp1")

@@ -24,8 +24,21 @@ const (
 	maxOutputTokens = 120
 )
 
-// TestTrainedModel gives tasks to the runtime on SmolLM3-3B. The score varies with the CPU and with small changes to a
-// prompt, so a task that the model does not solve is no failure. The transcripts are in .cache/transcripts. To repeat one:
+// TestTrainedModel gives tasks to the runtime on SmolLM3-3B. It fails if a Run ends with any error but the turn limit, if a
+// call has no outcome or two, or if a call that does not match its schema is executed. The score varies with the CPU and
+// with small changes to a prompt, so a task that the model does not solve is no failure.
+//
+// examples/localmodel/convert.py quantizes the model, and llama.cpp runs it with CPU kernels that are built for the machine.
+// The model's own template never renders tool calls, so llama.cpp builds no parser from it. The test uses
+// examples/localmodel/template.jinja instead, with thinking turned off. llama.cpp constrains a call to its tool's schema, so
+// the malformed calls here are those that a schema does not prevent, such as a guessed name in call_tool.
+//
+// Each task gets one attempt, with temperature 0, seed 1, and at most 5 turns of 120 tokens for each message. Every approval
+// is given. tasks_test.go has the patterns that score the answer, the executed calls, the files and the memory. An unwanted
+// call of a server's writing tool fails the task.
+//
+// The first run downloads 6.2 GB into the user's cache directory, and needs cmake and g++ for the kernels. The transcripts
+// are in .cache/transcripts. To repeat one:
 //
 //	PSYCH_LARGE_PEERS=1 go test ./test/modelservers -v -run TestTrainedModel/tools/chain
 func TestTrainedModel(t *testing.T) {

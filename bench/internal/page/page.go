@@ -4,6 +4,7 @@ package page
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -24,9 +25,79 @@ var order = []string{
 	"bill", "catalogue", "servers", "capacity", "durable", "gateway", "memory",
 }
 
-// Update replaces one group's rows in a file. A row is a Markdown table row without the first cell, and with a further
-// cell of details, which goes to the section "### GROUP". A row's details may have several lines, separated by <br>.
-func Update(file, group string, rows []string) error {
+// Update replaces one group's rows in the file tablePath. A row is a Markdown table row without the first cell, and with
+// a further cell of details. A row's details may have several lines, separated by <br>. They go to the section
+// "### GROUP", which is in the same file or in methodsPath.
+func Update(tablePath, methodsPath, group string, rows []string) error {
+	text, err := os.ReadFile(tablePath)
+	if err != nil {
+		return err
+	}
+	sectionPath := tablePath
+	link := "#" + group
+	if !strings.Contains(string(text), headingOf(group)) {
+		sectionPath = methodsPath
+		relative, err := relativePath(tablePath, methodsPath)
+		if err != nil {
+			return err
+		}
+		link = relative + link
+	}
+
+	var results []string
+	details := detailsHeader
+	for _, row := range rows {
+		row = strings.TrimSuffix(row, " |")
+		measurement, _, _ := strings.Cut(row, " | ")
+		last := strings.LastIndex(row, "|")
+		results = append(results, fmt.Sprintf("| [%s](%s) %s\n", group, link, row[:last+1]))
+		details += measurement + " " + row[last:] + " |\n"
+	}
+	if len(rows) > 0 {
+		if err := replaceDetails(sectionPath, group, details); err != nil {
+			return err
+		}
+	}
+	return replaceResults(tablePath, group, results)
+}
+
+// relativePath returns the path by which the file from links to the file to.
+func relativePath(from, to string) (string, error) {
+	directory, err := filepath.Abs(filepath.Dir(from))
+	if err != nil {
+		return "", err
+	}
+	target, err := filepath.Abs(to)
+	if err != nil {
+		return "", err
+	}
+	relative, err := filepath.Rel(directory, target)
+	return filepath.ToSlash(relative), err
+}
+
+func headingOf(group string) string { return "\n### " + group + "\n" }
+
+// replaceDetails replaces the table that ends a group's section.
+func replaceDetails(file, group, details string) error {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	before, section, found := strings.Cut(string(text), headingOf(group))
+	if !found {
+		return fmt.Errorf("%s has no section that describes the method of %s", file, group)
+	}
+	after := ""
+	if end := strings.Index(section, "\n### "); end >= 0 {
+		after = section[end:]
+		section = section[:end]
+	}
+	method, _, _ := strings.Cut(section, "\n"+detailsHeader)
+	return os.WriteFile(file, []byte(before+headingOf(group)+method+"\n"+details+after), 0o600)
+}
+
+// replaceResults replaces a group's lines in the table of results.
+func replaceResults(file, group string, results []string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return err
@@ -43,29 +114,8 @@ func Update(file, group string, rows []string) error {
 			table = append(table, line+"\n")
 		}
 	}
-	details := detailsHeader
-	for _, row := range rows {
-		row = strings.TrimSuffix(row, " |")
-		measurement, _, _ := strings.Cut(row, " | ")
-		last := strings.LastIndex(row, "|")
-		table = append(table, fmt.Sprintf("| [%s](#%[1]s) %s\n", group, row[:last+1]))
-		details += measurement + " " + row[last:] + " |\n"
-	}
+	table = append(table, results...)
 	slices.SortStableFunc(table, func(a, b string) int { return rank(a) - rank(b) })
-	if len(rows) > 0 {
-		heading := "\n### " + group + "\n"
-		before, section, found := strings.Cut(below, heading)
-		if !found {
-			return fmt.Errorf("%s has no section that describes the method of %s", file, group)
-		}
-		after := ""
-		if end := strings.Index(section, "\n### "); end >= 0 {
-			after = section[end:]
-			section = section[:end]
-		}
-		method, _, _ := strings.Cut(section, "\n"+detailsHeader)
-		below = before + heading + method + "\n" + details + after
-	}
 	return os.WriteFile(file, []byte(above+Header+strings.Join(table, "")+below), 0o600)
 }
 

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,15 +19,37 @@ func TestUpdate_ReplacesOnlyOneGroup(t *testing.T) {
 		if err := os.WriteFile(file, []byte(old), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := Update(file, "store", []string{"| z | 1 | yes | p50 1 |", "| y | 2 |  | p50 2 |"}); err != nil {
+		if err := Update(file, file, "store", []string{"| z | 1 | yes | p50 1 |", "| y | 2 |  | p50 2 |"}); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(file); err != nil || string(got) != want {
 			t.Errorf("got %q, %v; want %q", got, err, want)
 		}
 	}
-	if err := Update(file, "long", []string{"| z | 1 | yes | p50 1 |"}); err == nil {
+	if err := Update(file, file, "long", []string{"| z | 1 | yes | p50 1 |"}); err == nil {
 		t.Error("a group without a method was added")
+	}
+}
+
+func TestUpdate_LinksToASectionInTheOtherFile(t *testing.T) {
+	directory := t.TempDir()
+	table := filepath.Join(directory, "docs", "page.md")
+	methods := filepath.Join(directory, "methods.md")
+	const section = "\n### store\n\nMethod.\n"
+	err := errors.Join(os.Mkdir(filepath.Dir(table), 0o700), os.WriteFile(table, []byte(Header), 0o600), os.WriteFile(methods, []byte(section), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Update(table, methods, "store", []string{"| z | 1 | yes | p50 1 |"}); err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range map[string]string{
+		table:   Header + "| [store](../methods.md#store) | z | 1 | yes |\n",
+		methods: section + "\n" + detailsHeader + "| z | p50 1 |\n",
+	} {
+		if got, err := os.ReadFile(file); err != nil || string(got) != want {
+			t.Errorf("got %q, %v; want %q", got, err, want)
+		}
 	}
 }
 

@@ -29,7 +29,8 @@ import (
 const thinSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 
 // Each client is packaged and installed outside the checkout. It then runs its checks of faults, its scenario and its
-// examples in the manual.
+// examples in the manual against "runtime serve", with kill -9 in mid-stream and a proxy that drops the first response to
+// every change.
 func TestThinClients(t *testing.T) {
 	for _, program := range []string{"python3", "npm", "git"} {
 		testenv.Program(t, program)

@@ -23,8 +23,9 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// Each client runs the example of its README, its tests without a server, and then its scenario for functions, in a
-// project that "runtime init" made. Meanwhile it runs the manual's programs, which start their own runtime.
+// Each client runs the example of its README, its tests without a server, and then its scenario for functions, in a project
+// that "runtime init" made. Meanwhile it runs the manual's programs, such as the FastAPI backend, which start their own
+// runtime. The Python client also compares its signatures with pydantic-ai's.
 func TestFunctions(t *testing.T) {
 	for _, program := range []string{"python3", "npm", "git"} {
 		testenv.Program(t, program)

@@ -17,6 +17,20 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
+// These tests follow the Docker guide, with a mock model and a mock server:
+//
+//   - After a restart, with SQLite and under Compose, an OAuth login and a waiting approval survive. A call that is in flight
+//     at SIGTERM is made once and recorded as ok.
+//   - The memory budget follows --memory, and a program that exceeds its own limit fails alone.
+//   - Every container that serves has --read-only. Without a writable /tmp, vacuum and erasure work too.
+//   - With deploy/seccomp.json, programs and stdio servers run. A stdio server fails without any one of the six system calls
+//     that it adds to Docker's default.
+//
+// The tests of container_image_linux_test.go check that both stages build, that the binary has its version, and that
+// tools/release/image pushes it to a registry on loopback. tools/container/bases makes substitutes for the Go, Debian and
+// PostgreSQL images from Debian's packages and the local Go, and keeps them in .cache/container. The engine has its own
+// network namespace, which has a route to the outside only while it builds images.
+
 const (
 	stopContainer = `docker stop psych >/dev/null; docker wait psych; docker rm psych >/dev/null`
 	inContainer   = "docker exec psych runtime %s --config /etc/psych/runtime.yaml"

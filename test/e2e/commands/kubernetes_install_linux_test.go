@@ -16,7 +16,15 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// TestControlPlane shows what Kubernetes admits. No container runs, so every pod stays pending.
+// TestControlPlane shows what Kubernetes admits. It starts etcd, the API server and the controller manager in a network
+// namespace that has only loopback. No cloud controller runs, and the test fails if the kernel counted an attempt to reach
+// another host. With real "helm install" and "helm upgrade", it checks that Kubernetes admits the pods of both modes under
+// the restricted Pod Security level, that the last release's chart can be upgraded, and that a rejected upgrade changes
+// nothing.
+//
+// No container runs, so every pod stays pending. The test proves nothing about probes, volumes and their expansion, DNS,
+// network policies, the sandbox inside a pod, a complete rolling update or other Kubernetes versions.
+// TestChart_RenderedPodsServeAndDrain covers part of that: it runs the rendered command, files and probes in bubblewrap.
 func TestControlPlane(t *testing.T) {
 	if os.Getenv(isolatedVariable) == "" {
 		runIsolated(t)

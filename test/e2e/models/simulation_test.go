@@ -75,8 +75,18 @@ type simulation struct {
 	lists map[string]int
 }
 
-// The seed determines the workload and the fault schedule, but not the order in which goroutines
-// run. Reproducing a failure may therefore take several runs with its seed.
+// The real runtime runs for three simulated days, with actor crashes, outages, revocations and bad responses. Each
+// conversation and sub-agent has a random half of the features in simulation_features_test.go, such as programs, peers,
+// deferred tools and compaction, and receives queued, steering and interrupting messages. Schedules need a longer period, so
+// TestSchedules_OneRunPerTimeOverAYearOfCrashes in test/e2e/runs simulates them separately.
+//
+// The test then checks the journal and the servers' logs against the runtime's guarantees, and against approvals, rules and
+// limits. For example, the model repeats any secret that it has read, and no tool that a label guards may receive one.
+//
+// A failure prints its seed, the schedule and the first broken Run. The seed determines the workload and the fault schedule,
+// but not the order in which goroutines run, so repeat it:
+//
+//	PSYCH_CHAOS_SEED=8412 go test -count 20 -run Simulation ./test/e2e/models
 func TestSimulation_KeepsGuarantees(t *testing.T) {
 	testenv.Heavy(t, "simulates three days")
 	t.Parallel()

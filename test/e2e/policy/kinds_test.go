@@ -60,7 +60,10 @@ func routes(row *toolkind.Row, f fixture) []route {
 	return found
 }
 
-// TestKinds runs every check for every tool. To run one cell:
+// TestKinds checks each row of toolkind.Table for rules, labels, backtests, evaluations, limits, cancellation, recovery and
+// redaction. The model makes each call, and most checks repeat it in a sub-agent and from a program. A new row or built-in
+// tool fails until it has an entry in fixtures, which grants the tool and gives its arguments. A fixture can be exempt from
+// a check only with a reason: for example, a host tool has no credential to redact. To run one cell:
 //
 //	go test ./test/e2e/policy -run TestKinds/ask_user/rules/edit/sub-agent
 func TestKinds(t *testing.T) {
