@@ -33,7 +33,7 @@ func ParseWithFiles(file string, data []byte, read func(path string) ([]byte, er
 			return Version{}, err
 		}
 	}
-	parsed.warnings = p.warnings
+	parsed.warnings = append(p.warnings, parsed.warnings...)
 	return parsed, err
 }
 

@@ -98,9 +98,6 @@ func (v Version) HasSkills() bool { return v.hasSkills }
 // SystemPrompt returns the Spec's instructions, followed by the names and descriptions of its skills.
 func (v Version) SystemPrompt() string { return v.prompt }
 
-// Warnings lists what [ParseWithFiles] skipped or repaired in the directories of skills.
-func (v Version) Warnings() []string { return slices.Clone(v.warnings) }
-
 // skillsHeading precedes the list of skills. The requests of past Runs are rebuilt with this text.
 const skillsHeading = "# Skills\n\n" +
 	"These skills hold instructions for specific tasks. When a task matches a skill's description, call load_skill with its name " +
