@@ -112,9 +112,12 @@ func checkAdministered(current *process, db *database, r release, peers *peers) 
 }
 
 func export(t *testing.T, directory, binary string, r release) (lines string) {
-	// Each format up to 9 added a tenant to the fixtures.
-	tenants := []string{"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka", "tyrell"}
+	// Each format except 10 added a tenant to the fixtures.
+	tenants := []string{"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka", "tyrell", "", "soylent"}
 	for _, tenant := range tenants[:min(r.format, len(tenants))] {
+		if tenant == "" {
+			continue
+		}
 		lines += execute(t, directory, binary, "admin", "export", tenant)
 	}
 	return lines

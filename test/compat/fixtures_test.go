@@ -49,6 +49,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 9 {
 		generatePortal(old, db, r, peers)
 	}
+	if r.format >= 11 {
+		generateMarket(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -186,6 +189,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 9 {
 			checkPortal(current, db, r, peers)
+		}
+		if r.format >= 11 {
+			checkMarket(current, db, r, peers)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

@@ -76,7 +76,16 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 		runs["halted"] = []journal.Entry{plain, turn, journal.RunFinished{State: journal.StateFailed, Error: stop}}
 	}
 	onDemand := runStarted(t, strings.Replace(peers.spec(), "name: shop,", "name: shop, on_demand: true,", 1))
-	runs["tagged_on_demand"] = []journal.Entry{onDemand}
+	if r.format < 11 {
+		runs["tagged_on_demand"] = []journal.Entry{onDemand}
+	} else {
+		runs["on_demand"] = []journal.Entry{onDemand}
+	}
+	runs["tagged_call_order"] = []journal.Entry{runStarted(t, peers.spec()+"call_order: strict\n")}
+	perConversation := strings.Replace(peers.spec(), "name: shop,", "name: shop, session: conversation,", 1)
+	runs["tagged_session"] = []journal.Entry{runStarted(t, perConversation)}
+	helper := fmt.Sprintf(`{model: m, mcp_servers: [{name: tickets, url: "%s/tickets", session: conversation}]}`, peers.origin)
+	runs["tagged_agent_session"] = []journal.Entry{runStarted(t, peers.spec()+"agents: [{name: helper, description: Helps., spec: "+helper+"}]\n")}
 	for i := range 8 {
 		runs[fmt.Sprint("admitted", i)] = []journal.Entry{plain}
 	}
