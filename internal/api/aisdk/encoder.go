@@ -299,7 +299,7 @@ func (e *encoder) End(end chat.End) {
 		e.settle()
 	}
 	e.addFiles(end.Files)
-	if end.Output != "" {
+	if end.Output != "" && end.Error == nil { // a client takes this part for a success; a failed Run's output is in its text
 		e.events.Add(chat.Object{"type": "data-output", "id": "output", "data": json.RawMessage(end.Output)})
 	}
 	e.finishStep()
