@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -20,7 +19,6 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/postgres"
@@ -82,8 +80,7 @@ func newHandleDesk(t testing.TB, options psych.Options) *handleDesk {
 }
 
 // Generate follows a script, and uses 100 tokens. It blocks for the message "hang". If the user's latest message ends
-// with "fail", it fails instead of giving the final response. In place of a call of "halt", the provider stops the
-// conversation. In place of one such as "fail_Busy", it fails with that kind.
+// with "fail", it fails instead of giving the final response.
 func (d *handleDesk) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	var latest string
 	for _, message := range request.Messages {
@@ -98,15 +95,6 @@ func (d *handleDesk) Generate(ctx context.Context, request model.Request, onText
 	response, err := harness.ScriptFollower{}.Generate(ctx, request, onText)
 	if strings.HasSuffix(latest, "fail") && len(response.ToolCalls) == 0 && !d.recovered.Load() {
 		return model.Response{}, failure.New(failure.KindAccessDenied, "the model is switched off", nil)
-	}
-	if len(response.ToolCalls) > 0 && response.ToolCalls[0].Name == "halt" && !d.recovered.Load() {
-		rejection := provider.ParseRejection(http.StatusForbidden, []byte(`{"code":"misalignment_policy_violation"}`))
-		return model.Response{}, failure.New(failure.KindModelError, "review its actions", rejection)
-	}
-	for _, call := range response.ToolCalls {
-		if kind, fails := strings.CutPrefix(call.Name, "fail_"); fails && !d.recovered.Load() {
-			return model.Response{}, failure.New(failure.Kind(kind), "the model has failed", nil)
-		}
 	}
 	response.Usage = model.Usage{Input: new(int64(90)), Output: new(int64(10))}
 	return response, err
