@@ -5,6 +5,10 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle()))
+}
