@@ -219,6 +219,7 @@ func (e *encoder) Decided(wait chat.ID, decision journal.Resumed) {
 // pending approvals: if it got both, it would run the client tools and then send requests in a loop while the Run still
 // waits for approval.
 func (e *encoder) addWaits(waits []chat.Wait) {
+	e.reportBlocking(waits)
 	approvals := slices.DeleteFunc(slices.Clone(waits), func(wait chat.Wait) bool { return wait.Kind != waitkind.Approval })
 	if len(approvals) > 0 {
 		e.addApprovals(approvals)
@@ -239,6 +240,17 @@ func (e *encoder) addWaits(waits []chat.Wait) {
 			e.addCall(wait.ID, wait.ClientCall().Name, input(string(wait.Arguments)), &wait)
 		default:
 			e.addCall(wait.ID, inputTool, chat.Object{"message": wait.Describe(), "schema": wait.AnswerSchema()}, &wait)
+		}
+	}
+}
+
+// reportBlocking repeats the waits that the client already has, if an approved call now waits for them. A second approval
+// request would discard a decision that the user is making at that moment. So each is sent as a transient part, which
+// reaches onData and does not change the message.
+func (e *encoder) reportBlocking(waits []chat.Wait) {
+	for _, wait := range waits {
+		if e.announced[wait.ID] && len(wait.Blocks) > 0 {
+			e.events.Add(chat.Object{"type": "data-wait", "id": wait.ID, "data": wait.Wait, "transient": true})
 		}
 	}
 }
