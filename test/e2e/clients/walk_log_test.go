@@ -24,6 +24,9 @@ const never tick = math.MaxInt
 type walkLog struct {
 	mu    sync.Mutex
 	clock tick
+	order walkOrder
+	// books is the shop's state: an entry for each refund that it has completed.
+	books []string
 	// moment is when the user took the current steps.
 	moment tick
 	// fates and released tell the server what to do with the next writes, and when to respond to those that hang.
@@ -63,6 +66,8 @@ type walkRun struct {
 	// messages holds the IDs of the Run's own messages. Its current turn shows the first shown of them.
 	messages []string
 	shown    int
+	// response holds the shop's calls in the latest response, unless calls overlap in this walk.
+	response []*orderedCall
 	// incomplete is the text that the Run has kept of a stopped response.
 	incomplete string
 	// queued, thinking and replaces mean that the Run has no history yet, waits for the model, and is an edit or a Regenerate.
@@ -109,8 +114,9 @@ func (c *walkCall) order() string { return gjson.Get(c.arguments, "order").Str }
 
 func (c *walkCall) String() string { return fmt.Sprintf("the refund of %s (%s)", c.order(), c.id) }
 
-func newWalkLog() *walkLog {
+func newWalkLog(order walkOrder) *walkLog {
 	return &walkLog{
+		order:       order,
 		released:    make(chan struct{}),
 		runs:        map[string]*walkRun{},
 		approvals:   map[string][]string{},
@@ -282,6 +288,7 @@ func (l *walkLog) stored(records []journal.Record) {
 			l.startRun(record.RunID, started)
 		} else if run := l.runs[record.RunID]; run != nil {
 			l.apply(run, record.Entry)
+			l.checkOrder(run, record.Entry)
 		}
 	}
 }

@@ -34,6 +34,7 @@ var walkShapes = []walkShape{
 	{"chat", func(walkTask) []model.ToolCall { return nil }},
 	{"single", func(task walkTask) []model.ToolCall { return task.refunds(task.id + "a") }},
 	{"parallel", func(task walkTask) []model.ToolCall { return task.refunds(task.id+"a", task.id+"b") }},
+	{"sequence", walkTask.sequence},
 	{"delegate", func(task walkTask) []model.ToolCall {
 		return walkCallOf("helper", `{"task":"%s parallel %s"}`, task.id, task.note)
 	}},

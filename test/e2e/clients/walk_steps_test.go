@@ -38,6 +38,8 @@ var walkActions = []struct {
 	{"deny", 2, takenStep.deny},
 	{"answer", 4, takenStep.answer},
 	{"connect", 2, takenStep.connect},
+	{"connect-card", 1, takenStep.connectOnCard},
+	{"connect-dialog", 1, takenStep.connectInDialog},
 	{"decline", 2, takenStep.decline},
 	{"revoke", 1, takenStep.revoke},
 	{"disconnect", 1, takenStep.disconnect},

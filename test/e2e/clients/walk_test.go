@@ -23,6 +23,7 @@ import (
 //   - model: the model and the sandbox.
 //   - log: what the store, the server and the model have seen.
 //   - checks: what must hold after any walk.
+//   - order: the shop's books, and the order of one response's calls.
 //   - agents: the actions that concern sub-agents.
 //   - retry: an SDK that times out and retries.
 //   - logins: the actions that concern a server with on_demand.
@@ -41,11 +42,14 @@ type walker func(t *testing.T, steps []walkStep) []string
 
 func walkInVirtualTime(t *testing.T, steps []walkStep) (broken []string) {
 	harness.Virtual(t, func(t testing.TB) {
-		broken = newWalkWorld(t, harness.NewStore(t), walkQuiet).walk(steps)
+		broken = newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, steps[0].order).walk(steps)
 	})
 	return broken
 }
 
+// TestWalk_Random takes random sequences of a user's actions and crashes, through the HTTP API and the chat protocols, with a
+// model that repeats every lost write. Besides the guarantees, it checks that no write overlaps with another call of its
+// response, or overtakes one. A failure prints its shortest steps, which you can add to TestWalk_KnownFaults.
 func TestWalk_Random(t *testing.T) {
 	t.Parallel()
 	walkRandomly(t, walkInVirtualTime, countOfWalks(t, 25))
@@ -59,7 +63,7 @@ func TestWalk_RandomOnPostgres(t *testing.T) {
 			store, err := postgres.Open(t.Context(), server.Database())
 			check(t, err)
 			t.Cleanup(func() { _ = store.Close() })
-			world := newWalkWorld(t, store, 150*time.Millisecond)
+			world := newOrderedWalkWorld(t, store, 150*time.Millisecond, steps[0].order)
 			// A sub-agent needs half a minute to outlive its parent. The usual run leaves that to the walks in virtual
 			// time, and only delays the sub-agent.
 			if os.Getenv(walkCount) == "" {
@@ -102,6 +106,7 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"a regenerated lost delegation":        "send delegate respond hang; strand; regenerate; approve",
 		"a login after a crash":                "send wiki; restart; connect; revoke; send wiki; send delegatewiki; decline",
 		"a login and a denial":                 "send delegatewiki; connect + decline; disconnect; send wiki; queue single; send wiki; steer chat + connect",
+		"a login for one card":                 "send wiki; connect-dialog; connect-card; disconnect; send delegatewiki; connect-card; disconnect; send wiki; interrupt single",
 		"a retry":                              "send single hang; cancel; retry; deny",
 		"an SDK's retries":                     "sdk-retry program respond hang; sdk-retry stream",
 		"an SDK's retry of a delegation":       "send chat; sdk-retry delegate respond hang",
@@ -110,6 +115,9 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"a second wait that shows a new loss":  "send ag-ui chat; edit ag-ui report drop; send openai parallel; approve drop respond; raise; vouch; approve",
 		"a deleted Run":                        "send chat; send single drop; edit chat; delete 1; edit single 1",
 		"a message behind a deleted Run":       "send single drop; deny; send single; queue chat; cancel; cancel 1; delete 1; follow single",
+		"a crash with queued calls":            "send annotated sequence respond hang; restart; approve-all",
+		"a stop with queued calls":             "send strict sequence hang; cancel; retry; approve-all",
+		"a lost write before queued calls":     "send ai-sdk annotated sequence drop; approve-all ai-sdk",
 		"a write that finishes on a branch":    "send chat; send single hang; follow chat 1; release; send single",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -169,7 +177,7 @@ func walkRandomly(t *testing.T, walk walker, count int) {
 
 // shortestWalk removes steps from a walk for as long as it still breaks a guarantee.
 func shortestWalk(t *testing.T, walk walker, steps []walkStep, broken []string) ([]walkStep, []string) {
-	for i := len(steps) - 1; i >= 0; i-- {
+	for i := len(steps) - 1; i >= 0 && len(steps) > 1; i-- {
 		shorter := slices.Delete(slices.Clone(steps), i, i+1)
 		if i > 0 && !steps[i].withNext {
 			shorter[i-1].withNext = false
@@ -196,6 +204,8 @@ type walkStep struct {
 	back int
 	// withNext means that the next step is taken at the same moment.
 	withNext bool
+	// order applies to the whole walk, and only that of the first step counts.
+	order walkOrder
 }
 
 var (
@@ -212,10 +222,12 @@ func randomWalk(random *rand.Rand) []walkStep {
 	for _, shape := range walkShapes {
 		shapes = append(shapes, shape.name)
 	}
+	order := walkOrders[random.IntN(len(walkOrders))]
 	steps := make([]walkStep, walkLength)
 	for i := range steps {
 		steps[i] = walkStep{
 			action:   pick(actions),
+			order:    order,
 			via:      pick(walkProtocols),
 			shape:    pick(shapes),
 			back:     max(0, random.IntN(6)-3),
@@ -232,8 +244,11 @@ func randomWalk(random *rand.Rand) []walkStep {
 // formatWalk returns steps in the form that TestWalk_KnownFaults uses.
 func formatWalk(steps []walkStep) string {
 	var text strings.Builder
-	for _, step := range steps {
+	for i, step := range steps {
 		words := slices.Concat([]string{step.action, step.via, step.shape}, step.fates)
+		if i == 0 {
+			words = append(words, string(step.order))
+		}
 		separator := ";"
 		if step.withNext {
 			separator = " +"
@@ -247,7 +262,7 @@ func parseWalk(t testing.TB, text string) (steps []walkStep) {
 	for moment := range strings.SplitSeq(text, ";") {
 		for one := range strings.SplitSeq(moment, "+") {
 			words := strings.Fields(one)
-			step := walkStep{action: words[0], via: "api", shape: "chat", withNext: true}
+			step := walkStep{action: words[0], via: "api", shape: "chat", withNext: true, order: walkOverlapping}
 			for _, word := range words[1:] {
 				var err error
 				switch {
@@ -255,6 +270,8 @@ func parseWalk(t testing.TB, text string) (steps []walkStep) {
 					step.via = word
 				case slices.Contains(walkFates, word):
 					step.fates = append(step.fates, word)
+				case slices.Contains(walkOrders, walkOrder(word)):
+					step.order = walkOrder(word)
 				case shapeNamed(word) != nil:
 					step.shape = word
 				default:

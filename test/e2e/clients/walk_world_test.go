@@ -72,8 +72,12 @@ type walkWorld struct {
 }
 
 func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkWorld {
+	return newOrderedWalkWorld(t, store, quiet, walkOverlapping)
+}
+
+func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration, order walkOrder) *walkWorld {
 	w := &walkWorld{
-		walkLog:  newWalkLog(),
+		walkLog:  newWalkLog(order),
 		t:        t,
 		store:    store,
 		wiki:     newWalkWiki(t),
@@ -82,8 +86,9 @@ func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkW
 		stranded: walkStranded,
 	}
 	shop := mcptest.NewServer(t, mcptest.Tools(
-		mcptest.Tool{Name: "refund", InputSchema: `{"type":"object"}`},
-		mcptest.Tool{Name: "mail", InputSchema: `{"type":"object"}`, Call: w.mail},
+		mcptest.Tool{Name: "refund", InputSchema: `{"type":"object"}`, Annotations: order.annotations(), Call: w.book},
+		mcptest.Tool{Name: "mail", InputSchema: `{"type":"object"}`, Annotations: order.annotations(), Call: w.mail},
+		harness.Tool("books", w.readBooks),
 		harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text(walkSecret) }),
 	))
 	shop.On(mcptest.CallOf("refund"), mcptest.Do("meet its fate", w.refund))
@@ -91,8 +96,10 @@ func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkW
 	helper := harness.Agent(t, func(agent *spec.Spec) {
 		agent.Name = "helper"
 		agent.AskUser = true
+		agent.CallOrder = order.callOrder()
 	}, server, w.wiki.declared).Spec()
 	w.version = harness.Agent(t, func(agent *spec.Spec) {
+		agent.CallOrder = order.callOrder()
 		agent.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
 		agent.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
 	}, server, w.wiki.declared)

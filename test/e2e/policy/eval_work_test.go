@@ -53,7 +53,10 @@ func TestEval_ReportsReorderedWrites(t *testing.T) {
 	wantDetails(t, scriptedTrial(t, text, drop, backup), eval.Passed, "reordered write: crm__backup {} is call 1, but came after call 2")
 	wantDetails(t, scriptedTrial(t, text+ordered, drop, backup), eval.Failed)
 	wantDetails(t, scriptedTrial(t, text+ordered, backup, drop), eval.Passed)
-	wantDetails(t, scriptedTrial(t, text+ordered, scripted.Turn{ToolCalls: append(drop.ToolCalls, backup.ToolCalls...)}), eval.Passed)
+	together := scripted.Turn{ToolCalls: append(drop.ToolCalls, backup.ToolCalls...)}
+	wantDetails(t, scriptedTrial(t, text+ordered, together), eval.Failed)
+	overlapping := strings.ReplaceAll(text, "{name: backup}, {name: drop}", "{name: backup, unannotated: true}, {name: drop, unannotated: true}")
+	wantDetails(t, scriptedTrial(t, overlapping+ordered, together), eval.Passed)
 }
 
 func TestEval_ChecksChangedFiles(t *testing.T) {

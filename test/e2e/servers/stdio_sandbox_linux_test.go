@@ -20,8 +20,15 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// realServer runs a launcher from the first stdio example in docs/guides/stdio.md, in a new directory.
+// realServer runs the launcher that [realLauncher] returns.
 func realServer(t *testing.T, name string) (f *stdioFixture, dir string) {
+	t.Helper()
+	server, dir := realLauncher(t, name)
+	return newStdioFixture(t, server, psych.MCP{ConnectTimeout: 2 * time.Minute}), dir
+}
+
+// realLauncher returns a launcher from the first stdio example in docs/guides/stdio.md, and its new directory.
+func realLauncher(t *testing.T, name string) (_ launcher.Config, dir string) {
 	t.Helper()
 	testenv.Program(t, "bwrap")
 	dir = t.TempDir()
@@ -38,7 +45,7 @@ func realServer(t *testing.T, name string) (f *stdioFixture, dir string) {
 		server.Mounts = append(server.Mounts, launcher.Mount{Source: node, Target: "/opt/node"})
 		server.Command = append([]string{"/opt/node"}, server.Command...)
 	}
-	return newStdioFixture(t, server, psych.MCP{ConnectTimeout: 2 * time.Minute}), dir
+	return server, dir
 }
 
 func TestServerFilesystem_SeparatesTenants(t *testing.T) {

@@ -59,6 +59,17 @@ test("resumes an approval on another node without announcing the call twice", as
   assert.deepEqual([agent.of("TOOL_CALL_START").length, agent.of("TOOL_CALL_RESULT").length], [2, 2]);
 });
 
+test("announces a queued call only once it starts or needs approval", async () => {
+  const agent = new Agent();
+  await agent.say("steps shop__drop,shop__find,shop__drop");
+  assert.deepEqual(agent.lines.slice(2), ["shop__drop", "shop__drop"]);
+  assert.deepEqual(agent.pendingInterrupts.map(({ toolCallId }) => toolCallId), agent.of("TOOL_CALL_START").map(({ toolCallId }) => toolCallId));
+  await agent.resolve({ approved: true });
+  assert.deepEqual(agent.lines.slice(2), ["shop__drop", "shop__drop", "shop__find", "dropped", "a teapot", "dropped", "Reported."]);
+  await agent.say("history");
+  assert.equal(await runsWith(agent.runID), 2);
+});
+
 test("requires the approver role to approve, but not to deny", async () => {
   const agent = new Agent("ann");
   await agent.say("drop");

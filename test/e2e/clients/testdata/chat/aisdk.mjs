@@ -73,6 +73,21 @@ test("approves on another node, and denies", async () => {
   await ai.validateUIMessages({ messages: chat.messages });
 });
 
+test("shows a queued call only once it starts or needs approval", async () => {
+  const chat = new Chat();
+  const calls = () => chat.lines.filter((line) => line.startsWith("shop__"));
+  const sent = chat.sendMessage({ text: "steps shop__slow,shop__drop,shop__find,shop__drop" });
+  await chat.shows(/shop__slow/, "streaming");
+  await Promise.all([release(), sent]);
+  assert.deepEqual(calls(), ["shop__slow output-available", "shop__drop approval-requested", "shop__drop approval-requested"]);
+  const { messages } = await read(`/v1/specs/support/ai-sdk/${chat.id}/messages`);
+  assert.equal(messages[1].parts.filter(ai.isToolUIPart).length, 3);
+  for (const { approval } of chat.lastMessage.parts.slice(-2)) await chat.addToolApprovalResponse({ id: approval.id, approved: true });
+  await chat.shows(/Reported/);
+  assert.deepEqual(calls(), ["slow", "drop", "drop", "find"].map((tool) => `shop__${tool} output-available`));
+  await ai.validateUIMessages({ messages: chat.messages });
+});
+
 test("shows a sub-agent's progress, also after a reconnection, and never stores it", async () => {
   let calls = [];
   const chat = new Chat({ headers: { "Psych-Disconnect": "continue" }, onData: ({ data }) => (calls = data.calls) });
