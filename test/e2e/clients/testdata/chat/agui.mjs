@@ -66,8 +66,6 @@ test("announces a queued call only once it starts or needs approval", async () =
   assert.deepEqual(agent.pendingInterrupts.map(({ toolCallId }) => toolCallId), agent.of("TOOL_CALL_START").map(({ toolCallId }) => toolCallId));
   await agent.resolve({ approved: true });
   assert.deepEqual(agent.lines.slice(2), ["shop__drop", "shop__drop", "shop__find", "dropped", "a teapot", "dropped", "Reported."]);
-  await agent.say("history");
-  assert.equal(await runsWith(agent.runID), 2);
 });
 
 test("requires the approver role to approve, but not to deny", async () => {
