@@ -28,7 +28,7 @@ func whyNotObject(text string) string {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return "they are not JSON: unexpected end of input, after: " + tail(text)
 	case err == nil:
-		return "unexpected data after the JSON value that ends with: " + tail(text[:at])
+		return "unexpected data after the JSON object, which ends with: " + tail(text[:at])
 	case at == 0:
 		return fmt.Sprintf("they are not JSON: %s, at the start of: %s", describeSyntax(syntax, text), shorten(text, maxQuotedArguments))
 	default:

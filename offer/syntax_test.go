@@ -17,7 +17,7 @@ func TestParseArguments_QuotesTheTextBeforeASyntaxError(t *testing.T) {
 		start + "all:\tgo build\"}": `they are not JSON: invalid character '\t' in string literal, after: ` + quoted("all:"),
 		start + `\d"}`:              `they are not JSON: invalid character 'd' in string escape code, after: ` + quoted(`\`),
 		start + "the end":           "they are not JSON: unexpected end of input, after: " + quoted("the end"),
-		start + `"}}`:               "unexpected data after the JSON value that ends with: " + quoted(`"}`),
+		start + `"}}`:               "unexpected data after the JSON object, which ends with: " + quoted(`"}`),
 		`{"a":1,}`:                  `they are not JSON: invalid character '}' looking for beginning of object key string, after: {"a":1,`,
 		`{"a":“b”}`:                 `they are not JSON: invalid character '“' looking for beginning of value, after: {"a":`,
 		"order 7":                   "they are not JSON: invalid character 'o' looking for beginning of value, at the start of: order 7",
