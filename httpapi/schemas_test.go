@@ -16,6 +16,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -156,10 +157,11 @@ func TestOpenAPI_DescribesEveryRecordType(t *testing.T) {
 			t.Fatal(err)
 		}
 		served := reflect.TypeOf(record.Entry)
-		if record.Entry.Type() == journal.TypeSuspended { // the API adds the kind
+		if record.Entry.Type() == journal.TypeSuspended { // it shares the schema of a Run's waits, to which the API adds two fields
 			served = reflect.TypeFor[struct {
 				journal.Suspended
-				Kind waitkind.Kind `json:"kind"`
+				Kind   waitkind.Kind          `json:"kind"`
+				Blocks []agentrun.BlockedCall `json:"blocks,omitempty"`
 			}]()
 		}
 		c.compareObject(name, variant, served, "run_id", "seq", "at", "type")
