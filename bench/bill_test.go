@@ -26,7 +26,12 @@ func measureBill(tb testing.TB, _ effort) (rows []row) {
 				continue
 			}
 			result.measure = "The same on " + model + " with " + workload.Name
-			exceptions = append(exceptions, result.with("The prefix changes in %d of %d requests, because %s", meter.Breaks, meter.Requests, workload.Want.Cause))
+			if workload.Want.Summaries > 0 {
+				result = result.with("%d requests, and %d more for summaries", meter.Requests, meter.Summaries)
+			} else {
+				result = result.with("The prefix changes in %d of %d requests, because %s", meter.Breaks, meter.Requests, workload.Want.Cause)
+			}
+			exceptions = append(exceptions, result)
 		}
 		rows = slices.Concat(rows, worstOf("Cost of input on "+model+", against perfect caching", usual...), exceptions)
 	}

@@ -23,6 +23,8 @@ type Meter struct {
 	// were written to the cache once, and read from then on.
 	Cost, Floor float64
 	Requests    int
+	// Summaries counts the requests for a summary. They add to Cost, but not to Floor or Requests.
+	Summaries int
 	// Breaks counts the requests that do not start with all that their conversation's previous request has stored.
 	Breaks int
 
@@ -61,11 +63,17 @@ func (m *Meter) Add(body []byte) {
 			lastStored = prefix
 			writeEnd = size
 		}
-		m.addToFloor(b)
 	}
 	writeEnd = max(writeEnd, readEnd)
 	m.Cost += readPrice*float64(readEnd) + writePrice*float64(writeEnd-readEnd) + float64(size-writeEnd)
+	if asksForSummary(body) {
+		m.Summaries++
+		return
+	}
 	m.Requests++
+	for _, b := range p.blocks {
+		m.addToFloor(b)
+	}
 
 	conversation := p.firstMessage()
 	if previous, ok := m.latest[conversation]; ok && !slices.Contains(prefixes, previous) {
@@ -76,11 +84,15 @@ func (m *Meter) Add(body []byte) {
 
 func (m *Meter) addToFloor(b block) {
 	for _, text := range b.content() {
+		key := text
+		if b.callID != "" { // a result that has been truncated is not new
+			key = b.kind + "\x00" + b.callID
+		}
 		price := writePrice
-		if m.seen[text] {
+		if m.seen[key] {
 			price = readPrice
 		}
-		m.seen[text] = true
+		m.seen[key] = true
 		m.Floor += price * float64(len(text))
 	}
 }

@@ -17,8 +17,8 @@ func TestBill_StaysNearFloorAndRepeatsEachPrefix(t *testing.T) {
 			t.Run(id+"/"+workload.Name, func(t *testing.T) {
 				t.Parallel()
 				got := workload.Measure(t)
-				if got.Ratio() > workload.Want.Ratio || got.Breaks != workload.Want.Breaks {
-					t.Errorf("%.2f times the floor, with %d changed prefixes; want %+v", got.Ratio(), got.Breaks, workload.Want)
+				if got.Ratio() > workload.Want.Ratio || got.Breaks != workload.Want.Breaks || got.Summaries != workload.Want.Summaries {
+					t.Errorf("%.2f times the floor, with %d changed prefixes and %d summaries; want %+v", got.Ratio(), got.Breaks, got.Summaries, workload.Want)
 				}
 			})
 		}
