@@ -1,4 +1,5 @@
 // The row of a tool call in a conversation.
+import { decodeEscapes } from "../characters.js";
 import { isJSON, splitMembers } from "../exact.js";
 import { h, useMemo, useState } from "../lib/preact.js";
 import { exactJSON, textOrJSON } from "../ui/json.js";
@@ -42,16 +43,17 @@ function excerptOf(json) {
   const shown = members.slice(0, maxArguments).map((member) => {
     const [[name, value]] = Object.entries(JSON.parse(`{${member}}`));
     const source = member.replace(/^"[^"\\]*(?:\\.[^"\\]*)*":/, "");
-    return `${shorten(name)}: ${shorten(typeof value === "string" ? value : source)}`;
+    return `${shorten(name)}: ${shorten(typeof value === "string" ? value : decodeEscapes(source))}`;
   });
   return members.length > maxArguments ? [...shown, "…"] : shown;
 }
 
 /**
- * A tool call, which opens to show the tool's exact name, the arguments and the result.
+ * A tool call, which opens to show the tool's exact name, the arguments and the result. A question has no excerpt, because the
+ * conversation shows it in full.
  * @param {{name: string, title?: string, server?: string, status: string, input?: string, result?: string, hasExcerpt?: boolean}} props
  */
-export function Call({ name, title, server, status, input, result, hasExcerpt = true }) {
+export function Call({ name, title, server, status, input, result, hasExcerpt = name !== "ask_user" }) {
   const [open, setOpen] = useState(false);
   const excerpt = useMemo(() => (hasExcerpt && input ? excerptOf(input) : []), [input, hasExcerpt]);
   const onToggle = (/** @type {Event} */ event) => setOpen(/** @type {HTMLDetailsElement} */ (event.currentTarget).open);
@@ -68,7 +70,7 @@ export function Call({ name, title, server, status, input, result, hasExcerpt = 
 }
 
 /**
- * Returns a row for each call of the latest response that waits for an earlier call. Such a call has no record of its own,
+ * Describes each call of the latest response that waits for an earlier call. Such a call has no record of its own,
  * unless it has been approved. One that still needs a decision has a card instead.
  * @param {Trace} trace
  */
@@ -87,6 +89,6 @@ export function queuedCalls(trace) {
     if (!queued || (record && !isApproved)) return [];
     const status = isApproved && isBehindAnother(i) ? "approved, waits for an earlier call" : "queued";
     const input = (isApproved && record.arguments) || requested;
-    return [h(Call, { key: "queued " + id, name, server: trace.serverOf(name), status, input })];
+    return [{ id, row: h(Call, { key: "queued " + id, name, server: trace.serverOf(name), status, input }) }];
   });
 }

@@ -137,7 +137,9 @@ export function responses(run, live, display) {
       decisions = decisions.filter((decision) => !due.includes(decision));
     }
   }
-  content.push(decisions.map((decision) => decisionNote(decision, run)));
+  // The row of a queued call says that it is approved. The note would appear above it, beside another call.
+  const queued = queuedCalls(live.trace).map(({ id }) => id);
+  content.push(decisions.filter(({ call_id: id }) => !queued.includes(id)).map((decision) => decisionNote(decision, run)));
   content.push(...ending(run, live, display));
   flush();
   return [...result, ...unread.map((received) => steering(run, received, live.trace.finished ? "left for the next Run" : "waits for the next turn"))];
@@ -159,7 +161,7 @@ function step(record, { trace }, { files }) {
   const title = record.title ?? titleOf(record.call_id, trace.records, record.seq);
   return [
     h(Call, {
-      name: record.name, title, server: trace.serverOf(record.name), status: record.outcome, input, result: record.result, hasExcerpt: !question,
+      name: record.name, title, server: trace.serverOf(record.name), status: record.outcome, input, result: record.result,
       ...connectionRequest(record, trace.records),
     }),
     question && [h("p", { class: "verbatim" }, text(question)), h("blockquote", { class: "answer verbatim" }, text(record.result))],
@@ -220,7 +222,7 @@ function ending(run, { trace, draft, reasoning }, { files, collapsed }) {
         h(Call, { name: span.name, title: titleOf(span.callID, records), server: trace.serverOf(span.name), status: "running", input: span.arguments }),
         subAgentProgress(run, span, spans, inWords),
       ]),
-    queuedCalls(trace),
+    queuedCalls(trace).map(({ row }) => row),
     reasoningOf(reasoning, !draft && !collapsed),
     draft && h(Markdown, { source: draft, files }),
     serverOutage(records),
