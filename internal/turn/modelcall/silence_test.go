@@ -20,12 +20,6 @@ func TestSimplify_KeepsAHistoryThatTheModelAnswersWithSilence(t *testing.T) {
 		"no output tokens": {func(int) (model.Response, error) { return dropped, nil }, true},
 		"no usage":         {func(int) (model.Response, error) { return model.Response{}, nil }, true},
 		"silence at first": {func(n int) (model.Response, error) { return []model.Response{silence, dropped}[min(n, 1)], nil }, false},
-		"silence, then status 500": {func(n int) (model.Response, error) {
-			if n < 2 {
-				return silence, nil
-			}
-			return model.Response{}, statusError(500, "nope")
-		}, false},
 		"a rejected setting, then silence": {func(n int) (model.Response, error) {
 			if n < 2 {
 				return model.Response{}, statusError(400, "nope")
@@ -51,21 +45,42 @@ func TestSimplify_KeepsAHistoryThatTheModelAnswersWithSilence(t *testing.T) {
 	}
 }
 
-func TestSimplify_AcceptsSilenceAfterAShorterHistory(t *testing.T) {
+func TestSimplify_StopsAtSilenceAfterAShorterHistory(t *testing.T) {
+	for status, want := range map[int]string{400: "answer", 500: "outage"} {
+		step := longStep()
+		var sizes []int
+		response, _, err := do(&step, func(request model.Request) (model.Response, error) {
+			if isProbe(request) || strings.HasPrefix(request.System, "Summarize") {
+				return model.Response{Text: "OK"}, nil
+			}
+			sizes = append(sizes, textSize(request))
+			if textSize(request) == sizes[0] {
+				return model.Response{}, statusError(status, "nope")
+			}
+			return model.Response{Usage: model.Usage{Output: new(int64(1))}}, nil
+		})
+		sizes = slices.Compact(sizes)
+		if outcome(err) != want || response.Empty != (err == nil) || len(sizes) != 2 {
+			t.Errorf("status %d, after histories of %v bytes: %+v, %v", status, sizes, response, err)
+		}
+	}
+}
+
+func TestSimplify_Status500RemainsAnOutageAfterSilence(t *testing.T) {
 	step := longStep()
 	var sizes []int
-	response, _, err := do(&step, func(request model.Request) (model.Response, error) {
-		if isProbe(request) || strings.HasPrefix(request.System, "Summarize") {
+	_, _, err := do(&step, func(request model.Request) (model.Response, error) {
+		if isProbe(request) {
 			return model.Response{Text: "OK"}, nil
 		}
 		sizes = append(sizes, textSize(request))
-		if textSize(request) == sizes[0] {
-			return model.Response{}, statusError(500, "too long")
+		if request.ReasoningEffort == step.Spec.Model.ReasoningEffort {
+			return model.Response{}, statusError(500, "nope")
 		}
 		return model.Response{Usage: model.Usage{Output: new(int64(1))}}, nil
 	})
-	if sizes = slices.Compact(sizes); err != nil || !response.Empty || !response.Simplified || len(sizes) != 2 {
-		t.Errorf("after histories of %v bytes: %+v, %v", sizes, response, err)
+	if outcome(err) != "outage" || len(slices.Compact(sizes)) != 1 {
+		t.Errorf("after histories of %v bytes: %v", sizes, err)
 	}
 }
 
