@@ -21,6 +21,7 @@ func TestProcesses_SeeEachOthersChangesImmediately(t *testing.T) {
 		p.testMachineGrant()
 		p.testNewTenant()
 		p.testNewSpec()
+		p.testChangedServer()
 		p.testRepeatWithoutSpec()
 		if strings.HasSuffix(t.Name(), "cluster") {
 			p.testRotatedSecret()
@@ -175,6 +176,28 @@ func (p pair) testNewSpec() {
 		}
 	}
 	p.b.want(404, "user0", "POST /v1/runs", `{"spec": "unknown", "input": "Hello"}`)
+}
+
+// Each revision of the Spec gives its server another alias or another URL.
+func (p pair) testChangedServer() {
+	p.a.publish("root", "acme", shopSpec("changing", p.accountServer().URL(), userGrant))
+	for i := range 2 * rounds {
+		server := p.accountServer()
+		alias := fmt.Sprint("shop", i/2)
+		definition := strings.Replace(shopSpec("changing", server.URL(), userGrant), "shop", alias, 1)
+		if i%4 < 2 {
+			p.a.want(200, "root", "PUT /v1/specs/changing?tenant=acme", definition, "*")
+			p.b.want(200, "user0", "POST /v1/specs/changing/servers/"+alias+"/authorize", "{}")
+		} else {
+			server = mcptest.NewServer(p.t)
+			definition = strings.Replace(shopSpec("changing", server.URL(), ""), "shop", alias, 1)
+			p.a.want(200, "root", "PUT /v1/specs/changing?tenant=acme", definition, "*")
+			p.b.want(200, "user0", "POST /v1/specs/changing/servers/"+alias+"/probe", "{}")
+		}
+		if len(server.Requests(mcptest.Any)) == 0 {
+			p.t.Errorf("after change %d, the new server got no request", i)
+		}
+	}
 }
 
 func (p pair) testRepeatWithoutSpec() {
