@@ -20,7 +20,7 @@ const (
 	SlowServerWait = 100 * time.Millisecond
 )
 
-// BriefWait returns how long to wait for the tools of an optional server that no call needs yet. onDemand specifies
+// BriefWait returns how long a turn waits for the tools of an optional server that no call needs yet. onDemand specifies
 // whether the server has on_demand.
 func BriefWait(onDemand bool) time.Duration {
 	if onDemand {

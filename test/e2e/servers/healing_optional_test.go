@@ -102,10 +102,11 @@ func TestOnDemand_ConnectedServerGetsTenSeconds(t *testing.T) {
 			t.Errorf("after %s, the first message of the day has %+v", took, got.Servers)
 		}
 
+		// The gateway responds to tools/list within five seconds, so a client keeps the shorter wait.
 		time.Sleep(night)
-		offered, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, nil)
-		if err != nil || !offered.Servers[0].Reachable {
-			t.Errorf("a client's first list of the day is %+v, %v", offered, err)
+		started := time.Now()
+		if _, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, nil); err != nil || time.Since(started) > 3*time.Second {
+			t.Errorf("a client's first list of the day took %s: %v", time.Since(started), err)
 		}
 
 		// A page lists the tools as it loads, so the connection has been opening for a while when the message arrives.
