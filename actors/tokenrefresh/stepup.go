@@ -1,6 +1,7 @@
 package tokenrefresh
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,13 +9,14 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
 )
 
 // A step-up is a request for more scopes, made because the server rejected an operation with insufficient_scope (RFC 6750
 // section 3.1).
 
 const (
-	// stepUpMemory is how long a step-up is not repeated after it has finished, whatever its result.
+	// stepUpMemory is how long a step-up is not repeated, whatever its result.
 	stepUpMemory = time.Minute
 	// maxStepUps limits the step-ups within stepUpMemory, so that a server that keeps naming new scopes cannot cause a
 	// flood of token requests.
@@ -33,13 +35,13 @@ func (m *machine) stepUp(one waiter, now time.Time) []effect {
 		m.join(one, m.consent)
 		return nil
 	}
-	maps.DeleteFunc(m.stepUps, func(_ string, finished time.Time) bool { return now.Sub(finished) >= stepUpMemory })
+	maps.DeleteFunc(m.stepUps, func(_ string, at time.Time) bool { return now.Sub(at) >= stepUpMemory })
 	_, isRecent := m.stepUps[step]
 	requested := isRecent && !one.need.needsConsent
 	if len(named) == 0 || m.tried(named, now) || requested || len(m.stepUps) >= maxStepUps {
 		return []effect{respondFailure{one.asked, denied}}
 	}
-	wanted := flight{kind: obtain, refusal: one.need.refusal, scopes: union(m.token.Scopes, named), step: step}
+	wanted := flight{kind: obtain, refusal: one.need.refusal, scopes: union(m.token.Scopes, named), step: step, stepStarted: now}
 	if !m.rules.interactive {
 		return m.requestToken(one, wanted, now)
 	}
@@ -48,6 +50,19 @@ func (m *machine) stepUp(one waiter, now time.Time) []effect {
 			"server %q requires additional scopes%s; the user must authorize them", m.rules.server, scopeSuffix(named)), nil)
 	}
 	return m.needConsent(one, wanted, denied)
+}
+
+// rememberStepUp starts the stepUpMemory of a finished flight, if it was a step-up. A user may ignore a prompt for minutes,
+// and should not get the next one immediately, so the time counts from now. If the issuer was down, it counts from the
+// start, so that a timeout does not delay the recovery further.
+func (m *machine) rememberStepUp(finished *flight, err error, now time.Time) {
+	switch {
+	case finished.step == "", errors.Is(err, webconsent.ErrNotStarted):
+	case isTransient(err):
+		m.stepUps[finished.step] = finished.stepStarted
+	default:
+		m.stepUps[finished.step] = now
+	}
 }
 
 // tried reports whether an earlier step-up has already requested all the given scopes. m.stepUps cannot tell after a
