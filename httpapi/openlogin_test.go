@@ -82,7 +82,7 @@ func TestOpenLogin_DelaysNoRequest(t *testing.T) {
 				if took := time.Since(since); took > time.Second {
 					t.Errorf("the requests took %s", took)
 				}
-				time.Sleep(9 * time.Minute)
+				time.Sleep(90 * time.Second)
 				s.finishLogin(started)
 				if name != "a step-up" {
 					s.awaitStatus("ann", runs[0], "suspended")
@@ -169,7 +169,7 @@ func TestAuthorize_RequestsWithheldScopeAgain(t *testing.T) {
 		s.awaitStatus("ann", run, "suspended")
 		s.finishLogin(s.pressAuthorize())
 		s.awaitStatus("ann", run, "completed")
-		time.Sleep(time.Hour)
+		time.Sleep(90 * time.Second)
 		if got := s.awaitStatus("ann", s.startOf("ann", "sales", "contacts"), "completed"); !strings.Contains(got.Get("text").Str, "requires additional scopes") {
 			t.Errorf("with the scope withheld: %s", got.Raw)
 		}

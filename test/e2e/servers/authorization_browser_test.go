@@ -59,6 +59,10 @@ func TestBrowserLogin_RequestsWaitUnlessDetached(t *testing.T) {
 		if err := <-probed; (failure.KindOf(err) == failure.KindAuthorizationRequired) != detach {
 			t.Errorf("the probe ended with %v", err)
 		}
+		time.Sleep(time.Second)
+		if stale, err := owner.Connections(t.Context(), "acme"); detach && (err != nil || len(stale) > 0) {
+			t.Errorf("the login's connection stays open with its stale key: %+v (%v)", stale, err)
+		}
 		for _, runtime := range []*psych.Runtime{owner, other} {
 			checkCall(t, "after the login", runtime, harness.OAuthAgent(t, server, harness.UserGrant), "crm__find")
 		}

@@ -209,8 +209,8 @@ func TestMissingMetadata_DeletesNoGrant(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		s := newGrantSite(t, harness.UserGrant, mcptest.Authority{}, mcptest.Protection{Challenge: omitMetadata})
 		s.want("at first", "find", "")
-		for _, path := range []string{"", "/mcp"} {
-			s.server.On("/.well-known/oauth-protected-resource"+path, mcptest.Status(http.StatusNotFound, "", ""))
+		for _, name := range []string{"oauth-protected-resource", "oauth-protected-resource/mcp", "oauth-authorization-server", "openid-configuration"} {
+			s.server.On("/.well-known/"+name, mcptest.Status(http.StatusNotFound, "", ""))
 		}
 		s.as.RevokeTokens()
 		s.want("without metadata", "find", "")
@@ -278,7 +278,9 @@ func TestStepUp_WithheldScopeWaitsForExplicitLogin(t *testing.T) {
 		s := newGrantSite(t, harness.UserGrant, mcptest.Authority{Grant: mcptest.Only("read")}, writeScope())
 		s.want("withheld", "find", failure.KindInsufficientScope)
 		s.as.Change(func(a *mcptest.Authority) { a.Grant = nil })
-		s.keepCalling(2 * grantLifetime)
+		time.Sleep(2 * grantLifetime)
+		s.want("after a refresh", "whoami", "")
+		time.Sleep(2 * time.Minute)
 		s.want("later", "find", failure.KindInsufficientScope)
 		s.wantPrompts(2)
 		for range 2 {
