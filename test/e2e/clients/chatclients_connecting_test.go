@@ -58,10 +58,15 @@ func TestLoginWait_HasALinkAndARouteInEveryProtocol(t *testing.T) {
 				equal(t, loaded, strings.Contains(loaded, consoleURL+"#/waiting/run_"), !c.unknown)
 			}
 
-			a.thread = ""
+			a.thread = "OpenAI"
+			showOpenAI(a.exchange)
+			equal(t, a.text, strings.Contains(a.text, "regenerate this response"), !c.unknown)
+
+			a.thread = "" // regenerating would now start a second Run
 			showOpenAI(a.exchange)
 			waiting := a.run
-			equal(t, a.text, strings.Contains(a.text, "regenerate this response"), !c.unknown)
+			equal(t, a.text, strings.Contains(a.text, "regenerate this response"), false)
+			equal(t, a.text, strings.Contains(a.text, "Do not regenerate"), !c.unknown)
 			a.logIn(c.server)
 			got := a.openAI(object{"role": "assistant", "content": a.text})
 			equal(t, "the Run that responds", a.run, waiting)

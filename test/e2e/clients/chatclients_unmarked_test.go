@@ -22,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest/npm"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -102,6 +103,33 @@ func TestUnmarkedRetry_IsRejectedOnlyJustAfterAWriteAndAFailure(t *testing.T) {
 			})
 		})
 	}
+}
+
+// hangingFollower follows a script, and then hangs instead of giving its answer.
+type hangingFollower struct{}
+
+func (hangingFollower) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
+	response, err := harness.ScriptFollower{}.Generate(ctx, request, func(string) {})
+	if len(response.ToolCalls) == 0 {
+		<-ctx.Done()
+		return model.Response{}, ctx.Err()
+	}
+	return response, err
+}
+
+func TestUnmarkedRetry_IsRejectedAfterALongDeadline(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		f := newRetryFixture(t, "host", func(o *psych.Options) { o.Model = psych.UseModel(hangingFollower{}) })
+		version := harness.Agent(t, func(s *spec.Spec) {
+			s.Tools = []string{"pay"}
+			s.Limits.Deadline = 12 * time.Minute
+		})
+		f.version.Store(&version)
+		f.attempt(time.Hour, "", harness.Steps("pay {}"))
+		got := f.attempt(time.Minute, "", harness.Steps("pay {}"))
+		equal(t, got.body, fmt.Sprintf("%d with %d Runs", got.status, len(f.roots())), "400 with 1 Runs")
+	})
 }
 
 // A call that cannot be interrupted keeps its Run from finishing.
