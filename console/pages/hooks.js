@@ -59,11 +59,12 @@ export function useQuery(load, keyParts, interval = 0) {
   return state.key === key ? state : {};
 }
 
+const isWindowNarrow = () => matchMedia("(width < 50rem)").matches;
+
 /** Reports whether the window is so narrow that the style sheets use a single column. */
 export function useIsNarrow() {
-  const measure = () => matchMedia("(width < 50rem)").matches;
-  const [isNarrow, setNarrow] = useState(measure);
-  useEvent("resize", () => setNarrow(measure()));
+  const [isNarrow, setNarrow] = useState(isWindowNarrow);
+  useEvent("resize", () => setNarrow(isWindowNarrow()));
   return isNarrow;
 }
 

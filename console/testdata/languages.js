@@ -182,6 +182,7 @@ export async function payCustomer(page, given) {
   await page.getByRole("heading", { name: "Timeline" }).waitFor();
   await page.getByText("live", { exact: true }).waitFor({ state: "detached" }); // all records have arrived
   await page.getByRole("button", { name: "Context compacted" }).last().click();
-  assert.equal(await page.getByLabel("Summary of the context").textContent(), given.request);
+  const summary = await page.getByLabel("Summary of the context").textContent();
+  assert.deepEqual(summary?.split("\n").slice(1), [given.request]); // the first line tells the model how to search the history
   await checkReadable(page, given, "summary");
 }
