@@ -65,7 +65,7 @@ type Keeper struct {
 	moved atomic.Bool
 	// ended is the last grant that was dropped, or nil. It too is set before current is dropped.
 	ended atomic.Pointer[record]
-	// issuerChange is the response that named a new authorization server and so ended the grant, or nil.
+	// issuerChange is the response that named or suggested a new authorization server, or nil. A refresh clears it.
 	issuerChange atomic.Pointer[Refusal]
 	// unread reports that Restore has failed, so the store may have a grant although current is nil.
 	unread atomic.Bool

@@ -78,14 +78,14 @@ func (m *machine) hasWithheldScopes() bool {
 	return slices.ContainsFunc(m.token.Tried, func(scope string) bool { return !isGranted(scope, m.token.Scopes) })
 }
 
-// isGranted reports whether a requested scope is among the granted ones. Issuers often do not list the scopes of OpenID
-// Connect. Microsoft Entra ID also changes the case of a scope, and omits its resource: it reports
+// isGranted reports whether a requested scope is among the granted ones. Issuers often omit or rename the scopes of
+// OpenID Connect. Microsoft Entra ID expands .default, changes the case of a scope, and omits its resource: it reports
 // https://graph.microsoft.com/mail.read as Mail.Read.
 func isGranted(scope string, granted []string) bool {
-	if scope == "offline_access" || scope == "openid" {
+	withoutResource := scope[strings.LastIndex(scope, "/")+1:]
+	if slices.Contains([]string{"offline_access", "openid", "email", "profile"}, scope) || withoutResource == ".default" {
 		return true
 	}
-	withoutResource := scope[strings.LastIndex(scope, "/")+1:]
 	return slices.ContainsFunc(granted, func(one string) bool {
 		return strings.EqualFold(one, scope) || strings.EqualFold(one, withoutResource)
 	})
