@@ -217,6 +217,23 @@ func TestConversationSession_EndsWithItsConversation(t *testing.T) {
 	})
 }
 
+func TestConversationSession_EndsWithItsBranch(t *testing.T) {
+	inChat(t, func(t testing.TB, u chatUser, server sessionServer) {
+		first := u.send("", lookScript)
+		kept := u.answer(first)
+		waiting := u.held(u.follow(first, clickScript))
+		branch := u.follow(first, lookScript)
+		session := newSession(t, "a second branch", u.answer(branch), kept)
+		time.Sleep(2 * sessionIdle)
+		server.expectEnded(t, "while the conversation has an unfinished Run", session, false)
+
+		testfail.On(t, u.runtime.Admin().As(access.Caller{Scope: ann}).DeleteRun(t.Context(), branch))
+		time.Sleep(sessionSweep)
+		server.expectEnded(t, "after its only Run was deleted", session, true)
+		sameSession(t, "the other branch", u.approve(waiting), kept)
+	})
+}
+
 func TestConversationSession_EndsWithItsUser(t *testing.T) {
 	inChat(t, func(t testing.TB, u chatUser, server sessionServer) {
 		var sessions []string
