@@ -139,6 +139,9 @@ const movedSections = {
   "guides/upgrading#from-090": "docs/guides/upgrading.md#from-an-older-release",
   "guides/webhooks#limits": "docs/reference/limits.md#webhooks",
   "reference/functions#the-call": "docs/reference/libraries.md#functions",
+  "reference/limits#certificates-and-keys-of-nodes": "docs/guides/cluster.md#certificates",
+  "reference/limits#single-sign-on": "docs/guides/sso.md#signing-out-and-erasing-a-name",
+  "reference/limits#special-cases-of-cron-expressions": "docs/guides/schedules.md#cron-expressions",
   "reference/telemetry#health-checks": "docs/guides/operate.md#health-checks",
 };
 
