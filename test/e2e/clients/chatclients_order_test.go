@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -93,4 +94,23 @@ func TestAISDK_SecondApprovalStaysOnItsCall(t *testing.T) {
 	if strings.Count(got, "tool-approval-request") != 1 || strings.Contains(got, "tool-input-available") {
 		t.Errorf("the response is not just one request for approval: %s", got)
 	}
+}
+
+// The client has the first three calls from its earlier stream, and lacks the last.
+func TestAGUI_ResumeWithoutMessagesAnnouncesEachQueuedCallOnce(t *testing.T) {
+	f := newChatFixture(t)
+	first := f.say("cho", agUI, "steps shop__find,shop__drop,shop__drop,shop__find")
+	var resume []string
+	for _, id := range slices.Compact(waitID.FindAllString(first.body, -1)) {
+		resume = append(resume, fmt.Sprintf(`{"interruptId":%q,"status":"resolved","payload":{"approved":true}}`, id))
+	}
+	got := f.do("cho", agUI, `{"threadId":"t","runId":"r2","messages":[],"resume":[`+strings.Join(resume, ",")+"]}").body
+	var started []string
+	for line := range strings.Lines(got) {
+		if event := gjson.Parse(strings.TrimPrefix(line, "data: ")); event.Get("type").Str == "TOOL_CALL_START" {
+			started = append(started, event.Get("toolCallId").Str)
+		}
+	}
+	equal(t, "the announced calls", strings.Join(started, " "), first.run+"-1-c4")
+	contains(t, got, "Reported.")
 }
