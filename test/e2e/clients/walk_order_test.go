@@ -52,13 +52,14 @@ func (task walkTask) sequence() []model.ToolCall {
 type orderedCall struct {
 	journal.RequestedCall
 
-	started, approved bool
-	outcome           journal.Outcome
+	held, started, approved bool
+	outcome                 journal.Outcome
 }
 
+func (c *orderedCall) isWrite() bool { return c.Name == "shop__refund" || c.Name == "shop__mail" }
+
 func (c *orderedCall) conflictsWith(other *orderedCall) bool {
-	isWrite := func(call *orderedCall) bool { return call.Name == "shop__refund" || call.Name == "shop__mail" }
-	return c != other && (isWrite(c) || isWrite(other))
+	return c != other && (c.isWrite() || other.isWrite())
 }
 
 // checkOrder checks a record against the order of its response's calls. The caller holds the lock.
@@ -76,6 +77,10 @@ func (l *walkLog) checkOrder(run *walkRun, entry journal.Entry) {
 			if strings.HasPrefix(call.Name, "shop__") {
 				run.response = append(run.response, &orderedCall{RequestedCall: call})
 			}
+		}
+	case journal.Suspended:
+		if i := find(entry.CallID); i >= 0 {
+			run.response[i].held = true
 		}
 	case journal.Resumed:
 		if i := find(entry.CallID); i >= 0 {
@@ -95,16 +100,17 @@ func (l *walkLog) checkOrder(run *walkRun, entry journal.Entry) {
 }
 
 // checkTurn checks that the call at index i, which is starting, neither overlaps with a write nor overtakes one, or any call
-// if it is a write itself. Unless the order is strict, an approved call may overtake calls that have not started.
+// if it is a write itself. Unless the order is strict, an approved call may overtake held calls and queued reads.
 func (l *walkLog) checkTurn(response []*orderedCall, i int) {
 	call := response[i]
 	mayOvertake := call.approved && l.order != walkStrict
 	for k, other := range response {
+		mayBeOvertaken := other.held || !other.isWrite()
 		switch {
 		case !call.conflictsWith(other) || other.outcome != "":
 		case other.started:
 			l.fail("%s started while %s was in flight", call.CallID, other.CallID)
-		case k < i && !mayOvertake:
+		case k < i && (!mayOvertake || !mayBeOvertaken):
 			l.fail("%s has overtaken %s", call.CallID, other.CallID)
 		}
 	}

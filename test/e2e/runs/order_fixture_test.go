@@ -26,6 +26,7 @@ import (
 //	jot        appends, and has no annotations
 //	confirm    is like add, but first asks the user
 //	show       returns the text in brackets, and is read-only
+//	health     fails while the text is empty, and is read-only
 //
 // Each takes the arguments book, text and ms. With "lose": true, the server closes the connection instead.
 type notebook struct {
@@ -47,6 +48,7 @@ func newNotebook(t testing.TB) *notebook {
 		mcptest.Tool{Name: "jot", InputSchema: schema, Call: n.add},
 		mcptest.Tool{Name: "confirm", InputSchema: schema, Annotations: write, Call: n.confirm},
 		mcptest.Tool{Name: "show", InputSchema: schema, Annotations: `{"readOnlyHint":true}`, Call: n.show},
+		harness.Tool("health", n.health),
 	))
 	n.On("tools/call", mcptest.Do("lose the response", func(x *mcptest.Exchange) {
 		if gjson.GetBytes(x.Request.Params, "arguments.lose").Bool() {
@@ -74,6 +76,13 @@ func (n *notebook) read(ctx context.Context, call mcptest.Call) string {
 
 func (n *notebook) show(ctx context.Context, call mcptest.Call) mcptest.Result {
 	return mcptest.Text("[" + n.read(ctx, call) + "]")
+}
+
+func (n *notebook) health(mcptest.Call) mcptest.Result {
+	if n.text("") == "" {
+		return mcptest.ToolError("down")
+	}
+	return mcptest.Text("healthy")
 }
 
 func (n *notebook) add(ctx context.Context, call mcptest.Call) mcptest.Result {

@@ -1,9 +1,13 @@
 package runs_test
 
 import (
+	"context"
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -43,18 +47,16 @@ func TestCallOrder_PreviewCountsNothing(t *testing.T) {
 	}
 }
 
-// The second call is no retry of the first, because the model wrote both before it saw an outcome. The retry in the next
-// turn is the call to hold.
+// The response's last call is no retry of its first, because the model wrote both before it saw an outcome. The retry in the
+// next turn is the call to hold. A held call between the two gives a sub-agent time to report its lost write.
 func TestCallOrder_OnlyTheRealRetryOfALostWriteIsHeld(t *testing.T) {
 	t.Parallel()
-	rules := approval.Rules{
-		Selectors: []string{},
-		Custom:    []approval.Rule{{Name: "after-unknown", When: "tool.name in unknown", Then: journal.VerdictAsk}},
-	}
+	rules := holdsSign
+	rules.Custom = []approval.Rule{{Name: "after-unknown", When: "tool.name in unknown", Then: journal.VerdictAsk}}
 	const lost = `crm__add {"lose":true}`
-	for name, first := range map[string][]string{
-		"its own":       {lost},
-		"a sub-agent's": {fmt.Sprintf(`helper {"task":%q}`, harness.Steps(lost)), `crm__jot {"ms":60000}`},
+	for name, first := range map[string]string{
+		"its own":       lost,
+		"a sub-agent's": fmt.Sprintf(`helper {"task":%q}`, harness.Steps(lost)),
 	} {
 		harness.Virtual(t, func(t testing.TB) {
 			server := newNotebook(t)
@@ -63,11 +65,64 @@ func TestCallOrder_OnlyTheRealRetryOfALostWriteIsHeld(t *testing.T) {
 				s.CallOrder = spec.CallOrderStrict
 				s.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
 			}, harness.ServerSpec(server.Server))
-			run := startOrdered(t, version, rules, append(first, note("add", "b", 0)), []string{note("add", "retry", 0)})
-			waits := waitsOf(t, run.Run)
-			if server.text("") != "b" || len(waits) != 1 || waits[0].Rule != "after-unknown" {
+			run := startOrdered(t, version, rules, []string{first, note("sign", "a", time.Second), note("add", "b", 0)}, []string{note("add", "retry", 0)})
+			held := waitsOf(t, run.Run)[0]
+			time.Sleep(time.Minute)
+			waits := run.approve(held).Waits
+			if server.text("") != "ab" || len(waits) != 1 || waits[0].Rule != "after-unknown" {
 				t.Errorf("after %s lost write, the text is %q, and the Run waits for %+v", name, server.text(""), waits)
 			}
 		})
+	}
+}
+
+// The approver has not seen the call in the middle, which may be what the last one depends on.
+func TestCallOrder_ApprovedCallDoesNotOvertakeAWriteThatNeedsNoDecision(t *testing.T) {
+	t.Parallel()
+	server := newNotebook(t)
+	run := startOrdered(t, server.agent(t, ""), holdsSign, []string{note("sign", "a", 0), note("add", "b", 0), note("sign", "c", 0)})
+	waits := waitsOf(t, run.Run)
+	if run.approve(waits[1]); run.outcomes() != "- - -" {
+		t.Fatalf("after the approval of the last call, the outcomes are %q", run.outcomes())
+	}
+	if run.approve(waits[0]); server.text("") != "abc" {
+		t.Errorf("the text is %q", server.text(""))
+	}
+}
+
+// afterSign is a policy that denies add until a notebook has a text.
+type afterSign struct{ server *notebook }
+
+func (p afterSign) Decide(_ context.Context, call approval.Call) (approval.Verdict, error) {
+	if call.Name == "crm__add" && p.server.text("") == "" {
+		return approval.Verdict{Action: approval.Deny}, nil
+	}
+	return approval.Verdict{}, nil
+}
+
+func TestCallOrder_DenialInAPreviewIsNotFinal(t *testing.T) {
+	t.Parallel()
+	server := newNotebook(t)
+	run := orderedRun{t: t, store: harness.NewStore(t)}
+	run.runtime = newDurableRuntime(t, run.store, psych.UseModel(harness.ScriptFollower{}), func(o *psych.Options) {
+		o.Approvals = holdsSign
+		o.Policy = afterSign{server}
+	})
+	var err error
+	run.Run, err = run.runtime.Start(t.Context(), harness.Acme, server.agent(t, ""), harness.Script([]string{note("sign", "a", 0), note("add", "b", 0)}))
+	check(t, err)
+	if run.approve(waitsOf(t, run.Run)...); run.outcomes() != "ok ok" {
+		t.Errorf("the outcomes are %q", run.outcomes())
+	}
+}
+
+// The check has failed so often that it is withheld. The approved write before it releases it.
+func TestCallOrder_PreviewDoesNotRefuseAWithheldCheck(t *testing.T) {
+	t.Parallel()
+	server := newNotebook(t)
+	const health = "crm__health {}"
+	run := startOrdered(t, server.agent(t, ""), holdsSign, []string{health}, []string{health}, []string{health}, []string{note("sign", "a", 0), health})
+	if result := run.approve(waitsOf(t, run.Run)...); !strings.HasSuffix(result.Text, "\nhealthy") {
+		t.Errorf("the results are:\n%s", result.Text)
 	}
 }
