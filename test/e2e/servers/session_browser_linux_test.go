@@ -21,14 +21,14 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// browserLauncher returns the launcher of the Playwright server from docs/guides/stdio.md.
+// browserLauncher returns the launcher of the Playwright server from docs/guides/browser-agent.md.
 func browserLauncher(t *testing.T) launcher.Config {
 	testenv.Program(t, "bwrap")
 	testenv.Program(t, "/usr/lib/chromium/chromium")
 	dir := t.TempDir()
 	installed := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
 	testfail.On(t, os.Symlink(installed, filepath.Join(dir, "servers")))
-	example := harness.Fenced(harness.ReadSection(t, "docs/guides/stdio.md", "A browser for each conversation"), "yaml")[0]
+	example := harness.Fenced(harness.ReadFile(t, "docs/guides/browser-agent.md"), "yaml")[0]
 	parsed, err := config.Parse(filepath.Join(dir, "runtime.yaml"), []byte(example))
 	testfail.On(t, err)
 	server := parsed.Launchers["browser"]

@@ -1,0 +1,78 @@
+package servers_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
+	"github.com/psych-systems/psych-go/internal/testutil/venv"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/mcptest/npm"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// startRecipe skips the test unless this tier and this machine can run a recipe that needs the programs.
+func startRecipe(t *testing.T, programs ...string) {
+	t.Helper()
+	testenv.Heavy(t, "needs Python and the command")
+	for _, program := range programs {
+		testenv.Program(t, program)
+	}
+	t.Parallel()
+}
+
+// runRecipe runs a script of testdata/recipes, which executes the code of a guide against "runtime serve".
+func runRecipe(t *testing.T, script, guide string, variables ...string) {
+	t.Helper()
+	scripts := testenv.Path("test", "e2e", "servers", "testdata", "recipes")
+	client := testenv.Path("clients", "python", "src")
+
+	// The go command caches a result until a file that the test itself has opened changes.
+	harness.ReadFile(t, guide)
+	for _, directory := range []string{scripts, filepath.Join(client, "psych_client")} {
+		sources, err := filepath.Glob(filepath.Join(directory, "*.py"))
+		testfail.On(t, err)
+		for _, source := range sources {
+			_, err := os.Stat(source)
+			testfail.On(t, err)
+		}
+	}
+
+	python := venv.Install(t, filepath.Join(scripts, "requirements.txt"))
+	command := python.Command(t, "python", "-B", filepath.Join(scripts, script))
+	command.Dir = t.TempDir()
+	command.Env = append(command.Env,
+		"PATH="+os.Getenv("PATH"),
+		"PYTHONPATH="+client,
+		"PSYCH_RUNTIME="+testenv.RuntimeBinary(t),
+		"GUIDE="+testenv.Path(guide),
+	)
+	command.Env = append(command.Env, variables...)
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, output)
+	}
+}
+
+func TestRecipe_CodingAgent(t *testing.T) {
+	startRecipe(t, "bwrap", "git", "node")
+	shell := npm.Install(t, "shell-server", os.DirFS("testdata/shell"))
+	runRecipe(t, "coding.py", "docs/guides/coding-agent.md", "SHELL_SERVER="+shell)
+}
+
+func TestRecipe_Alerts(t *testing.T) {
+	startRecipe(t)
+	runRecipe(t, "alerts.py", "docs/guides/alerts.md")
+}
+
+func TestRecipe_GroupChat(t *testing.T) {
+	startRecipe(t)
+	runRecipe(t, "groupchat.py", "docs/guides/group-chat.md")
+}
+
+func TestRecipe_CustomerServers(t *testing.T) {
+	startRecipe(t)
+	_, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+	runRecipe(t, "customers.py", "docs/guides/customer-servers.md", "OAUTH_SERVER="+server.URL())
+}
