@@ -126,8 +126,11 @@ func TestUnmarkedRetry_IsRejectedAfterALongDeadline(t *testing.T) {
 			s.Limits.Deadline = 12 * time.Minute
 		})
 		f.version.Store(&version)
-		f.attempt(time.Hour, "", harness.Steps("pay {}"))
-		got := f.attempt(time.Minute, "", harness.Steps("pay {}"))
+		attempt := func() chatReply { return f.attempt(time.Hour, "", harness.Steps("pay {}"), "Psych-Thread", "t") }
+		equal(t, "the status after ten minutes", attempt().status, http.StatusServiceUnavailable)
+		failed := attempt() // it finds the same Run through its thread
+		equal(t, failed.body, strings.Contains(failed.body, string(failure.KindDeadlineExceeded)), true)
+		got := attempt()
 		equal(t, got.body, fmt.Sprintf("%d with %d Runs", got.status, len(f.roots())), "400 with 1 Runs")
 	})
 }
