@@ -27,7 +27,7 @@ func TestIsolation_ThreadsAndRetriesFindOnlyTheCallersRuns(t *testing.T) {
 	testfail.On(t, store.Append(t.Context(), "run_1", 0, runstore.Numbered("run_1", 0, time.Now(), started)))
 	runs, err := store.Search(t.Context(), journal.Filter{})
 	testfail.On(t, err)
-	admitter := &admission.Admitter{Store: store, Features: storeext.Resolve(store)}
+	admitter := &admission.Admitter{Store: store, Features: storeext.Resolve(store), Clock: time.Now}
 	engine := &agentrun.Engine{Service: &conversation.Service{Admitter: admitter}}
 	for scope, want := range map[messages.Scope]bool{
 		{Tenant: "acme", Principal: "ann"}:   true,

@@ -101,6 +101,8 @@ var inheritanceTable = []inheritanceRow{
 	{"Skills", nothing, nothing, nothing, nothing, small, []string{"refunds"}},
 	{"Files", "Files", "Files", nothing, "Files", sized, []journal.File{{Path: "/files/a.txt", Digest: "d", Size: 1, Data: []byte("a")}}},
 	{"ToolDefinitions", nothing, nothing, nothing, nothing, small, []journal.Document{{Digest: "d"}}},
+	// A follow-up or a retry keeps Sessions only for servers with "session: conversation", and this Spec has none.
+	{"Sessions", nothing, nothing, nothing, nothing, small, map[string]string{"browser": "label"}},
 	{"Labels", "Labels", "Labels", "Labels", "Labels", small, []journal.Label{{Name: "private", RunID: "run_earlier", CallID: "c", Tool: "crm__read"}}},
 
 	// The account of writes.

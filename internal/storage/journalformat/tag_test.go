@@ -182,6 +182,7 @@ func TestTag_DoesNotScanRawResult(t *testing.T) {
 // A new nested field therefore needs a rule in formatOf or a new top-level key, unless older formats
 // can ignore it. For example, a history with Message.Full sets the key "excerpts", and one with
 // Message.Skill the key "skills". OfferedServer.Needs occurs only in a Run whose Spec has on_demand, which tags its first record.
+// RequestedCall.Queued is only for display.
 func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
 	for nested, reviewed := range map[reflect.Type]string{
 		reflect.TypeFor[model.Message]():         "Role Text Parts ToolCalls CallID Failed Full Skill Writes",
@@ -195,7 +196,7 @@ func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
 		reflect.TypeFor[journal.Input]():         "Requests State",
 		reflect.TypeFor[journal.OfferedServer](): "Name Reachable ToolCount Deferred Reason Needs",
 		reflect.TypeFor[journal.OfferedTool]():   "Name Server Tool Class",
-		reflect.TypeFor[journal.RequestedCall](): "CallID Name Arguments",
+		reflect.TypeFor[journal.RequestedCall](): "CallID Name Arguments Queued",
 	} {
 		for _, field := range reflect.VisibleFields(nested) {
 			if field.IsExported() && field.Tag.Get("json") != "-" && !slices.Contains(strings.Fields(reviewed), field.Name) {

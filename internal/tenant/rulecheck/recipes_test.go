@@ -129,6 +129,16 @@ var recipes = map[string][]attempt{
 		{"app__delete", `{"workspace":"a","metadata":{"workspace":"a"}}`, "deny", nil},
 		{"shop__refund", `{}`, "allow", nil},
 	},
+	"lost-in-chat": {
+		{"shop__refund", `{}`, "allow", nil},
+		{"shop__refund", `{}`, "allow", []string{"metadata lost.shop__note"}},
+		{"shop__refund", `{}`, "ask", []string{"metadata lost.shop__refund"}},
+	},
+	"orders": slices.Concat( // the manual shows this rule as one that a model can evade
+		attempts("browser__browser_click", "ask", `{"element":"Submit order"}`),
+		attempts("browser__browser_click", "allow", `{"element":"Confirm button"}`),
+		attempts("browser__browser_type", "allow", `{"element":"Quantity","submit":true}`),
+	),
 	"review-programs": slices.Concat(attempts("run_code", "ask", `{"code":"1"}`), attempts("list_tools", "allow", `{}`)),
 }
 
