@@ -180,10 +180,6 @@ var exceptions = []struct {
 	},
 }
 
-// healsLate matches the cases that get twice the time. A silent request fails only at its timeout of 30 seconds, and a
-// step-up is not repeated for a minute after that.
-var healsLate = regexp.MustCompile(`^a step-up's code/silence/.*/traffic`)
-
 func forgiveRevision(got *health, want health) { got.revision = want.revision }
 
 type healingCase struct {
@@ -319,8 +315,5 @@ func (c healingCase) try(t testing.TB) health {
 	over := p.inject(on, cmp.Or(c.request.what, c.generation.stream), c.fault)
 	p.chatUntil(over)
 	c.sequel.pass(p)
-	if healsLate.MatchString(c.name()) {
-		c.sequel.pass(p)
-	}
 	return p.examine()
 }
