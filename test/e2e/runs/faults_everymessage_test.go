@@ -36,8 +36,13 @@ var testedElsewhere = map[string]string{
 	"pool retireDue": "actors/pool",
 	// This message occurs only if two nodes have different policies.
 	"pool caughtUp": "actors/pool",
-	// This message occurs only with stdio servers.
-	"pool ProcessNeeded": "actors/pool",
+	// These messages occur only with stdio servers.
+	"pool ProcessNeeded":      "actors/pool",
+	"pool Processes":          "test/e2e/servers",
+	"connection SpareProcess": "test/e2e/servers",
+	"connection spareChecked": "test/e2e/servers",
+	// This message occurs only during a login through the HTTP API.
+	"tokenrefresh detached": "httpapi",
 	// These messages occur only after a PostgreSQL failover.
 	"runs Abandon": "actors/run",
 	"run Abandon":  "actors/run",
