@@ -149,7 +149,7 @@ func TestAuthorize_ShowsPageAgainDuringStepUp(t *testing.T) {
 	}
 }
 
-// A Run that waits has prompted nobody, so the next Run waits too.
+// A Run that waits has not prompted its user, so the next Run waits too.
 func TestStepUp_EveryRunWaitsForTheLogin(t *testing.T) {
 	nettest.Virtual(t, func(t testing.TB) {
 		s := newFixture(t)

@@ -24,7 +24,8 @@ func TestParseArguments_QuotesTheTextBeforeASyntaxError(t *testing.T) {
 		"[1]":                       "they must be a JSON object: [1]",
 	} {
 		_, err := parseArguments("write", arguments)
-		if want = "invalid arguments for write: " + want; err == nil || err.Error() != want {
+		want = "invalid arguments for write: " + want
+		if err == nil || err.Error() != want {
 			t.Errorf("got  %v\nwant %s", err, want)
 		}
 	}

@@ -303,7 +303,8 @@ func (w *webUI) wantNoLocalAccounts() {
 		request.Header.Set("Content-Type", "application/json")
 		response, err := http.DefaultClient.Do(request)
 		must(w.t, err)
-		if _ = response.Body.Close(); response.StatusCode != http.StatusForbidden {
+		_ = response.Body.Close()
+		if response.StatusCode != http.StatusForbidden {
 			w.t.Errorf("%s got %s", route, response.Status)
 		}
 	}

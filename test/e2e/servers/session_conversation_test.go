@@ -299,7 +299,7 @@ func TestConversationSession_RandomWalk(t *testing.T) {
 				id := u.held(u.follow(earlier, script))
 				told, session := u.firstResult(id)
 				if told == (session == sessionOf[earlier]) {
-					t.Fatalf("a follow-up to a Run in %s is in %s, and was told of a loss = %t", sessionOf[earlier], session, told)
+					t.Fatalf("a follow-up to a Run in %s is in %s, and notified of a loss = %t", sessionOf[earlier], session, told)
 				}
 				sessionOf[id] = session
 				lastUser[session] = id
