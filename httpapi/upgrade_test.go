@@ -96,3 +96,33 @@ func TestPutSpec_RejectsSendMetadataWhileAnOlderProcessLives(t *testing.T) {
 		t.Errorf("after the upgrade: got %d %s", got.status, got.Raw)
 	}
 }
+
+func TestPutSpec_RejectsASessionForEachConversationWhileAnOlderProcessLives(t *testing.T) {
+	s := newFixture(t, func(o *httpapi.Options) {
+		o.Access = access.Known{"root": {Scope: callers["root"].Scope, Roles: []access.Role{access.Operator, access.Admin}}}
+	})
+	publish := func(session string) apiResponse {
+		server := object{"name": "app", "url": "https://app.example.com/mcp", "session": session}
+		return s.do("root", "PUT", "/v1/specs/"+session, object{"name": session, "model": "m", "mcp_servers": []object{server}})
+	}
+
+	const older = "a_v0.11.0_s"
+	for _, owner := range []string{older, "b" + release.Tag} {
+		if _, err := s.store.Renew(t.Context(), owner, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := publish("conversation"); got.status != http.StatusConflict || !strings.Contains(got.Raw, "session=conversation") {
+		t.Errorf("during the upgrade: got %d %s", got.status, got.Raw)
+	}
+	if got := publish("run"); got.status != http.StatusCreated {
+		t.Errorf("a value that the older process knows got %d %s", got.status, got.Raw)
+	}
+
+	if err := s.store.Leave(t.Context(), older); err != nil {
+		t.Fatal(err)
+	}
+	if got := publish("conversation"); got.status != http.StatusCreated {
+		t.Errorf("after the upgrade: got %d %s", got.status, got.Raw)
+	}
+}
