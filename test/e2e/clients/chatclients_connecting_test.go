@@ -1,6 +1,7 @@
 package clients_test
 
 import (
+	"crypto/rand"
 	"io"
 	"net/http"
 	"regexp"
@@ -58,10 +59,6 @@ func TestLoginWait_HasALinkAndARouteInEveryProtocol(t *testing.T) {
 				equal(t, loaded, strings.Contains(loaded, consoleURL+"#/waiting/run_"), !c.unknown)
 			}
 
-			a.thread = "OpenAI"
-			showOpenAI(a.exchange)
-			equal(t, a.text, strings.Contains(a.text, "regenerate this response"), !c.unknown)
-
 			a.thread = "" // regenerating would now start a second Run
 			showOpenAI(a.exchange)
 			waiting := a.run
@@ -72,6 +69,46 @@ func TestLoginWait_HasALinkAndARouteInEveryProtocol(t *testing.T) {
 			equal(t, "the Run that responds", a.run, waiting)
 			equal(t, got.Raw, got.Get("psych.status").Str, "")
 			equal(t, got.Raw, got.Get("choices.0.finish_reason").Str, "stop")
+		})
+	}
+}
+
+// The notice may advise the user to regenerate only if that leads back to the same Run.
+func TestLoginWait_AdvisesNothingThatRepeatsTheRequest(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		thread, history string
+		// keyed sends a new Idempotency-Key with each request.
+		keyed, regenerates bool
+	}{
+		"a thread with its full history": {thread: "t", history: "full", regenerates: true},
+		"the same with keys":             {thread: "t", history: "full", keyed: true},
+		"only a thread":                  {thread: "t"},
+		"no thread":                      {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a := newAssistant(t, "wiki")
+			a.options.ConsoleURL = consoleURL
+			a.start()
+			send := func() string {
+				key := ""
+				if c.keyed {
+					key = rand.Text()
+				}
+				body := object{"model": "waits", "messages": []object{{"role": "user", "content": harness.Steps(connectCall("wiki"))}}}
+				got := a.post("/v1/chat/completions", body, "Psych-Thread", c.thread, "Psych-History", c.history, "Idempotency-Key", key)
+				return got.Get("choices.0.message.content").Str
+			}
+			notice := send()
+			equal(t, notice, strings.Contains(notice, "regenerate this response"), c.regenerates)
+			equal(t, notice, strings.Contains(notice, "Do not regenerate"), !c.regenerates)
+			if c.regenerates {
+				waiting := a.run
+				a.logIn("wiki")
+				equal(t, "the response is a notice", strings.Contains(send(), "is waiting for"), false)
+				equal(t, "the Run that responds", a.run, waiting)
+			}
 		})
 	}
 }
