@@ -178,6 +178,22 @@ func TestUnmarkedRetry_CostsAFirstAttemptOneSearch(t *testing.T) {
 	})
 }
 
+func TestMarkedRetry_DoesNotPageThroughALongDeadline(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		f := newRetryFixture(t, "host")
+		version := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = time.Hour })
+		f.version.Store(&version)
+		for range journal.DefaultLimit + 5 {
+			equal(t, "the status", f.attempt(time.Minute, "", harness.Steps()).status, http.StatusOK)
+		}
+		time.Sleep(12 * time.Minute)
+		f.searches.Store(0)
+		equal(t, "the retry's status", f.attempt(time.Minute, "", harness.Steps(), "X-Stainless-Retry-Count", "1").status, http.StatusOK)
+		equal(t, "its searches", f.searches.Load(), 1)
+	})
+}
+
 func TestStreamError_InvitesNoRetryAfterAWrite(t *testing.T) {
 	t.Parallel()
 	const failed, busy = string(failure.KindModelError), string(failure.KindBusy)
