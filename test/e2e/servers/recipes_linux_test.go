@@ -61,6 +61,13 @@ func TestRecipe_CodingAgent(t *testing.T) {
 	runRecipe(t, "coding.py", "docs/guides/coding-agent.md", "SHELL_SERVER="+shell)
 }
 
+func TestRecipe_BrowserAgent(t *testing.T) {
+	startRecipe(t, "bwrap", "node", "/usr/lib/chromium/chromium")
+	browser := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
+	files := npm.Install(t, "stdio-servers", os.DirFS("testdata/servers"))
+	runRecipe(t, "browser.py", "docs/guides/browser-agent.md", "BROWSER_SERVER="+browser, "FILE_SERVER="+files)
+}
+
 func TestRecipe_Alerts(t *testing.T) {
 	startRecipe(t)
 	runRecipe(t, "alerts.py", "docs/guides/alerts.md")

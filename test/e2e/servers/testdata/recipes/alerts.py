@@ -34,7 +34,7 @@ def deployment(server: Server, **settings: Any) -> Iterator[Any]:
         event = psych_client.verify_webhook(SECRET, dict(headers), body)
         if headers["Webhook-Id"] not in seen:
             seen.add(headers["Webhook-Id"])
-            page.on_finished(event["data"]["run_id"])
+            page.on_event(event)
         return 200, "text/plain", ""
 
     (config,) = documents()
@@ -78,6 +78,17 @@ def denies_waits_when_resolved(page: Any, server: Server) -> None:
     assert "write" not in server.calls
 
 
+def denies_later_waits_when_resolved(page: Any, server: Server) -> None:
+    alert, run = fire(page, WRITE, start="2030-01-01T02:30:00Z")
+    equal(run.result().status, "suspended")
+    model.scripts["has resolved"] = [WRITE]  # the model ignores the message
+    page.on_alert(alert | {"status": "resolved"})
+    assert "has resolved" in next_post()
+    del model.scripts["has resolved"]
+    equal(outcomes(page.client, run.id), ["refused"] * 2)
+    assert "write" not in server.calls
+
+
 def steers_or_cancels_when_resolved(page: Any, server: Server) -> None:
     server.calls.clear()
     working, _ = fire(page, ("ops__read", {"hold": True}), READ, start="2030-01-01T03:00:00Z")
@@ -117,6 +128,7 @@ ops = Server()
 with deployment(ops, serve={"runs_per_tenant": 1}) as backend:
     starts_one_run_for_each_episode(backend)
     denies_waits_when_resolved(backend, ops)
+    denies_later_waits_when_resolved(backend, ops)
     steers_or_cancels_when_resolved(backend, ops)
     reports_after_a_limit(backend, ops)
 with deployment(ops, approvals={"expire_after": "1s"}) as backend:

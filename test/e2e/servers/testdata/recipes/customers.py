@@ -33,6 +33,7 @@ def tells_what_a_url_needs() -> None:
     equal(page.needs(Server().url), "nothing")
     equal(page.needs(Server(needs_key=True).url), "key")
     equal(page.needs(listen(lambda *_: (404, "text/html", "<h1>Not found</h1>"))), "unreachable")
+    equal(page.needs("not a URL"), "unreachable")
     equal(page.needs(os.environ["OAUTH_SERVER"]), "login")
     equal([spec["name"] for spec in root.api.list_specs(tenant="platform")["specs"]], ["other"])
 
