@@ -228,6 +228,32 @@ func TestStreamError_InvitesNoRetryAfterAWrite(t *testing.T) {
 	}
 }
 
+// LangChain and the AI SDK retry a 503 although X-Should-Retry forbids it, and that retry looks like a first attempt.
+func TestUnfinishedCompletion_InvitesNoRetryThatCouldWrite(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		source, text string
+		headers      []string
+		want         int
+	}{
+		"a write":              {source: "host", text: paysFirst, want: http.StatusBadRequest},
+		"a write with a key":   {source: "host", text: paysFirst, headers: []string{"Idempotency-Key", "k"}, want: http.StatusServiceUnavailable},
+		"a write in a thread":  {source: "host", text: paysFirst, headers: []string{"Psych-Thread", "t"}, want: http.StatusServiceUnavailable},
+		"only read-only tools": {source: "none", text: onlyWaits, want: http.StatusServiceUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				f := newRetryFixture(t, c.source)
+				time.AfterFunc(time.Second, f.api.EndStreams)
+				got := f.attempt(time.Minute, "", c.text, c.headers...)
+				equal(t, got.body, got.status, c.want)
+				equal(t, got.body, gjson.Get(got.body, "error.code").Str, string(failure.KindBusy))
+				equal(t, got.body, strings.Contains(got.body, "repeat the request to reconnect"), c.want != http.StatusBadRequest)
+			})
+		})
+	}
+}
+
 func TestUnmarkedRetry_RealClientsWriteOnce(t *testing.T) {
 	node, files := recentNode(t), os.DirFS("testdata/retries")
 	t.Parallel()
