@@ -21,9 +21,12 @@ func whyNotObject(text string) string {
 		return "they must be a JSON object: " + shorten(text, maxQuotedArguments)
 	}
 
+	// The offset follows the wrong character's first byte in Go 1.26, and its last byte in Go 1.27.
+	_, size := utf8.DecodeLastRuneInString(text[:syntax.Offset])
+	at := int(syntax.Offset) - size
+
 	// Unlike Unmarshal, a Decoder tells the end of the text from a wrong last character, and accepts data after the value.
 	err := json.NewDecoder(strings.NewReader(text)).Decode(new(json.RawMessage))
-	at := int(syntax.Offset) - 1
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return "they are not JSON: unexpected end of input, after: " + tail(text)
@@ -36,7 +39,7 @@ func whyNotObject(text string) string {
 	}
 }
 
-// describeSyntax returns the message of an error at the start of rest. The parser names only the first byte of the wrong
+// describeSyntax returns the message of an error at the start of rest. Go 1.26 names only the first byte of the wrong
 // character, so it reports a curly quote as 'â'. describeSyntax names the whole character.
 func describeSyntax(err *json.SyntaxError, rest string) string {
 	character, _ := utf8.DecodeRuneInString(rest)

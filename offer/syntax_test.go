@@ -13,13 +13,18 @@ func TestParseArguments_QuotesTheTextBeforeASyntaxError(t *testing.T) {
 		text := []rune(start + end)
 		return "…" + string(text[len(text)-200:])
 	}
+	inString := func(content string) string { // this wording depends on the version of Go
+		return json.Unmarshal([]byte(`"`+content+`"`), new(string)).Error()
+	}
 	for arguments, want := range map[string]string{
-		start + "all:\tgo build\"}": `they are not JSON: invalid character '\t' in string literal, after: ` + quoted("all:"),
-		start + `\d"}`:              `they are not JSON: invalid character 'd' in string escape code, after: ` + quoted(`\`),
+		start + "all:\tgo build\"}": "they are not JSON: " + inString("\t") + ", after: " + quoted("all:"),
+		start + `\d"}`:              "they are not JSON: " + inString(`\d`) + ", after: " + quoted(`\`),
 		start + "the end":           "they are not JSON: unexpected end of input, after: " + quoted("the end"),
 		start + `"}}`:               "unexpected data after the JSON object, which ends with: " + quoted(`"}`),
 		`{"a":1,}`:                  `they are not JSON: invalid character '}' looking for beginning of object key string, after: {"a":1,`,
 		`{"a":“b”}`:                 `they are not JSON: invalid character '“' looking for beginning of value, after: {"a":`,
+		"“order”":                   "they are not JSON: invalid character '“' looking for beginning of value, at the start of: “order”",
+		`{"a":1}。`:                  `unexpected data after the JSON object, which ends with: {"a":1}`,
 		"order 7":                   "they are not JSON: invalid character 'o' looking for beginning of value, at the start of: order 7",
 		"[1]":                       "they must be a JSON object: [1]",
 	} {
