@@ -88,6 +88,9 @@ func afterSessionLoss(p *patient) {
 const (
 	resourceMetadata = "/.well-known/oauth-protected-resource/mcp"
 	issuerMetadata   = "/.well-known/oauth-authorization-server"
+	// A refresh is scheduled at a random time, and goes to the same endpoint as a login's code. If it met the fault too, the
+	// user would be asked for another login. So this selects only the code, and the refresh has its own cases.
+	codeExchange = "authorization_code"
 )
 
 var (
@@ -119,7 +122,7 @@ var requestKinds = []requestKind{
 	{name: "registration", what: mcptest.RegisterEndpoint, toIssuer: true, only: streamable, inLogin: true},
 	{name: "a login's code", what: mcptest.TokenEndpoint, toIssuer: true, only: streamable, inLogin: true},
 	{name: "a step-up's page", what: mcptest.AuthorizeEndpoint, toIssuer: true, only: streamable, inLogin: true, prepare: afterLogin},
-	{name: "a step-up's code", what: mcptest.TokenEndpoint, toIssuer: true, only: streamable, inLogin: true, prepare: afterLogin},
+	{name: "a step-up's code", what: codeExchange, toIssuer: true, only: streamable, inLogin: true, prepare: afterLogin},
 	{name: "resource metadata after a 401", what: resourceMetadata, only: streamable, prepare: afterRevocation},
 	{name: "issuer metadata after a 401", what: issuerMetadata, toIssuer: true, only: streamable, prepare: afterRevocation},
 	{name: "a refresh after a 401", what: mcptest.TokenEndpoint, toIssuer: true, only: streamable, prepare: afterRevocation},
