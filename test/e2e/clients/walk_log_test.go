@@ -41,6 +41,8 @@ type walkLog struct {
 
 	runs  map[string]*walkRun
 	calls []*walkCall
+	// committing holds a semaphore for each Run; see [walkLog.lockCommits].
+	committing map[string]chan struct{}
 	// approvals holds, by call ID, the arguments that the user has approved.
 	approvals map[string][]string
 	// chatApprovals holds the number of approvals in each request of the AI SDK.
@@ -119,6 +121,7 @@ func newWalkLog(order walkOrder) *walkLog {
 		order:       order,
 		released:    make(chan struct{}),
 		runs:        map[string]*walkRun{},
+		committing:  map[string]chan struct{}{},
 		approvals:   map[string][]string{},
 		edits:       map[string]string{},
 		workspaces:  map[string]string{},
@@ -278,6 +281,20 @@ func (l *walkLog) receive(arguments, workspace string) (fate string, released <-
 		l.fates = l.fates[1:]
 	}
 	return fate, l.released
+}
+
+// lockCommits returns the function that unlocks a Run's commits. A commit is visible in the store before the log has it, so
+// another writer's next records could reach the log first. The lock therefore covers both the commit and [walkLog.stored].
+// It is a channel, because waiting for a mutex would stop virtual time.
+func (l *walkLog) lockCommits(run string) func() {
+	l.mu.Lock()
+	if l.committing[run] == nil {
+		l.committing[run] = make(chan struct{}, 1)
+	}
+	held := l.committing[run]
+	l.mu.Unlock()
+	held <- struct{}{}
+	return func() { <-held }
 }
 
 func (l *walkLog) stored(records []journal.Record) {

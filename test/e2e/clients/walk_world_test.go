@@ -152,6 +152,7 @@ func (p *walkProcess) Append(ctx context.Context, id string, expected int64, rec
 	if p.crashed.Load() {
 		return errWalkCrash
 	}
+	defer p.log.lockCommits(id)()
 	// A database may commit although the caller has cancelled, and the log would miss those records.
 	err := p.Store.Append(context.WithoutCancel(ctx), id, expected, records)
 	if err == nil {
