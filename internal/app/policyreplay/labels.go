@@ -5,10 +5,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -36,7 +36,7 @@ func (t *tester) remember(id string, final inherited) {
 // policy can read them.
 func (t *tester) lacksUnknown(started *journal.RunStarted) bool {
 	isUsed := t.Policy != nil || t.Gate(started.Scope.Tenant).UsesUnknown()
-	return isUsed && started.Guard < writelist.StoppedRules
+	return isUsed && started.Guard < behaviour.ListsStoppedWrites
 }
 
 // unknownOfHistory returns the unknown outcomes that a Run has from its history, or nil if that cannot be read.

@@ -1,7 +1,7 @@
 // Package writelist describes the calls that may have changed something, and formats the list of them that a model reads
 // when its request omits those calls. Without the list, a model that no longer sees its refund would make it again.
 //
-// Past requests are rebuilt with this code. A change to what it produces therefore needs a new guard.Rules value.
+// Past requests are rebuilt with this code. A change to what it produces therefore needs a new version in package behaviour.
 package writelist
 
 import (
@@ -15,14 +15,6 @@ import (
 
 // MaxBytes limits the calls that one list shows with their arguments. The others are only counted.
 const MaxBytes = 4 << 10
-
-// Rules is the guard.Rules value of the Runs that get the list. A Run with a lower journal.RunStarted.Guard gets no list,
-// and its history has no writes of earlier Runs.
-const Rules = 3
-
-// StoppedRules is the guard.Rules value that follows [Rules]. From this value on, a Run's requests also list the writes
-// of a program that was stopped, and its journal.RunStarted.Unknown is complete.
-const StoppedRules = 4
 
 // Of describes one call, without its outcome. It reports false if the call's tool is read-only. The arguments
 // are the fields of journal.ToolCallStarted with the same names.

@@ -9,7 +9,6 @@ import (
 	"github.com/tidwall/gjson"
 	"pgregory.net/rapid"
 
-	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -18,12 +17,6 @@ func write(tool, class, arguments string) model.Write {
 	described, _ := writelist.Of("s", tool, class, []byte(arguments))
 	described.Outcome = "ok"
 	return described
-}
-
-func TestRules_FollowsThoseOfPackageGuard(t *testing.T) {
-	if want := guard.CountHarm; writelist.Rules != want {
-		t.Errorf("Rules = %d, want %d", writelist.Rules, want)
-	}
 }
 
 func TestOf_SkipsOnlyReads(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
@@ -69,7 +69,7 @@ func plainStart() journal.RunStarted {
 		Scope:      ann,
 		Input:      "Refund it.",
 		History:    plainHistory,
-		Guard:      writelist.StoppedRules,
+		Guard:      behaviour.ListsStoppedWrites,
 	}
 }
 

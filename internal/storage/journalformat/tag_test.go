@@ -125,6 +125,9 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.RunFinished{State: journal.StateFailed, Output: `{}`},
 			withSpec(`{"call_order":"none"}`), withSpec(`{"mcp_servers":[{"session":"conversation"}]}`),
 			withSpec(`{"agents":[{"spec":{"mcp_servers":[{"session":"shared"},{"session":"conversation"}]}}]}`),
+			journal.RunStarted{Sessions: map[string]string{"s": "1"}}, journal.HistoryJoined{Sessions: map[string]string{"s": "1"}},
+		},
+		"@13": {
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
@@ -164,7 +167,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@12"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@13"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -100,7 +100,7 @@ func TestConversationWrites_ReadsAWorkingSubAgentOnce(t *testing.T) {
 		return []journal.Entry{
 			journal.RunStarted{
 				Scope:        scope,
-				Guard:        writelist.Rules,
+				Guard:        behaviour.ListsWrites,
 				UnknownCalls: []journal.UnknownCall{{RunID: "run_0", CallID: "a", Name: "shop__note"}},
 			},
 			journal.TurnStarted{Turn: 1},

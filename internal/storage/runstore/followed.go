@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
@@ -79,7 +80,7 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	if err != nil {
 		return err
 	}
-	if f.Started.Guard < writelist.Rules {
+	if f.Started.Guard < behaviour.ListsWrites {
 		return u.readAll(ctx, f.State, runs)
 	}
 	if err := u.removeDeleted(ctx, isComplete); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -17,7 +18,7 @@ import (
 
 // firstLabellingGuard is the [journal.RunStarted.Guard] of release 0.5.0, which was also the first to label an operator's
 // draft with its tenant. A lower value identifies a Run of an earlier release.
-const firstLabellingGuard = 2
+const firstLabellingGuard = behaviour.CountsCalls
 
 // findOldDrafts returns the Runs in which operators have tried the tenant's Specs under release 0.4.0. That release did
 // not record a draft's tenant, so the tenant's audit log and the history of its Specs must still exist. A draft counts as

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/guard"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -45,7 +46,7 @@ func TestView_ListsOnlyOmittedWrites(t *testing.T) {
 		"program within the limit": {indirect, journal.Compaction{Old: journal.Truncation{Messages: 4, Bytes: 9000}}, false},
 		"other branch":             {model.Write{Outcome: "ok", Branch: true}, journal.Compaction{}, true},
 	} {
-		for _, rules := range []guard.Rules{guard.CountCalls, writelist.Rules} {
+		for _, rules := range []guard.Rules{guard.CountCalls, behaviour.ListsWrites} {
 			log := &journal.State{Started: &journal.RunStarted{Guard: int(rules)}, Conversation: conversationWith(test.write), Compaction: test.compaction}
 			h := new(Guards).History(log)
 			lists := 0
@@ -55,7 +56,7 @@ func TestView_ListsOnlyOmittedWrites(t *testing.T) {
 					t.Errorf("%s: a model receives the field Writes", name)
 				}
 			}
-			want := test.want && rules == writelist.Rules
+			want := test.want && rules == behaviour.ListsWrites
 			if (lists == 1) != want || lists > 1 || (h.CountWrites() != h.Compaction) != want {
 				t.Errorf("%s, rules %d: the request has %d lists, and CountWrites returns %+v", name, rules, lists, h.CountWrites())
 			}
@@ -85,9 +86,9 @@ func TestView_ListsTheWritesOfAStoppedProgramOnce(t *testing.T) {
 		inResult   bool
 		lists      int
 	}{
-		"whole":                     {writelist.StoppedRules, journal.Compaction{}, true, 1},
-		"truncated":                 {writelist.StoppedRules, journal.Compaction{Old: journal.Truncation{Messages: 4, Bytes: 10}}, false, 1},
-		"the request of an old Run": {writelist.Rules, journal.Compaction{}, false, 0},
+		"whole":                     {behaviour.ListsStoppedWrites, journal.Compaction{}, true, 1},
+		"truncated":                 {behaviour.ListsStoppedWrites, journal.Compaction{Old: journal.Truncation{Messages: 4, Bytes: 10}}, false, 1},
+		"the request of an old Run": {behaviour.ListsWrites, journal.Compaction{}, false, 0},
 	} {
 		log := &journal.State{Started: &journal.RunStarted{Guard: test.rules}, Conversation: conversationWith(stopped), Compaction: test.compaction}
 		lists := 0

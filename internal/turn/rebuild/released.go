@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/guard"
 	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
@@ -36,13 +36,13 @@ const (
 // arrangementOf identifies the release that started a turn. marked reports that the turn's documents have
 // [tooldefs.Set.AsWritten].
 //
-// Older turns have no marker of their own. But 0.5.0 both started to sort and introduced [guard.CountCalls], so the
+// Older turns have no marker of their own. But 0.5.0 both started to sort and introduced [behaviour.CountsCalls], so the
 // Run's first record identifies it. If 0.5.0 continued a Run of 0.4.0, nothing shows that it sorted the later turns.
 func arrangementOf(started *journal.RunStarted, marked bool) arrangement {
 	switch {
 	case marked:
 		return asWritten
-	case guard.Rules(started.Guard) >= guard.CountCalls:
+	case started.Guard >= behaviour.CountsCalls:
 		return allSorted
 	default:
 		return asListed

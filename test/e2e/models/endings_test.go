@@ -9,7 +9,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -162,7 +162,7 @@ type earlierRulesStore struct{ journal.Store }
 func (s earlierRulesStore) Append(ctx context.Context, id string, expected int64, records []journal.Record) error {
 	records = slices.Clone(records)
 	if started, ok := records[0].Entry.(journal.RunStarted); ok {
-		started.Guard = writelist.StoppedRules
+		started.Guard = behaviour.ListsStoppedWrites
 		records[0].Entry = started
 	}
 	return s.Store.Append(ctx, id, expected, records)
