@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
 )
 
 // Verdict is the result of the checks that every tool call passes. docs/reference/rules.md lists them.
@@ -90,15 +93,25 @@ func AddLabels(labels []Label, more ...Label) []Label {
 const maxEditNote = 4 << 10
 
 // noteEdits tells the model, at the end of a call's result, which arguments an approver has replaced.
-func noteEdits(result *model.Message, call Call) {
+func (s *State) noteEdits(result *model.Message, call Call) {
 	if call.Edit != nil {
-		arguments := string(call.Edit.Arguments)
-		if len(arguments) > maxEditNote {
-			arguments = truncate.Bytes(arguments, maxEditNote) + "…"
-		}
-		appendNote(result, fmt.Sprintf("\n\n[%s approved %s %s %s]", call.Edit.WhoForModel(), call.Finished.Name, excerpt.EditPhrase, arguments))
+		appendNote(result, fmt.Sprintf("\n\n[%s approved %s %s %s]", call.Edit.WhoForModel(), call.Finished.Name, excerpt.EditPhrase, s.describeEdit(call)))
 	}
 	for _, nested := range call.Nested {
-		noteEdits(result, nested)
+		s.noteEdits(result, nested)
 	}
+}
+
+// describeEdit returns a call's edited arguments. The start of long ones may not include the edit, so for those it returns
+// what has changed.
+func (s *State) describeEdit(call Call) string {
+	edited := call.Edit.Arguments
+	if len(edited) <= maxEditNote || s.Started.Guard < behaviour.KeepsPartialWork {
+		return truncate.MarkedBytes(string(edited), maxEditNote)
+	}
+	requested := []byte(call.Arguments)
+	if call.Name == narrow.CallTool {
+		requested = rawjson.Member(requested, "arguments")
+	}
+	return "they are the same as yours, except for these changes:\n" + excerpt.Changes(requested, edited, maxEditNote)
 }
