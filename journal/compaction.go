@@ -11,6 +11,11 @@ type Compaction struct {
 	// KeptFrom is the number of a summarized message, counted from 1. The user's messages from there on also stay
 	// verbatim. With 0, only the user's last message before the unsummarized ones does.
 	KeptFrom int `json:"kept_from,omitempty"`
+	// BriefingFrom, if not 0, is the number of a message before those. The user's messages from there on stay too, each
+	// with a note that the model has already responded to it.
+	BriefingFrom int `json:"briefing_from,omitempty"`
+	// KeptMemory, if not 0, is the number of a summarized message that shows MEMORY.md and stays.
+	KeptMemory int `json:"kept_memory,omitempty"`
 	// Old applies to the tool results that the model had already read, and Recent applies to later results.
 	Old    Truncation `json:"old,omitzero"`
 	Recent Truncation `json:"recent,omitzero"`

@@ -205,7 +205,8 @@ func (r responses) chunks(a ModelAnswer, request ModelRequest) (chunks []string,
 
 func responsesSettings(body gjson.Result, _ signer) *rejection {
 	unknown := unknownField(body, "model input instructions tools tool_choice parallel_tool_calls stream store include reasoning text "+
-		"temperature top_p max_output_tokens metadata user service_tier truncation prompt_cache_key prompt_cache_retention safety_identifier")
+		"temperature top_p max_output_tokens metadata user service_tier truncation safety_identifier "+
+		"prompt_cache_key prompt_cache_options prompt_cache_retention")
 	switch limit := body.Get("max_output_tokens"); {
 	case unknown != "":
 		return unknownParameter(unknown)

@@ -17,6 +17,9 @@ const (
 	Probe
 	// AfterProbe is a request that follows a successful probe. If it is rejected, the request is the cause.
 	AfterProbe
+	// Optional is a request for which the Run has an alternative. The client returns its first rejection, and does not
+	// try to repair it.
+	Optional
 )
 
 // ProbeText is the only message of a request that tests an endpoint.
@@ -34,3 +37,14 @@ func PurposeFrom(ctx context.Context) Purpose {
 	purpose, _ := ctx.Value(purposeKey{}).(Purpose)
 	return purpose
 }
+
+type singleUseKey struct{}
+
+// WithSingleUse returns a context for a request whose prompt no later request repeats. A built-in client then avoids the
+// charge for writing it to the prompt cache.
+func WithSingleUse(ctx context.Context) context.Context {
+	return context.WithValue(ctx, singleUseKey{}, true)
+}
+
+// IsSingleUse reports whether ctx comes from [WithSingleUse].
+func IsSingleUse(ctx context.Context) bool { return ctx.Value(singleUseKey{}) != nil }

@@ -193,7 +193,7 @@ func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
 		reflect.TypeFor[model.ToolCall]():        "ID Name Arguments",
 		reflect.TypeFor[model.Usage]():           "Input Output CacheRead CacheWrite CacheWrite1h Reasoning",
 		reflect.TypeFor[model.OmittedTool]():     "Name Reason",
-		reflect.TypeFor[journal.Compaction]():    "Summarized Summary KeptFrom Old Recent Shortened Blocked WriteBytes CountedWrites",
+		reflect.TypeFor[journal.Compaction]():    "Summarized Summary KeptFrom BriefingFrom KeptMemory Old Recent Shortened Blocked WriteBytes CountedWrites",
 		reflect.TypeFor[journal.Truncation]():    "Messages Bytes",
 		reflect.TypeFor[journal.Error]():         "Kind Message Budget ProviderStop",
 		reflect.TypeFor[journal.Input]():         "Requests State",
