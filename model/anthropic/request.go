@@ -204,8 +204,7 @@ func (p *prefix) addMessages(messages []model.Message, bound bool) (turns []turn
 		content := contentBlocks(items)
 		if role == model.RoleTool {
 			role = model.RoleUser
-			content = []client.Object{client.Typed("tool_result").With("tool_use_id", plainID(message.CallID)).
-				Optional("content", content).Optional("is_error", message.Failed)}
+			content = []client.Object{resultBlock(message, content)}
 		}
 		for _, object := range content {
 			if len(turns) == 0 || turns[len(turns)-1].role != role {
@@ -217,6 +216,16 @@ func (p *prefix) addMessages(messages []model.Message, bound bool) (turns []turn
 		}
 	}
 	return turns
+}
+
+// resultBlock encodes a tool's result. The API accepts is_error only with text, so an error that has an image or a file,
+// such as a screenshot of the failure, says in words that it is one.
+func resultBlock(message model.Message, content []client.Object) client.Object {
+	block := client.Typed("tool_result").With("tool_use_id", plainID(message.CallID))
+	if message.Failed && client.HasMedia(message) {
+		return block.With("content", slices.Insert(content, 0, client.Typed("text").With("text", "[The tool reported an error.]")))
+	}
+	return block.Optional("content", content).Optional("is_error", message.Failed)
 }
 
 func contentBlocks(items []client.Item) (content []client.Object) {

@@ -33,6 +33,8 @@ const (
 	noNullContent
 	// nameResults repeats the tool's name in a tool message (Gemini).
 	nameResults
+	// reducePhotos asks the provider to reduce the images for which [needsReducing] holds (GPT).
+	reducePhotos
 )
 
 var (
@@ -52,6 +54,7 @@ var (
 		client.NewRule(fillSignatures, "add missing thought signatures", `thought.?signature`, `missing|required`).Lossless(),
 		client.NewRule(noNullContent, "send empty content instead of null", `content`, `null|\bnil\b|nonetype|valid string|be a string|required|missing`).Lossless(),
 		client.NewRule(nameResults, "name the tool in its result", `\bname\b`, `function_response|\btool\b`, `empty|required|missing`).Lossless(),
+		client.NewRule(reducePhotos, "let the provider reduce photos", `image.{0,80}patches`).Lossless(),
 		client.NewRule(markWholeResult, "move cache markers to tool messages", `cache_control`, `tool_result`).Lossless(),
 		idRule, effortRule,
 		client.NewRule(client.NoState, "omit reasoning", `reasoning(_content|_details|_items)?\b|extra_content`, client.Unsupported).Warns(warning.HistoryOmitted),
@@ -80,6 +83,8 @@ func knownQuirks(id string) client.Quirk {
 		return shortIDs | client.AlternateRoles
 	case signingModel.MatchString(id):
 		return fillSignatures
+	case gptVersion(id) >= firstWithWholeImages:
+		return reducePhotos
 	}
 	return 0
 }

@@ -230,7 +230,7 @@ func chatContent(message model.Message, quirks client.Quirk) any {
 		case item.Type == model.PartText:
 			parts = append(parts, client.Typed("text").With("text", item.Text))
 		case item.Type == model.PartImage, item.Type == model.PartFile && quirks.Has(client.FilesAsImages):
-			parts = append(parts, client.Typed("image_url").With("image_url", client.NewObject("url", dataURL(item.Part))))
+			parts = append(parts, chatImage(item.Part, quirks))
 		case item.Type == model.PartFile:
 			parts = append(parts, client.Typed("file").With("file", withFile(nil, item.Part)))
 		case isThinking(item.Part):

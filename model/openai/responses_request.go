@@ -30,6 +30,11 @@ func encodeResponses(r client.Request, deployment string) (client.Object, func()
 		Optional("instructions", instructions).With("input", input).Optional("tools", r.EncodedTools).
 		Optional("temperature", r.Temperature).Optional("top_p", r.TopP).Optional("max_output_tokens", r.MaxOutputTokens).
 		With("stream", true).With("store", false).Optional(fieldCacheControl, r.CacheControl)
+	// A model that takes breakpoints also writes the whole prompt to the cache, unless the mode is explicit.
+	takesBreakpoints := len(leading) > 0 && !r.NoCacheMarkers && !r.Quirks.Has(client.NoBreakpoint)
+	if r.SingleUse && takesBreakpoints && !r.Quirks.Has(client.NoCacheOptions) {
+		body = body.With("prompt_cache_options", client.NewObject("mode", "explicit"))
+	}
 	settings := client.Object{}.Optional("effort", r.ReasoningEffort)
 	if r.WantsSummaries() {
 		settings = settings.With("summary", "auto")
@@ -50,11 +55,13 @@ func encodeResponses(r client.Request, deployment string) (client.Object, func()
 	ending := client.Ending{Resettable: r.OnReset != nil}
 	hasTools := len(r.Tools) > 0
 	onReasoning := r.OnReasoning
+	paused := pausedComments(r.Messages)
 	return body, func() client.Decoder {
 		return &responseDecoder{
 			Ending:   ending,
 			byIndex:  map[itemKey]*outputItem{},
 			hasTools: hasTools,
+			comments: commentary{paused: paused},
 			shown:    client.ReasoningStream{Deliver: onReasoning},
 		}
 	}, nil
@@ -113,7 +120,7 @@ func inputContent(message model.Message) any {
 		case model.PartText:
 			parts = append(parts, client.Typed("input_text").With("text", item.Text))
 		case model.PartImage:
-			parts = append(parts, client.Typed("input_image").With("image_url", dataURL(item.Part)).With("detail", "auto"))
+			parts = append(parts, inputImage(item.Part))
 		case model.PartFile:
 			parts = append(parts, withFile(client.Typed("input_file"), item.Part))
 		}

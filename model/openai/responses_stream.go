@@ -20,8 +20,9 @@ type responseDecoder struct {
 	items   []*outputItem
 	byIndex map[itemKey]*outputItem
 	usage   model.Usage
-	// answering is set once text has been passed to onText.
+	// answering is set once text of an answer has been passed to onText.
 	answering bool
+	comments  commentary
 	// hasTools specifies that the request offers tools.
 	hasTools bool
 	// shown receives the readable reasoning. reasoningEvent is the type of the first event that had a delta of it. A
@@ -95,6 +96,7 @@ func (d *responseDecoder) decode(data []byte, onText func(string)) (over bool, f
 		item.setValue(value)
 		d.measure(item)
 		d.shown.EndSection()
+		d.showComments(item, onText)
 		if kind == "response.output_item.done" {
 			d.complete(item, value, onText)
 		}
@@ -167,33 +169,19 @@ func (d *responseDecoder) item(index int64, kind string) *outputItem {
 func (d *responseDecoder) addText(item *outputItem, text string, onText func(string)) {
 	item.streamed.WriteString(text)
 	d.measure(item)
-	if text != "" && !item.isCommentary() {
+	switch {
+	case d.comments.isText:
+		d.comments.add(item, text, onText)
+	case text != "" && !item.isCommentary():
 		d.answering = true
 		onText(text)
 	}
 }
 
-// isCommentary reports whether a message is a remark that the model makes while it works, such as "I have the data
-// now." Such a message is sent back to the model in later requests, but is not part of the response's Text.
-func (i *outputItem) isCommentary() bool { return i.phase == "commentary" && !i.refused }
-
 // setValue stores the item's JSON from an event, and updates the item's phase if the JSON has one.
 func (i *outputItem) setValue(value gjson.Result) {
 	i.value = value
 	i.phase = cmp.Or(value.Get(partPhase).Str, i.phase)
-}
-
-// onlyComments reports whether the response has commentary, but neither an answer nor a call.
-func (d *responseDecoder) onlyComments() (comments bool) {
-	for _, item := range d.items {
-		hasText := item.kind == "message" && item.streamed.Len() > 0
-		isAnswer := hasText && !item.isCommentary()
-		if item.kind == "function_call" || isAnswer {
-			return false
-		}
-		comments = comments || hasText
-	}
-	return comments
 }
 
 // complete stores the final version of an item and delivers any text that was not streamed.
@@ -204,6 +192,7 @@ func (d *responseDecoder) complete(item *outputItem, value gjson.Result, onText 
 	item.setValue(value)
 	item.done = true
 	d.measure(item)
+	d.showComments(item, onText)
 	if item.kind == "image_generation_call" && value.Get("status").Str != "failed" {
 		d.Discard(client.Images)
 	}
@@ -295,7 +284,7 @@ func (d *responseDecoder) Response() model.Response {
 		switch {
 		case item.kind == "reasoning" && item.replayable():
 			response.Parts = append(response.Parts, statePart(fieldReasoning, json.RawMessage(item.value.Raw)))
-		case item.kind == "message" && item.streamed.Len() > 0:
+		case item.hasText():
 			if item.refused {
 				d.Refuse(item.streamed.String())
 			}
@@ -315,7 +304,7 @@ func (d *responseDecoder) Response() model.Response {
 			})
 		}
 	}
-	response.Text = answer.String()
+	response.Text = cmp.Or(d.comments.text.String(), answer.String())
 	response.Refusal = d.Refusal
 	return response
 }

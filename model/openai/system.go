@@ -66,7 +66,7 @@ func responsesSystem(r client.Request, deployment string) (leading []any, instru
 
 func developerMessage(text string, r client.Request) client.Object {
 	part := client.Typed("input_text").With("text", text)
-	if !r.NoCacheMarkers && !r.Quirks.Has(client.NoBreakpoint) {
+	if !r.NoCacheMarkers && !r.SingleUse && !r.Quirks.Has(client.NoBreakpoint) {
 		part = part.With("prompt_cache_breakpoint", client.NewObject("mode", "explicit"))
 	}
 	return client.Typed("message").With("role", "developer").With("content", []client.Object{part})

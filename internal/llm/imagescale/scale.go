@@ -46,6 +46,9 @@ func Open(data []byte) (Image, error) {
 // Edge returns the length of the image's longer side, in pixels.
 func (i Image) Edge() int { return max(i.config.Width, i.config.Height) }
 
+// Size returns the image's width and height, in pixels.
+func (i Image) Size() (width, height int64) { return int64(i.config.Width), int64(i.config.Height) }
+
 // Memory returns about how many bytes [Image.Scale] needs, or [ErrTooLarge].
 func (i Image) Memory() (int64, error) {
 	// Decoding a PNG image also takes two rows, and scaling takes one more.

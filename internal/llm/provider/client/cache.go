@@ -29,7 +29,7 @@ func (s *session) selectCache(e *encoded) {
 		e.request.NoCacheMarkers = !wanted
 	}
 	isGoogleModel := googleRoute.MatchString(s.request.Model) && !IsClaude(s.request.Model)
-	if !wanted || isGoogleModel || e.request.Quirks.Has(noCache) {
+	if !wanted || isGoogleModel || e.request.SingleUse || e.request.Quirks.Has(noCache) {
 		return
 	}
 	e.request.CacheControl = Typed("ephemeral")

@@ -98,6 +98,8 @@ type Request struct {
 	CacheControl Object
 	// NoCacheMarkers is set if the endpoint is configured with cache_markers: false, which also omits OpenAI's breakpoints.
 	NoCacheMarkers bool
+	// SingleUse is as in [provider.WithSingleUse].
+	SingleUse bool
 	// SystemParts holds the text of System, divided for the prompt cache.
 	SystemParts provider.SystemParts
 
@@ -277,7 +279,7 @@ func (e *encoded) send(ctx context.Context, call *endpoint.Call) (response *mode
 // endpoint works, and returns the request unchanged for one more try.
 func (s *session) adapt(ctx context.Context, rejected *encoded, cause error, call *endpoint.Call) (*encoded, error) {
 	rejection, ok := errors.AsType[*provider.Rejection](cause)
-	if !ok || rejection.Class != provider.Invalid || !call.Reset() {
+	if !ok || rejection.Class != provider.Invalid || s.purpose == provider.Optional || !call.Reset() {
 		return nil, cause
 	}
 	if call.Attempts == 0 { // otherwise the caller has a fallback or can suspend its Run, and must learn of a rate limit promptly

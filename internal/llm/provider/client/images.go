@@ -14,7 +14,7 @@ import (
 )
 
 // These limit the width and height of an image, in pixels. They are Claude's limits, but the client applies them to
-// every endpoint, because other providers reduce images to less than that anyway.
+// every endpoint.
 const (
 	maxEdge = 8000
 	// smallEdge replaces maxEdge if a request has more than manyImages images and files, or if the endpoint has
@@ -27,7 +27,7 @@ const (
 )
 
 var (
-	imageSizeWording = regexp.MustCompile(`image.{0,80}(dimension|pixels|resolution|too (large|big)|exceeds|size)`)
+	imageSizeWording = regexp.MustCompile(`image.{0,80}(dimension|pixels|patches|resolution|too (large|big)|exceeds|size)`)
 	statedEdge       = regexp.MustCompile(`(?:^|[^\dx])(\d{3,4}) ?(?:pixels|px)`)
 )
 

@@ -15,6 +15,7 @@ var messageRules = []struct {
 	change func(*Request)
 }{
 	{toolHistoryAsText, writeToolHistoryAsText},
+	{labelReferences, labelResultsWithReferences},
 	{noSystemRole, func(r *Request) {
 		if r.System != "" {
 			r.Messages = slices.Insert(r.Messages, 0, model.Message{Role: model.RoleUser, Text: r.System})
@@ -116,5 +117,28 @@ func writeToolHistoryAsText(r *Request) {
 	}
 	if len(names) > 0 {
 		r.Messages = AlternateRoles.Alternate(r.Messages) // Converse also rejects consecutive user messages
+	}
+}
+
+// labelResultsWithReferences keeps a gateway from parsing the results that contain "$ref", such as a JSON Schema. A gateway
+// passes a JSON result to Gemini as an object, in which that key must name an attachment. After a label, it is plain text.
+func labelResultsWithReferences(r *Request) {
+	label := func(text string) string {
+		start := strings.TrimSpace(text)
+		mayBeJSON := strings.HasPrefix(start, "{") || strings.HasPrefix(start, "[")
+		if mayBeJSON && strings.Contains(text, `"$ref"`) {
+			return "Result:\n" + text
+		}
+		return text
+	}
+	for i := range r.Messages {
+		message := &r.Messages[i]
+		if message.Role != model.RoleTool {
+			continue
+		}
+		message.Text = label(message.Text)
+		for j := range message.Parts {
+			message.Parts[j].Text = label(message.Parts[j].Text)
+		}
 	}
 }

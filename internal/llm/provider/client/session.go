@@ -221,6 +221,7 @@ func (s *session) encode(ctx context.Context, p plan) (*encoded, error) {
 	}
 	e.request.applyMessageRules()
 	e.request.SystemParts = provider.SplitSystem(ctx, e.request.System)
+	e.request.SingleUse = provider.IsSingleUse(ctx)
 	s.selectCache(e)
 	e.selectSettings()
 
