@@ -200,6 +200,8 @@ type answerFrame struct {
 	Value json.RawMessage `json:"value,omitempty"`
 	Text  string          `json:"text"`
 	At    int64           `json:"at,omitempty"`
+	// RetryAfter is in seconds.
+	RetryAfter float64 `json:"retry_after,omitempty"`
 }
 
 // milliseconds returns a Unix time that every store keeps unchanged, or 0 for the zero time.
@@ -212,7 +214,7 @@ func milliseconds(t time.Time) int64 {
 
 // answer queues a result. It never blocks, because the queue has capacity for every open call.
 func (c *conversation) answer(n int, answer Answer) {
-	reply := answerFrame{N: n, Kind: answer.Kind, Text: answer.Text, At: milliseconds(answer.At)}
+	reply := answerFrame{N: n, Kind: answer.Kind, Text: answer.Text, At: milliseconds(answer.At), RetryAfter: answer.RetryAfter.Seconds()}
 	if answer.Kind == "" {
 		reply.Value = answer.Structured
 	}
@@ -258,26 +260,40 @@ func (c *conversation) finish() {
 	c.written.Broadcast()
 }
 
+// programFrame is the wire form of a [Program] and its limits.
+type programFrame struct {
+	Code            string         `json:"code"`
+	Bindings        []string       `json:"bindings"`
+	MostOpen        int            `json:"most_open"`
+	Arguments       int            `json:"largest_arguments"`
+	Start           int64          `json:"start,omitempty"`
+	Seed            uint64         `json:"seed,omitempty"`
+	PackageDefaults bool           `json:"package_defaults,omitempty"`
+	Files           *filesFrame    `json:"files,omitempty"`
+	Limits          map[string]any `json:"limits"`
+}
+
 // write sends the program and then each result. A failed write means that the interpreter has exited, which
 // listen detects too.
 func (c *conversation) write(ctx context.Context, program Program) {
 	defer c.finish()
-	line, err := json.Marshal(struct {
-		Code      string         `json:"code"`
-		Bindings  []string       `json:"bindings"`
-		MostOpen  int            `json:"most_open"`
-		Arguments int            `json:"largest_arguments"`
-		Start     int64          `json:"start,omitempty"`
-		Seed      uint64         `json:"seed,omitempty"`
-		Files     *filesFrame    `json:"files,omitempty"`
-		Limits    map[string]any `json:"limits"`
-	}{program.Code, append([]string{}, program.Bindings...), MostOpen, maxArgumentBytes, milliseconds(program.Start), program.Seed, c.filesFrame(), map[string]any{
-		"cpu":       int64((c.limits.CPU + time.Second - 1) / time.Second),
-		"memory":    c.limits.Memory,
-		"disk":      c.limits.Disk,
-		"processes": c.limits.Processes,
-		"files":     c.limits.Files,
-	}})
+	line, err := json.Marshal(programFrame{
+		Code:            program.Code,
+		Bindings:        append([]string{}, program.Bindings...),
+		MostOpen:        MostOpen,
+		Arguments:       maxArgumentBytes,
+		Start:           milliseconds(program.Start),
+		Seed:            program.Seed,
+		PackageDefaults: program.PackageDefaults,
+		Files:           c.filesFrame(),
+		Limits: map[string]any{
+			"cpu":       int64((c.limits.CPU + time.Second - 1) / time.Second),
+			"memory":    c.limits.Memory,
+			"disk":      c.limits.Disk,
+			"processes": c.limits.Processes,
+			"files":     c.limits.Files,
+		},
+	})
 	if err != nil {
 		return
 	}

@@ -31,6 +31,10 @@ type Program struct {
 	Seed  uint64
 	// Files is nil if the program has neither files nor skills.
 	Files *Files
+	// PackageDefaults leaves pandas' display options and NumPy's random state unchanged. Otherwise pandas prints wide tables
+	// and large numbers in full, and Seed also applies to NumPy. Set it to replay a program that 0.12.0 or an earlier
+	// release started.
+	PackageDefaults bool
 }
 
 // Call is a tool call made by a program.
@@ -58,6 +62,8 @@ type Answer struct {
 	Kind string
 	// At is when the call finished; see [Program.Start].
 	At time.Time
+	// RetryAfter, if not zero, is the retry_after of the ToolError.
+	RetryAfter time.Duration
 }
 
 // Limit names a resource limit.
@@ -107,7 +113,7 @@ type Limits struct {
 	// CPU limits CPU time. The default is 30 seconds.
 	CPU time.Duration
 	// Memory limits each process's address space and the total memory of all processes, in bytes.
-	// The default is 512 MiB.
+	// The default is 512 MiB. With a virtual environment, the address space may be 512 MiB larger.
 	Memory int64
 	// Disk limits the in-memory workspace, in bytes, and separately what a program adds to its [Files]. The default is
 	// 64 MiB.

@@ -35,7 +35,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			withSpec(`{"mcp_servers":[{"name":"conversation","session":"shared"},{"session":"run"}]}`),
 			journal.RunStarted{Unknown: []journal.UnknownWrite{{Name: "n"}}}, journal.Suspended{Unknown: &journal.UnknownWrite{Name: "n"}},
 			journal.RunFinished{IncompleteText: "t"}, journal.RunFinished{State: journal.StateFailed, Text: "t"},
-			journal.ToolCallStarted{Unannotated: true},
+			journal.ToolCallStarted{Unannotated: true}, journal.ToolCallFinished{RetryAfterMS: 1},
 			journal.RunFinished{ModelMessage: "m"}, journal.ModelCallFinished{Blocked: `{"1":0}`},
 			journal.RunStarted{Input: `"parts"`}, journal.RunStarted{Thread: "t"}, journal.Resumed{Rule: "r"},
 			journal.ModelCallFinished{Replaced: journal.ReplacedSettings{NoReasoningEffort: true}, ShortenedLater: `{"1":0}`},

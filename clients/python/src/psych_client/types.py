@@ -1073,6 +1073,7 @@ ToolCallStarted = TypedDict("ToolCallStarted", {
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[str]],
     "child": NotRequired[str],
+    "replay": NotRequired[int],
     "atomic": NotRequired[bool],
     "title": NotRequired[str],
 })
@@ -1133,6 +1134,7 @@ ToolCallFinished = TypedDict("ToolCallFinished", {
     "tool": NotRequired[str],
     "class": NotRequired[str],
     "arguments": NotRequired[Any],
+    "retry_after_ms": NotRequired[int],
     "duration_ms": int,
     "session": NotRequired[str],
     "warnings": NotRequired[list[str]],
