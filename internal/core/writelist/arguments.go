@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"math"
 	"regexp"
 	"strings"
 	"unicode"
@@ -25,7 +26,16 @@ var identifierName = regexp.MustCompile(`(?i:(^|[^a-z])(id|uuid|key|arn|ref|url|
 // ShortenArguments returns arguments as one line of JSON with its long strings shortened. It keeps the order of keys and
 // the spelling of numbers. The result is the same before and after a store has reformatted the arguments, and contains
 // no "<", so an argument cannot close the list. It is "" if the arguments are invalid, or too large for any list.
-func ShortenArguments(arguments []byte) string {
+func ShortenArguments(arguments []byte) string { return rewrite(arguments, shortenText, MaxBytes) }
+
+// WholeArguments is like [ShortenArguments], but omits nothing.
+func WholeArguments(arguments []byte) string {
+	return rewrite(arguments, func(text string) string { return text }, math.MaxInt)
+}
+
+// rewrite returns arguments as one line of JSON, in which shorten has replaced each long string that is not an ID. It
+// returns "" if the arguments are invalid, or the line has more than limit bytes.
+func rewrite(arguments []byte, shorten func(string) string, limit int) string {
 	if rawjson.Absent(bytes.TrimSpace(arguments)) {
 		return "{}"
 	}
@@ -36,7 +46,7 @@ func ShortenArguments(arguments []byte) string {
 	var short strings.Builder
 	var name string // of the latest member, which also names the elements of its array
 	for rest := compact.Bytes(); len(rest) > 0; {
-		if short.Len() > MaxBytes {
+		if short.Len() > limit {
 			return ""
 		}
 		if rest[0] != '"' {
@@ -51,11 +61,11 @@ func ShortenArguments(arguments []byte) string {
 		if bytes.HasPrefix(rest, []byte(":")) {
 			name = text
 		} else if len(text) > maxText && !isIdentifier(name, text) {
-			text = shortenText(text)
+			text = shorten(text)
 		}
 		short.WriteString(unescapeSafe.Replace(quote(text)))
 	}
-	if short.Len() > MaxBytes {
+	if short.Len() > limit {
 		return ""
 	}
 	return short.String()
@@ -87,10 +97,17 @@ func isUnspaced(r rune) bool {
 	return unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar)
 }
 
-// shortenText returns the start of text and the size of the rest. It cuts between words, so that "pay 12500" never
-// becomes "pay 125".
+// shortenedSuffix ends each string that has been shortened.
+const shortenedSuffix = " more bytes]"
+
+// shortenText returns the start of text and the size of the rest.
 func shortenText(text string) string {
+	head := firstWords(text)
+	return fmt.Sprintf("%s[%d%s", head, len(text)-len(head), shortenedSuffix)
+}
+
+// firstWords returns the start of text. It cuts between words, so that "pay 12500" never becomes "pay 125".
+func firstWords(text string) string {
 	head := truncate.Bytes(text, keptText)
-	head = strings.TrimRightFunc(head, func(r rune) bool { return !unicode.IsSpace(r) && !isUnspaced(r) })
-	return fmt.Sprintf("%s[%d more bytes]", head, len(text)-len(head))
+	return strings.TrimRightFunc(head, func(r rune) bool { return !unicode.IsSpace(r) && !isUnspaced(r) })
 }

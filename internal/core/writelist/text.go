@@ -25,14 +25,19 @@ const (
 
 // Text returns the list that a model reads, with one JSON object per line. It shows about limit bytes of calls with their
 // arguments, and counts the others by tool.
-func Text(writes []model.Write, limit int) string { return format(explanation, writes, limit) }
+func Text(writes []model.Write, limit int) string { return TextWithHint(writes, limit, "") }
 
-// TextOfProgram is like [Text] for the list that follows the result of a program which could not report its own writes.
-func TextOfProgram(writes []model.Write, limit int) string {
-	return format(stoppedExplanation, writes, limit)
+// TextWithHint is like [Text]. If the list lacks any part of a call's arguments, it ends with hint, which is a [Hint] or "".
+func TextWithHint(writes []model.Write, limit int, hint string) string {
+	return format(explanation, writes, limit, hint)
 }
 
-func format(explanation string, writes []model.Write, limit int) string {
+// TextOfProgram is like [TextWithHint] for the list that follows the result of a program which could not report its own writes.
+func TextOfProgram(writes []model.Write, limit int, hint string) string {
+	return format(stoppedExplanation, writes, limit, hint)
+}
+
+func format(explanation string, writes []model.Write, limit int, hint string) string {
 	writes = slices.Clone(writes)
 	for i := range writes { // the list does not show these fields, so they must not keep identical calls apart
 		writes[i].RunID = ""
@@ -49,7 +54,7 @@ func format(explanation string, writes []model.Write, limit int) string {
 		if write.Arguments == "" {
 			counted = append(counted, write)
 		} else {
-			text.WriteString(line(write))
+			text.WriteString(Line(write))
 		}
 	}
 	for _, count := range countByTool(counted, limit/bytesPerCount) {
@@ -57,11 +62,19 @@ func format(explanation string, writes []model.Write, limit int) string {
 		text.Write(encoded)
 		text.WriteString("\n")
 	}
+	if hint != "" && slices.ContainsFunc(writes, isAbridged) {
+		text.WriteString(hint + "\n")
+	}
 	return text.String() + suffix
 }
 
-// line formats a call that has its arguments.
-func line(write model.Write) string {
+// isAbridged reports whether a write lacks its arguments, or may lack a part of them.
+func isAbridged(write model.Write) bool {
+	return write.Arguments == "" || strings.Contains(write.Arguments, shortenedSuffix+`"`)
+}
+
+// Line formats a call that has its arguments.
+func Line(write model.Write) string {
 	text := fmt.Sprintf(`{"tool":%s,"arguments":%s,"outcome":%s`, quote(write.Tool), write.Arguments, quote(write.Outcome))
 	if write.Times > 1 {
 		text += fmt.Sprintf(`,"times":%d`, write.Times)

@@ -53,7 +53,7 @@ func Fit(writes []model.Write, limit int) []model.Write {
 		if writes[i].Arguments == "" {
 			continue
 		}
-		if size := len(line(writes[i])); size <= limit {
+		if size := len(Line(writes[i])); size <= limit {
 			limit -= size
 		} else {
 			writes[i].Arguments = ""

@@ -51,7 +51,12 @@ type sentWrite struct {
 // unfinished, and a call without an outcome then gets the outcome "unknown". The result is nil if the scope has no such
 // Run.
 func readWrites(ctx context.Context, store journal.Store, scope messages.Scope, id string) (*runWrites, error) {
-	reader := writeReader{open: map[string]int{}}
+	return readWritesWith(ctx, store, scope, id, nil)
+}
+
+// readWritesWith is like [readWrites]. If amend is not nil, it may change each write, given the record of its start.
+func readWritesWith(ctx context.Context, store journal.Store, scope messages.Scope, id string, amend amendWrite) (*runWrites, error) {
+	reader := writeReader{open: map[string]int{}, amend: amend}
 	for record, err := range runlog.Each(ctx, store, id, 0, journal.DetailOutline) {
 		if err == nil {
 			record, err = withWriteError(ctx, store, &reader.log, record)
@@ -79,7 +84,7 @@ func readWrites(ctx context.Context, store journal.Store, scope messages.Scope, 
 			}
 			continue
 		}
-		child, err := readWrites(ctx, store, scope, call.child)
+		child, err := readWritesWith(ctx, store, scope, call.child, amend)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +133,11 @@ type writeReader struct {
 	calls []sentWrite
 	// open maps the ID of each call without an outcome to its index in calls.
 	open map[string]int
+	// amend may be nil.
+	amend amendWrite
 }
+
+type amendWrite func(write *model.Write, started journal.ToolCallStarted)
 
 func (r *writeReader) add(record journal.Record) error {
 	if err := r.log.Add(record); err != nil {
@@ -151,6 +160,9 @@ func (r *writeReader) start(entry journal.ToolCallStarted) {
 	write, isWrite := r.log.Call(entry.CallID).Write()
 	if !isWrite && entry.Child == "" {
 		return
+	}
+	if isWrite && r.amend != nil {
+		r.amend(&write, entry)
 	}
 	write.RunID = r.log.RunID
 	if entry.ParentCallID != "" {

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/journal"
@@ -57,6 +58,14 @@ func (h History) omits(i int, write model.Write) bool {
 // withUnreported returns the rendered message i. If that is the result of a program that was stopped, it adds the program's
 // writes. The result itself says only that the outcome is unknown, so the model would run the whole program again.
 func (h History) withUnreported(i int, rendered model.Message) model.Message {
+	if list := h.unreportedList(i); list != "" {
+		return withNote(rendered, list)
+	}
+	return rendered
+}
+
+// unreportedList returns the list that [History.withUnreported] adds to message i, or "".
+func (h History) unreportedList(i int) string {
 	var writes []model.Write
 	for _, write := range h.Messages[i].Writes {
 		if !h.ListsStopped || !write.Unreported || (h.ListsWrites && h.omits(i, write)) {
@@ -68,9 +77,35 @@ func (h History) withUnreported(i int, rendered model.Message) model.Message {
 		writes = append(writes, write)
 	}
 	if len(writes) == 0 {
-		return rendered
+		return ""
 	}
-	return withNote(rendered, writelist.TextOfProgram(writes, h.listLimit()))
+	return writelist.TextOfProgram(writes, h.listLimit(), h.writesHint(h.Messages[i].CallID))
+}
+
+// writesHint returns the [writelist.Hint] for a list, or "" if the Run's lists have none.
+func (h History) writesHint(callID string) string {
+	if !h.HintsAtWrites {
+		return ""
+	}
+	return writelist.Hint(callID)
+}
+
+// hasWritesHint reports whether a request tells the model to read a list of writes with read_tool_output, which the Run
+// must then offer. It skips the results before the index from.
+func (h History) hasWritesHint(from int) bool {
+	for i := from; i < len(h.Messages); i++ {
+		result := &h.Messages[i]
+		if len(result.Writes) == 0 {
+			continue
+		}
+		// The result of a program has the hint inside a JSON string, so look only for the handle.
+		handle := writelist.Handle(result.CallID)
+		if result.Role == model.RoleTool && strings.Contains(result.Text+h.unreportedList(i), handle) {
+			return true
+		}
+	}
+	list, _ := h.writeList()
+	return list != "" && strings.Contains(list, writelist.Hint(""))
 }
 
 func (h History) listLimit() int { return cmp.Or(h.Compaction.WriteBytes, writelist.MaxBytes) }
@@ -82,7 +117,7 @@ func (h History) writeList() (list string, at int) {
 	if len(omitted) == 0 {
 		return "", 0
 	}
-	return writelist.Text(omitted, h.listLimit()), h.taskAt(last)
+	return writelist.TextWithHint(omitted, h.listLimit(), h.writesHint("")), h.taskAt(last)
 }
 
 // CountWrites returns a compaction in which the list of omitted writes only counts the writes made so far, without
