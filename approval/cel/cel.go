@@ -75,8 +75,8 @@ type condition struct {
 	// contradictory means that the condition is never true.
 	contradictory bool
 	complexity    int
-	// arithmetic holds the IDs of the arithmetic operations.
-	arithmetic map[int64]bool
+	// arithmetic holds the hints for the errors of the arithmetic operations.
+	arithmetic hints
 }
 
 func compile(expression string) (gate.Condition, error) { return compileField(whenField, expression) }
@@ -183,9 +183,10 @@ func (c *condition) evaluate(facts *gate.Facts) (ref.Val, error) {
 	}
 	allowance := min(maxRuleCost, maxCallCost-facts.Spent)
 	input.meter.left = allowance
+	clear(input.meter.hints)
 	result, _, err := c.program.Eval(input)
 	facts.Spent += allowance - max(input.meter.left, 0)
-	return result, c.explainArithmetic(err)
+	return result, c.explainArithmetic(err, input.meter.hints)
 }
 
 func (c *condition) Number(facts *gate.Facts) (float64, error) {

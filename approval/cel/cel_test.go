@@ -75,6 +75,11 @@ func TestCondition_Holds(t *testing.T) {
 		{`args.items.sum() < 100`, `{"items":[1e308,1e308]}`, "error: the sum is not finite"},
 		{`args.items.sum() < 100`, `{"items":[9223372036854775807,9223372036854775807]}`, "false"},
 		{`args.items.map(i, i.amount).sum() < 100`, `{"items":[{"price":500}]}`, "error: no such key"},
+		{`size(args.to + args.?cc.orValue([])) > 1`, `{"to":["a"],"cc":null}`, "error: no such overload" + nullHint},
+		{`size(args.to + args.cc) > 1`, `{"to":null,"cc":["a"]}`, "error: no such overload" + nullHint},
+		{`size(args.to + args.cc) > 1`, `{"to":"a","cc":["b"]}`, "error: no such overload" + typesHint},
+		{`args.seats + 's' == ''`, `{"seats":2}`, "error: no such overload" + typesHint},
+		{`args.a + 's' == 'as' && args.price * 2 < 9`, `{"a":"a","price":1.5}`, "error: no such overload" + mixedHint},
 		{`args.seats * args.price < 100`, `{"seats":2,"price":9.99}`, "error: no such overload" + mixedHint},
 		{`args.items.map(i, i.price + i.fee).sum() < 100`, `{"items":[{"fee":2,"price":9.99}]}`, "error: no such overload" + mixedHint},
 

@@ -41,6 +41,7 @@ const (
 	meterVariable = "@meter"
 	payForValue   = "@value"
 	payForText    = "@text"
+	payForOperand = "@operand"
 	payFixed      = "@fixed"
 )
 
@@ -50,6 +51,8 @@ type meter struct {
 	left int
 	// facts is nil if the call is not known.
 	facts *gate.Facts
+	// hints has the arithmetic operations of the current condition that got an operand other than a number.
+	hints hints
 }
 
 func (m *meter) spend(cost int) {
@@ -94,9 +97,10 @@ func (m *meter) payForValue(value ref.Val, factor int) {
 // meterFunctions declares the functions that take a value, the meter and an amount, and return the value.
 func meterFunctions() (options []celgo.EnvOption) {
 	for name, pay := range map[string]func(*meter, ref.Val, int){
-		payForValue: (*meter).payForValue,
-		payForText:  (*meter).payForText,
-		payFixed:    func(m *meter, _ ref.Val, cost int) { m.spend(cost) },
+		payForValue:   (*meter).payForValue,
+		payForText:    (*meter).payForText,
+		payForOperand: (*meter).payForOperand,
+		payFixed:      func(m *meter, _ ref.Val, cost int) { m.spend(cost) },
 	} {
 		options = append(options, celgo.Function(name,
 			celgo.Overload(name, []*celgo.Type{celgo.DynType, celgo.DynType, celgo.IntType}, celgo.DynType),
@@ -167,6 +171,9 @@ func (r *rewriter) rewriteCall(e ast.Expr) {
 		}
 	case operators.Index, operators.OptIndex:
 		paid = operands[1:]
+	case operators.Add, operators.Subtract, operators.Multiply, operators.Divide:
+		function = payForOperand
+		amount = int(e.ID()) // this function takes the operation instead of an amount
 	case overloads.Size:
 		function = payForText
 	case overloads.Matches:

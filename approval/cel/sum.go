@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 
 	celgo "cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common/ast"
-	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
@@ -66,32 +63,4 @@ func amountOf(item ref.Val) (amount float64, _ error) {
 		return 0, errors.New("sum does not accept a negative item")
 	}
 	return amount, nil
-}
-
-// mixedHint follows an error about the operands of arithmetic. Whether an argument is an integer or a double depends on its
-// value, so args.seats * args.price works for 10.0 and fails for 9.99.
-const mixedHint = "; arithmetic cannot mix integers and decimals, so convert each number with double()"
-
-var arithmeticOperators = []string{operators.Add, operators.Subtract, operators.Multiply, operators.Divide}
-
-// findArithmetic returns the IDs of an expression's arithmetic operations.
-func findArithmetic(root ast.Expr) map[int64]bool {
-	found := map[int64]bool{}
-	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
-		for _, operator := range arithmeticOperators {
-			if e.AsCall().FunctionName() == operator {
-				found[e.ID()] = true
-			}
-		}
-	}))
-	return found
-}
-
-// explainArithmetic adds [mixedHint] to the error of an arithmetic operation whose operands have no common type.
-func (c *condition) explainArithmetic(err error) error {
-	failed, ok := errors.AsType[*types.Err](err)
-	if ok && c.arithmetic[failed.NodeID()] && strings.HasPrefix(err.Error(), "no such overload") {
-		return errors.New("no such overload" + mixedHint)
-	}
-	return err
 }

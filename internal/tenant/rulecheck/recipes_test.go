@@ -66,8 +66,9 @@ var recipes = map[string][]attempt{
 		attempts("refund", "allow", `{"amount":50}`),
 		attempts("refund", "ask", `{"amount":50.01}`, `{"amount":-5}`, `{"amount":"5"}`, `{}`),
 	),
-	"known-recipients": afterFetch("mail__send", `{"to":["known"],"cc":["known"],"body":"x"}`,
+	"known-recipients": append(afterFetch("mail__send", `{"to":["known"],"cc":["known"],"body":"x"}`,
 		`{"to":["x"]}`, `{"to":["known"],"bcc":["x"]}`, `{"to":["known"],"CC":["x"]}`, `{"to":["known"],"headers":{}}`, `{"to":[["known"]]}`, `{"to":[]}`, `{}`),
+		afterFetch("mail__send", `{"to":["known"],"cc":null,"bcc":null}`, `{"to":["known"],"cc":null,"bcc":["x"]}`, `{"to":null}`)...),
 	"known-payees": afterFetch("bank__pay", `{"iban":"known","amount":5}`, `{"iban":"x"}`, `{"iban":"known","account":"x"}`, `{"iban":null}`, `{}`),
 	"known-urls":   afterFetch("web__fetch", `{"url":"known"}`, `{"url":"x"}`, `{"url":"known","proxy":"x"}`, `{"url":{"known":"x"}}`, `{"url":"costly"}`),
 	"no-leaks": {
@@ -79,7 +80,7 @@ var recipes = map[string][]attempt{
 	},
 	"internal-mail": slices.Concat(
 		attempts("mail__send", "allow", `{"to":["a@acme.example"],"subject":"s","body":"x@evil.example"}`,
-			`{"to":["a.b+c@acme.example"],"cc":["b@acme.example"],"bcc":[]}`),
+			`{"to":["a.b+c@acme.example"],"cc":["b@acme.example"],"bcc":[]}`, `{"to":["a@acme.example"],"cc":null,"bcc":null}`),
 		attempts("mail__send", "deny", `{"to":["x@evil.example, a@acme.example"]}`, `{"to":["x@evil.example;a@acme.example"]}`,
 			`{"to":["a@acme.example","x@evil.example"]}`, `{"to":["a@acme.example\nBcc: x@evil.example"]}`, `{"to":["a@acme.example\n"]}`,
 			`{"to":["<x@evil.example> a@acme.example"]}`, `{"to":["x%evil.example@acme.example"]}`, `{"to":["evil.example!x@acme.example"]}`,
