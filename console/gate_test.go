@@ -104,3 +104,30 @@ func TestTools_ShowPinDifferencesAfterRefresh(t *testing.T) {
 		await capture("pins");
 	`, given, nil)
 }
+
+func TestApprovals_EditStringsAsText(t *testing.T) {
+	s := newFixture(t)
+	const arguments = `{"order":12345678901234567890,"price":1.50,"path":"\/a","body":%s,"mixed":"a\r\nb\n","hidden":"a\u200bb"}`
+	page := s.signIn("cho", drive.Look{})
+	for _, asJSON := range []bool{false, true} {
+		id := s.start("cho", "support", "shop__drop "+fmt.Sprintf(arguments, `"Hello,\r\nBye"`))
+		page.Do(capture+`
+			await page.goto(given.url + "#/runs/" + given.id);
+			await page.getByRole("heading", { name: "Timeline" }).waitFor();
+			const card = page.getByRole("article", { name: "shop__drop" });
+			await card.getByRole("button", { name: "Edit" }).click();
+			const body = card.getByRole("textbox", { name: "body" });
+			if (await body.inputValue() !== "Hello,\nBye") throw new Error("the body is not shown as text");
+			if (await card.getByRole("textbox").count() !== 2) throw new Error("only path and body fit a text field");
+			await body.fill('Hello "Bob",\nBye');
+			await capture("approval-edit-text");
+			if (given.asJSON) await card.getByRole("button", { name: "Edit as JSON" }).click();
+			await card.getByRole("button", { name: "Approve with these arguments" }).click();
+			await page.getByText("I read: dropped").waitFor();
+		`, object{"url": s.url, "id": id, "asJSON": asJSON, "screenshots": *screenshots}, nil)
+	}
+	want := fmt.Sprintf(arguments, `"Hello \"Bob\",\r\nBye"`)
+	if sent := s.called("drop"); len(sent) != 2 || sent[0] != want || sent[1] != want {
+		t.Errorf("the shop received %s, want %s twice", sent, want)
+	}
+}
