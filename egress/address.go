@@ -47,11 +47,11 @@ func newAddressRules(setting string, allowed []netip.Prefix) (*addressRules, err
 func (r *addressRules) blockReason(address netip.Addr) string {
 	address = plain(address)
 	if r.guardian.SafeAddr(address) != nil {
-		return describeAddress(address) + "; to allow it, add it to egress.allow_cidrs"
+		return describeAddress(address) + allowAddressAdvice
 	}
 	inner, form := embedded(address)
 	if inner.IsValid() && r.guardian.SafeAddr(inner) != nil {
-		return form + " for " + inner.String() + ", " + describeAddress(inner) + "; to allow it, add it to egress.allow_cidrs"
+		return form + " for " + inner.String() + ", " + describeAddress(inner) + allowAddressAdvice
 	}
 	return ""
 }
@@ -108,3 +108,5 @@ func describeAddress(address netip.Addr) string {
 	}
 	return "a special-purpose address"
 }
+
+const allowAddressAdvice = "; to allow it, add it to egress.allow_cidrs (in Go, Options.Egress.AllowCIDRs)"

@@ -42,7 +42,7 @@ func TestDial_ChecksResolvedAddress(t *testing.T) {
 			names := nameServerOf(t, always(parsed))
 			out := open(t, egress.Options{Policy: egress.Policy{AllowHTTP: true}, Resolver: names.resolver()})
 			_, err := get(t, out.Client(""), "http://inside.example/?key=hidden")
-			expectDenied(t, err, "the host inside.example resolves to "+parsed.String()+", "+class+"; to allow it, add it to egress.allow_cidrs")
+			expectDenied(t, err, "the host inside.example resolves to "+parsed.String()+", "+class+"; to allow it, add it to egress.allow_cidrs (in Go, Options.Egress.AllowCIDRs)")
 			if denial := failure.KindOf(err); denial != failure.KindEgressDenied {
 				t.Fatal(denial)
 			}

@@ -96,14 +96,15 @@ func readPatterns(setting string, texts []string) ([]host, error) {
 func (r *rules) checkOrigin(to origin) error {
 	switch {
 	case r.hosts.denied.matches(to.host):
-		return deniedHost(to.host, nil, "the host %s is blocked by egress.deny_hosts (process or tenant)", to.host)
+		return deniedHost(to.host, nil, "the host %s is blocked by egress.deny_hosts (process or tenant), which in Go is Egress.DenyHosts", to.host)
 	case r.hosts.allowed != nil && !r.hosts.allowed.matches(to.host):
-		return deniedHost(to.host, nil, "the host %s is not listed in egress.allow_hosts (process or tenant)", to.host)
+		return deniedHost(to.host, nil, "the host %s is not listed in egress.allow_hosts (process or tenant), which in Go is Egress.AllowHosts", to.host)
 	case to.scheme == "http" && !r.allowHTTP:
 		if networks := r.blockedLocalNetworks(to.host); networks != "" {
-			return deniedHost(to.host, nil, "%s uses plain http and a local address; to allow both, set egress: {allow_http: true, allow_cidrs: [%s]}", to, networks)
+			return deniedHost(to.host, nil, "%s uses plain http and a local address, which in Go need Options.Egress.AllowHTTP and AllowCIDRs; "+
+				"to allow both, set egress: {allow_http: true, allow_cidrs: [%s]}", to, networks)
 		}
-		return deniedHost(to.host, nil, "%s uses plain http; use https or set egress.allow_http", to)
+		return deniedHost(to.host, nil, "%s uses plain http; use https or set egress.allow_http (in Go, Options.Egress.AllowHTTP)", to)
 	}
 	if !to.host.Addr.IsValid() {
 		return nil
