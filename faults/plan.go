@@ -77,7 +77,8 @@ func (seed Seed) plan(s *script) error { //nolint:unparam // implements Option
 	return nil
 }
 
-// Replay is a printed plan. It replaces all other options.
+// Replay is a plan as text, such as "panic-before connection CallTool #1", with one fault on each line. Without a line
+// such as "seed 7", which a printed plan has, the seed is random. It replaces all other options.
 type Replay string
 
 func (r Replay) plan(s *script) error {

@@ -106,7 +106,7 @@ func TestNew_FailsTestOnInvalidFault(t *testing.T) {
 		"invalid duration 1s":        faults.Fault{What: faults.Drop, Where: "pool", On: "CallTool", When: faults.Nth(1), For: time.Second},
 		"a child kind is required":   faults.Fault{What: faults.KillChild, Where: "pool", On: "CallTool", When: faults.Nth(1)},
 		"is not a trigger":           faults.Replay("seed 1\ndrop pool CallTool 3"),
-		"must start with its":        faults.Replay("drop pool CallTool #3"),
+		"the plan is empty":          faults.Replay("\n"),
 		"invalid or duplicate seed":  faults.Replay("seed x"),
 		"must have the form":         faults.Replay("seed 1\ndrop pool"),
 		"has too many fields":        faults.Replay("seed 1\ndelay pool CallTool #3 1s 2s"),
@@ -206,7 +206,7 @@ func TestPlan_RequestsSurviveDelayDuplicateAndPanic(t *testing.T) {
 
 // The actor's work finishes immediately here. If its result overtook the copy, the copy would look like a new call.
 func TestDuplicate_ArrivesBeforeTheResultOfTheOriginal(t *testing.T) {
-	plan := faults.New(t, faults.Replay("seed 1\nduplicate connection CallTool #1"))
+	plan := faults.New(t, faults.Replay("duplicate connection CallTool #1"))
 	system := supervision.NewSystem(zap.NewNop())
 	defer supervision.Shutdown(system)
 	received := make(chan string, 4)
@@ -271,7 +271,7 @@ func TestJump_ShiftsClockPermanently(t *testing.T) {
 
 func TestJump_ShiftsEveryClockOfThePlan(t *testing.T) {
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	plan := faults.New(t, faults.Replay("seed 1\njump clock Now #1 25h"))
+	plan := faults.New(t, faults.Replay("jump clock Now #1 25h"))
 	for range 2 {
 		if got := plan.Now(func() time.Time { return at })().Sub(at); got != 25*time.Hour {
 			t.Errorf("the clock is %s ahead", got)

@@ -46,8 +46,8 @@ func parse(text string) (script, error) {
 		}
 		s.faults = append(s.faults, fault)
 	}
-	if !seeded {
-		return script{}, fmt.Errorf("the plan must start with its seed")
+	if !seeded && len(s.faults) == 0 {
+		return script{}, fmt.Errorf("the plan is empty")
 	}
 	return s, nil
 }

@@ -24,42 +24,10 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// myOptions and myStory stand in for the reader's code in docs/guides/testing-agents.md.
-func myOptions(t *testing.T) psych.Options {
-	t.Helper()
-	return psych.Options{
-		Egress: harness.Loopback, MCP: &psych.MCP{},
-		Model: psych.UseModel(harness.Play(harness.Ask(harness.Call("a", "crm__find", `{}`)), harness.Ask(harness.Call("b", "crm__find", `{}`)), harness.Say("done"))),
-	}
-}
-
-func myStory(t *testing.T, runtime *psych.Runtime) {
-	t.Helper()
-	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil))))))
-	if got.End.State != journal.StateCompleted || got.Finished["a"].Outcome != journal.OutcomeError {
-		t.Errorf("the run ended %+v, and the call that failed %+v", got.End, got.Finished["a"])
-	}
-}
-
-func TestMyAgentSurvives(t *testing.T) {
-	plan := faults.New(t,
-		faults.Fault{What: faults.PanicBefore, Where: "connection", On: "CallTool", When: faults.Nth(1)},
-		faults.Fault{What: faults.ResetAfter, Where: faults.Network, On: "tools/call", When: faults.OneIn(10)},
-	)
-	options := myOptions(t)
-	options.Faults = plan
-	runtime, err := psych.New(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = runtime.Close(t.Context()) }()
-	myStory(t, runtime)
-}
-
-// The example in docs/guides/testing-agents.md must be the test above, and the reference's plan must parse.
+// The example in docs/guides/testing-agents.md must be that of examples/faults, and the reference's plan must parse.
 func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	t.Parallel()
-	page, source := harness.ReadSection(t, "docs/guides/testing-agents.md", "Inject faults"), harness.ReadFile(t, "test/e2e/runs/faults_docs_test.go")
+	page, source := harness.ReadSection(t, "docs/guides/testing-agents.md", "Inject faults"), harness.ReadFile(t, "examples/faults/supervisors_test.go")
 	for _, block := range harness.Fenced(page, "go") {
 		if !strings.Contains(source, block) {
 			t.Errorf("no test contains\n%s", block)
@@ -174,7 +142,7 @@ func (h blockedModel) Generate(ctx context.Context, request model.Request, onTex
 
 func (row decisionRow) check(t testing.TB) {
 	events, runStopped := make(chan psych.Supervision, 100), make(chan struct{})
-	plan := faults.New(t, faults.Replay("seed 1\n"+row.plan))
+	plan := faults.New(t, faults.Replay(row.plan))
 	// A fault in the Runs' supervisor does not pause the Run, which could finish before the fault has stopped it.
 	holdsModel := strings.Fields(row.plan)[1] == supervision.Runs
 	onEvent := func(event psych.Supervision) {
