@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"text/tabwriter"
 	"time"
@@ -123,7 +125,20 @@ func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, _ [
 		p.note("no node holds a lease")
 		return nil
 	}
-	table := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
+	if err := printNodes(p.out, nodes); err != nil {
+		return err
+	}
+	for _, node := range nodes {
+		if node.Why != "" {
+			p.note("%s is unreachable: %s", terminal.Printable(node.Name), terminal.Printable(node.Why))
+		}
+	}
+	return nil
+}
+
+// printNodes writes a table of the nodes, and then one of the connections and Runs that they own, if there are any.
+func printNodes(out io.Writer, nodes []control.Member) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tEPOCH\tSTATE\tADDRESS\tCONNECTIONS\tRUNS\tJOINED\tRELEASE")
 	for _, node := range nodes {
 		connections := fmt.Sprint(node.Connections)
@@ -135,20 +150,17 @@ func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, _ [
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", terminal.Printable(node.Name), node.Epoch, node.State, terminal.Printable(node.Address),
 			connections, runs, node.Joined.UTC().Format(time.RFC3339), terminal.Printable(cmp.Or(node.Release, release.Untagged)))
-		for _, owned := range node.Owned {
-			fmt.Fprintf(table, "  %s\t%d\t%s\t%s\t\t\t%s\t\n", terminal.Printable(owned.Kind), owned.Epoch, owned.Identity, terminal.Printable(owned.About),
-				owned.Since.UTC().Format(time.RFC3339))
-		}
 	}
-	if err := table.Flush(); err != nil {
-		return err
+	if slices.ContainsFunc(nodes, func(node control.Member) bool { return len(node.Owned) > 0 }) {
+		fmt.Fprintln(table, "\nOWNER\tEPOCH\tKIND\tDIGEST\tSINCE\tABOUT")
 	}
 	for _, node := range nodes {
-		if node.Why != "" {
-			p.note("%s is unreachable: %s", terminal.Printable(node.Name), terminal.Printable(node.Why))
+		for _, owned := range node.Owned {
+			fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\n", terminal.Printable(node.Name), owned.Epoch, terminal.Printable(owned.Kind),
+				terminal.Printable(owned.Identity), owned.Since.UTC().Format(time.RFC3339), terminal.Printable(owned.About))
 		}
 	}
-	return nil
+	return table.Flush()
 }
 
 func (p *program) drainNode(ctx context.Context, d *deployment.Deployment, args []string) error {
