@@ -52,7 +52,7 @@ def deployment(server: Server, **settings: Any) -> Iterator[Any]:
 def fire(page: Any, *calls: Call, start: str) -> tuple[dict[str, Any], psych_client.Run]:
     alert = {"status": "firing", "fingerprint": "c0ffee", "startsAt": start, "annotations": {"summary": model.script(*calls)}}
     page.on_alert(alert)
-    (run,) = page.client.runs.list(metadata={"episode": f"c0ffee-{start}"})
+    (run,) = page.client.runs.list(metadata={"start": start})
     return alert, page.client.runs.get(run["run_id"])
 
 
@@ -87,6 +87,17 @@ def denies_later_waits_when_resolved(page: Any, server: Server) -> None:
     del model.scripts["has resolved"]
     equal(outcomes(page.client, run.id), ["refused"] * 2)
     assert "write" not in server.calls
+
+
+def resolves_the_earlier_episodes_of_a_flapping_alert(page: Any) -> None:
+    alert, run = fire(page, WRITE, start="2030-01-01T02:40:00Z")
+    equal(run.result().status, "suspended")
+    page.on_alert(alert | {"status": "resolved", "startsAt": "2030-01-01T02:35:00Z"})  # an older episode, delivered late
+    page.on_alert(alert | {"status": "resolved", "fingerprint": "decade"})
+    equal(len(run.read()["waits"]), 1)
+    page.on_alert(alert | {"status": "resolved", "startsAt": "2030-01-01T02:40:00.5Z"})
+    equal(run.read()["waits"], [])
+    assert "has resolved" in next_post()
 
 
 def steers_or_cancels_when_resolved(page: Any, server: Server) -> None:
@@ -129,6 +140,7 @@ with deployment(ops, serve={"runs_per_tenant": 1}) as backend:
     starts_one_run_for_each_episode(backend)
     denies_waits_when_resolved(backend, ops)
     denies_later_waits_when_resolved(backend, ops)
+    resolves_the_earlier_episodes_of_a_flapping_alert(backend)
     steers_or_cancels_when_resolved(backend, ops)
     reports_after_a_limit(backend, ops)
 with deployment(ops, approvals={"expire_after": "1s"}) as backend:

@@ -38,6 +38,8 @@ def gives_each_person_a_conversation() -> None:
 def starts_one_run_for_a_repeated_message() -> None:
     message = {"id": "1", "user": "ann", "text": "Hello"}
     equal(page.on_message("b", message, []).id, page.on_message("b", message, []).id)
+    assert "Hello" in page.answer_once(page.on_message("b", message, []))
+    equal(page.answer_once(page.on_message("b", message, [])), "")
     try:
         page.on_message("b", message, [{"text": "Newer"}])
         raise AssertionError("the repeat was accepted")
