@@ -8,7 +8,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 // AgentMemory is what agents have saved under /memory for one principal. Paths are relative to /memory, as in "MEMORY.md".
@@ -16,12 +15,12 @@ import (
 // [io/fs.ErrNotExist] for a missing file.
 type AgentMemory struct {
 	runtime *Runtime
-	scope   messages.Scope
+	scope   Scope
 	name    string
 }
 
 // AgentMemory returns a principal's memory. The name is that of a Spec, or its memory.name.
-func (r *Runtime) AgentMemory(scope messages.Scope, name string) AgentMemory {
+func (r *Runtime) AgentMemory(scope Scope, name string) AgentMemory {
 	return AgentMemory{r, scope, name}
 }
 

@@ -7,13 +7,12 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // children implements run.Children with the runtime's scheduler, which is created after the Runs' supervisor.
 type children struct{ r *Runtime }
 
-func (c children) Start(ctx context.Context, id string, first journal.RunStarted, version spec.Version) error {
+func (c children) Start(ctx context.Context, id string, first journal.RunStarted, version Version) error {
 	if err := cmp.Or(c.r.planes.Policy().CheckTenant(first.Scope.Tenant), c.r.admin.CheckErasure(first.Scope)); err != nil {
 		return failure.New(failure.KindAccessDenied, err.Error(), err)
 	}

@@ -19,7 +19,7 @@ import (
 type Connection struct {
 	// ID is the digest of the pool key.
 	ID        string
-	Scope     messages.Scope
+	Scope     Scope
 	Server    string
 	URL       string
 	Transport messages.Transport
@@ -68,7 +68,7 @@ func connectionOf(status *messages.ConnectionStatus, now time.Time) Connection {
 	key := status.GetKey()
 	result := Connection{
 		ID:             status.GetId(),
-		Scope:          messages.Scope{Tenant: key.GetTenant(), Principal: key.GetPrincipal()},
+		Scope:          Scope{Tenant: key.GetTenant(), Principal: key.GetPrincipal()},
 		Server:         status.GetServer(),
 		URL:            key.GetUrl(),
 		Transport:      messages.Transport(key.GetTransport()),
@@ -94,7 +94,7 @@ func connectionOf(status *messages.ConnectionStatus, now time.Time) Connection {
 
 // Reconnect is like [Runtime.Disconnect], but keeps the OAuth grants for the next
 // connection.
-func (r *Runtime) Reconnect(ctx context.Context, scope messages.Scope, serverURL string) (int, error) {
+func (r *Runtime) Reconnect(ctx context.Context, scope Scope, serverURL string) (int, error) {
 	request, err := disconnectRequest(scope, serverURL)
 	if err != nil {
 		return 0, err
@@ -104,7 +104,7 @@ func (r *Runtime) Reconnect(ctx context.Context, scope messages.Scope, serverURL
 
 // disconnectRequest returns a request that selects a scope's connections to a server. An empty serverURL
 // selects all servers.
-func disconnectRequest(scope messages.Scope, serverURL string) (*messages.Disconnect, error) {
+func disconnectRequest(scope Scope, serverURL string) (*messages.Disconnect, error) {
 	request := &messages.Disconnect{RequestId: newRequestID(), Tenant: scope.Tenant, Principal: scope.Principal}
 	if serverURL == "" {
 		return request, nil
@@ -127,7 +127,7 @@ func (r *Runtime) disconnect(ctx context.Context, request *messages.Disconnect) 
 // call in flight gets an outcome. OAuth grants are deleted, and revoked if the
 // authorization server supports RFC 7009. The next use reconnects. A user who had logged
 // in must do so again before a write is sent.
-func (r *Runtime) Disconnect(ctx context.Context, scope messages.Scope, serverURL string) (int, error) {
+func (r *Runtime) Disconnect(ctx context.Context, scope Scope, serverURL string) (int, error) {
 	request, err := disconnectRequest(scope, serverURL)
 	if err != nil {
 		return 0, err
@@ -230,7 +230,7 @@ type StoredGrant = grant.Stored
 // Grants lists the OAuth grants in the token store, one per scope and server, whether or
 // not a connection is open. An empty principal matches every principal. An empty tenant
 // matches every tenant and requires a store that is a [tokenstore.TenantLister].
-func (r *Runtime) Grants(ctx context.Context, scope messages.Scope) ([]StoredGrant, error) {
+func (r *Runtime) Grants(ctx context.Context, scope Scope) ([]StoredGrant, error) {
 	return r.targets.Grants(ctx, scope)
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // Send adds a message to a conversation of the scope, and returns the ID of the Run that receives it. The
@@ -19,7 +18,7 @@ import (
 // it with [Runtime.Stream]. With [Key], a call that is repeated within seven
 // days delivers nothing and returns the same ID. Send fails with [failure.Busy] if 32 messages are queued, and
 // otherwise as [Runtime.Admit] does.
-func (r *Runtime) Send(ctx context.Context, scope messages.Scope, conversationID string, version spec.Version, input string, options ...StartOption) (string, error) {
+func (r *Runtime) Send(ctx context.Context, scope Scope, conversationID string, version Version, input string, options ...StartOption) (string, error) {
 	if err := checkContext(ctx); err != nil {
 		return "", err
 	}

@@ -208,7 +208,7 @@ func ExampleRuntime_AsApprover() {
 		return
 	}
 	defer func() { _ = runtime.Close(ctx) }()
-	version, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "any"}, Tools: []string{"refund"}})
+	version, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "any"}, Tools: []string{"refund"}, CallOrder: spec.CallOrderStrict})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -392,7 +392,7 @@ func Example_policy() {
 		Model:  psych.UseModel(scripted.New(scripted.Turn{ToolCalls: []scripted.Call{{Name: "restock"}}}, scripted.Turn{Text: "Done."})),
 	}))
 	defer func() { _ = runtime.Close(ctx) }()
-	version := orPanic(psych.ParseSpec("stock.yaml", []byte("{name: stock, model: any, tools: [restock]}")))
+	version := orPanic(psych.ParseSpec("stock.yaml", []byte("{name: stock, model: any, tools: [restock], call_order: strict}")))
 
 	for _, user := range []string{"ann", "bob"} {
 		run := orPanic(runtime.Start(ctx, psych.Scope{Tenant: "acme", Principal: user}, version, "Restock teapots."))

@@ -21,7 +21,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/hostcall"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
@@ -34,7 +33,7 @@ type HostTool struct {
 	schema            json.RawMessage
 	uninterruptible   bool
 	timeout           time.Duration
-	call              func(ctx context.Context, scope messages.Scope, arguments json.RawMessage) (run.HostResult, error)
+	call              func(ctx context.Context, scope Scope, arguments json.RawMessage) (run.HostResult, error)
 	// unenforced lists the fields of the input whose enum the schema does not enforce; [New] logs them.
 	unenforced []string
 	// err is why the tool cannot be used; [New] reports it.
@@ -124,7 +123,7 @@ func (t HostTool) Definition() offer.HostTool {
 //
 // If the result cannot be encoded, for example because it holds NaN, the reason is logged and the model reads it in
 // place of the result. The outcome is then "error" for a read-only tool, and otherwise "ok", because fn has done its work.
-func NewTool[In, Out any](name, description string, fn func(ctx context.Context, scope messages.Scope, in In) (Out, error)) HostTool {
+func NewTool[In, Out any](name, description string, fn func(ctx context.Context, scope Scope, in In) (Out, error)) HostTool {
 	tool := HostTool{name: name, description: description, class: narrow.Write}
 	schema, err := typeschema.Input(reflect.TypeFor[In]())
 	tool.schema = schema
@@ -133,7 +132,7 @@ func NewTool[In, Out any](name, description string, fn func(ctx context.Context,
 		tool.err = failure.New(failure.KindSpecInvalid,
 			fmt.Sprintf("host tool %q has an unsupported input type: %v", name, err), err)
 	}
-	tool.call = func(ctx context.Context, scope messages.Scope, arguments json.RawMessage) (run.HostResult, error) {
+	tool.call = func(ctx context.Context, scope Scope, arguments json.RawMessage) (run.HostResult, error) {
 		var in In
 		if err := json.Unmarshal(arguments, &in); err != nil {
 			return run.HostResult{}, failure.New(failure.KindInvalidArguments,
@@ -244,7 +243,7 @@ func (h *hosts) Offered(names []string) []offer.HostTool {
 }
 
 // Call implements [run.Hosts].
-func (h *hosts) Call(ctx context.Context, scope messages.Scope, name string, arguments json.RawMessage) (run.HostResult, error) {
+func (h *hosts) Call(ctx context.Context, scope Scope, name string, arguments json.RawMessage) (run.HostResult, error) {
 	tool := h.byName[name]
 	info, _ := toolcall.InfoFrom(ctx)
 	defer h.running.Add(name, info)()

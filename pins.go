@@ -47,7 +47,7 @@ type PinChange struct {
 //
 // The result covers tools that the tenant may not use, and pins may come from another tenant's tool list, so show
 // it only to operators.
-func (r *Runtime) PinChanges(ctx context.Context, scope messages.Scope, version spec.Version) ([]PinChange, error) {
+func (r *Runtime) PinChanges(ctx context.Context, scope Scope, version Version) ([]PinChange, error) {
 	if err := r.Register(version); err != nil {
 		return nil, err
 	}
@@ -94,6 +94,6 @@ func (r *Runtime) ToolChanges() ToolChanges {
 }
 
 // keepsData reports whether data may be stored for a scope, which it may not during or after its erasure.
-func (r *Runtime) keepsData(scope messages.Scope) bool {
+func (r *Runtime) keepsData(scope Scope) bool {
 	return r.admin.CheckErasure(scope) == nil && !r.planes.Policy().Erased(scope.Tenant)
 }

@@ -77,7 +77,7 @@ type ProbeReport struct {
 //
 // Some servers require a token only for calls, so Probe also obtains a missing OAuth grant
 // after a successful listing. If that fails, it reports why in the Grant and returns no error.
-func (r *Runtime) Probe(ctx context.Context, scope messages.Scope, target ProbeTarget) (ProbeReport, error) {
+func (r *Runtime) Probe(ctx context.Context, scope Scope, target ProbeTarget) (ProbeReport, error) {
 	if r.isClosed() {
 		return ProbeReport{}, errClosed
 	}

@@ -21,7 +21,7 @@ const maxConcurrentRefreshes = 8
 // how many it fetched. An empty URL matches all servers, and an empty principal all of the tenant's principals.
 // Sessions and calls in flight are not affected, and Runs use the new lists from their next turn. If some fetches
 // fail, Refresh completes the others and returns one of the errors.
-func (r *Runtime) Refresh(ctx context.Context, scope messages.Scope, serverURL string) (refreshed int, err error) {
+func (r *Runtime) Refresh(ctx context.Context, scope Scope, serverURL string) (refreshed int, err error) {
 	if serverURL != "" {
 		if serverURL, err = messages.CanonicalAddress(serverURL); err != nil {
 			return 0, err

@@ -11,9 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // Schedules manages schedules on behalf of one caller; see docs/guides/schedules.md. [Runtime.Serve] starts their Runs.
@@ -22,7 +20,7 @@ type Schedules struct{ client schedules.Client }
 
 // Schedules returns the schedules of a scope. Those that it creates depend on no token. A scope without a principal
 // may also read, pause and delete the schedules of the tenant's principals.
-func (r *Runtime) Schedules(scope messages.Scope) Schedules {
+func (r *Runtime) Schedules(scope Scope) Schedules {
 	caller := access.Caller{Scope: scope}
 	if scope.Principal == "" {
 		caller.Roles = []access.Role{access.Admin}
@@ -39,7 +37,7 @@ func (r *Runtime) SchedulesAs(caller access.Caller, token secret.Text) Schedules
 // ScheduleSource supplies the Specs and tokens of schedules, in addition to the stored ones. Each field is optional.
 type ScheduleSource struct {
 	// Specs returns Specs by name. It is called before each Run and must not block.
-	Specs func() map[string]spec.Version
+	Specs func() map[string]Version
 	// Access accepts tokens. If it is an [access.Rechecker], a schedule's token is checked before each Run.
 	Access access.Authenticator
 }
@@ -74,7 +72,7 @@ func (s Schedules) Get(ctx context.Context, id string) (journal.Schedule, error)
 
 // List returns at most 100 of an owner's schedules, by ID, and the cursor of the next page or "". The zero Scope selects
 // all that the caller may read in its own tenant.
-func (s Schedules) List(ctx context.Context, owner messages.Scope, page admin.Page) ([]journal.Schedule, string, error) {
+func (s Schedules) List(ctx context.Context, owner Scope, page admin.Page) ([]journal.Schedule, string, error) {
 	return s.client.List(ctx, owner, page)
 }
 
@@ -126,7 +124,7 @@ func (r *Runtime) newSchedules() *schedules.Service {
 		Logger:       r.options.Logger,
 		Warnings:     r.warnings,
 		Sources:      r.sources,
-		CheckQuota: func(ctx context.Context, scope messages.Scope) error {
+		CheckQuota: func(ctx context.Context, scope Scope) error {
 			return cmp.Or(r.data.Quotas.CheckNow(ctx, inventory.ScheduleQuota, scope.Tenant),
 				r.data.Quotas.CheckNow(ctx, inventory.PrincipalScheduleQuota, inventory.Owner(scope.Tenant, scope.Principal)))
 		},

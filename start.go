@@ -10,15 +10,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
-	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // Start starts a Run of a Version for a scope in this process, and returns once the Run is in the journal. Prefer
 // [User.Admit] and [User.Stream], unless you need the callbacks or the handle of a Run in this process.
 // Cancelling ctx cancels the Run; otherwise it finishes by the Spec's deadline. Start
 // fails as [Runtime.Register] does, or if the journal cannot be written.
-func (r *Runtime) Start(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (*Run, error) {
+func (r *Runtime) Start(ctx context.Context, scope Scope, version Version, input string, options ...StartOption) (*Run, error) {
 	o, err := newStartOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
 	if err != nil {
 		return nil, err
@@ -47,7 +45,7 @@ func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
 // [Runtime.Start] does, but needs no model. It queues nothing if ctx is already done.
 //
 // Admit never calls callbacks such as [OnText], and logs one warning if it gets any. Use [Runtime.Stream] instead.
-func (r *Runtime) Admit(ctx context.Context, scope messages.Scope, version spec.Version, input string, options ...StartOption) (string, error) {
+func (r *Runtime) Admit(ctx context.Context, scope Scope, version Version, input string, options ...StartOption) (string, error) {
 	if err := checkContext(ctx); err != nil {
 		return "", err
 	}
@@ -138,7 +136,7 @@ func (r *Runtime) wake(hint wakeup.Hint) {
 // too, retry it instead. Retry fails with [failure.InvalidArguments] if the Run cannot be
 // retried or if options include [Key], [Following], [Attach] or [ByClient]. Otherwise it
 // fails as [Runtime.Start] does.
-func (r *Runtime) Retry(ctx context.Context, id string, version spec.Version, options ...StartOption) (*Run, error) {
+func (r *Runtime) Retry(ctx context.Context, id string, version Version, options ...StartOption) (*Run, error) {
 	o, err := newStartOptions(admission.Request{Version: version}, options)
 	if err != nil {
 		return nil, err
@@ -156,7 +154,7 @@ func (r *Runtime) Retry(ctx context.Context, id string, version spec.Version, op
 
 // AdmitRetry is like [Runtime.Retry], but only records the new Run, as [Runtime.Admit] does, and returns its ID. It does
 // not check the owner; for an ID from a request, use [User.Retry].
-func (r *Runtime) AdmitRetry(ctx context.Context, id string, version spec.Version) (string, error) {
+func (r *Runtime) AdmitRetry(ctx context.Context, id string, version Version) (string, error) {
 	if err := checkContext(ctx); err != nil {
 		return "", err
 	}

@@ -30,7 +30,6 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // Tenant is one tenant's policy. The zero value permits everything except launchers.
@@ -100,13 +99,13 @@ func (r *Runtime) PermitsSpec(tenant, name string) bool {
 // PublishedSpec returns the Spec that a name refers to for a tenant, if the tenant's policy permits it. It
 // looks in the files map, which may be nil, then in the platform's stored Specs, then in the tenant's stored
 // Specs.
-func (r *Runtime) PublishedSpec(tenant, name string, files map[string]spec.Version) (spec.Version, bool) {
+func (r *Runtime) PublishedSpec(tenant, name string, files map[string]Version) (Version, bool) {
 	version, found := files[name]
 	if !found {
 		version, _ = r.admin.Spec(tenant, name)
 	}
 	if version.Hash() == "" || !r.PermitsSpec(tenant, version.Name()) {
-		return spec.Version{}, false
+		return Version{}, false
 	}
 	return version, true
 }
@@ -162,7 +161,7 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 
 // dropCached discards what this process has cached for a Scope that is being erased. An operator who has tried a tenant's
 // draft has a copy of its skills under their own Scope, so the erasure of a whole tenant discards all such copies.
-func (r *Runtime) dropCached(scope messages.Scope) {
+func (r *Runtime) dropCached(scope Scope) {
 	r.memory.DropCached(memory.Scope(scope))
 	if r.planes.Policy().Erased(scope.Tenant) {
 		programfiles.DropSkillCopies(r.memory)
@@ -193,7 +192,7 @@ func (r *Runtime) manageData(mcp MCP) error {
 		SessionKey: sessionKey,
 		Launchers:  stdio.Normalize(r.options.Launchers, "."),
 		Logger:     r.options.Logger,
-		Disconnect: func(ctx context.Context, scope messages.Scope) (err error) {
+		Disconnect: func(ctx context.Context, scope Scope) (err error) {
 			if r.pool != nil {
 				_, err = r.Disconnect(ctx, scope, "")
 			}

@@ -127,6 +127,9 @@ func (u User) Stream(ctx context.Context, id string) iter.Seq2[Update, error] {
 // Run. For a Run that finished unsuccessfully, it returns both the result and the error. After any other error,
 // [Result.State] is empty.
 //
+// Wait does not execute the Run. With a durable [Options.Store], some process must call [Runtime.Serve], or the Run stays
+// queued and Wait blocks.
+//
 // Wait keeps waiting after [Runtime.Close], because another process may finish the Run. To shut down, cancel ctx first.
 func (u User) Wait(ctx context.Context, id string) (Result, error) {
 	if _, err := u.Find(ctx, id); err != nil {

@@ -1,3 +1,4 @@
 name: support
 model: gpt-6.2-sol
 tools: [refund]
+call_order: strict
