@@ -17,11 +17,13 @@ func TestCaller_SeesAndApprovesByRole(t *testing.T) {
 		caller         access.Caller
 		sees, approves []messages.Scope
 	}{
-		"no role":                  {access.Caller{Scope: ann}, []messages.Scope{ann}, nil},
-		"an approver":              {access.Caller{Scope: ann, Roles: []access.Role{access.Approver}}, []messages.Scope{ann, bob, tenantOnly}, []messages.Scope{ann, bob, tenantOnly}},
-		"an operator":              {access.Caller{Scope: ann, Roles: []access.Role{access.Operator}}, []messages.Scope{ann, bob, tenantOnly, eve}, nil},
-		"an operator and approver": {access.Caller{Scope: ann, Roles: []access.Role{access.Operator, access.Approver}}, []messages.Scope{ann, bob, tenantOnly, eve}, []messages.Scope{ann, bob, tenantOnly, eve}},
-		"no scope":                 {access.Caller{Roles: []access.Role{access.Operator, access.Approver}}, nil, nil},
+		"no role":                   {access.Caller{Scope: ann}, []messages.Scope{ann}, nil},
+		"an approver":               {access.Caller{Scope: ann, Roles: []access.Role{access.Approver}}, []messages.Scope{ann, bob, tenantOnly}, []messages.Scope{ann, bob, tenantOnly}},
+		"an operator":               {access.Caller{Scope: ann, Roles: []access.Role{access.Operator}}, []messages.Scope{ann, bob, tenantOnly, eve}, nil},
+		"an operator and approver":  {access.Caller{Scope: ann, Roles: []access.Role{access.Operator, access.Approver}}, []messages.Scope{ann, bob, tenantOnly, eve}, []messages.Scope{ann, bob, tenantOnly, eve}},
+		"a self-approver":           {access.Caller{Scope: ann, Roles: []access.Role{access.SelfApprover}}, []messages.Scope{ann}, []messages.Scope{ann}},
+		"a self-approving operator": {access.Caller{Scope: ann, Roles: []access.Role{access.Operator, access.SelfApprover}}, []messages.Scope{ann, bob, tenantOnly, eve}, []messages.Scope{ann}},
+		"no scope":                  {access.Caller{Roles: []access.Role{access.Operator, access.Approver}}, nil, nil},
 	} {
 		for _, scope := range []messages.Scope{ann, bob, tenantOnly, eve} {
 			if got := test.caller.Sees(scope); got != slices.Contains(test.sees, scope) {

@@ -171,12 +171,12 @@ func TestOIDC_RateLimitsKeyFetches(t *testing.T) {
 	}
 }
 
-func TestOIDC_AdminDelegateAndMetricsRolesHaveNoDefault(t *testing.T) {
+func TestOIDC_OnlyOperatorAndApproverHaveDefaultNames(t *testing.T) {
 	p := newProvider(t)
-	token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": []string{"admin", "delegate", "metrics", "", "owners"}})
+	token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": []string{"admin", "delegate", "metrics", "self_approver", "", "owners"}})
 	for name, want := range map[string]bool{"": false, "others": false, "owners": true} {
-		caller, err := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, AdminIs: name, DelegateIs: name, MetricsIs: name}).Authenticate(t.Context(), token)
-		if err != nil || caller.Is(access.Admin) != want || caller.Is(access.Delegate) != want || caller.Is(access.Metrics) != want {
+		caller, err := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, AdminIs: name, DelegateIs: name, MetricsIs: name, SelfApproverIs: name}).Authenticate(t.Context(), token)
+		if err != nil || caller.Is(access.Admin) != want || caller.Is(access.Delegate) != want || caller.Is(access.Metrics) != want || caller.Is(access.SelfApprover) != want {
 			t.Errorf("AdminIs %q: got %v, %v", name, caller, err)
 		}
 	}

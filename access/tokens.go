@@ -231,7 +231,7 @@ func parseTokens(path string, data []byte) (map[string]Caller, error) {
 		}
 		for _, role := range one.Roles {
 			if !role.Known() {
-				found.Add(at, "unknown role %q; the roles are operator, approver, admin, delegate and metrics", string(role))
+				found.Add(at, "unknown role %q; the roles are operator, approver, self_approver, admin, delegate and metrics", string(role))
 			}
 		}
 		callers[digest] = Caller{Scope: scope, Roles: one.Roles}

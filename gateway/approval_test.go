@@ -54,6 +54,7 @@ func TestApproval_PromptsOnlyApprovers(t *testing.T) {
 		"an approver who cancels":         {"token-of-cho", "2026-07-28", "cancel", 1, "the user denied the call of shop__drop", "cho"},
 		"an approver without elicitation": {"token-of-cho", "2026-07-28", "", 0, "requires approval", ""},
 		"an approver with a session":      {"token-of-cho", "2025-11-25", "accept", 1, "dropped by acme", "cho"},
+		"a self-approver":                 {"token-of-sam", "2026-07-28", "accept", 1, "dropped by acme", "sam"},
 		"not an approver":                 {"token-of-ann", "2026-07-28", "accept", 0, "requires approval", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -37,6 +37,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // callers maps tokens to a tenant's user, its approver, and another tenant's user.
 var callers = access.Known{
 	"token-of-ann": {Scope: messages.Scope{Tenant: "acme", Principal: "ann"}},
+	"token-of-sam": {Scope: messages.Scope{Tenant: "acme", Principal: "sam"}, Roles: []access.Role{access.SelfApprover}},
 	"token-of-cho": {Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}},
 	"token-of-eve": {Scope: messages.Scope{Tenant: "globex", Principal: "eve"}},
 }

@@ -13,10 +13,12 @@ const lifetimes = [["30d", "In 30 days"], ["1d", "In 1 day"], ["90d", "In 90 day
 
 /**
  * A caller may grant the roles that it has, except that the metrics role is the operator's to grant.
+ * An approver may also grant self_approver.
  * @param {Caller} caller
  */
 function grantableRoles({ roles }) {
   const own = roles.filter((role) => role !== "metrics");
+  if (roles.includes("approver") && !roles.includes("self_approver")) own.push("self_approver");
   return roles.includes("operator") ? [...own, "metrics"] : own;
 }
 

@@ -58,7 +58,7 @@ class OpenAIModel(TypedDict):
     description: NotRequired[str]
 
 
-Role: TypeAlias = Literal["operator", "approver", "admin", "delegate", "metrics"]
+Role: TypeAlias = Literal["operator", "approver", "self_approver", "admin", "delegate", "metrics"]
 
 
 class Tenant(TypedDict):
