@@ -39,6 +39,9 @@ func (t ToolCallStarted) Brings(runID string) (labels []Label) {
 	for _, name := range t.Labels {
 		labels = append(labels, Label{Name: name, RunID: runID, CallID: t.CallID, Tool: t.Name})
 	}
+	for _, file := range t.SentFiles {
+		labels = AddLabels(labels, file.Brings()...)
+	}
 	return labels
 }
 

@@ -55,6 +55,9 @@ type Value struct {
 	Value string `yaml:"value"`
 	// Credential is the name of a secret, which is resolved for the process's Scope.
 	Credential string `yaml:"credential"`
+	// Redact, if false, leaves the credential's value in results and logs. Use it for a setting that is no secret, such
+	// as the user's address. The default is true.
+	Redact *bool `yaml:"redact"`
 }
 
 // SetShorthand implements document.Shorthand: a string is a literal.

@@ -58,6 +58,10 @@ func (s *Spec) narrowFileTools(grant narrow.Grant) {
 		s.Memory = nil
 		s.Skills = nil
 		s.FileTools = nil
+		s.MCPServers = slices.Clone(s.MCPServers)
+		for i := range s.MCPServers {
+			s.MCPServers[i].SendFiles = false
+		}
 	case len(left) < len(granted):
 		s.FileTools = left
 	}
@@ -77,6 +81,11 @@ func (s Spec) withoutOwnMemory() Spec {
 }
 
 func (s Spec) validateFiles(found *document.Problems) {
+	for i, server := range s.MCPServers {
+		if server.SendFiles && !s.Files {
+			found.Add(document.Index("$.mcp_servers", i)+".send_files", "send_files needs a directory to send from; add files: true to the Spec")
+		}
+	}
 	if s.Memory != nil && s.Memory.Name != "" && !namePattern.MatchString(s.Memory.Name) {
 		found.Add("$.memory.name", "the memory's name %.80q %s", s.Memory.Name, nameRule)
 	}

@@ -88,6 +88,9 @@ func (s Server) validatePeer(path string, found *document.Problems) {
 	if s.Identity {
 		found.Add(path+".identity", "identity does not apply to an A2A agent")
 	}
+	if s.SendFiles {
+		found.Add(path+".send_files", "send_files does not apply to an A2A agent")
+	}
 	if len(s.SendMetadata) > 0 {
 		found.Add(path+".send_metadata", "send_metadata does not apply to an A2A agent")
 	}

@@ -27,19 +27,25 @@ type Budget struct {
 	total int64
 	// inFlight and outlines are shared by tenants. perRun uses a Run's ID as the tenant.
 	inFlight, outlines, perRun *fair.Semaphore
-	histories                  histories
-	handoffs                   handoffs
-	reads                      fair.Pacer
+	// sentFiles and forwardedFiles are described at [FileCharge].
+	sentFiles, forwardedFiles *fair.Semaphore
+	histories                 histories
+	handoffs                  handoffs
+	reads                     fair.Pacer
 }
 
 // New returns a budget of the given number of bytes. To avoid deadlock, up to two accounts at a time may
 // exceed it.
 func New(total int64) *Budget {
+	files := fair.Limits{Total: total / 8, PerTenant: total / 16, Overdraft: true}
 	return &Budget{
 		total:    total,
 		inFlight: fair.New(fair.Limits{Total: total / 2, PerTenant: total / 4, Overdraft: true}),
 		outlines: fair.New(fair.Limits{Total: total / 16, PerTenant: total / 32, Overdraft: true}),
 		perRun:   fair.New(fair.Limits{Total: math.MaxInt64, PerTenant: maxInFlightPerRun, Overdraft: true}),
+
+		sentFiles:      fair.New(files),
+		forwardedFiles: fair.New(files),
 	}
 }
 
@@ -55,13 +61,15 @@ func (b *Budget) Usage() Usage {
 	inFlight, waiting := b.inFlight.Usage()
 	outlines, waitingOutlines := b.outlines.Usage()
 	_, waitingInRuns := b.perRun.Usage()
+	sent, waitingToSend := b.sentFiles.Usage()
+	forwarded, _ := b.forwardedFiles.Usage()
 	b.histories.mu.Lock()
 	defer b.histories.mu.Unlock()
 	return Usage{
 		Limit:     b.total,
-		InFlight:  inFlight + outlines,
+		InFlight:  inFlight + outlines + sent + forwarded,
 		Histories: b.histories.total,
 		Cached:    b.histories.cache.all.bytes,
-		Waiting:   waiting + waitingOutlines + waitingInRuns,
+		Waiting:   waiting + waitingOutlines + waitingInRuns + waitingToSend,
 	}
 }

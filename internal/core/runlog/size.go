@@ -36,12 +36,12 @@ func Size(record journal.Record) int64 {
 			size += overhead + len(call.CallID) + len(call.Name) + len(call.Arguments)
 		}
 	case journal.ToolCallStarted:
-		size += len(entry.Arguments)
+		size += len(entry.Arguments) + filesSize(entry.SentFiles)
 	case journal.ToolCallFinished:
 		size += len(entry.Result) + len(entry.Structured) + len(entry.Raw) + len(entry.RawError) + len(entry.Arguments) + partsSize(entry.Parts)
-		size += filesSize(entry.Files)
+		size += filesSize(entry.Files) + filesSize(entry.SentFiles)
 	case journal.Suspended:
-		size += len(entry.Arguments) + len(entry.Description) + len(entry.InputSchema) + metadataSize(entry.Metadata)
+		size += len(entry.Arguments) + len(entry.Description) + len(entry.InputSchema) + metadataSize(entry.Metadata) + filesSize(entry.SentFiles)
 		if entry.Unknown != nil {
 			size += unknownSize(*entry.Unknown)
 		}
@@ -52,7 +52,7 @@ func Size(record journal.Record) int64 {
 			}
 		}
 	case journal.Resumed:
-		size += len(entry.Answer) + len(entry.Why) + len(entry.Arguments)
+		size += len(entry.Answer) + len(entry.Why) + len(entry.Arguments) + filesSize(entry.SentFiles)
 		if entry.Context != nil {
 			size += clientContextSize(*entry.Context)
 		}

@@ -27,6 +27,7 @@ type Environment struct {
 func Resolve(ctx context.Context, config launcher.Config, scope messages.Scope, secrets secret.Resolver) (Environment, error) {
 	env := Environment{values: map[string]secret.Text{}}
 	digest := sha256.New()
+	hasCredentials := false
 	for _, name := range slices.Sorted(maps.Keys(config.Env)) {
 		value := secret.NewText(config.Env[name].Value)
 		if credential := config.Env[name].Credential; credential != "" {
@@ -35,7 +36,10 @@ func Resolve(ctx context.Context, config launcher.Config, scope messages.Scope, 
 				return Environment{}, err
 			}
 			value = resolved.Value
-			env.secrets = append(env.secrets, resolved.Value)
+			if redact := config.Env[name].Redact; redact == nil || *redact {
+				env.secrets = append(env.secrets, resolved.Value)
+			}
+			hasCredentials = true
 			digest.Write(stable.Format("%q=%q", name, resolved.Identity))
 		}
 		if strings.ContainsRune(value.Reveal(), 0) {
@@ -43,14 +47,14 @@ func Resolve(ctx context.Context, config launcher.Config, scope messages.Scope, 
 		}
 		env.values[name] = value
 	}
-	if len(env.secrets) > 0 {
+	if hasCredentials {
 		env.identity = "env:" + hex.EncodeToString(digest.Sum(nil)[:16])
 	}
 	return env, nil
 }
 
-// Identity returns the value that identifies the environment's secrets in a [messages.PoolKey], or "" if there
-// are no secrets.
+// Identity returns the value that identifies the environment's credentials in a [messages.PoolKey], or "" if it has
+// none. It also covers those that are not redacted.
 func (e Environment) Identity() string { return e.identity }
 
 // reveal adds the variables to defaults, with their secrets in plain text, and returns that map.

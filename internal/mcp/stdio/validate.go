@@ -83,6 +83,8 @@ func validateEnv(at string, env map[string]launcher.Value, found *document.Probl
 		switch at := document.Join(at, name); {
 		case name == "" || strings.ContainsAny(name, "=\x00"):
 			found.Add(at, `the name of an environment variable must not be empty or contain "="`)
+		case value.Credential == "" && value.Redact != nil && *value.Redact:
+			found.Add(at, "only a credential is redacted; store the value as a secret, and name it in credential")
 		case value.Credential == "":
 		case value.Value != "":
 			found.Add(at, "an environment variable has either a value or a credential, not both")
