@@ -34,6 +34,13 @@ func SDKServer(server *mcp.Server) HostServer {
 // context, as when the same server also receives requests over HTTP.
 func SessionScope(ctx context.Context) (Scope, bool) { return inprocess.Scope(ctx) }
 
+// isSandboxed reports whether the launcher that a Spec names is a sandboxed process, and not a host server. Only an
+// evaluation can use a name that is not defined, and it assumes the default.
+func (r *Runtime) isSandboxed(name string) bool {
+	isHostServer := r.options.MCP != nil && r.options.MCP.HostServers[name] != nil
+	return !isHostServer && r.options.Launchers[name].Sandboxed()
+}
+
 // checkHostServers validates the host servers, and returns a copy of the map.
 func checkHostServers(servers map[string]HostServer, launchers map[string]launcher.Config) (map[string]inprocess.Server, error) {
 	checked := make(map[string]inprocess.Server, len(servers))

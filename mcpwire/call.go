@@ -25,6 +25,7 @@ func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (result
 	account := s.options.tenant.Sibling(call.GetRunId())
 	ctx = memory.With(ctx, account)
 	defer func() {
+		s.releaseFiles(call, result)
 		if result != nil {
 			account.HandOff(result) // its memory is in use until the result is recorded
 		} else {
@@ -73,6 +74,12 @@ func (s *Session) call(ctx context.Context, call *messages.CallTool) (*messages.
 	if call.GetInputResponse() != nil && !s.modern {
 		return nil, s.options.fault(ClassUnsent, failure.KindMcpInputRequiredError,
 			"requested input but no longer supports the protocol revision needed to send it", false, nil)
+	}
+	if len(call.GetFiles()) > 0 {
+		var err error
+		if arguments, err = s.withFiles(call); err != nil {
+			return nil, s.filesFault(err)
+		}
 	}
 	return s.callWithRetries(ctx, call.GetInputResponse(), func(answer *messages.InputResponse) (*messages.ToolResult, error) {
 		if forResources {
@@ -127,7 +134,7 @@ func (s *Session) callOnce(ctx context.Context, call *messages.CallTool, argumen
 	if fault != nil {
 		return nil, s.callFault(fault)
 	}
-	return s.readCallResult(ctx, call, reply.Result)
+	return reply.annotate(s.readCallResult(ctx, call, reply.Result))
 }
 
 // callFault adjusts the fault of a tool call that got HTTP 403 or 404. For other requests these statuses mean that the

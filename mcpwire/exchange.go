@@ -30,6 +30,8 @@ type Reply struct {
 	Result []byte
 	// session is the response's Mcp-Session-Id.
 	session string
+	// fileRedacted means that redaction has altered or withheld a file in Result.
+	fileRedacted bool
 }
 
 // Listener receives the events of a notification stream.

@@ -146,7 +146,7 @@ func (h *httpSSE) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 		if post.sent.Load() { // until then, the POST's goroutine owns its credentials
 			source = post
 		}
-		reply.Result = source.redactor().result(m.Method, reply.Result)
+		reply = source.redactor().reply(m.Method, reply)
 	}
 	if fault != nil && (fault.Status == http.StatusNotFound || fault.Status == http.StatusGone) {
 		h.onUnknownSession(id, fault)

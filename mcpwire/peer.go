@@ -79,10 +79,10 @@ func (p *peer) translate(ctx context.Context, m *Message) (Reply, *Fault) {
 	default:
 		fault = p.unsupportedByPeer()
 	}
-	if result != nil {
-		result = x.redactor.result(m.Method, result)
+	if result == nil {
+		return Reply{}, fault
 	}
-	return Reply{Result: result}, fault
+	return x.redactor.reply(m.Method, Reply{Result: result}), fault
 }
 
 // Notify implements [Exchanger]. A2A has no notifications.

@@ -8,12 +8,42 @@ import (
 	"html"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/redact"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/messages"
 )
+
+// filePaths selects the contents of the files in a tool's result, a finished task and a resource.
+var filePaths = []string{
+	"content.#.data", "content.#.resource.blob", "content.#.resource.text",
+	"result.content.#.data", "result.content.#.resource.blob", "result.content.#.resource.text",
+	"contents.#.blob", "contents.#.text",
+}
+
+// reply redacts the result of a request, and notes whether that has changed a file.
+func (r redactor) reply(method string, reply Reply) Reply {
+	received := reply.Result
+	reply.Result = r.result(method, received)
+	differsAt := func(path string) bool {
+		return gjson.GetBytes(received, path).Raw != gjson.GetBytes(reply.Result, path).Raw
+	}
+	reply.fileRedacted = !bytes.Equal(received, reply.Result) && slices.ContainsFunc(filePaths, differsAt)
+	return reply
+}
+
+// annotate marks the result that was read from r if one of its files was redacted, so that the Run can warn of it.
+func (r Reply) annotate(result *messages.ToolResult, err error) (*messages.ToolResult, error) {
+	if result != nil {
+		result.FileRedacted = r.fileRedacted
+	}
+	return result, err
+}
 
 // files redacts credentials inside the base64-encoded files of a result. A model is shown the decoded text of such a
 // file, and searching the encoded form is not enough to find a credential in it. For example, the base64 of a UTF-16

@@ -33,7 +33,7 @@ func (s *Session) callResources(ctx context.Context, call *messages.CallTool, ar
 	case fault != nil:
 		return nil, s.resourceFault(fault)
 	}
-	return s.readResult(reply.Result, call.GetVerbatim())
+	return reply.annotate(s.readResult(reply.Result, call.GetVerbatim()))
 }
 
 // exchangeCall sends the request of a call and returns its reply. If the request is resources/read, it converts the

@@ -106,7 +106,7 @@ func (s *stdio) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 		return Reply{}, s.credentialFault(err)
 	}
 	reply, fault := s.request(x.ctx, m)
-	reply.Result = s.redactor().result(m.Method, reply.Result)
+	reply = s.redactor().reply(m.Method, reply)
 	if fault != nil && fault.Class == ClassTimeout && s.connected.Load() && s.pinging.CompareAndSwap(false, true) {
 		s.spawn(s.ping)
 	}

@@ -100,7 +100,7 @@ func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *negotiate
 	x.sendBy = m.Call.sendBy
 	reply, open, fault := s.sendAndRead(x, m, agreed, id)
 	fault = x.redactFault(fault)
-	reply.Result = x.redactor().result(m.Method, reply.Result)
+	reply = x.redactor().reply(m.Method, reply)
 	if open != nil {
 		x.drain(open.Body)
 	} else {

@@ -192,7 +192,7 @@ func (p *taskPoll) get(ctx context.Context) (*messages.ToolResult, error) {
 		p.openTasks.interval(p.id, pollInterval(state))
 		return p.fetchResult(ctx, status, message)
 	case status == "completed":
-		return p.final(p.readResult([]byte(state.Get("result").Raw), p.call.GetVerbatim())), nil
+		return p.final(reply.annotate(p.readResult([]byte(state.Get("result").Raw), p.call.GetVerbatim()))), nil
 	case status == "failed":
 		if cause := decodeServerError([]byte(state.Get("error").Raw)); cause != nil {
 			message = p.options.rpcFault(cause).Error()
@@ -212,11 +212,11 @@ func (p *taskPoll) fetchResult(ctx context.Context, status, message string) (*me
 	case task != nil:
 		return &messages.ToolResult{Task: task}, nil
 	case fault == nil:
-		result := p.final(p.readResult(reply.Result, p.call.GetVerbatim()))
+		result := p.final(reply.annotate(p.readResult(reply.Result, p.call.GetVerbatim())))
 		// The task failed, but its result does not have isError set. A verbatim result is relayed as raw bytes, which
 		// would look like a success, so parse it again as an ordinary result that can be marked as an error.
 		if status == "failed" && result.GetRaw() != nil && !result.GetIsError() {
-			result = p.final(p.readResult(reply.Result, false))
+			result = p.final(reply.annotate(p.readResult(reply.Result, false)))
 		}
 		result.IsError = result.GetIsError() || status == "failed"
 		return result, nil
@@ -236,7 +236,7 @@ func (p *taskPoll) resume(ctx context.Context, held *heldCall) (*messages.ToolRe
 	case task != nil:
 		return &messages.ToolResult{Task: task}, nil
 	case fault == nil:
-		return p.final(p.readCallResult(ctx, p.call, reply.Result)), nil
+		return p.final(reply.annotate(p.readCallResult(ctx, p.call, reply.Result))), nil
 	case p.id != "":
 		return p.get(ctx)
 	case fault.Class == ClassRefused && !fault.sent:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -31,7 +32,27 @@ func lines(servers []Server, offered []journal.OfferedServer) string {
 		status.Reason = "" // it varies during one outage, which would invalidate the provider's prompt cache
 		fmt.Fprintf(&out, "- %s%s\n", server.Alias, describeServer(server, status))
 	}
-	return strings.TrimSuffix(out.String(), "\n")
+	return strings.TrimSuffix(out.String()+fileLines(servers), "\n")
+}
+
+var fileFormUses = map[string]string{fileref.Path: "a local path", fileref.Base64: "base64", fileref.DataURI: "a data URI"}
+
+// fileLines tells the model how to send a file to each server that accepts files. It returns "" if none does.
+func fileLines(servers []Server) string {
+	var out strings.Builder
+	for _, server := range servers {
+		var examples []string
+		for _, form := range server.FileForms {
+			examples = append(examples, fmt.Sprintf(`"%s/files/a.pdf" where a tool takes %s`, form, fileFormUses[form]))
+		}
+		if len(examples) > 0 && !server.hidden() {
+			fmt.Fprintf(&out, "- %s: %s\n", server.Alias, strings.Join(examples, ", "))
+		}
+	}
+	if out.Len() == 0 {
+		return ""
+	}
+	return "\nServers cannot see /files. To give a tool a file, write a reference as a whole string value. Only these work:\n" + out.String()
 }
 
 func describeServer(server Server, offered journal.OfferedServer) string {

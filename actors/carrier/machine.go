@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -43,6 +44,8 @@ type request struct {
 	haveEtag string
 	// view specifies which tools the caller may use.
 	view *messages.View
+	// files is the memory of the files that an open call sends.
+	files memory.FileCharge
 	// response is nil while the request is open.
 	response *messages.Answered
 	// at is the time of the response.
@@ -122,7 +125,8 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 			return m.reject(sender, id, messages.Refused_REASON_NOT_OWNER, now)
 		}
 	}
-	if m.open.Held(carry.GetFrom()) >= m.deps.MaxOpen {
+	files := m.fileCharge(tenant, carry)
+	if m.open.Held(carry.GetFrom()) >= m.deps.MaxOpen || !files.TryAcquire() {
 		return m.reject(sender, id, messages.Refused_REASON_BUSY, now)
 	}
 	localizeSendBy(carry, now)
@@ -131,6 +135,7 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 		sender:   sender,
 		from:     carry.GetFrom(),
 		tenant:   tenant,
+		files:    files,
 		haveEtag: carry.GetHaveEtag(),
 		view:     carry.GetGetCatalogue().GetView(),
 	}
@@ -138,6 +143,18 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 		reply{sender, &messages.Taken{Id: id, By: m.deps.Self}},
 		sendToPool{content, time.Duration(carry.GetRemainingMs()) * time.Millisecond},
 	}
+}
+
+// fileCharge returns the charge for the files of a call from another node. A Run of this node has charged its own.
+func (m *machine) fileCharge(tenant string, carry *messages.Carry) memory.FileCharge {
+	if carry.GetFrom() == m.deps.Self {
+		return memory.FileCharge{}
+	}
+	size := 0
+	for _, file := range carry.GetCallTool().GetFiles() {
+		size += len(file.GetData())
+	}
+	return m.deps.Memory.ForForwardedFiles(tenant, size)
 }
 
 // holdsLease reports whether the node holds its lease with the given epoch. Epoch 0 matches any lease. A
@@ -224,6 +241,7 @@ func (m *machine) onResponse(id string, answer *messages.Answered, now time.Time
 		answer.Content = &messages.Answered_Catalogue{Catalogue: &messages.Catalogue{Snapshot: seen}}
 	}
 	m.open.Add(known.from, -1)
+	known.files.Release()
 	known.response = answer
 	known.at = now
 	m.answered++
@@ -265,6 +283,7 @@ func (m *machine) forget(id string, now time.Time) {
 	delete(m.requests, id)
 	if one.response == nil {
 		m.open.Add(one.from, -1)
+		one.files.Release()
 	} else {
 		m.answered--
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -306,10 +307,10 @@ func (m *machine) send(one *request, to *peer, now time.Time) []effect {
 			Content: &messages.Carry_ReleaseSession{ReleaseSession: proto.CloneOf(one.message.(*messages.ReleaseSession))},
 		}}}
 	}
-	if call, _ := one.message.(*messages.CallTool); len(call.GetMetadata()) > 0 && release.Precedes(to.ID, runmeta.SendSince) {
+	if field := unsupportedField(one, to); field != "" {
 		return m.fail(one, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
-			"the call was not sent: node %s owns the connection to %q, and its release does not support send_metadata; upgrade that node",
-			to.Node, serverOf(one)), nil))
+			"the call was not sent: node %s owns the connection to %q, and its release does not support %s; upgrade that node",
+			to.Node, serverOf(one), field), nil))
 	}
 	if !to.open.Fits(one.tenant(), 1, m.deps.MaxOpen) || !to.bytes.Fits(one.tenant(), one.size, m.deps.MaxBytes) {
 		return m.fail(one, failure.New(failure.KindBusy, fmt.Sprintf("too many requests to node %s are in flight", to.Node), nil))
@@ -320,6 +321,18 @@ func (m *machine) send(one *request, to *peer, now time.Time) []effect {
 	to.open.Add(one.tenant(), 1)
 	to.bytes.Add(one.tenant(), one.size)
 	return []effect{sendRequest{to.Peer, m.carryOf(one, now)}}
+}
+
+// unsupportedField returns the Spec field that a request uses and that a node's release would ignore, or "".
+func unsupportedField(one *request, to *peer) string {
+	switch call, _ := one.message.(*messages.CallTool); {
+	case len(call.GetMetadata()) > 0 && release.Precedes(to.ID, runmeta.SendSince):
+		return "send_metadata"
+	case len(call.GetFiles()) > 0 && release.Precedes(to.ID, fileref.Since):
+		return "send_files"
+	default:
+		return ""
+	}
 }
 
 // carryOf builds the Carry for a request. It sends the deadline as a duration, because clocks may differ.

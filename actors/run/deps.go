@@ -41,6 +41,8 @@ type Deps struct {
 	// Sandbox runs the model's programs.
 	Sandbox sandbox.Sandbox
 	Planes  Planes
+	// IsSandboxed reports whether the launcher with the given name starts a sandboxed process. If it is nil, none does.
+	IsSandboxed func(launcher string) bool
 	// Budgets prices and limits model requests. Webhooks returns a tenant's webhooks and must not
 	// block. Both may be nil.
 	Budgets  *budget.Enforcer
@@ -172,6 +174,8 @@ type rules struct {
 	trustAnnotations bool
 	// sandbox is used by the machine only to describe run_code to the model. The actor runs the programs.
 	sandbox sandbox.Sandbox
+	// isSandboxed is [Deps.IsSandboxed], but never nil.
+	isSandboxed func(launcher string) bool
 	// checks reports whether the gate currently has any check for a tool.
 	checks func(tool offer.Tool) bool
 	// gate returns the tenant's current rules.
@@ -230,6 +234,7 @@ func (d *Deps) rules(scope messages.Scope, definition spec.Spec, byClient bool) 
 			return d.CheckFileQuota(scope)
 		},
 		describe:         func(alias string) string { return planes.Describe(scope, alias) },
+		isSandboxed:      func(launcher string) bool { return d.IsSandboxed != nil && d.IsSandboxed(launcher) },
 		partialToolLists: d.PartialToolLists,
 		owner:            d.Owner,
 		waitTimeout:      d.Patience,

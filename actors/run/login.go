@@ -23,7 +23,7 @@ import (
 const noResend = " The call was not sent again; repeat it if it had no effect."
 
 // settleResponse is like [callRunner.settle], for an outcome that comes from the pool's response done. It adds what
-// that response reports about the user's login and about unreadable content.
+// that response reports about the user's login and about lost content.
 func (c *callRunner) settleResponse(call *toolCall, done *messages.CallDone, now time.Time, finished journal.ToolCallFinished) []effect {
 	server := call.route.Tool.Server
 	if done.GetResult().GetAnonymousWrite() {
@@ -36,6 +36,11 @@ func (c *callRunner) settleResponse(call *toolCall, done *messages.CallDone, now
 			"a result of %s had content that cannot be decoded or is of an unknown type (blocks: %d), so it has a placeholder instead",
 			call.route.Tool.Public, count))
 	}
+	if done.GetResult().GetFileRedacted() {
+		finished = journal.WithWarnings(finished, warning.FileRedacted.New(call.route.Tool.Public,
+			"a file in a result of %s was altered or withheld, because it contains a credential", call.route.Tool.Public))
+	}
+	finished = journal.WithWarnings(finished, c.barePathWarnings(call)...)
 	login := done.GetResult().GetLogin()
 	switch err := login.GetFailure().Err(); {
 	case login == nil:

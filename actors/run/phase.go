@@ -108,6 +108,8 @@ type toolCall struct {
 // while the call is in phasesActive.
 type attempt struct {
 	route offer.Route
+	// files holds the files that a call which has not started will send; see [callRunner.sentFiles].
+	files []journal.File
 	// repaired means that the route's arguments differ from those that the model wrote.
 	repaired bool
 	// target tells the pool which server and credential to use. It is nil for a tool without a server, and until the

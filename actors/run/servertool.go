@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -16,7 +17,11 @@ import (
 )
 
 func init() {
-	register(toolkind.Server, executor{execute: (*callRunner).sendToServer, cancel: (*callRunner).cancelAtServer})
+	register(toolkind.Server, executor{
+		admit:   (*callRunner).admitFiles,
+		execute: (*callRunner).sendToServer,
+		cancel:  (*callRunner).cancelAtServer,
+	})
 }
 
 // leaseRetryDelay is the delay before retrying a call that was rejected because the lease had expired. The
@@ -27,7 +32,14 @@ const leaseRetryDelay = 100 * time.Millisecond
 // sendToServer returns the effect that sends a call to its MCP server through the pool. The call's start is already
 // recorded. The call is marked as safe to repeat only if the tool's annotations are trusted and say so, and the call
 // neither carries a user's input nor retries an interrupted attempt.
-func (c *callRunner) sendToServer(call *toolCall, _ time.Time) []effect {
+func (c *callRunner) sendToServer(call *toolCall, now time.Time) []effect {
+	var files []journal.File
+	if call.task == nil { // a poll has no arguments
+		var err error
+		if files, err = fileref.Current(c.sentFiles(call), c.log.Files); err != nil {
+			return c.settle(call, now, failed(err))
+		}
+	}
 	tool := call.route.Tool
 	arguments := call.route.Arguments
 	if tool.ForResources {
@@ -38,6 +50,7 @@ func (c *callRunner) sendToServer(call *toolCall, _ time.Time) []effect {
 		target:     call.target,
 		tool:       tool.Name,
 		arguments:  arguments,
+		files:      files,
 		input:      call.input,
 		repeatable: call.input == nil && !call.interrupted && c.rules.trustAnnotations && repeatable(tool),
 		readOnly:   tool.Class == narrow.ReadOnly,

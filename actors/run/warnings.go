@@ -2,6 +2,7 @@ package run
 
 import (
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -22,7 +23,7 @@ func (t *turnRunner) staleLists() (warnings []model.Warning) {
 func (t *turnRunner) withheldTools() (warnings []model.Warning) {
 	for _, call := range t.log.Calls {
 		name := call.Finished.Name
-		if why, withheld := t.guards.Ledger.WithheldCall(name, call.Arguments); withheld {
+		if why, withheld := t.guards.Ledger.WithheldCall(name, history.GuardedArguments(call)); withheld {
 			warnings = append(warnings, warning.ToolWithheld.New(name, "a tool was withheld, and the model was told: %s", why))
 		}
 	}

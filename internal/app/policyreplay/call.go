@@ -33,6 +33,8 @@ type call struct {
 	tool journal.OfferedTool
 	// arguments is nil if they were not recorded.
 	arguments []byte
+	// files holds the files that the arguments refer to, with their recorded labels.
+	files []journal.File
 	// input holds what the rules know of the call's conversation.
 	input gate.Call
 	turn  int
@@ -43,6 +45,7 @@ type call struct {
 	approved    bool
 	laterLabels []journal.Label
 	edit        []byte
+	editFiles   []journal.File
 }
 
 func heldCall(entry journal.Suspended) call {
@@ -50,6 +53,7 @@ func heldCall(entry journal.Suspended) call {
 		id:        entry.CallID,
 		program:   entry.ParentCallID,
 		arguments: entry.Arguments,
+		files:     entry.SentFiles,
 		old:       Decision{journal.VerdictAsk, entry.Rule},
 		tool:      journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
@@ -60,6 +64,7 @@ func startedCall(entry journal.ToolCallStarted) call {
 		id:        entry.CallID,
 		program:   entry.ParentCallID,
 		arguments: entry.Arguments,
+		files:     entry.SentFiles,
 		old:       Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule},
 		tool:      journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
@@ -71,6 +76,7 @@ func stoppedCall(entry journal.ToolCallFinished, logged *journal.Call) call {
 		id:        entry.CallID,
 		program:   entry.ParentCallID,
 		arguments: entry.Arguments,
+		files:     entry.SentFiles,
 		old:       Decision{entry.Verdict, entry.Rule},
 		tool:      journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
@@ -233,6 +239,7 @@ func (r *replay) count(ctx context.Context, c *call, decision gate.Decision, app
 func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Example {
 	started := r.state.Started
 	input := c.input.Of(r.gateTool(c.tool, class), c.arguments)
+	input = r.rules.WithSentFiles(input, r.relabelSent(c.files))
 	input.Sources = r.sources(r.rules).Sources(ctx, c.position)
 	decision := r.rules.Decide(r.withPolicy(ctx, c, input))
 	decision = r.count(ctx, c, decision, false)
@@ -241,9 +248,12 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 		// After an approval, only a denial changes what happens.
 		again := input
 		again.Labels = c.laterLabels
+		files := c.files
 		if c.edit != nil {
 			again.Arguments = c.edit
+			files = c.editFiles
 		}
+		again = r.rules.WithSentFiles(again, r.relabelSent(files))
 		if second := r.count(ctx, c, r.rules.Decide(r.withPolicy(ctx, c, again)), true); second.Verdict == journal.VerdictDeny {
 			decision = second
 			input = again

@@ -104,6 +104,15 @@ func (t *tester) recordedLabels(run *journal.RunStarted, recorded []journal.Labe
 	return known
 }
 
+// relabelSent returns the files that a call sends, with what is known of their labels under the new rules.
+func (r *replay) relabelSent(recorded []journal.File) []journal.File {
+	files := slices.Clone(recorded)
+	for i, file := range files {
+		files[i].Labels = r.recordedLabels(r.state.Started, file.Labels).labels
+	}
+	return files
+}
+
 // relabelFiles returns what is known of the labels that files brought back, under the new rules. A file in /files adds
 // nothing to those of its conversation. Any other was written by conversations that are not replayed.
 func (r *replay) relabelFiles(recorded []journal.Label) []journal.Label {

@@ -148,6 +148,7 @@ func (r *replay) relabel(entry journal.Entry) journal.Entry {
 	case journal.ToolCallStarted:
 		if r.state.Started != nil {
 			entry.Labels = r.brings(entry)
+			entry.SentFiles = r.relabelSent(entry.SentFiles)
 		}
 		return entry
 	case journal.ChildFinished:
@@ -170,6 +171,7 @@ func (r *replay) relabel(entry journal.Entry) journal.Entry {
 // follow-up has some.
 func (r *replay) brings(entry journal.ToolCallStarted) []string {
 	tool := r.gateTool(startedCall(entry).tool, "")
+	tool.SendsFiles = len(entry.SentFiles) > 0
 	run := r.state.Started
 	if tool.Kind != toolkind.RunCode || run.Client != "" || r.kinds[toolkind.ReadFile] != toolkind.File {
 		return r.rules.Brings(tool, entry.Arguments)
@@ -209,6 +211,7 @@ func (r *replay) observe(ctx context.Context, record journal.Record) {
 			held.at = record.At
 			if len(entry.Arguments) > 0 {
 				held.edit = entry.Arguments
+				held.editFiles = entry.SentFiles
 			}
 		}
 	case journal.ToolCallStarted:

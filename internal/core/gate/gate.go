@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
@@ -190,6 +191,9 @@ func checkArguments(call Call) error {
 	}
 	if call.Schema == nil {
 		return nil
+	}
+	if call.Tool.SendsFiles {
+		call.Arguments = fileref.WithSamples(call.Arguments)
 	}
 	if err := call.Schema.Explain(call.Arguments); err != nil {
 		return failure.New(failure.KindInvalidArguments,

@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -34,8 +35,8 @@ func (c Call) as(tool Tool, name, value string) Call {
 }
 
 // implied returns the other calls that would reveal the same content as c, so that their rules can be applied to c.
-// Loading a skill, editing a file and passing a file to a sub-agent each imply read_file. Reading a file of a skill
-// that is not loaded yet implies load_skill.
+// Loading a skill, editing a file and passing a file to a sub-agent or a server each imply read_file. Reading a file
+// of a skill that is not loaded yet implies load_skill.
 func (c Call) implied() (calls []Call) {
 	switch {
 	case c.Tool.Kind == toolkind.Skill:
@@ -43,6 +44,10 @@ func (c Call) implied() (calls []Call) {
 	case c.Tool.Kind == toolkind.SubAgent:
 		for _, path := range toolcall.AgentFiles(c.Arguments) {
 			calls = append(calls, c.as(readFile, "path", path))
+		}
+	case c.Tool.SendsFiles:
+		for _, ref := range fileref.Find(c.Arguments) {
+			calls = append(calls, c.as(readFile, "path", ref.Path))
 		}
 	case c.Tool.Kind != toolkind.File:
 	case c.Tool.Public == toolkind.EditFile: // whether an edit fails reveals whether the file contains a text
@@ -118,6 +123,17 @@ func (r Rules) ReadLabels(path string) (labels []journal.Label) {
 		labels = append(labels, journal.Label{Name: name, File: path})
 	}
 	return labels
+}
+
+// WithSentFiles returns call as one that sends files to its server, if there are any. Such a call reads the files and
+// reveals them in one step, so its own rules must already see the labels that reading them brings.
+func (r Rules) WithSentFiles(call Call, files []journal.File) Call {
+	call.Tool.SendsFiles = len(files) > 0
+	for _, file := range files {
+		call.Labels = journal.AddLabels(call.Labels, file.Brings()...)
+		call.Labels = journal.AddLabels(call.Labels, r.ReadLabels(file.Path)...)
+	}
+	return call
 }
 
 // PassedLabels returns the labels that a sub-agent gets for the files listed in the arguments of the call that starts

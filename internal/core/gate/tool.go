@@ -19,6 +19,8 @@ type Tool struct {
 	Server string
 	Class  narrow.Class
 	Kind   narrow.Kind
+	// SendsFiles means that the references in the call's arguments stand for files; see package fileref.
+	SendsFiles bool
 	// legal is Full after replacing each character that is not allowed in a public name with "_". Unlike Public, it is
 	// never shortened.
 	legal string
@@ -75,15 +77,24 @@ func (t Tool) ByName() bool { return toolkind.Get(t.Kind).Gate == toolkind.ByNam
 // each time, so callers should cache the result. The Set is empty if the Spec does not parse, in which case this
 // process cannot execute the Run either.
 func KindsOf(run *journal.RunStarted, agents string) toolkind.Set {
+	agent, found := SpecOf(run, agents)
+	if !found {
+		return nil
+	}
+	return agent.ToolKinds()
+}
+
+// SpecOf returns the Spec from which [KindsOf] takes the kinds. It returns false if there is none.
+func SpecOf(run *journal.RunStarted, agents string) (spec.Spec, bool) {
 	version, err := spec.Parse(run.Spec, run.Definition)
 	if err != nil {
-		return nil
+		return spec.Spec{}, false
 	}
 	for name := range strings.FieldsFuncSeq(agents, func(r rune) bool { return r == '/' }) {
 		var found bool
 		if version, found = version.Agent(name); !found {
-			return nil
+			return spec.Spec{}, false
 		}
 	}
-	return version.Spec().ToolKinds()
+	return version.Spec(), true
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -36,6 +37,8 @@ func RelayedMessage(message journal.MessageReceived) bool {
 type definition struct {
 	version, instructions string
 	kinds                 toolkind.Set
+	// sendsFiles means that a server has send_files.
+	sendsFiles bool
 }
 
 // update makes d describe the Spec of a Run. If that does not parse, no process can execute the Run.
@@ -47,6 +50,7 @@ func (d *definition) update(run *journal.RunStarted) {
 	if version, err := spec.Parse(run.Spec, run.Definition); err == nil {
 		d.instructions = version.Spec().Instructions
 		d.kinds = version.Spec().ToolKinds()
+		d.sendsFiles = slices.ContainsFunc(version.Spec().MCPServers, func(server spec.Server) bool { return server.SendFiles })
 	}
 }
 
@@ -119,9 +123,12 @@ func (r Reader) step(ctx context.Context, c *cursor, record journal.Record) (add
 			added = []entry{{kind: argued, text: flatten(string(e.Arguments)), stamp: now}}
 		}
 	case journal.ToolCallStarted:
+		if added, err = r.sentTexts(ctx, e.SentFiles, now, new(0)); err != nil {
+			return nil, err
+		}
 		c.start(e)
 		if e.ParentCallID != "" {
-			added = []entry{{kind: argued, text: flatten(string(e.Arguments)), stamp: now}}
+			added = append(added, entry{kind: argued, text: flatten(string(e.Arguments)), stamp: now})
 		}
 	case journal.ToolCallFinished:
 		if added, err = r.finish(ctx, c, e.Rendered(), now); err != nil {
@@ -221,8 +228,9 @@ func (r Reader) inherit(l *line, history []model.Message, evaluation Evaluation)
 	for i, message := range history {
 		for _, call := range message.ToolCalls {
 			tool := targetOf(call).In(l.tip.spec.kinds)
-			// A history lacks the calls that a program or a sub-agent made.
-			lost := evaluation == nil && (tool.Kind == toolkind.RunCode || tool.Kind == toolkind.SubAgent)
+			// A history lacks the calls that a program or a sub-agent made, and the content of the files that were sent.
+			sentFiles := l.tip.spec.sendsFiles && len(fileref.Find([]byte(call.Arguments))) > 0
+			lost := evaluation == nil && (tool.Kind == toolkind.RunCode || tool.Kind == toolkind.SubAgent || sentFiles)
 			l.ledger.add(entry{kind: argued, text: flatten(call.Arguments), lost: lost})
 			tools[call.ID] = tool
 		}

@@ -56,6 +56,11 @@ func (r Reader) readTree(ctx context.Context, t tree) (added []entry, _ error) {
 			return nil, err
 		}
 		for _, call := range calls {
+			texts, err := r.sentTexts(ctx, call.SentFiles, call.started, &argumentBytes)
+			if err != nil {
+				return nil, err
+			}
+			added = append(added, texts...)
 			lost := argumentBytes > maxKindBytes
 			added = append(added, entry{kind: argued, text: flatten(string(call.Arguments)), stamp: call.started, lost: lost})
 			if call.Child != "" {

@@ -41,6 +41,9 @@ type Process struct {
 	// sandboxInfo is the pipe on which bwrap reports the sandbox's process ID. It is nil if there is no
 	// sandbox.
 	sandboxInfo *os.File
+	// sandboxPID returns that ID, or 0 if it cannot be read.
+	sandboxPID func() int
+	copies     copies
 	// tempHome, if set, is removed when the process stops.
 	tempHome        *tempHome
 	retired, exited chan struct{}
@@ -115,6 +118,7 @@ func (p *Process) command(config launcher.Config, env Environment) (cmd *exec.Cm
 		return nil, err
 	case config.Sandboxed():
 		cmd, p.sandboxInfo, err = sandboxCommand(config, env, p.key.Scope(), home)
+		p.sandboxPID = sync.OnceValue(func() int { return sandboxLeader(p.sandboxInfo) })
 		return cmd, err
 	default:
 		return directCommand(config, env, home)
@@ -189,7 +193,7 @@ func (p *Process) Stop(failed bool) string {
 // terminate sends SIGTERM to the server and its children.
 func (p *Process) terminate() {
 	if p.sandboxInfo != nil {
-		terminateSandbox(p.sandboxInfo)
+		terminateSandbox(p.sandboxPID())
 	} else {
 		p.group.Terminate()
 	}

@@ -27,7 +27,7 @@ var networkPaths = []string{
 	"/etc/pki/tls/certs", "/etc/pki/tls/cert.pem", "/etc/pki/ca-trust", "/etc/ca-certificates",
 }
 
-// sandboxCommand returns the bwrap command of a launcher, and the info pipe to pass to terminateSandbox. The
+// sandboxCommand returns the bwrap command of a launcher, and the info pipe to pass to sandboxLeader. The
 // caller must close that pipe and the command's ExtraFiles.
 //
 // Options are passed in a file: secrets must stay out of the command line, and variables
@@ -76,14 +76,22 @@ func sandboxCommand(config launcher.Config, env Environment, scope messages.Scop
 // terminateSandbox sends SIGTERM to the process group inside a sandbox. The group's leader is the sandbox's
 // PID 1, which ignores the signal. The outer bwrap process must not receive the signal: it would exit without
 // forwarding it, and its exit kills the sandbox.
-func terminateSandbox(info *os.File) {
+func terminateSandbox(leader int) {
+	if leader > 1 {
+		_ = syscall.Kill(-leader, syscall.SIGTERM)
+	}
+}
+
+// sandboxLeader reads the host's ID of the sandbox's PID 1. It returns 0 if that fails.
+func sandboxLeader(info *os.File) int {
 	var leader struct {
 		PID int `json:"child-pid"`
 	}
 	_ = info.SetReadDeadline(time.Now().Add(grace))
-	if json.NewDecoder(info).Decode(&leader) == nil && leader.PID > 1 {
-		_ = syscall.Kill(-leader.PID, syscall.SIGTERM)
+	if json.NewDecoder(info).Decode(&leader) != nil {
+		return 0
 	}
+	return leader.PID
 }
 
 func systemOptions(network bool) []string {

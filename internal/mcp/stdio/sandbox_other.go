@@ -15,4 +15,6 @@ func sandboxCommand(launcher.Config, Environment, messages.Scope, string) (*exec
 	return nil, nil, errors.New("the sandbox requires Linux; set sandbox: false to run the server unconfined")
 }
 
-func terminateSandbox(*os.File) {}
+func terminateSandbox(int) {}
+
+func sandboxLeader(*os.File) int { return 0 }

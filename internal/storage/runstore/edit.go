@@ -71,16 +71,21 @@ func (e DecisionChecks) check(ctx context.Context, store journal.Store, state *j
 		return invalidEdit("a client made this call, and would not learn of an edit; deny it instead")
 	}
 	resumed.Arguments = compact.Bytes()
-	decision, err := e.decide(ctx, store, state, e.rules(started.Scope.Tenant), resumed.CallID, resumed.Arguments)
+	files, err := editedFiles(ctx, store, state, wait, resumed.Arguments)
+	if err != nil {
+		return err
+	}
+	resumed.SentFiles = files
+	decision, err := e.decide(ctx, store, state, e.rules(started.Scope.Tenant), resumed.CallID, resumed.Arguments, files...)
 	if err == nil && decision.Err != nil {
 		return invalidEdit(decision.Err.Error())
 	}
 	return err
 }
 
-// decide returns the gate's decision on making the waiting call with the ID waiting, with the given arguments.
+// decide returns the gate's decision on making the waiting call with the ID waiting, with the given arguments and files.
 func (e DecisionChecks) decide(
-	ctx context.Context, store journal.Store, state *journal.State, rules gate.Rules, waiting string, arguments []byte,
+	ctx context.Context, store journal.Store, state *journal.State, rules gate.Rules, waiting string, arguments []byte, files ...journal.File,
 ) (gate.Decision, error) {
 	wait := state.Call(waiting).Wait
 	caller := state
@@ -100,7 +105,7 @@ func (e DecisionChecks) decide(
 	tool := gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class)).In(gate.KindsOf(state.Started, wait.Origin.Agent))
 	// The wait also has what the gate loaded from elsewhere, such as the labels of a gateway client.
 	labels := journal.AddLabels(caller.LabelsFor(program), wait.Labels...)
-	call := gate.NewCall(caller, callID, labels).Of(tool, arguments)
+	call := rules.WithSentFiles(gate.NewCall(caller, callID, labels).Of(tool, arguments), files)
 	if wait.Unknown != nil {
 		call.Lost = journal.MergeUnknown(call.Lost, *wait.Unknown)
 	}

@@ -31,6 +31,8 @@ type Request struct {
 
 	CallID      string
 	InputSchema json.RawMessage
+	// SentFiles holds the files that the call sends to its server.
+	SentFiles []journal.File
 	// Ungated means that the gate has no check for the tool. The call is then checked only against the limits that
 	// the Run shares with its ancestors and their sub-agents.
 	Ungated bool
@@ -100,7 +102,7 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 		return Result{}, err
 	}
 	unknown := &unknownList{load: func() ([]gate.Unknown, error) { return c.loadUnknown(ctx, request) }}
-	call := request.Call
+	call := rules.WithSentFiles(request.Call, request.SentFiles)
 	call.Unknown = unknown.get
 	call.Schema = schema
 	call.Sources = sources
