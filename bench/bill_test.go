@@ -21,7 +21,7 @@ func measureBill(tb testing.TB, _ effort) (rows []row) {
 		for _, workload := range workloads {
 			meter := workload.Measure(tb)
 			result := atMost(workload.Name, meter.Ratio(), workload.Want.Ratio, times)
-			if workload.Want.Cause == "" {
+			if workload.Want.Cause == "" && workload.Want.Summaries == 0 {
 				usual = append(usual, result.with("%d requests", meter.Requests))
 				continue
 			}

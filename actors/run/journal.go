@@ -74,7 +74,7 @@ func (j *journalWriter) apply(record journal.Record) error {
 	j.recordedAt = record.At
 	j.turn.guards.Observe(j.log)
 	j.turn.longWaits.Observe(record, j.log)
-	j.turn.meter.Observe(record.Entry, j.log)
+	j.turn.meter.ObserveRecord(record, j.log)
 	j.turn.observe(record.Entry)
 	j.waits.observe(record)
 	j.table.observe(record.Entry)

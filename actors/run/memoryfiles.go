@@ -49,12 +49,7 @@ func (r *run) memoryAppender() *runjournal.MemoryAppender {
 	}
 	appender := &runjournal.MemoryAppender{Memory: memory, Temporary: r.draftMemory != nil}
 	if log := r.machine.log; log.Turn == 0 {
-		summarized := min(log.Compaction.Summarized, len(log.Conversation))
-		appender.Seen = memories.Seen{
-			Messages:   log.Conversation[summarized:],
-			Summarized: log.Conversation[:summarized],
-			Labels:     log.Labels,
-		}
+		appender.Seen = memories.SeenIn(log)
 		appender.Reader = r.fileReader("")
 	}
 	return appender

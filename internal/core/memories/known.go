@@ -70,7 +70,7 @@ func (w Writer) chunksOf(path string) (chunks []string) {
 		case IsEmptyNotice(message.Text) && message.Role == model.RoleUser:
 		case message.Role == model.RoleAssistant:
 			requested = message.ToolCalls
-		case message.Role == model.RoleUser && path == indexPath && strings.HasPrefix(message.Text, ShownPrefix):
+		case path == indexPath && IsShown(message):
 			chunks = []string{escapedTag.ReplaceAllString(ShownContent(message.Text), "</$1")}
 		case message.Role == model.RoleTool && !message.Failed:
 			if i := slices.IndexFunc(requested, func(call model.ToolCall) bool { return call.ID == message.CallID }); i >= 0 {
@@ -129,7 +129,11 @@ func covers(chunks []string, text string) bool {
 // WriterOf returns what the author of a call in a Run's current turn has seen. program is the ID of the call whose program
 // is the author, or "" for the model. The model has yet to receive the results of the turn, but knows its own changes.
 func WriterOf(log *journal.State, program string) Writer {
-	w := Writer{Messages: log.Conversation[min(log.Compaction.Summarized, len(log.Conversation)):]}
+	seen := SeenIn(log)
+	w := Writer{Messages: seen.Messages}
+	if seen.kept != "" {
+		w.Messages = slices.Concat([]model.Message{{Role: model.RoleUser, Text: seen.kept}}, w.Messages)
+	}
 	calls := log.Calls
 	if parent := log.Call(program); program != "" && parent != nil {
 		calls = slices.SortedFunc(slices.Values(parent.Nested), func(a, b journal.Call) int { return int(a.FinishedSeq - b.FinishedSeq) })

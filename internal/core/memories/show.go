@@ -51,7 +51,31 @@ type Seen struct {
 	// Summarized holds the messages before those. The summary may repeat what they showed.
 	Summarized []model.Message
 	Labels     []journal.Label
+	// kept is the text of the index that stays beside the summary, unless the model has changed the file since.
+	kept string
 }
+
+// SeenIn returns what the conversation of a Run knows of the index.
+func SeenIn(log *journal.State) Seen {
+	summarized := min(log.Compaction.Summarized, len(log.Conversation))
+	seen := Seen{
+		Messages:   log.Conversation[summarized:],
+		Summarized: log.Conversation[:summarized],
+		Labels:     log.Labels,
+	}
+	if n := log.Compaction.KeptMemory; n > 0 && n <= summarized && !ChangesIndex(seen.Summarized[n:]) {
+		seen.kept = strings.TrimSuffix(seen.Summarized[n-1].Text, replacesNote)
+	}
+	return seen
+}
+
+// IsShown reports whether a message comes from [Memory.Show].
+func IsShown(message model.Message) bool {
+	return message.Role == model.RoleUser && strings.HasPrefix(message.Text, ShownPrefix)
+}
+
+// ChangesIndex reports whether messages have a version of the index, or a call that would change it.
+func ChangesIndex(messages []model.Message) bool { return Seen{Messages: messages}.LatestText() != "" }
 
 // Show reads the index, and returns the message for a Run's first turn. It returns nil if the conversation has both its
 // text and its labels, or already knows that it is missing or empty.
@@ -75,7 +99,7 @@ func (m Memory) Show(ctx context.Context, seen Seen) (*journal.MemoryShown, erro
 		Text:    shownText(string(file.Content)),
 		Labels:  entryOf(*file).Brings(),
 	}
-	latest := seen.LatestText()
+	latest := cmp.Or(seen.LatestText(), seen.kept)
 	if latest == shown.Text && seen.hasLabels(file.Labels) {
 		return nil, nil
 	}
@@ -138,7 +162,7 @@ func (s Seen) hasLabels(labels []journal.Label) bool {
 // Only the last one counts: after versions A and B, a return to A is news.
 func (s Seen) LatestText() string {
 	for _, message := range slices.Backward(s.Messages) {
-		if message.Role == model.RoleUser && strings.HasPrefix(message.Text, ShownPrefix) {
+		if IsShown(message) {
 			return strings.TrimSuffix(message.Text, replacesNote)
 		}
 		for _, call := range slices.Backward(message.ToolCalls) {

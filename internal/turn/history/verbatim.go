@@ -34,6 +34,7 @@ func (h *History) summarize(n int, summary string) {
 	if n > 0 && h.TaskFrom < h.taskAt(n) {
 		h.Compaction.KeptFrom = h.TaskFrom + 1
 	}
+	h.recordBriefing()
 }
 
 // taskStart computes [History.TaskFrom] and [History.InputAt] for a Run whose conversation has just been loaded. input

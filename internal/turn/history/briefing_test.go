@@ -1,0 +1,109 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/core/memories"
+	"github.com/psych-systems/psych-go/model"
+)
+
+const briefingRoom = 40_000
+
+// afterYes returns a history with answered messages, the input "Yes.", and turns that together exceed briefingRoom.
+func afterYes(turns int, earlier ...string) (h History) {
+	for _, text := range earlier {
+		h.Messages = append(h.Messages, model.Message{Role: model.RoleUser, Text: text}, model.Message{Role: model.RoleAssistant, Text: "Shall I?"})
+	}
+	h.TaskFrom = len(h.Messages)
+	h.InputAt = len(h.Messages)
+	h.Messages = append(h.Messages, model.Message{Role: model.RoleUser, Text: "Yes."})
+	for range turns {
+		h = withTurn(h, briefingRoom/turns, "found")
+	}
+	return h
+}
+
+func shortSummary(string, Transcript, int) (string, error) { return "So far.", nil }
+
+// briefingOf returns the texts that precede the summary.
+func briefingOf(t *testing.T, h History) (texts []string) {
+	for _, message := range h.Render() {
+		if strings.HasPrefix(message.Text, "<summary") {
+			return texts
+		}
+		texts = append(texts, message.Text)
+	}
+	t.Fatalf("no summary in %+v", h.Compaction)
+	return nil
+}
+
+func TestCompact_KeepsTheNewestEarlierMessagesAsAnswered(t *testing.T) {
+	var earlier []string
+	for i := range 30 {
+		earlier = append(earlier, fmt.Sprintf("%0*d", briefingRoom/80-len(answeredNote), i))
+	}
+	for name, test := range map[string]struct {
+		turns, want int
+		blocked     []int
+	}{
+		"an eighth":         {turns: 20, want: 10},
+		"a short Run":       {turns: 3, want: shortBriefing},
+		"a blocked message": {turns: 20, want: 2, blocked: []int{2 * 27}},
+	} {
+		h := afterYes(test.turns, earlier...)
+		h.Compaction.Blocked = h.without(test.blocked).Shortened
+		h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
+		var want []string
+		for _, text := range earlier[len(earlier)-test.want:] {
+			want = append(want, answeredNote+text)
+		}
+		if got := briefingOf(t, h); !slices.Equal(got, want) {
+			t.Errorf("%s: kept %d messages, want %d", name, len(got), len(want))
+		}
+	}
+}
+
+func TestBriefing_SurvivesATruncationButNotARejection(t *testing.T) {
+	h := afterYes(20, memories.ShownPrefix+"Likes tea.", "Never delete.")
+	h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
+	h = withTurn(h, 0, strings.Repeat("r", 30_000))
+	h = withTurn(h, 0, "found")
+	h.Compaction, _ = h.Squeeze(briefingRoom, NoSummary)
+	if got := briefingOf(t, h); len(got) != 2 || h.Compaction.Old.Bytes == 0 {
+		t.Errorf("%+v keeps %q", h.Compaction, got)
+	}
+	// Even a small history may have the cause of a rejection.
+	h.Compaction.Summarized = len(h.Messages)
+	h.Compaction = h.Least()
+	h = withTurn(h, briefingRoom, "found")
+	h = withTurn(h, 0, "found")
+	h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
+	if got := briefingOf(t, h); got != nil {
+		t.Errorf("what the model may have rejected is sent: %q", got)
+	}
+}
+
+func TestCompact_KeepsTheLatestMemoryIfItFits(t *testing.T) {
+	latest := memories.ShownPrefix + strings.Repeat("tea ", 2000)
+	for name, test := range map[string]struct {
+		room int
+		tool string
+		want []string
+	}{
+		"read":        {briefingRoom, "read_file", []string{latest}},
+		"edited":      {briefingRoom, "edit_file", []string{latest + changedNote}},
+		"tiny window": {10_000, "read_file", nil},
+	} {
+		h := afterYes(20, memories.ShownPrefix+"coffee", latest)
+		call := &h.Messages[h.InputAt+1].ToolCalls[0]
+		call.Name = test.tool
+		call.Arguments = `{"path":"/memory/MEMORY.md"}`
+		h.Compaction, _ = h.Compact(test.room, shortSummary)
+		if got := briefingOf(t, h); !slices.Equal(got, test.want) {
+			t.Errorf("%s: kept %.200q", name, got)
+		}
+	}
+}
