@@ -3,6 +3,7 @@ package mcpwire
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -50,8 +51,13 @@ func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (result
 	// recovers the Run can then continue in the same session.
 	s.saveRunSession(ctx, call.GetTarget().GetSession())
 	result, err = s.call(ctx, call)
+	// If the call has found the session replaced, the Run's next write requires the new one, also in another process.
+	if _, replaced := errors.AsType[toolcall.SessionReplacedError](err); replaced {
+		s.saveRunSession(ctx, call.GetTarget().GetSession())
+	}
 	if result != nil {
-		result.SessionLabel = s.saveRunSession(ctx, call.GetTarget().GetSession())
+		current := s.saveRunSession(ctx, call.GetTarget().GetSession())
+		result.SessionLabel = cmp.Or(result.GetSessionLabel(), current)
 	}
 	return result, err
 }
@@ -59,6 +65,9 @@ func (s *Session) CallTool(ctx context.Context, call *messages.CallTool) (result
 func (s *Session) call(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	if call.GetTask() != nil {
 		return s.continueTask(ctx, call)
+	}
+	if fault := s.options.checkSession(call, s.Label()); fault != nil {
+		return nil, fault
 	}
 	arguments, forResources := toolcall.Arguments(call)
 	if len(arguments) == 0 {
@@ -134,7 +143,11 @@ func (s *Session) callOnce(ctx context.Context, call *messages.CallTool, argumen
 	if fault != nil {
 		return nil, s.callFault(fault)
 	}
-	return reply.annotate(s.readCallResult(ctx, call, reply.Result))
+	result, err := reply.annotate(s.readCallResult(ctx, call, reply.Result))
+	if result != nil && call.GetTarget().GetSession() != "" {
+		result.SessionLabel = reply.label // a concurrent request may have replaced that session by now
+	}
+	return result, err
 }
 
 // callFault adjusts the fault of a tool call that got HTTP 403 or 404. For other requests these statuses mean that the

@@ -30,6 +30,8 @@ type Reply struct {
 	Result []byte
 	// session is the response's Mcp-Session-Id.
 	session string
+	// label is that of the Streamable HTTP session in which the request was sent, or "".
+	label string
 	// fileRedacted means that redaction has altered or withheld a file in Result.
 	fileRedacted bool
 }

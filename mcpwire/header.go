@@ -34,6 +34,8 @@ type negotiated struct {
 	modern bool
 	// session is the Mcp-Session-Id, or "".
 	session string
+	// label is as in [Session.Label]. It is "" if session is.
+	label string
 	// jar holds the cookies that were saved with a session that another connection opened. A load balancer may need
 	// them to find that session, so its requests use this jar instead of the wire's. It is nil for other sessions.
 	jar http.CookieJar

@@ -2,7 +2,6 @@ package mcpwire
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"net/http"
 	"sync"
@@ -37,13 +36,12 @@ type persistence struct {
 	store SessionStore
 
 	mu sync.Mutex
-	// id is the MCP session ID that was last seen for a Run's private session. label is a random name that changes
-	// whenever the session does; results carry it instead of the ID, which is a secret. dirty is true while the current
-	// ID and label still have to be saved.
-	id, label string
-	dirty     bool
-	savedAt   time.Time
-	saved     map[string]savedSession
+	// label is the [Session.Label] that was last seen for a Run's private session. dirty is true while that session
+	// still has to be saved.
+	label   string
+	dirty   bool
+	savedAt time.Time
+	saved   map[string]savedSession
 }
 
 type savedSession struct {
@@ -63,7 +61,7 @@ type storedSession struct {
 }
 
 // load returns the session that is saved in the store under name, or nil if there is none or it cannot be decoded.
-// label is the session's random name; see [Session.saveRunSession].
+// label is the session's random name; see [Session.Label].
 func (s *Session) load(ctx context.Context, name string) (saved *negotiated, label string, err error) {
 	value, err := s.persistence.store.Load(ctx, name)
 	var stored storedSession
@@ -116,9 +114,9 @@ func (s *Session) restore(ctx context.Context, store SessionStore, runID string)
 	}
 	p.saved[runID] = savedSession{runID: runID}
 	if fault == nil {
-		p.id = previous.session
 		p.label = label
-		if unused := stream.agreed.Swap(&negotiated{version: s.version, session: p.id}); unused.session != p.id {
+		restored := &negotiated{version: s.version, session: previous.session, label: label}
+		if unused := stream.agreed.Swap(restored); unused.session != restored.session {
 			stream.deleteSession(unused)
 		}
 		if stream.Jar != nil {
@@ -144,16 +142,22 @@ func (s *Session) sessionID() string {
 // label even if it is shared, because its process holds state.
 func (s *Session) saveRunSession(ctx context.Context, runID string) string {
 	_, isProcess := s.exchanger.(*stdio)
-	_, overHTTP := s.exchanger.(*streamable)
-	if (runID == "" && !isProcess) || (overHTTP && s.sessionID() == "") {
+	if runID == "" && !isProcess {
 		return ""
+	}
+	stream, overHTTP := s.exchanger.(*streamable)
+	if !overHTTP {
+		return s.label
 	}
 	p := &s.persistence
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if id := s.sessionID(); p.label == "" || id != p.id {
-		p.id = id
-		p.label = rand.Text()
+	agreed := stream.agreed.Load()
+	if agreed.session == "" {
+		return ""
+	}
+	if agreed.label != p.label {
+		p.label = agreed.label
 		p.dirty = p.store != nil
 	}
 	// The session of a gateway client is saved again from time to time, to record that it is still in use.
@@ -161,7 +165,7 @@ func (s *Session) saveRunSession(ctx context.Context, runID string) string {
 	if p.dirty || saveDue {
 		p.saved[runID] = savedSession{runID: runID}
 		p.savedAt = time.Now()
-		p.dirty = !s.save(ctx, runID, storedSession{ID: p.id, Label: p.label, UsedAt: p.savedAt})
+		p.dirty = !s.save(ctx, runID, storedSession{ID: agreed.session, Label: p.label, UsedAt: p.savedAt})
 	}
 	return p.label
 }

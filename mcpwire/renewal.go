@@ -2,6 +2,7 @@ package mcpwire
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -301,6 +302,9 @@ func (w *wire) parseAgreement(reply Reply) (*negotiated, *Fault) {
 	agreed := &negotiated{version: result.ProtocolVersion, modern: result.ProtocolVersion >= version20260728}
 	if !agreed.modern && isVisibleASCII(reply.session) {
 		agreed.session = reply.session
+	}
+	if agreed.session != "" {
+		agreed.label = rand.Text()
 	}
 	return agreed, nil
 }

@@ -94,6 +94,9 @@ func (s *streamable) beginIn(ctx context.Context, agreed *negotiated) *httpExcha
 // sendOnce sends a request in the session agreed, which is nil during negotiation, and returns the reply with
 // credentials redacted. Unlike Exchange, it neither replaces a lost session nor repeats the request.
 func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *negotiated) (Reply, *Fault) {
+	if fault := s.checkSession(m.Call.call, agreed.sessionLabel()); fault != nil {
+		return Reply{}, fault
+	}
 	id := s.nextID(m)
 	x := s.beginIn(ctx, agreed)
 	x.transport = s.calls
@@ -101,6 +104,7 @@ func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *negotiate
 	reply, open, fault := s.sendAndRead(x, m, agreed, id)
 	fault = x.redactFault(fault)
 	reply = x.redactor().reply(m.Method, reply)
+	reply.label = agreed.sessionLabel()
 	if open != nil {
 		x.drain(open.Body)
 	} else {

@@ -238,7 +238,7 @@ func (m *machine) onResponse(id string, answer *messages.Answered, now time.Time
 		if answer.Unchanged {
 			seen = withoutTools(seen)
 		}
-		answer.Content = &messages.Answered_Catalogue{Catalogue: &messages.Catalogue{Snapshot: seen}}
+		answer.Content = &messages.Answered_Catalogue{Catalogue: &messages.Catalogue{Snapshot: seen, SessionLabel: listed.GetSessionLabel()}}
 	}
 	m.open.Add(known.from, -1)
 	known.files.Release()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -211,6 +212,9 @@ func (m *machine) onCallFinished(asked supervision.Asked, attempt int, result *m
 	done := responseOf(asked, pendingCall, result, err)
 	if traced, ok := errors.AsType[tracedError](err); ok {
 		done.FailedRequest = traced.request
+	}
+	if replaced, ok := errors.AsType[toolcall.SessionReplacedError](err); ok {
+		done.NewSession = replaced.Label
 	}
 	effects := []effect{m.finish(asked, done)}
 	if s, kept := m.slots[pendingCall.slot]; kept {

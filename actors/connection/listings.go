@@ -38,6 +38,17 @@ type relayed struct {
 	session *epochSession
 }
 
+// sessionLabel returns the label of the request's session, or "" if it has none or has been lost.
+func (r relayed) sessionLabel() string {
+	if r.session == nil || r.session.lost() {
+		return ""
+	}
+	if labelled, ok := r.session.session.(toolcall.Labelled); ok {
+		return labelled.Label()
+	}
+	return ""
+}
+
 // reportStall notifies the sender of a new tool list request if the server has stalled, so that a Run does not wait long
 // for an optional server. The request stays pending.
 func (c *connection) reportStall(ctx actor.Context, asked supervision.Asked, request *messages.GetCatalogue) {
@@ -82,9 +93,10 @@ func (c *connection) onCatalogue(ctx actor.Context, response *messages.Catalogue
 			c.listings.stall = stall{}
 		}
 		c.ledger.Answer(ctx, request.asked, &messages.Catalogue{
-			RequestId: request.asked.ID,
-			Snapshot:  response.GetSnapshot(),
-			Failure:   response.GetFailure(),
+			RequestId:    request.asked.ID,
+			Snapshot:     response.GetSnapshot(),
+			Failure:      response.GetFailure(),
+			SessionLabel: request.sessionLabel(),
 		})
 		c.applyAll(ctx, nil)
 	}

@@ -379,6 +379,19 @@ func TestMachine_LostRepeatableCallIsReportedAsSent(t *testing.T) {
 	d.expectEmpty()
 }
 
+func TestMachine_LostCallWhoseSessionWasReplacedIsReportedAsSent(t *testing.T) {
+	d := newFixture(t, nil)
+	d.carryTo(repeatableOf("1"))
+	d.take()
+	d.onMembers([]Peer{selfPeer, peer2}, begin)
+	d.describe(d.onLocated("key", peer2.Address, nil, begin))
+	done := &messages.CallDone{NewSession: "new"}
+	d.onAnswered(&messages.Answered{Id: d.id(), By: peer2.ID, Content: &messages.Answered_CallDone{CallDone: done}}, begin)
+	if !done.GetSent() {
+		t.Errorf("the router responds %v", done)
+	}
+}
+
 func TestMachine_StopReportsOnlySentCallsAsUnknown(t *testing.T) {
 	d := newFixture(t, nil)
 	d.onRequest(askedAs("1"), "key", callOf("1"), begin)

@@ -134,6 +134,9 @@ func (m *machine) onAnswered(from *messages.Answered, now time.Time) []effect {
 	case *messages.CallTool:
 		if done := from.GetCallDone(); done != nil {
 			done.CallId = message.GetCallId()
+			if one.lost && done.GetNewSession() != "" {
+				done.Sent = true // the node that was lost may have sent the call in the old session
+			}
 			m.forget(one)
 			return append(effects, respond{one.asked, done})
 		}

@@ -78,6 +78,7 @@ func succeeded() *messages.CallDone {
 // has responded.
 func TestMachine_FailedRetryOfInterruptedCallIsUnknown(t *testing.T) {
 	unsent := &messages.CallDone{CallId: "c", Failure: messages.FailureOf(errUnreachable)}
+	replaced := &messages.CallDone{CallId: "c", Failure: messages.FailureOf(errCancelled), NewSession: "new"}
 	toolError := &messages.CallDone{CallId: "c", Sent: true, Result: &messages.ToolResult{Text: "no such order", IsError: true}}
 	for name, test := range map[string]struct {
 		retry callScript
@@ -86,6 +87,7 @@ func TestMachine_FailedRetryOfInterruptedCallIsUnknown(t *testing.T) {
 		"the credential cannot be read": {callScript{prepareErr: errRuntimeFailure}, journal.OutcomeUnknown},
 		"the policy now denies it":      {callScript{policy: approval.Deny, response: succeeded()}, journal.OutcomeUnknown},
 		"the server is unreachable":     {callScript{response: unsent}, journal.OutcomeUnknown},
+		"the session was replaced":      {callScript{response: replaced}, journal.OutcomeUnknown},
 		"the tool reports an error":     {callScript{response: toolError}, journal.OutcomeError},
 		"the tool succeeds":             {callScript{response: succeeded()}, journal.OutcomeOK},
 	} {

@@ -59,6 +59,7 @@ func (c *callRunner) sendToServer(call *toolCall, now time.Time) []effect {
 		detach:     c.waits.survivesOutages() && c.parentOf(call.id) == "",
 		task:       call.task,
 		metadata:   c.metadataFor(tool),
+		session:    c.requiredSession(tool),
 	}}
 }
 
@@ -102,6 +103,8 @@ func (c *callRunner) onCallDone(done *messages.CallDone, now time.Time) []effect
 			c.table.drop(call)
 		}
 		return c.journal.flush()
+	case done.GetNewSession() != "":
+		return c.onSessionReplaced(call, done, now)
 	case done.GetStaleKey() && call.rekeys < messages.MaxRekeys:
 		if call.rekeys == 0 {
 			call.firstConsent = call.consent()

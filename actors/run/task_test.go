@@ -28,9 +28,23 @@ func (w *world) checkSendOrPoll(e sendCall) {
 	}
 }
 
+// respondInSession responds to an ordinary call. Its session is sometimes a new one.
+func (w *world) respondInSession(e sendCall) *messages.CallDone {
+	label := rapid.SampledFrom([]string{"a", "a", "a", "b"}).Draw(w.t, "session")
+	if e.session != "" && e.session != label && e.input == nil {
+		w.markNotExecuted(e.callID)
+		return &messages.CallDone{CallId: e.callID, Failure: messages.FailureOf(errCancelled), NewSession: label}
+	}
+	done := w.callDone(e.callID)
+	if done.GetResult() != nil {
+		done.Result.SessionLabel = label
+	}
+	return done
+}
+
 func (w *world) respondToCall(e sendCall) *messages.CallDone {
 	if e.task == nil && (!e.detach || !w.outages || rapid.Bool().Draw(w.t, "ordinary call")) {
-		return w.callDone(e.callID)
+		return w.respondInSession(e)
 	}
 	task := &messages.Task{Id: "task", PollIntervalMs: rapid.Int64Range(0, 1).Draw(w.t, "slow") * 5000}
 	done := &messages.CallDone{CallId: e.callID, Sent: true, Result: &messages.ToolResult{Task: task}}

@@ -1,6 +1,7 @@
 package agentrun
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -24,8 +25,7 @@ func BlockedBy(run *journal.State, callID string) (blocked []BlockedCall) {
 		return nil
 	}
 	for _, call := range run.Calls {
-		isApproved := call.Decision != nil && call.Decision.Approved && call.Decision.Reason == journal.ReasonApproval
-		if isApproved && call.Started == nil && call.Wait != nil {
+		if isApprovedAndQueued(call) {
 			blocked = append(blocked, BlockedCall{CallID: call.CallID, Name: call.Wait.Name})
 		}
 	}
@@ -33,8 +33,8 @@ func BlockedBy(run *journal.State, callID string) (blocked []BlockedCall) {
 }
 
 // firstBlocker returns the waiting call that has to finish before any queued call can start, or nil. No call overtakes one
-// that its server has already received, as when the server has requested input. Without such a call, it is the first
-// undecided one. The waits of sub-agents and of built-in tools block nothing.
+// that its server has already received, as when the server has requested input. Without such a call, it is usually the
+// first undecided one. The waits of sub-agents and of built-in tools block nothing.
 func firstBlocker(calls []journal.Call) *journal.Call {
 	var undecided *journal.Call
 	for i := range calls {
@@ -50,7 +50,29 @@ func firstBlocker(calls []journal.Call) *journal.Call {
 			undecided = call
 		}
 	}
-	return undecided
+	return cmp.Or(sameServerBlocker(calls), undecided)
+}
+
+// sameServerBlocker returns the first undecided call that precedes the first approved call and has its server, or nil. On a
+// server with "session: conversation", the approved call waits for that one, although it overtakes those of other servers.
+// If a call that needs no decision is queued before it, the earlier waits block both, so the result is nil.
+func sameServerBlocker(calls []journal.Call) *journal.Call {
+	approved := slices.IndexFunc(calls, isApprovedAndQueued)
+	for i := range max(approved, 0) {
+		switch call := &calls[i]; {
+		case call.Started != nil || call.Finished != nil:
+		case call.Wait == nil:
+			return nil
+		case call.Wait.Reason == journal.ReasonApproval && call.Wait.Server != "" && call.Wait.Server == calls[approved].Wait.Server:
+			return call
+		}
+	}
+	return nil
+}
+
+func isApprovedAndQueued(call journal.Call) bool {
+	isApproved := call.Decision != nil && call.Decision.Approved && call.Decision.Reason == journal.ReasonApproval
+	return isApproved && call.Started == nil && call.Wait != nil
 }
 
 // DescribeBlocked returns the line that tells a user which approved calls wait for the one that they are asked about.

@@ -58,3 +58,18 @@ const (
 	// SessionOver means that the conversation has been idle for too long, or was deleted.
 	SessionOver
 )
+
+// Labelled is an optional interface of a connection's session. With it, a Run learns from a tool list that its session was
+// replaced, before it asks for the approval of a write.
+type Labelled interface {
+	// Label returns the label that a result would have now. It must not block.
+	Label() string
+}
+
+// SessionReplacedError means that a request was not sent, because the session that its call requires has been replaced.
+type SessionReplacedError struct {
+	// Label is the label of the new session.
+	Label string
+}
+
+func (SessionReplacedError) Error() string { return "the session was replaced" }

@@ -305,6 +305,8 @@ func (r *recorder) addCall(call *journal.Call, kinds toolkind.Set) {
 	switch {
 	case started == nil && !denied, kind.Eval == toolkind.Executed && started != nil && call.Approval == nil:
 		return
+	case finished.Outcome == journal.OutcomeRefused && finished.NewSession != "": // the call had started, but was not sent
+		return
 	case kind.Kind == toolkind.Connect: // the decision is about the server that the arguments name
 	case kind.Eval != toolkind.Recorded:
 		recorded.Arguments = "" // the wording varies, so these calls get their entries in order

@@ -172,6 +172,7 @@ func (w *chaos) checkRun(run *psych.Run, in runInput) {
 		case one.finished == nil:
 			fail("call %s has no outcome", id)
 			continue
+		case one.finished.Outcome == journal.OutcomeRefused && one.finished.NewSession != "": // the loss may show only after the start
 		case one.started == (one.finished.Outcome == journal.OutcomeRefused):
 			fail("call %s ended %s; started = %t", id, one.finished.Outcome, one.started)
 		}
@@ -284,6 +285,8 @@ func (w *chaos) checkCalls() {
 		switch {
 		case !one.started && times > 0:
 			fail("it was never started")
+		case end.Outcome == journal.OutcomeRefused && times > 0:
+			fail("it is reported as refused")
 		case times > maxExecutions:
 			fail("it was repeated")
 		case end.Outcome == journal.OutcomeOK && (times == 0 || end.Result != one.callArgs.echo()):

@@ -49,7 +49,9 @@ func TestSession_KeptAcrossSuspension(t *testing.T) {
 		want := "committed 1"
 		if c.dropped {
 			server.Order("forget")
-			want = "[The session with server \"s\" was lost and a new one was opened. State from earlier calls is gone.]\ncommitted 0"
+			want = "[The session with server \"s\" was lost and a new one was opened. State from earlier calls is gone.]\n" +
+				`the call was not sent, because the session with the server "s" was lost, and with it the state of earlier calls; ` +
+				"restore the state that the call needs, and then call it again"
 		}
 		check(t, runtime.Runs().Approve(t.Context(), run.ID(), wait.CallID, "ann"))
 		run = taskResume(t, runtime, run.ID())

@@ -1137,6 +1137,7 @@ ToolCallFinished = TypedDict("ToolCallFinished", {
     "retry_after_ms": NotRequired[int],
     "duration_ms": int,
     "session": NotRequired[str],
+    "new_session": NotRequired[str],
     "warnings": NotRequired[list[str]],
     "warning_details": NotRequired[list[RunWarning]],
     "login": NotRequired[ToolCallFinishedLogin],

@@ -1,0 +1,155 @@
+package run
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// The model chooses all calls of a response before it sees any result. If the sequence goes wrong, some of its remaining
+// writes would do harm, so the Run skips them, and withdraws their requests for approval:
+//
+//   - On a server with "session: conversation", each write builds on the previous one, as Submit does on filling a form.
+//     After one that did not succeed, the others are skipped.
+//   - If a tool keeps losing its responses, each further write would be one more for the user to verify.
+//   - A write's session may have been replaced; see lostsession.go.
+
+// maxUnknownWrites is the number of consecutive unknown outcomes of a tool after which its other writes in the response are
+// skipped.
+const maxUnknownWrites = 3
+
+// notSent returns the error of a call that the Run refuses for a reason outside the call itself. Package guard does not
+// count a refusal of this kind as a failure of the tool.
+func notSent(reason string) error {
+	return failure.New(failure.KindCancelled, "the call was not sent, because "+reason, nil)
+}
+
+// setbacks collects what has gone wrong in the earlier writes of a response.
+type setbacks struct {
+	// failed holds the first write of each [orderEntry.sequence] that did not succeed.
+	failed map[string]*journal.ToolCallFinished
+	// unknown counts the consecutive unknown outcomes of each tool.
+	unknown map[string]int
+}
+
+func (s setbacks) add(write orderEntry, finished *journal.ToolCallFinished) {
+	if finished.Outcome != journal.OutcomeOK && write.sequence != "" && s.failed[write.sequence] == nil {
+		s.failed[write.sequence] = finished
+	}
+	if finished.Outcome == journal.OutcomeUnknown {
+		s.unknown[write.tool]++
+	} else if finished.Outcome != journal.OutcomeRefused {
+		delete(s.unknown, write.tool)
+	}
+}
+
+// whySkipped returns why the next write must not be sent, or nil.
+func (s setbacks) whySkipped(write orderEntry) error {
+	if earlier := s.failed[write.sequence]; earlier != nil {
+		return notSent(fmt.Sprintf("the earlier call of %s in the same session did not succeed (outcome %s)", shortened(earlier.Name), earlier.Outcome))
+	}
+	if s.unknown[write.tool] >= maxUnknownWrites {
+		return notSent(fmt.Sprintf("the outcomes of the %d calls of %s before it are unknown", maxUnknownWrites, write.tool))
+	}
+	return nil
+}
+
+// skipReasons returns why earlier outcomes keep writes of the response from being sent, by index in log.Calls.
+func (c *callRunner) skipReasons() map[int]error {
+	if len(c.order.entries) == 0 {
+		return nil
+	}
+	reasons := map[int]error{}
+	earlier := setbacks{failed: map[string]*journal.ToolCallFinished{}, unknown: map[string]int{}}
+	for i, entry := range c.order.entries {
+		if !entry.isWrite {
+			continue
+		}
+		if finished := c.log.Calls[i].Finished; finished != nil {
+			earlier.add(entry, finished)
+		} else if why := earlier.whySkipped(entry); why != nil {
+			reasons[i] = why
+		}
+	}
+	return reasons
+}
+
+// skipWrites refuses the writes of the response that must no longer be sent, even if they are queued or wait for approval.
+func (c *callRunner) skipWrites() (effects []effect) {
+	if c.state != Acting || c.waits.handingOver {
+		return nil
+	}
+	reasons := c.skipReasons()
+	anyReplaced := slices.ContainsFunc(c.spec.MCPServers, func(server spec.Server) bool { return c.sessions.Replacement(server.Name) != "" })
+	for i, logged := range c.log.Calls {
+		if (reasons[i] == nil && !anyReplaced) || !c.canSkip(&logged) {
+			continue
+		}
+		route, repaired, err := c.routeRequested(logged)
+		lostSession := err == nil && c.hasLostSession(route.Tool)
+		if !lostSession && reasons[i] == nil {
+			continue
+		}
+		call := c.table.get(logged.CallID)
+		call.attempt = attempt{route: route, repaired: repaired}
+		if lostSession {
+			effects = append(effects, c.refuseForLostSession(call)...)
+		} else {
+			effects = append(effects, c.finish(call, cmp.Or(route.Tool.Public, logged.Name), c.refusalOf(call, reasons[i]))...)
+		}
+	}
+	return effects
+}
+
+// canSkip reports whether a call has yet to start, and is not being checked or refused. A call that an approver has denied,
+// or whose response was truncated, is refused for that reason instead.
+func (c *callRunner) canSkip(logged *journal.Call) bool {
+	isDenied := logged.Decision != nil && !logged.Decision.Approved
+	if logged.Started != nil || logged.Finished != nil || isDenied || c.log.Cut != "" {
+		return false
+	}
+	return c.table.get(logged.CallID).in(phaseIdle | phaseHeld)
+}
+
+// sequenceOn returns the [orderEntry.sequence] of a call to the server with the given alias.
+func (c *callRunner) sequenceOn(alias string) string {
+	if server := c.server(alias); server != nil && server.Session == spec.SessionConversation {
+		return alias
+	}
+	return ""
+}
+
+// invalidOrderEntry returns the entry of a call that cannot be made, as when its arguments are not JSON or its tool is
+// misspelled. If it was meant for a server with "session: conversation", the later writes may build on it. So it counts as
+// a write there, unless its tool is known to be read-only.
+func (c *callRunner) invalidOrderEntry(logged journal.Call, route offer.Route) orderEntry {
+	name := cmp.Or(route.Tool.Public, logged.Name)
+	for _, server := range c.spec.MCPServers {
+		isMeant := strings.HasPrefix(name, narrow.Prefix(server.Name))
+		if isMeant && server.Session == spec.SessionConversation && !c.turn.offer.ReadOnly(name) {
+			return orderEntry{ordered: true, isWrite: true, tool: name, sequence: server.Name}
+		}
+	}
+	return orderEntry{}
+}
+
+// buildsOnUnfinished reports whether the call at index i is a write whose sequence has an earlier write without an outcome.
+func (c *callRunner) buildsOnUnfinished(i int) bool {
+	own := c.order.entries[i]
+	if !own.isWrite || own.sequence == "" {
+		return false
+	}
+	for k, earlier := range c.order.entries[:i] {
+		if earlier.isWrite && earlier.sequence == own.sequence && c.log.Calls[k].Finished == nil {
+			return true
+		}
+	}
+	return false
+}
