@@ -27,9 +27,9 @@ type Result struct {
 	// Seq is the sequence number of the last record. Pass it to [Seen] when deciding.
 	Seq int64
 	// Text is the model's final response, if the Run completed or that response crossed a limit of tokens or cost. If the Run
-	// failed at its turn limit, Text is the report that limits.wrap_up requests.
+	// failed at a limit, Text is the report that limits.wrap_up requests.
 	Text string
-	// IncompleteText is what the model had written of its response when a cancellation or an interrupt ended it.
+	// IncompleteText is what the model had written of its response when a cancellation, an interrupt or the deadline ended it.
 	IncompleteText string
 	// EarlierAnswers lists the responses that would have been final if a steering message had not arrived, in order. Show
 	// them before Text: after "thanks" during a report, Text may be only "You are welcome."

@@ -19,6 +19,11 @@ type Parent struct {
 	Root string `json:"root"`
 	// Deadline is the parent's deadline at the time of the call. It also limits this Run.
 	Deadline time.Time `json:"deadline,omitzero"`
+	// ReservedMS is set if a Run above has limits.wrap_up. This Run then also reports before its time or budget runs out, and
+	// ends so many milliseconds before Deadline unless a write is in flight.
+	ReservedMS int64 `json:"reserved_ms,omitempty"`
+	// SpareMS is how much more time this Run and its descendants may reserve for their own reports.
+	SpareMS int64 `json:"spare_ms,omitempty"`
 	// Limits holds the usage limits of the Runs above this one.
 	Limits []TreeLimit `json:"limits,omitempty"`
 	// Declined is the parent's [State.Declined] at the time of the call. This Run cannot ask for those servers either.

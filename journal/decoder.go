@@ -177,6 +177,7 @@ func (d *Decoder) turn(body []byte) (Entry, error) {
 		Definitions:    known.Definitions,
 		Memory:         turn.Memory,
 		Notes:          turn.Notes,
+		WrapUp:         turn.WrapUp,
 		WarningDetails: turn.WarningDetails,
 	}, nil
 }

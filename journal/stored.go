@@ -83,6 +83,7 @@ type storedTurn struct {
 	Offer          string            `json:"offer"`
 	Memory         *MemoryShown      `json:"memory,omitempty"`
 	Notes          map[string]string `json:"notes,omitempty"`
+	WrapUp         string            `json:"wrap_up,omitempty"`
 	WarningDetails []model.Warning   `json:"warning_details,omitempty"`
 }
 
@@ -163,7 +164,14 @@ func (e *Encoder) Encode(record Record) (Stored, error) {
 			return Stored{}, err
 		}
 		stored.Documents = append(slices.Clip(entry.Documents), document)
-		body = storedTurn{Turn: entry.Turn, Offer: document.Digest, Memory: entry.Memory, Notes: entry.Notes, WarningDetails: entry.WarningDetails}
+		body = storedTurn{
+			Turn:           entry.Turn,
+			Offer:          document.Digest,
+			Memory:         entry.Memory,
+			Notes:          entry.Notes,
+			WrapUp:         entry.WrapUp,
+			WarningDetails: entry.WarningDetails,
+		}
 	}
 	var err error
 	stored.Body, err = json.Marshal(body)

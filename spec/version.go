@@ -126,7 +126,7 @@ func version(written Spec) (Version, error) {
 		agents:      agents,
 		prompt:      complete.systemPrompt(),
 		hasSkills:   hasSkills,
-		warnings:    emptyAllowWarnings("", written),
+		warnings:    append(emptyAllowWarnings("", written), deadlineWarnings("", written)...),
 	}, nil
 }
 

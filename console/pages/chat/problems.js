@@ -19,6 +19,7 @@ const errors = {
 const warnings = {
   write_unknown: "An action got no response. Check whether it took effect before you repeat it.",
   server_unavailable: "A service was unavailable, so the agent worked without it.",
+  agent_cut_short: "A part of the work ran out of time or budget, so the answer may be incomplete.",
   tool_withheld: "A tool kept failing, so the agent stopped using it.",
   fallback_answered: "The usual model did not answer, so another one did.",
   response_empty: "The model gave no answer.",

@@ -87,8 +87,8 @@ func NewTree(state *journal.State, limits spec.Limits, search func(context.Conte
 // their usage cannot be read.
 func (t Tree) CheckCall(ctx context.Context) error { return t.check(ctx, Overrun) }
 
-func (t Tree) check(ctx context.Context, check func(spec.Limits, journal.Spend) error) error {
-	used := make([]journal.Spend, len(t.limits))
+// each calls visit with the index of each limit and each Run that shares it.
+func (t Tree) each(ctx context.Context, visit func(limit int, run journal.RunInfo)) error {
 	const pageSize = 200
 	filter := journal.Filter{Query: journal.Query{Limit: pageSize}, Conversation: t.conversation}
 	for more := true; more; {
@@ -100,7 +100,7 @@ func (t Tree) check(ctx context.Context, check func(spec.Limits, journal.Spend) 
 		for _, run := range page {
 			for i, limit := range t.limits {
 				if runstore.InTree(limit.RunID, run.RunID) {
-					used[i] = used[i].Add(journal.Spend{Tokens: run.Tokens, Cost: run.Cost})
+					visit(i, run)
 				}
 			}
 			// The search returns the conversation's Runs from the newest to the oldest. Every sub-agent is newer than the
@@ -108,6 +108,17 @@ func (t Tree) check(ctx context.Context, check func(spec.Limits, journal.Spend) 
 			filter.Before = run.RunID
 			more = more && run.RunID != t.root
 		}
+	}
+	return nil
+}
+
+func (t Tree) check(ctx context.Context, check func(spec.Limits, journal.Spend) error) error {
+	used := make([]journal.Spend, len(t.limits))
+	err := t.each(ctx, func(limit int, run journal.RunInfo) {
+		used[limit] = used[limit].Add(journal.Spend{Tokens: run.Tokens, Cost: run.Cost})
+	})
+	if err != nil {
+		return err
 	}
 	for i, limit := range t.limits {
 		if err := check(spec.Limits{MaxTokens: limit.MaxTokens, MaxCost: limit.MaxCost}, used[i]); err != nil {

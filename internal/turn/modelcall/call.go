@@ -38,6 +38,8 @@ type Step struct {
 	Spec  *spec.Spec
 	Scope messages.Scope
 	Turn  int
+	// WrapUp is as in [journal.TurnStarted].
+	WrapUp string
 	// Agent is as in [model.Request].
 	Agent string
 	// Instructions holds additional instructions from the Run's caller. The system prompt has them after the Spec's
@@ -239,7 +241,7 @@ func (s Step) request(candidate spec.Fallback) model.Request {
 		Attempts:        s.Attempts,
 	}
 	if s.wrapsUp() {
-		return asWrapUp(request)
+		return asWrapUp(request, s.WrapUp)
 	}
 	return request
 }
@@ -375,6 +377,7 @@ func NewStep(definition *spec.Spec, log *journal.State, guards *history.Guards, 
 		Spec:         definition,
 		Scope:        log.Started.Scope,
 		Turn:         log.Turn,
+		WrapUp:       log.WrapUp,
 		Instructions: log.ClientContext().Instructions,
 		Servers:      servers,
 		Tools:        tools,
