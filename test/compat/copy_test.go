@@ -104,6 +104,7 @@ func TestRollingUpgrade_FinishesOnlyWithoutOlderProcesses(t *testing.T) {
 		ninthRelease:    "0.9.0",
 		tenthRelease:    "0.10.0",
 		eleventhRelease: "0.11.0",
+		twelfthRelease:  "0.12.0",
 	} {
 		t.Run(r.commit, func(t *testing.T) { testFinish(t, r, name) })
 	}

@@ -52,6 +52,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 11 {
 		generateMarket(old, db, r, peers)
 	}
+	if r.format >= 12 {
+		generateDepot(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -192,6 +195,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 11 {
 			checkMarket(current, db, r, peers)
+		}
+		if r.format >= 12 {
+			checkDepot(current, db, r, peers)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

@@ -108,17 +108,19 @@ func TestFixtures_HaveTheDataOfFormat11(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, func(t *testing.T, db *database) {
 		db.restore(eleventhRelease)
-		for _, want := range []struct{ tag, field string }{
-			{"run_started@11", "parent.declined"},
-			{"run_started@11", `metadata.psych\.body`},
-			{"run_started@11", `[key].#(%"*psych.bytes:*")`},
-			{"suspended@11", "deniable"},
-		} {
-			bodies := column[[]byte](db, `SELECT body FROM records WHERE type LIKE '`+want.tag+`%'`)
-			hasField := func(body []byte) bool { return gjson.GetBytes(journalformat.Expand(body), want.field).Exists() }
-			if !slices.ContainsFunc(bodies, hasField) {
-				t.Errorf("no %s record of the fixture has %s", want.tag, want.field)
-			}
-		}
+		checkHasField(t, db, "run_started@11", "parent.declined")
+		checkHasField(t, db, "run_started@11", `metadata.psych\.body`)
+		checkHasField(t, db, "run_started@11", `[key].#(%"*psych.bytes:*")`)
+		checkHasField(t, db, "suspended@11", "deniable")
 	})
+}
+
+// checkHasField checks that a record whose type starts with tag has the field, which is a gjson path.
+func checkHasField(t *testing.T, db *database, tag, field string) {
+	t.Helper()
+	bodies := column[[]byte](db, `SELECT body FROM records WHERE type LIKE '`+tag+`%'`)
+	hasField := func(body []byte) bool { return gjson.GetBytes(journalformat.Expand(body), field).Exists() }
+	if !slices.ContainsFunc(bodies, hasField) {
+		t.Errorf("no %s record of the fixture has %s", tag, field)
+	}
 }

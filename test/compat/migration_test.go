@@ -60,6 +60,7 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 		ninthRelease:    6,
 		tenthRelease:    6,
 		eleventhRelease: 6,
+		twelfthRelease:  6,
 	} {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()

@@ -57,11 +57,13 @@ const reasonedText = "<think>Let me see.</think>It is decided."
 
 // peers are a model (see respond), an A2A agent, the OAuth-protected MCP server "shop", the open MCP server "tickets",
 // the MCP server "notes", whose login is optional, the MCP server "bank", which loses the responses of "wire", and a receiver of webhooks.
+// The MCP server "browser" has sessions.
 // The authorization server is stateless, so that it accepts the refresh token in the fixtures.
 type peers struct {
-	model  *mcptest.Model
-	bank   *mcptest.Server
-	origin string
+	model   *mcptest.Model
+	bank    *mcptest.Server
+	browser *mcptest.Server
+	origin  string
 	// release unblocks the tool "slow".
 	release       chan struct{}
 	slow, refunds atomic.Int64
@@ -92,6 +94,9 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		mcptest.Tool{Name: "caller", Call: p.call},
 	)))
 	mux.Handle("/notes", mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "caller", Call: p.call}, mcptest.Tool{Name: "link", Call: p.call})))
+	look := mcptest.Tool{Name: "look", Annotations: `{"readOnlyHint": true}`, Call: p.call}
+	p.browser = mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(look))
+	mux.Handle("/browser", p.browser)
 	p.bank = mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "pay", Call: p.call},
 		mcptest.Tool{Name: "wire", Call: p.call},
@@ -203,6 +208,7 @@ func (p *process) consent(specName string) (clientID string) {
 //	offend                     does the same with offensiveText
 //	halt                       responds with a provider's stop
 //	delegate TASK, TASK        gives each task to the sub-agent "helper", in one turn
+//	together TOOL, TOOL        calls those tools of the server "shop", in one turn
 //	limited                    responds with status 429
 //
 // It rejects any request that includes rejectedText, filteredText or offensiveText.
@@ -212,6 +218,9 @@ func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 	}
 	if bytes.Contains(request.Body, []byte(filteredText)) || bytes.Contains(request.Body, []byte(offensiveText)) {
 		return mcptest.ModelPage(http.StatusBadRequest, "application/json", `{"error": {"code": "content_filter", "message": "filtered"}}`)
+	}
+	if gjson.GetBytes(request.Body, "tool_choice").Str == "none" && bytes.Contains(request.Body, []byte("crates_left")) {
+		return mcptest.Say(depotReport)
 	}
 	var command string
 	var results []string
@@ -244,6 +253,8 @@ func respond(request mcptest.ModelRequest) mcptest.ModelAnswer {
 		return mcptest.ModelPage(http.StatusForbidden, "application/json", `{"error": {"code": "misalignment_policy_violation"}}`)
 	case name == "delegate":
 		return delegateEach(strings.Split(arguments, ", "))
+	case name == "together":
+		return callEach(strings.Split(arguments, ", "))
 	case name == "limited":
 		return mcptest.ModelBusy(100)
 	case name == "reason":
@@ -260,6 +271,14 @@ func delegateEach(tasks []string) mcptest.ModelAnswer {
 	var calls []mcptest.ModelCall
 	for i, task := range tasks {
 		calls = append(calls, mcptest.ModelCall{ID: fmt.Sprint("task", i), Name: "helper", Arguments: fmt.Sprintf(`{"task": %q}`, task)})
+	}
+	return mcptest.Ask(calls...)
+}
+
+func callEach(tools []string) mcptest.ModelAnswer {
+	var calls []mcptest.ModelCall
+	for _, tool := range tools {
+		calls = append(calls, mcptest.ModelCall{ID: tool, Name: "shop__" + tool, Arguments: "{}"})
 	}
 	return mcptest.Ask(calls...)
 }

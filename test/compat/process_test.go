@@ -51,14 +51,15 @@ var (
 	eighthRelease   = release{"19cf74f0", 8, http.StatusServiceUnavailable, "127.0.0.1:23974"}
 	ninthRelease    = release{"bc486e96", 9, http.StatusServiceUnavailable, "127.0.0.1:23486"}
 	tenthRelease    = release{"778700f2", 10, http.StatusServiceUnavailable, "127.0.0.1:23778"}
-	eleventhRelease = release{testenv.LastRelease, 11, http.StatusServiceUnavailable, "127.0.0.1:23426"}
-	lastRelease     = eleventhRelease
+	eleventhRelease = release{"2dcf42c6", 11, http.StatusServiceUnavailable, "127.0.0.1:23426"}
+	twelfthRelease  = release{testenv.LastRelease, 12, http.StatusServiceUnavailable, "127.0.0.1:23178"}
+	lastRelease     = twelfthRelease
 )
 
 // releases lists all releases, oldest first.
 var releases = []release{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease,
-	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease,
+	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease, twelfthRelease,
 }
 
 // releasesSince returns first and all later releases.

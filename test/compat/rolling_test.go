@@ -75,17 +75,17 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 		stop := &journal.Error{Kind: failure.KindModelError, Message: "stopped", ProviderStop: true}
 		runs["halted"] = []journal.Entry{plain, turn, journal.RunFinished{State: journal.StateFailed, Error: stop}}
 	}
-	onDemand := runStarted(t, strings.Replace(peers.spec(), "name: shop,", "name: shop, on_demand: true,", 1))
-	if r.format < 11 {
-		runs["tagged_on_demand"] = []journal.Entry{onDemand}
-	} else {
-		runs["on_demand"] = []journal.Entry{onDemand}
+	addSpec := func(name string, format int, definition string) {
+		if r.format < format {
+			name = "tagged_" + name
+		}
+		runs[name] = []journal.Entry{runStarted(t, definition)}
 	}
-	runs["tagged_call_order"] = []journal.Entry{runStarted(t, peers.spec()+"call_order: strict\n")}
-	perConversation := strings.Replace(peers.spec(), "name: shop,", "name: shop, session: conversation,", 1)
-	runs["tagged_session"] = []journal.Entry{runStarted(t, perConversation)}
+	addSpec("on_demand", 11, strings.Replace(peers.spec(), "name: shop,", "name: shop, on_demand: true,", 1))
+	addSpec("call_order", 12, peers.spec()+"call_order: strict\n")
+	addSpec("session", 12, strings.Replace(peers.spec(), "name: shop,", "name: shop, session: conversation,", 1))
 	helper := fmt.Sprintf(`{model: m, mcp_servers: [{name: tickets, url: "%s/tickets", session: conversation}]}`, peers.origin)
-	runs["tagged_agent_session"] = []journal.Entry{runStarted(t, peers.spec()+"agents: [{name: helper, description: Helps., spec: "+helper+"}]\n")}
+	addSpec("agent_session", 12, peers.spec()+"agents: [{name: helper, description: Helps., spec: "+helper+"}]\n")
 	for i := range 8 {
 		runs[fmt.Sprint("admitted", i)] = []journal.Entry{plain}
 	}
