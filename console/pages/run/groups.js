@@ -5,6 +5,7 @@ import { h } from "../lib/preact.js";
 import { plain } from "../ui/text.js";
 import { earlierWrites, unknownCalls } from "./earlier.js";
 import { argumentBlocks, keyOfWait, labelList, originLink, sentMetadata, toolOf } from "./held.js";
+import { sentFiles } from "./parts.js";
 import { holdReasons } from "./reasons.js";
 import { showWarning, warningsOf } from "./warnings.js";
 
@@ -47,6 +48,7 @@ const detail = (kind, source, view) => ({ key: kind + JSON.stringify(source), vi
 function detailsOf(run, wait) {
   const reasons = wait.reasons?.map((reason) => detail("reason", reason, holdReasons({ ...wait, reasons: [reason] })));
   return [
+    detail("files", wait.sent_files, sentFiles(run, wait)),
     detail("metadata", wait.metadata, sentMetadata(wait)),
     ...warningsOf(run, wait).map((warning) => detail("warning", warning, showWarning(warning))),
     detail("origin", wait.origin?.run_id, originLink(wait)),

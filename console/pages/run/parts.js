@@ -36,7 +36,19 @@ const fileRoute = (run, file) => path`/runs/${run}` + file.path.split("/").map(e
  * Returns the files that a Run has produced, each with a button that downloads it.
  * @param {Run} run
  */
-export function producedFiles({ run_id: run, files = [] }) {
+export const producedFiles = ({ run_id: run, files = [] }) => fileRows(run, files);
+
+/**
+ * Returns the files that a waiting call will send to its server. Those of a sub-agent's call are in that agent's Run.
+ * @param {Run} run @param {Wait} wait
+ */
+export function sentFiles(run, { origin, sent_files: sent = [] }) {
+  const files = new Map(sent.map((file) => [file.path, { ...file, media_type: file.media_type ?? "" }]));
+  return files.size > 0 && [h("p", { class: "label" }, "Sends ", plural(files.size, "file")), fileRows(origin?.run_id ?? run.run_id, [...files.values()])];
+}
+
+/** @param {string} run @param {{path: string, size: number, media_type: string}[]} files */
+function fileRows(run, files) {
   return files.map((file) => {
     const name = file.path.slice("/files/".length);
     const action = () => download(fileRoute(run, file), name.slice(name.lastIndexOf("/") + 1));

@@ -60,6 +60,10 @@ func (s *Transcript) suspension(wait journal.Suspended) []string {
 	if len(texts) > 0 && len(lines) > screenRows {
 		lines = append(lines, call...) // the texts may have scrolled the tool and its other arguments out of view
 	}
+	for _, file := range wait.SentFiles {
+		sent := []string{visible.Line(file.Path), fmt.Sprintf("(%d bytes)", file.Size)}
+		lines = append(lines, s.withLabel(s.paint.dim, "sends", s.indentedWords(sent))...)
+	}
 	if len(wait.Metadata) > 0 {
 		sent := []string{visible.Arguments(runmeta.JSON(wait.Metadata)), "(metadata, set by the caller)"}
 		lines = append(lines, s.withLabel(s.paint.dim, "sends", s.indentedWords(sent))...)

@@ -25,6 +25,8 @@ const (
 	Modern = "modern"
 	// Strict exits on server/discover, as some older servers do.
 	Strict = "strict"
+	// Reads adds the tool read, which returns the content of the file at the path q.
+	Reads = "reads"
 )
 
 // Launcher returns an unsandboxed launcher for the server. If credential is not empty, the
@@ -77,6 +79,9 @@ func (r request) text(text string) {
 }
 
 func serve() {
+	if slices.Contains(os.Args, Reads) {
+		toolNames = append(toolNames, "read")
+	}
 	fmt.Fprintln(os.Stdout, "a banner that is not JSON-RPC")
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 16<<20)
@@ -135,6 +140,8 @@ func (r request) call(q string) {
 		r.text(env)
 	case "id":
 		r.text(processID)
+	case "read":
+		r.read(q)
 	case "large":
 		r.text(strings.Repeat("x", 1<<20))
 	case "fail":
@@ -154,6 +161,15 @@ func (r request) call(q string) {
 	default:
 		r.text(q)
 	}
+}
+
+func (r request) read(file string) {
+	content, err := os.ReadFile(file) //nolint:gosec // the test names the file
+	if err != nil {
+		r.text(err.Error())
+		return
+	}
+	r.text(string(content))
 }
 
 func (r request) wait(file string) {

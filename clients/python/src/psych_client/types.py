@@ -481,6 +481,25 @@ class WaitBlocksItem(TypedDict):
     name: str
 
 
+class Label(TypedDict):
+    name: str
+    run_id: str
+    call_id: str
+    tool: str
+    file: NotRequired[str]
+
+
+class FileChange(TypedDict):
+    path: str
+    digest: NotRequired[str]
+    size: int
+    media_type: NotRequired[str]
+    labels: NotRequired[list[Label]]
+    run_id: NotRequired[str]
+    attached: NotRequired[bool]
+    deleted: NotRequired[bool]
+
+
 class HoldReasonTotal(TypedDict):
     top_level: bool
     per: Literal["user", "tenant"]
@@ -498,14 +517,6 @@ class HoldReason(TypedDict):
     text: NotRequired[str]
     details: NotRequired[str]
     total: NotRequired[HoldReasonTotal]
-
-
-class Label(TypedDict):
-    name: str
-    run_id: str
-    call_id: str
-    tool: str
-    file: NotRequired[str]
 
 
 class EarlierCall(TypedDict):
@@ -559,6 +570,7 @@ Wait = TypedDict("Wait", {
     "class": NotRequired[Literal["read-only", "write", "destructive"]],
     "arguments": NotRequired[Any],
     "metadata": NotRequired[dict[str, str]],
+    "sent_files": NotRequired[list[FileChange]],
     "because": NotRequired[str],
     "reasons": NotRequired[list[HoldReason]],
     "rule": NotRequired[Rule],
@@ -679,17 +691,6 @@ class Run(TypedDict):
     warning_details: NotRequired[list[RunWarning]]
     unknown_calls: NotRequired[list[UnknownCall]]
     error: OptionalFailure
-
-
-class FileChange(TypedDict):
-    path: str
-    digest: NotRequired[str]
-    size: int
-    media_type: NotRequired[str]
-    labels: NotRequired[list[Label]]
-    run_id: NotRequired[str]
-    attached: NotRequired[bool]
-    deleted: NotRequired[bool]
 
 
 class ScheduleSettings(TypedDict):
@@ -1067,6 +1068,7 @@ ToolCallStarted = TypedDict("ToolCallStarted", {
     "server": str,
     "tool": str,
     "class": NotRequired[str],
+    "sent_files": NotRequired[list[FileChange]],
     "unannotated": NotRequired[bool],
     "arguments": Any,
     "verdict": NotRequired[Verdict],
@@ -1126,6 +1128,7 @@ ToolCallFinished = TypedDict("ToolCallFinished", {
     "parts": NotRequired[list[Part]],
     "structured": NotRequired[Any],
     "raw": NotRequired[Any],
+    "sent_files": NotRequired[list[FileChange]],
     "raw_error": NotRequired[Any],
     "error": OptionalFailure,
     "verdict": NotRequired[Verdict],
@@ -1205,6 +1208,7 @@ Suspended = TypedDict("Suspended", {
     "class": NotRequired[Literal["read-only", "write", "destructive"]],
     "arguments": NotRequired[Any],
     "metadata": NotRequired[dict[str, str]],
+    "sent_files": NotRequired[list[FileChange]],
     "because": NotRequired[str],
     "reasons": NotRequired[list[HoldReason]],
     "rule": NotRequired[Rule],
@@ -1267,6 +1271,7 @@ class Resumed(TypedDict):
     by: str
     by_tenant: NotRequired[str]
     decided_by: NotRequired[str]
+    sent_files: NotRequired[list[FileChange]]
     decider: NotRequired[Literal["user", "other"]]
     why: NotRequired[str]
     answer: NotRequired[Any]
