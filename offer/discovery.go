@@ -64,6 +64,10 @@ func (o *Offer) listTools(arguments json.RawMessage, by caller) (string, error) 
 	first := min(max(query.Offset, 0), len(found))
 	last := min(first+listPageSize, len(found))
 	var out strings.Builder
+	if by.role == byProgram && !isSearch { // a program would take the first page for the whole list
+		writeListing(&out, found[first:], by)
+		return out.String(), nil
+	}
 	if isSearch && by.role == byModel {
 		writeHits(&out, found[first:last])
 	} else {

@@ -190,7 +190,7 @@ func (f *fileRunner) onDone(done fileToolDone, now time.Time) []effect {
 		finished = failed(done.err)
 	}
 	finished.Labels = done.result.Labels
-	return f.calls.settle(call, now, finished)
+	return f.calls.settle(call, now, journal.WithWarnings(finished, done.result.Warnings...))
 }
 
 // fileTree returns the directories that the Run's file tools can use, such as /files and /memory. labels are the labels

@@ -125,6 +125,7 @@ func (r *reader) result() content.Office {
 	if len(text) == 0 {
 		text = []byte("[the file has no text]")
 	}
+	withoutNotes := len(text)
 	var warning string
 	if len(r.omitted) > 0 {
 		summary := "not shown: " + r.omissions()
@@ -137,7 +138,7 @@ func (r *reader) result() content.Office {
 		text = fmt.Appendf(text, "\n[truncated: %v]", r.err)
 		warning = r.err.Error()
 	}
-	return content.Office{Text: append(text, '\n'), Warning: warning}
+	return content.Office{Text: append(text, '\n'), Warning: warning, NoteBytes: len(text) - withoutNotes, Truncated: r.err != nil}
 }
 
 // fail stops the reader, unless err is nil.

@@ -19,6 +19,10 @@ type Office struct {
 	Text []byte
 	// Warning is set if what the text lacks may change its meaning, as in "not shown: 1 embedded object".
 	Warning string
+	// NoteBytes is the length of the notes at the end of Text, which say what it lacks.
+	NoteBytes int
+	// Truncated means that the file has more text than can be read.
+	Truncated bool
 }
 
 const incompletePrefix = "\n[This text is incomplete; "

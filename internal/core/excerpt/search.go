@@ -39,6 +39,9 @@ type Query struct {
 	// Office specifies that the text is that of an Office file. A match then names its sheet or slide, and a part of a line
 	// repeats the marks that apply to it, such as "[deleted: ".
 	Office bool
+
+	// whole lifts the limits on the number of matches and the length of a line; see [ForProgram].
+	whole bool
 }
 
 const (
@@ -53,6 +56,12 @@ const (
 // Of a long line, such as a whole JSON document, it returns the parts around all matches. If the search starts or ends
 // within a line, that fragment counts as a line.
 func Search(text string, query Query) string {
+	result, _ := searchFrom(text, query)
+	return result
+}
+
+// searchFrom is like [Search], and also returns the offset at which to continue.
+func searchFrom(text string, query Query) (result string, next int) {
 	query.Context = min(query.Context, MaxContext)
 	s := &search{Query: query, text: text, number: 1 + strings.Count(text[:query.Start], "\n"), shown: query.Start}
 	if query.Start == 0 && strings.HasPrefix(text, byteOrderMark) {
@@ -62,7 +71,7 @@ func Search(text string, query Query) string {
 	if query.Office {
 		s.sections = Sections(text)
 	}
-	next := s.run()
+	next = s.run()
 	found := fmt.Sprintf("Found %d matches", s.matches)
 	switch s.matches {
 	case 0:
@@ -80,7 +89,7 @@ func Search(text string, query Query) string {
 	if next < len(text) {
 		found += " so far"
 	}
-	return fmt.Sprintf("[%s; %s]\n%s", found, Continuation(text, next), s.out.String())
+	return fmt.Sprintf("[%s; %s]\n%s", found, Continuation(text, next), s.out.String()), next
 }
 
 // escapeNote explains how to search for a word that text spells with JSON's Unicode escapes. It returns "" if text has no
@@ -129,6 +138,9 @@ type search struct {
 
 // lineBytes returns the most that is shown of each line, if that many lines must fit in the response.
 func (s *search) lineBytes(lines int) int {
+	if s.whole {
+		return len(s.text)
+	}
 	return max(maxMatchBytes, min(maxLineBytes, s.Limit/lines))
 }
 
@@ -286,7 +298,7 @@ func (s *search) add(start, end int, shown part) bool {
 	for i, at := range s.linesBefore(start) {
 		entry = s.contextLine(s.number-1-i, at) + entry
 	}
-	if s.entries == maxEntries || (s.entries > 0 && s.out.Len()+len(entry) > s.Limit) {
+	if (s.entries == maxEntries && !s.whole) || (s.entries > 0 && s.out.Len()+len(entry) > s.Limit) {
 		return false
 	}
 	s.out.WriteString(entry)

@@ -53,6 +53,8 @@ type Result struct {
 	// Labels holds the labels of the files whose content or name the call reveals. It may be set even if the call
 	// fails: "old does not occur" is a fact about the content.
 	Labels []journal.Label
+	// Warnings says what may be wrong with a text that a program has read. A model reads that in Text instead.
+	Warnings []model.Warning
 }
 
 // Do executes a request from [Parse].

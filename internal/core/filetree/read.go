@@ -22,10 +22,6 @@ import (
 // maxShown limits the text of a result. It leaves space for a final line, so that the result is never truncated again.
 const maxShown = excerpt.MaxWhole - 1<<10
 
-// maxProgramText replaces maxShown if a program reads an Office file. The program could read any other file with open(),
-// but has no other way to get this text.
-const maxProgramText = 4 << 20
-
 // defaultMatchBytes limits the result of a search that specifies no limit.
 const defaultMatchBytes = 16 << 10
 
@@ -44,7 +40,7 @@ func list(ctx context.Context, root Root, request Request) (result Result, err e
 	var text strings.Builder
 	for i := request.Offset; i < len(files); i++ {
 		line := fmt.Sprintf("%s (%s, %d bytes)\n", files[i].Path, files[i].MediaType, files[i].Size)
-		if text.Len()+len(line) > maxShown {
+		if text.Len()+len(line) > maxShown && !request.ByProgram {
 			fmt.Fprintf(&text, "[%d more files; continue with offset %d]", len(files)-i, i)
 			break
 		}
@@ -53,6 +49,7 @@ func list(ctx context.Context, root Root, request Request) (result Result, err e
 	}
 	result.Text = strings.TrimSuffix(text.String(), "\n")
 	switch {
+	case request.ByProgram: // it would take a notice for a file
 	case len(files) == 0:
 		result.Text = request.Path + " has no files."
 	case result.Text == "":
@@ -79,10 +76,11 @@ func isOffice(file journal.File, data []byte) bool {
 func (t Tree) read(ctx context.Context, request Request, file journal.File, data []byte) (Result, error) {
 	decoded, isText := decode(file, data)
 	note := content.GuessNote(decoded)
-	most := maxShown
+	var office content.Office
 	fromOffice := !isText && isOffice(file, data)
 	if fromOffice {
-		office, err := content.OfficeText(ctx, memory.Scope{Tenant: t.Tenant, Principal: t.Principal}, data)
+		var err error
+		office, err = content.OfficeText(ctx, memory.Scope{Tenant: t.Tenant, Principal: t.Principal}, data)
 		if ctx.Err() != nil {
 			return Result{}, ctx.Err()
 		}
@@ -92,29 +90,43 @@ func (t Tree) read(ctx context.Context, request Request, file journal.File, data
 		decoded = charset.Text{UTF8: office.Text}
 		note = office.IncompleteNote()
 		isText = err == nil
-		if request.ByProgram {
-			most = maxProgramText
+	}
+	if request.ByProgram {
+		if !isText {
+			return Result{}, invalid(`%s is %s, which has no text; read it with open(path, "rb")`, file.Path, file.MediaType)
 		}
+		return request.readForProgram(ctx, decoded, office)
+	}
+	// A file that is not text can only be attached whole, and each copy would stay in all later requests. A range from the
+	// start is accepted, because some models fill in every argument.
+	wantsPart := request.Grep != "" || request.StartLine > 1 || request.Offset > 0
+	if !isText && wantsPart {
+		return Result{}, invalid("%s is %s, which cannot be searched or read in parts. Unless you have already been shown it, give only its path to read all of it",
+			file.Path, file.MediaType)
 	}
 	if !isText {
 		placeholder := fmt.Sprintf("[%s, %s, %d bytes]", file.Path, file.MediaType, len(data))
 		return Result{Text: placeholder, Parts: []model.Part{content.Binary(data, file.MediaType, path.Base(file.Path), placeholder)}}, nil
 	}
-	data = decoded.UTF8
-	if len(data) == 0 {
+	if len(decoded.UTF8) == 0 {
 		return Result{Text: "[" + file.Path + " is empty]"}, nil
 	}
-	start, end, err := request.span(data)
+	return request.readForModel(decoded.UTF8, note, fromOffice)
+}
+
+// readForModel returns as much of the requested text as a model is shown, followed by note.
+func (r Request) readForModel(data []byte, note string, fromOffice bool) (Result, error) {
+	start, end, err := r.span(data)
 	if err != nil {
 		return Result{}, err
 	}
-	limit := min(cmp.Or(request.Limit, most), most)
+	limit := min(cmp.Or(r.Limit, maxShown), maxShown)
 	shownEnd := min(end, start+limit)
 	for start > 0 && !utf8.RuneStart(data[start]) {
 		start--
 	}
-	if request.Grep != "" {
-		matches, err := request.search(string(data[:end]), start, fromOffice)
+	if r.Grep != "" {
+		matches, err := r.search(string(data[:end]), start, fromOffice)
 		if err != nil {
 			return Result{}, err
 		}
@@ -126,7 +138,7 @@ func (t Tree) read(ctx context.Context, request Request, file journal.File, data
 	text := string(data[start:shownEnd])
 	if shownEnd < end {
 		advice := ""
-		if limit != request.Limit { // the caller did not ask for so little
+		if limit != r.Limit { // the caller did not ask for so little
 			advice = "search with grep, or "
 		}
 		text += fmt.Sprintf("\n[bytes %d to %d of %d; %scontinue with offset %d]", start, shownEnd, len(data), advice, shownEnd)

@@ -2,6 +2,7 @@ package memories
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"regexp"
 	"slices"
@@ -24,6 +25,15 @@ type Writer struct {
 	// Messages holds the messages that no summary has replaced, and Steps the calls that have finished since.
 	Messages []model.Message
 	Steps    []Step
+
+	// largeReads holds the digests of the large texts that a program has read, of which Steps has only excerpts.
+	largeReads []string
+}
+
+// hasReadWhole reports whether text is one of w.largeReads.
+func (w Writer) hasReadWhole(text string) bool {
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
+	return slices.ContainsFunc(w.largeReads, func(digest string) bool { return strings.HasSuffix(digest, sum) })
 }
 
 // Do executes a call of a file tool. It rejects the replacement or deletion of a memory file that has text which the writer
@@ -41,7 +51,10 @@ func (w Writer) Do(ctx context.Context, tree filetree.Tree, request filetree.Req
 			return filetree.Result{}, err
 		}
 		const byteOrderMark = "\ufeff" // read_file omits it
-		if seen := w.chunksOf(request.Path); !covers(append(seen, byteOrderMark), string(current.Data)) && string(current.Data) != request.Content {
+		text := string(current.Data)
+		seen := w.chunksOf(request.Path)
+		hasSeenAll := covers(append(seen, byteOrderMark), text) || w.hasReadWhole(text)
+		if !hasSeenAll && text != request.Content {
 			why := "has changed since you saw it, or you have seen only a part of it"
 			if len(seen) == 0 {
 				why = "has text that you have not seen"
@@ -142,6 +155,9 @@ func WriterOf(log *journal.State, program string) Writer {
 		succeeded := call.Started != nil && call.Finished != nil && call.Finished.Outcome == journal.OutcomeOK
 		if succeeded && (program != "" || call.Started.Name != toolkind.ReadFile) {
 			w.Steps = append(w.Steps, Step{call.Started.Name, string(call.Started.Arguments), call.Finished.Result})
+			if call.Started.Name == toolkind.ReadFile && call.Finished.Full != nil {
+				w.largeReads = append(w.largeReads, call.Finished.Full.Digest)
+			}
 		}
 	}
 	return w

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -49,8 +50,17 @@ func replaceWithStart(part *model.Part, path string, warnings *content.Warnings)
 	if path != "" && len(start) < len(text) {
 		shown = fmt.Sprintf("File %q:\n%s", name, preview(text, start, path))
 	}
-	*part = model.Part{Type: model.PartText, Text: shown + content.GuessNote(decoded)}
+	*part = model.Part{Type: model.PartText, Text: shown + encodingNote(decoded)}
 	return true
+}
+
+// encodingNote returns the line that names the encoding of a file that is not UTF-8, or "". The model sees decoded text, but
+// a program that opens the file gets the original bytes.
+func encodingNote(text charset.Text) string {
+	if text.Guessed || text.Encoding == charset.UTF8 {
+		return content.GuessNote(text)
+	}
+	return "\n[The file's encoding is " + text.Encoding + ".]"
 }
 
 // preview returns a notice, followed by the whole lines in start, which is the start of text. The notice comes first,

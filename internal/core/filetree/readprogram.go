@@ -1,0 +1,48 @@
+package filetree
+
+import (
+	"context"
+
+	"github.com/psych-systems/psych-go/internal/base/charset"
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/excerpt"
+	"github.com/psych-systems/psych-go/internal/core/warning"
+)
+
+// readForProgram returns all the requested text without any notice, or an error. office is the zero value unless the text
+// is that of an Office file.
+func (r Request) readForProgram(ctx context.Context, decoded charset.Text, office content.Office) (result Result, _ error) {
+	data := decoded.UTF8[:len(decoded.UTF8)-office.NoteBytes]
+	if len(data) == 0 {
+		return result, nil
+	}
+	start, end, err := r.span(data)
+	if err != nil {
+		return result, err
+	}
+	stopsEarlier := end < len(data) || (r.Grep == "" && r.Limit > 0 && r.Limit < end-start)
+	if office.Truncated && !stopsEarlier {
+		return result, invalid("cannot read %s to its end, because %s; use open() with a package such as openpyxl, or read its start with end_line",
+			r.Path, office.Warning)
+	}
+	fromOffice := office.Text != nil
+	if fromOffice { // the caller has charged only for the compressed file
+		if err := memory.Charge(ctx, int64(end)*memory.Copies); err != nil {
+			return result, err
+		}
+	}
+	query := excerpt.Query{Start: start, Limit: r.Limit, Context: r.Context, Office: fromOffice}
+	result.Text, err = excerpt.ForProgram(string(data[:end]), r.Grep, query)
+	if err != nil {
+		return result, invalid("cannot read %s: %v", r.Path, err)
+	}
+	if decoded.Guessed {
+		result.Warnings = append(result.Warnings, warning.EncodingGuessed.New(r.Path,
+			"a program read %q, whose encoding was guessed to be %s, so letters outside ASCII may be wrong", r.Path, decoded.Encoding))
+	}
+	if office.Warning != "" {
+		result.Warnings = append(result.Warnings, warning.FileIncomplete.New(r.Path, "a program read incomplete text of %q: %s", r.Path, office.Warning))
+	}
+	return result, nil
+}
