@@ -234,6 +234,7 @@ func (c *connection) startCall(ctx actor.Context, e *startCall) (more []effect) 
 	if err != nil {
 		return c.machine.onCallFinished(e.asked, e.attempt, nil, err, false, time.Now())
 	}
+	c.slots[e.slot].calledEpoch = current.epoch
 	via := caller{current.session, c.authorizer}
 	root := ctx.ActorSystem().Root
 	c.cancels[e.asked] = async.Go(c.work, max(time.Until(e.deadline), 1),

@@ -10,17 +10,12 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/mcp/targetext"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 // A conversation's session outlives its Runs, and those may execute in any process. No message reports that the last one
 // has finished, or that the conversation was deleted. So each sweep reads from the store whether the session is still needed.
-
-// conversationDialer is an optional interface of a [Dialer]. Without it, the session of a conversation always counts as needed.
-type conversationDialer interface {
-	// SessionState may block.
-	SessionState(ctx context.Context, session toolcall.ConversationSession) toolcall.SessionState
-}
 
 func (s *slot) isOfConversation() bool {
 	_, ok := toolcall.AsConversationSession(s.name)
@@ -63,7 +58,7 @@ func (m *machine) spares(held map[string]bool) (found []toolcall.SpareProcess) {
 // conversationCheck reads the states of some sessions of conversations.
 type conversationCheck struct {
 	// dialer is nil if there is nothing to check.
-	dialer conversationDialer
+	dialer targetext.ConversationDialer
 	// states has an entry for the name of each session. at is when the check started.
 	states map[string]toolcall.SessionState
 	at     time.Time
@@ -71,7 +66,7 @@ type conversationCheck struct {
 
 // newConversationCheck prepares a check of those of the named sessions that belong to conversations.
 func (c *connection) newConversationCheck(names []string) conversationCheck {
-	dialer, ok := c.deps.Dialer.(conversationDialer)
+	dialer, ok := c.deps.Dialer.(targetext.ConversationDialer)
 	if !ok {
 		return conversationCheck{}
 	}

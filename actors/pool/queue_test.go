@@ -145,7 +145,7 @@ func TestPool_SurvivesPanicOnProcessNeeded(t *testing.T) {
 				if got := ask[*messages.CallDone](t, h, &messages.CallTool{CallId: "1", Target: target(t, "acme"), Tool: "x"}); got.GetFailure() != nil {
 					t.Errorf("%s: the call got %v", what, got)
 				}
-				h.system.Root.Send(h.pool, toolcall.ProcessNeeded{Tenant: "acme"})
+				h.system.Root.Send(h.pool, toolcall.ProcessNeeded{Tenant: "acme", Count: 1})
 				time.Sleep(10 * time.Second)
 			}
 		})

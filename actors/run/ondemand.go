@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/internal/core/ondemand"
+	"github.com/psych-systems/psych-go/internal/mcp/targetext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -14,12 +15,6 @@ import (
 
 // A server with on_demand is contacted only if the user has connected it. This file finds that out, for a turn and for a
 // call. connect.go has the tool with which the model asks the user to connect one.
-
-// onDemandTargets is an optional interface of [Targets]. Without it, every server counts as connected.
-type onDemandTargets interface {
-	// Unconnected returns one error for each server, which is nil if the user has connected it; see package ondemand.
-	Unconnected(ctx context.Context, scope messages.Scope, servers []spec.Server) []error
-}
 
 type (
 	// checkServers finds out for a turn which servers the user has connected. indexes holds their positions in the Spec.
@@ -61,7 +56,7 @@ func (r *run) checkCallServer(e checkCallServer) {
 
 // findUnconnected checks servers on a worker goroutine. done converts the result to the message that the actor receives.
 func (r *run) findUnconnected(servers []spec.Server, done func(errs []error) any) {
-	targets, canCheck := r.deps.Targets.(onDemandTargets)
+	targets, canCheck := r.deps.Targets.(targetext.OnDemand)
 	scope := r.drive.Scope
 	r.onStopWork(async.Go(r.work, prepareTimeout,
 		func(ctx context.Context) ([]error, error) {
@@ -80,7 +75,7 @@ func (r *run) findUnconnected(servers []spec.Server, done func(errs []error) any
 
 // lacksLogin reports whether every server with on_demand and the given alias, in a Spec and its sub-agents, needs a login.
 func (d *Deps) lacksLogin(ctx context.Context, scope messages.Scope, root spec.Version, alias string) bool {
-	targets, canCheck := d.Targets.(onDemandTargets)
+	targets, canCheck := d.Targets.(targetext.OnDemand)
 	if !canCheck {
 		return false
 	}

@@ -3,26 +3,11 @@ package run
 import (
 	"context"
 
+	"github.com/psych-systems/psych-go/internal/mcp/targetext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
-
-// sharedTargets is an optional interface of [Targets], for a runtime whose policies, secrets and grants are stored, and
-// may be changed by other processes.
-type sharedTargets interface {
-	// TargetInRun is like Target, and also makes the checks that depend on who wrote the Run's Spec.
-	TargetInRun(ctx context.Context, started *journal.RunStarted, server spec.Server, session string) (*messages.Target, error)
-	// Reload discards what the process has cached about a server's credentials.
-	Reload(ctx context.Context, scope messages.Scope, server spec.Server)
-}
-
-// conversationTargets is an optional interface of [Targets]. Without it, "session: conversation" means "session: run".
-type conversationTargets interface {
-	// ConversationSession returns the name of a root Run's session on the servers that have "session: conversation". The
-	// result is the same for each call about one Run.
-	ConversationSession(ctx context.Context, runID string, started *journal.RunStarted) (string, error)
-}
 
 // targetFinder resolves the servers of one Run, on a worker goroutine.
 type targetFinder struct {
@@ -49,7 +34,7 @@ func (f targetFinder) find(ctx context.Context, server spec.Server) (*messages.T
 	if err != nil {
 		return nil, err
 	}
-	if shared, ok := f.targets.(sharedTargets); ok {
+	if shared, ok := f.targets.(targetext.Shared); ok {
 		return shared.TargetInRun(ctx, f.started, server, session)
 	}
 	return f.targets.Target(ctx, f.started.Scope, server, session)
@@ -58,7 +43,7 @@ func (f targetFinder) find(ctx context.Context, server spec.Server) (*messages.T
 // sessionOn returns the name of the Run's session on a server whose session is not shared. A sub-agent and a gateway
 // client have no conversation of their own, so for them "session: conversation" means "session: run".
 func (f targetFinder) sessionOn(ctx context.Context, server spec.Server) (string, error) {
-	conversations, supported := f.targets.(conversationTargets)
+	conversations, supported := f.targets.(targetext.Conversations)
 	hasConversation := f.started.Parent == nil && f.started.Client == ""
 	if server.Session != spec.SessionConversation || !supported || !hasConversation {
 		return f.session, nil
@@ -76,7 +61,7 @@ func (f targetFinder) sessionOn(ctx context.Context, server spec.Server) (string
 
 // reload makes the next call of find use the latest credentials, even if another process has only just changed them.
 func (f targetFinder) reload(ctx context.Context, server spec.Server) {
-	if shared, ok := f.targets.(sharedTargets); ok {
+	if shared, ok := f.targets.(targetext.Shared); ok {
 		shared.Reload(ctx, f.started.Scope, server)
 	}
 }

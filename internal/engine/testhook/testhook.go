@@ -13,6 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
+	"github.com/psych-systems/psych-go/mcpwire"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // Settings are what tests can change in one runtime.
@@ -20,6 +23,8 @@ type Settings struct {
 	Middleware
 	// Dial is egress.Options.Dial.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// StartProcess, if set, replaces the processes of stdio servers, which cannot run in virtual time.
+	StartProcess StartProcess
 	// ExchangeTimeout limits token requests; 0 selects the default.
 	ExchangeTimeout time.Duration
 	// TaskTime, if not zero, is the time that sub-agents receive with their tasks.
@@ -31,6 +36,9 @@ type Settings struct {
 	// host tools and their names. The runtime then has no connection pool.
 	Simulate func(hosts run.Hosts, names []string) Simulation
 }
+
+// StartProcess returns a simulated stdio server, which must report to permit when it stops.
+type StartProcess func(key messages.PoolKey, permit *processlimit.Permit) mcpwire.Process
 
 // Simulation answers tool calls in evaluations and in the unit tests of agents. It is the actor that receives
 // the connection pool's messages.

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/procgroup"
+	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -33,6 +34,7 @@ const (
 type Process struct {
 	manager       *Manager
 	key           messages.PoolKey
+	permit        *processlimit.Permit
 	config        launcher.Config
 	cmd           *exec.Cmd
 	group         *procgroup.Group
@@ -45,9 +47,9 @@ type Process struct {
 	sandboxPID func() int
 	copies     copies
 	// tempHome, if set, is removed when the process stops.
-	tempHome        *tempHome
-	retired, exited chan struct{}
-	stop            sync.Once
+	tempHome *tempHome
+	exited   chan struct{}
+	stop     sync.Once
 	// responded is closed, through firstOutput, when the process first writes to its standard output.
 	responded   chan struct{}
 	firstOutput sync.Once
@@ -156,13 +158,13 @@ func (p *Process) Write(b []byte) (int, error) { return p.stdin.Write(b) }
 func (p *Process) Secrets() []string { return p.stderr.secrets }
 
 // Retired is closed when a process with newer secrets has replaced this one.
-func (p *Process) Retired() <-chan struct{} { return p.retired }
+func (p *Process) Retired() <-chan struct{} { return p.permit.Retired() }
 
 // Stop ends the process and its children, logs its standard error and returns its exit
 // status. The log entry is a warning if failed is true. Later calls only return the status.
 func (p *Process) Stop(failed bool) string {
 	p.stop.Do(func() {
-		p.manager.release(p)
+		p.permit.Stopping()
 		closeFiles(p.stdin)
 		for _, escalate := range []func(){p.terminate, func() { _ = p.cmd.Process.Kill() }} {
 			select {
@@ -172,7 +174,7 @@ func (p *Process) Stop(failed bool) string {
 			}
 		}
 		<-p.exited
-		p.manager.freeSlot(p)
+		p.permit.Exited()
 		p.group.Close()
 		p.cleanUp()
 		level := zap.InfoLevel

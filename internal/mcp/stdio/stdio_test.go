@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -58,7 +58,7 @@ func TestNewManager_RejectsInvalidLaunchers(t *testing.T) {
 		"another's files":     {Command: command, Home: data + "/homes", Mounts: []launcher.Mount{{Source: link}}},
 		"inside the writable": {Command: command, Mounts: []launcher.Mount{{Source: data, Writable: true}, {Source: "/opt", Target: data + "/x"}}},
 	} {
-		if _, err := NewManager(map[string]launcher.Config{"a": config}, 0, zap.NewNop()); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := NewManager(map[string]launcher.Config{"a": config}, zap.NewNop()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error = %v, want %q", err, want)
 		}
 	}
@@ -66,10 +66,11 @@ func TestNewManager_RejectsInvalidLaunchers(t *testing.T) {
 
 func TestStart_GivesPathsAndAdviceOnlyToTheOperator(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
-	manager, err := NewManager(map[string]launcher.Config{"files": {Command: []string{missing}, Sandbox: new(false)}}, 0, zap.NewNop())
+	manager, err := NewManager(map[string]launcher.Config{"files": {Command: []string{missing}, Sandbox: new(false)}}, zap.NewNop())
 	if err != nil {
 		t.Fatal(err)
 	}
+	limiter := processlimit.New(1) // each failed start must free the slot
 	for name, want := range map[string]struct{ forModel, forOperator string }{
 		"files": {"cannot start stdio:files", missing},
 		"other": {`unknown launcher "other"`, "define it in the configuration"},
@@ -79,40 +80,13 @@ func TestStart_GivesPathsAndAdviceOnlyToTheOperator(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = manager.Start(key, env, 1)
+		permit, err := limiter.Take(key, "", env.Identity(), 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = manager.Start(key, env, permit)
 		if !strings.Contains(err.Error(), want.forOperator) || modeltext.Of(err) != want.forModel {
 			t.Errorf("the operator reads %q, and a model %q", err, modeltext.Of(err))
 		}
 	}
-}
-
-func TestSlots_AreSharedBetweenTenants(t *testing.T) {
-	now := time.Now()
-	fill := func(s *slots, tenant string, limit, want int) {
-		t.Helper()
-		got := 0
-		for got < limit && s.take(tenant, limit, now) {
-			got++
-		}
-		if got != want {
-			t.Errorf("%s got %d slots, want %d", tenant, got, want)
-		}
-	}
-	large := newSlots(32)
-	fill(&large, "noisy", 100, 29)
-	fill(&large, "quiet", 2, 2)
-
-	small := newSlots(4)
-	fill(&small, "noisy", 100, 4)
-	fill(&small, "quiet", 1, 0)
-	small.held.Add("noisy", -1)
-	fill(&small, "noisy", 100, 0)
-	fill(&small, "quiet", 1, 1)
-	fill(&small, "gone", 1, 0)
-	small.held.Add("noisy", -1)
-	now = now.Add(2 * claimTimeout)
-	fill(&small, "noisy", 100, 1)
-
-	automatic := newSlots(0)
-	fill(&automatic, "large", 1000, 1000)
 }

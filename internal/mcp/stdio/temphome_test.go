@@ -33,7 +33,7 @@ func TestNewManager_RemovesOnlyAbandonedHomes(t *testing.T) {
 	if err := os.Symlink(outside, filepath.Join(temp, tempPrefix+"link")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := NewManager(map[string]launcher.Config{"a": {Command: []string{"server"}}}, 0, zap.NewNop()); err != nil {
+	if _, err := NewManager(map[string]launcher.Config{"a": {Command: []string{"server"}}}, zap.NewNop()); err != nil {
 		t.Fatal(err)
 	}
 	for dir, want := range map[string]bool{abandoned.dir: false, live.path(): true, older: true, linked: true} {

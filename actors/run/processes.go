@@ -1,0 +1,160 @@
+package run
+
+import (
+	"slices"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
+	"github.com/psych-systems/psych-go/internal/mcp/targetext"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// Runs that each have one of their two stdio processes could fill max_processes, and wait for each other. So a turn books
+// slots for all of its stdio servers before it contacts any of them; see package processlimit.
+//
+// In a cluster, those servers may be on different nodes, and nothing is booked. A turn that gets only some of its processes
+// gives them back, unless they have served a call. The random delay of its retry then separates it from the other Runs.
+
+type (
+	// bookProcesses books the slots of a turn, and then sends the requests for the servers that have one.
+	bookProcesses struct {
+		booking  processlimit.Request
+		requests []getCatalogue
+	}
+	// giveBackProcess stops the process of a target if it has served no call.
+	giveBackProcess struct{ target *messages.Target }
+)
+
+func (bookProcesses) isEffect()   {}
+func (giveBackProcess) isEffect() {}
+
+// processListing is the part of a [listing] that only a stdio server has.
+type processListing struct {
+	target *messages.Target
+	// held is the request for the server's tools, until the turn knows the targets of its other stdio servers.
+	held *getCatalogue
+	// lacksSlot means that the latest request failed for a lack of capacity.
+	lacksSlot bool
+}
+
+// requestListing sends the request for the tools of the Spec's server at index, or holds it for the turn's booking. A
+// client's Run and a wrap-up never wait for a slot, so they book none.
+func (t *turnRunner) requestListing(index int, request getCatalogue) []effect {
+	if t.spec.MCPServers[index].Launcher == "" || t.client != nil || t.wrapsUp() {
+		return []effect{request}
+	}
+	t.listings[index].process = processListing{target: request.target, held: &request}
+	return t.bookHeld()
+}
+
+// bookHeld books the turn's processes and sends the held requests, once every stdio server has a target or has failed.
+func (t *turnRunner) bookHeld() []effect {
+	var requests []getCatalogue
+	for i := range t.listings {
+		one := &t.listings[i]
+		if one.process.held != nil {
+			requests = append(requests, *one.process.held)
+		} else if t.spec.MCPServers[i].Launcher != "" && !one.done && one.requestID == "" {
+			return nil
+		}
+	}
+	if len(requests) == 0 {
+		return nil
+	}
+	// If the turn must be retried anyway, as when one server's secret is unavailable, its other servers are of no use yet.
+	postponed := t.waits.nextRetry != nil && t.lacksProcessTarget()
+	for i := range t.listings {
+		if one := &t.listings[i]; one.process.held != nil {
+			one.process.held = nil
+			one.done = postponed
+		}
+	}
+	if postponed {
+		return t.finishResolving()
+	}
+	return []effect{bookProcesses{booking: t.bookingRequest(), requests: requests}}
+}
+
+// lacksProcessTarget reports whether a stdio server's listing was postponed before its target was known.
+func (t *turnRunner) lacksProcessTarget() bool {
+	for i := range t.listings {
+		one := &t.listings[i]
+		hasResult := one.snapshot != nil || one.err != nil
+		if t.spec.MCPServers[i].Launcher != "" && one.process.target == nil && !hasResult {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *turnRunner) bookingRequest() processlimit.Request {
+	request := processlimit.Request{
+		Tenant:      t.log.Started.Scope.Tenant,
+		RunID:       t.runID,
+		Started:     t.log.StartedAt,
+		IsNew:       t.log.Turn == 0,
+		IsChild:     t.log.Started.Parent != nil,
+		RetryWithin: backoff.Delay(t.waits.lastRetry.Attempt+1, 0, 1),
+	}
+	for i := range t.listings {
+		target := t.listings[i].process.target
+		if target == nil || t.listings[i].err != nil {
+			continue
+		}
+		key, err := messages.PoolKeyOf(target.GetKey())
+		if err != nil {
+			continue // the pool rejects the request
+		}
+		request.Servers = append(request.Servers, processlimit.Server{
+			Alias:    target.GetServer(),
+			Key:      key,
+			Session:  target.GetSession(),
+			Optional: t.spec.MCPServers[i].Optional,
+		})
+	}
+	return request
+}
+
+// awaitsProcesses reports whether a stdio server has yet to list its tools for this turn.
+func (t *turnRunner) awaitsProcesses() bool {
+	return slices.ContainsFunc(t.listings, func(one listing) bool { return one.process.target != nil && !one.done })
+}
+
+// giveBackProcesses is called before a turn waits. If one of its stdio servers got no slot, it gives back the others.
+func (t *turnRunner) giveBackProcesses() (effects []effect) {
+	if !slices.ContainsFunc(t.listings, func(one listing) bool { return one.process.lacksSlot }) {
+		return nil
+	}
+	for i := range t.listings {
+		if process := t.listings[i].process; process.target != nil && !process.lacksSlot {
+			effects = append(effects, giveBackProcess{process.target})
+		}
+	}
+	return effects
+}
+
+func (r *run) bookProcesses(ctx actor.Context, e bookProcesses) {
+	if targets, canBook := r.deps.Targets.(targetext.Processes); canBook {
+		previous := r.booking
+		r.booking = targets.BookProcesses(e.booking)
+		previous.Release()
+	}
+	if need := r.booking.Need; need != nil {
+		ctx.Send(r.deps.Pool, *need)
+	}
+	rejected := r.booking.Errors
+	for _, request := range e.requests {
+		if err := rejected[request.target.GetServer()]; err != nil {
+			r.onCatalogue(ctx, request.requestID, nil, err)
+		} else {
+			r.getCatalogue(ctx, request)
+		}
+	}
+}
+
+func (r *run) giveBackProcess(ctx actor.Context, e giveBackProcess) {
+	ctx.Request(r.deps.Pool, toolcall.GiveBack(e.target))
+}
