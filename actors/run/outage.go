@@ -69,7 +69,7 @@ func (w *waiter) retryEntries() []journal.Entry {
 	switch {
 	case w.nextRetry != nil:
 		retry = *w.nextRetry
-	case !w.table.has(phasesUnsent):
+	case !w.table.has(phasesUnsent) && !w.owesLoginRetry():
 		return nil
 	}
 	for _, call := range w.table.list(phasesUnsent) {

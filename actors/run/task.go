@@ -75,7 +75,9 @@ func (c *callRunner) onTaskResponse(call *toolCall, done *messages.CallDone, now
 	case c.ending != nil:
 		c.table.drop(call)
 	case c.waits.needsConsent(err):
-		c.waits.hold(c.waits.newWait(journal.ReasonAuthorization, call, err.Error(), now))
+		wait := c.waits.newWait(journal.ReasonAuthorization, call, err.Error(), now)
+		c.waits.keepLoginExpiry(&wait, now)
+		c.waits.hold(wait)
 	case lost != nil:
 		return c.settle(call, now, outcomeOf(&messages.CallDone{Failure: messages.FailureOf(lost)}, true))
 	case len(task.GetInputRequests()) > 0:

@@ -233,7 +233,7 @@ func (e *encoder) addWaits(waits []chat.Wait) {
 		switch {
 		case wait.Kind == waitkind.Authorization:
 			e.events.Add(chat.Object{"type": "text-start", "id": wait.ID, "providerMetadata": chat.Object{"psych": wait.Wait}})
-			e.events.Add(chat.Object{"type": "text-delta", "id": wait.ID, "delta": wait.Describe()})
+			e.events.Add(chat.Object{"type": "text-delta", "id": wait.ID, "delta": describeLogin(wait)})
 			e.events.Add(chat.Object{"type": "text-end", "id": wait.ID})
 		case wait.ForClient():
 			e.enter(wait.ID.Turn)
@@ -242,6 +242,15 @@ func (e *encoder) addWaits(waits []chat.Wait) {
 			e.addCall(wait.ID, inputTool, chat.Object{"message": wait.Describe(), "schema": wait.AnswerSchema()}, &wait)
 		}
 	}
+}
+
+// describeLogin returns the text for a wait for a login. The response ends with it, so the client does not see the Run
+// continue. In this protocol, regenerating always starts another Run.
+func describeLogin(wait chat.Wait) string {
+	if wait.Link() == "" {
+		return wait.Describe()
+	}
+	return wait.Describe() + "\n" + chat.AfterLogin(false)
 }
 
 // reportBlocking repeats the waits that the client already has, if an approved call now waits for them. A second approval

@@ -165,7 +165,9 @@ func (a *alignment) newMessage() (conversation.Message, error) {
 	// of interrupting it. The Run may be executing a call that was just approved, which an interrupt would abort.
 	if a.anchor != nil {
 		message.Conversation = a.conversation
-		message.Mode = conversation.Steer
+		if !a.anchor.withdrawn {
+			message.Mode = conversation.Steer
+		}
 	}
 	return message, err
 }

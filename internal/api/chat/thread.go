@@ -80,6 +80,12 @@ func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 	if err == nil && at.Run == "" {
 		at, err = a.open(ctx)
 	}
+	// The user asks for the same response again, as a notice advises after a login. A message that follows a notice is no
+	// such request, because it may withdraw the first one.
+	repliesToNotice := a.anchor != nil && a.anchor.message < a.last
+	if err == nil && at.repeated && !repliesToNotice {
+		s.ResumeIfLoggedIn(ctx, at.Run)
+	}
 	at.Reconnects = a.conversation != "" || r.Key != "" || r.Known.Run != ""
 	return at, err
 }

@@ -82,7 +82,8 @@ func (d Delegation) reportWaits(child *runlog.Summary, now time.Time) ChildRepor
 		// Retrying a wait withdraws it for a moment, in which a denial would be rejected. So a request to connect a server
 		// is retried only if the user may have logged in.
 		staysOpen := wait.Deniable && d.LacksLogin != nil && d.LacksLogin(wait.Server)
-		if wait.Deniable && !staysOpen && !child.Resting {
+		wasWoken := wait.Reason == journal.ReasonAuthorization && child.Retry == nil
+		if (wait.Deniable || wasWoken) && !staysOpen && !child.Resting {
 			continue // the child is finding out whether the user has logged in
 		}
 		if len(report.Waits) == 0 {

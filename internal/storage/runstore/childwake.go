@@ -81,6 +81,19 @@ func Wake(ctx context.Context, store journal.Store, parentID, childID string) er
 	})
 }
 
+// WakeIf wakes a Run if wanted returns true for its latest state, and reports whether it did. Any process may then
+// continue the Run, as after a decision. The record is a [journal.ChildChanged] that names the Run itself.
+func WakeIf(ctx context.Context, store journal.Store, id string, wanted func(*journal.State) bool) (woken bool, err error) {
+	err = write(ctx, store, id, func(state *journal.State, _ time.Time) ([]journal.Entry, error) {
+		woken = state.Finished == nil && state.Cancelled == nil && wanted(state)
+		if !woken {
+			return nil, nil
+		}
+		return []journal.Entry{journal.ChildChanged{Child: id}}, nil
+	})
+	return woken && err == nil, err
+}
+
 // CheckChildren finds out whether a parent that is waiting for its children, or is suspended, needs to execute again.
 // If a child has finished or its waits have changed, changed is that child's ID. If the parent has work apart from its
 // children, changed is the parent's ID. Otherwise changed is "", and running lists the children that are running.

@@ -53,6 +53,9 @@ func TestLoginWait_HasALinkAndARouteInEveryProtocol(t *testing.T) {
 				if hasLink == c.unknown || strings.Contains(a.text, "#/waiting") == c.unknown || named == nil || named[1] != c.server {
 					t.Errorf("%s shows %q", protocol, a.text)
 				}
+				if protocol == "AI SDK" {
+					equal(t, a.text, strings.Contains(a.text, "After the login, send another message"), hasLink)
+				}
 			}
 			for _, format := range []string{"ag-ui", "ai-sdk"} { // as a page loads the thread
 				loaded := a.post("/v1/specs/waits/"+format+"/OpenAI/messages", nil).Raw

@@ -1,0 +1,221 @@
+package agentrun
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/internal/core/ondemand"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// A Run that waits for a login does not notice a new grant by itself. This file stores a wake-up in its journal, so the
+// Run continues even if the process that received the login is shutting down.
+
+// MaxResumed limits the Runs that one login resumes. The next login resumes the rest.
+const MaxResumed = 100
+
+// Login describes a login of the caller.
+type Login struct {
+	// ServerURL is the server's canonical URL.
+	ServerURL string
+	// For holds the IDs of the Runs for which the user has logged in, which include their sub-agents.
+	//
+	// A user who is asked to connect a server may leave that chat, and repeat their request in a new one. If the login
+	// resumed both Runs, both would carry out the request. So a request to connect stays open, unless its Run is listed
+	// or For is nil. A Run that cannot continue without the server always resumes.
+	For []string
+}
+
+func (l Login) lists(id string) bool {
+	return slices.ContainsFunc(l.For, func(root string) bool { return runstore.InTree(root, id) })
+}
+
+func (l Login) connectsFor(id string) bool { return l.For == nil || l.lists(id) }
+
+func (l Login) isTo(server spec.Server) bool {
+	url, err := messages.CanonicalURL(server.URL)
+	return err == nil && url == l.ServerURL
+}
+
+// endsWait reports whether a Run is suspended for this login. A Run that waits for another server may be able to continue
+// too, if that server rejected a token only briefly. But its user has probably repeated the request since.
+func (l Login) endsWait(run *journal.State) bool {
+	return slices.ContainsFunc(loginWaits(run), func(wait loginWait) bool {
+		return l.isTo(wait.server) && (!wait.deniable || l.connectsFor(run.RunID))
+	})
+}
+
+// mayBeMissed reports whether an executing Run may have found just before the login that it needs one. Such a Run
+// suspends only when its other calls have finished. A Run that no process is executing tries again in any case.
+func (l Login) mayBeMissed(run *journal.State) bool {
+	isExecuting := run.Owner != "" && run.Retry == nil
+	if !isExecuting || run.Started.Client != "" {
+		return false
+	}
+	asksToConnect := slices.ContainsFunc(run.Calls, func(call journal.Call) bool {
+		return call.Name == string(toolkind.Connect) && call.Finished == nil
+	})
+	if asksToConnect && !l.connectsFor(run.RunID) {
+		return false
+	}
+	return slices.ContainsFunc(versionOf(run).Tree(), func(version spec.Version) bool {
+		return slices.ContainsFunc(version.Spec().MCPServers, l.isTo)
+	})
+}
+
+// versionOf returns a Run's Version. If this release cannot read it, the result has no servers.
+func versionOf(run *journal.State) spec.Version {
+	version, _ := runlog.Version("the Spec of a run", run.Started)
+	return version
+}
+
+// loginWait is the wait of a Run, or of one of its sub-agents, for a login to a server.
+type loginWait struct {
+	server   spec.Server
+	deniable bool
+}
+
+// loginWaits returns the logins for which a Run is suspended.
+func loginWaits(run *journal.State) (waits []loginWait) {
+	if !run.Resting {
+		return nil
+	}
+	for _, wait := range (&runlog.Summary{State: *run}).Waits() {
+		if wait.Reason != journal.ReasonAuthorization {
+			continue
+		}
+		version := versionOf(run)
+		for agent := range strings.FieldsFuncSeq(wait.Origin.Agent, func(r rune) bool { return r == '/' }) {
+			version, _ = version.Agent(agent) // the zero Version has no servers
+		}
+		for _, server := range version.Spec().MCPServers {
+			if server.Name == wait.Server {
+				waits = append(waits, loginWait{server, wait.Deniable})
+			}
+		}
+	}
+	return waits
+}
+
+// FinishLogin is like [Service.ResumeFor] for a login whose grant has just been stored. It also notifies the Runs that are
+// about to suspend for it.
+func (s Service) FinishLogin(ctx context.Context, login Login) (resumed []string, _ error) {
+	w := s.newWaker(func(run *journal.State) bool { return login.endsWait(run) || login.mayBeMissed(run) })
+	// The running Runs come first, so that one which suspends in the meantime is in at least one of the two lists.
+	running, err := s.Engine.Store.Runs(ctx, s.ownRuns(journal.StatusRunning))
+	if err != nil {
+		return nil, runstore.Failure(err)
+	}
+	for _, run := range running {
+		w.wake(ctx, run.RunID)
+	}
+	err = w.wakeSuspended(ctx, login)
+	return w.resumed, err
+}
+
+// ResumeFor resumes the caller's Runs that are suspended for a login, and returns their IDs.
+func (s Service) ResumeFor(ctx context.Context, login Login) (resumed []string, _ error) {
+	w := s.newWaker(login.endsWait)
+	err := w.wakeSuspended(ctx, login)
+	return w.resumed, err
+}
+
+// ResumeIfLoggedIn resumes a Run of the caller if it is suspended for a server to which the caller now has a grant. That
+// happens after a login that did not list the Run, and after a server has rejected a token only briefly.
+func (s Service) ResumeIfLoggedIn(ctx context.Context, id string) {
+	found, err := s.FindRun(ctx, id)
+	if err != nil || found.Status != journal.StatusSuspended {
+		return
+	}
+	mayHaveGrant := func(wait loginWait) bool {
+		wait.server.OnDemand = true // any other server always counts as connected
+		return ondemand.Needs(s.Engine.Targets.Unconnected(ctx, found.Scope, []spec.Server{wait.server})[0]) == ""
+	}
+	s.newWaker(func(run *journal.State) bool { return slices.ContainsFunc(loginWaits(run), mayHaveGrant) }).wake(ctx, id)
+}
+
+func (s Service) ownRuns(status journal.Status) journal.Query {
+	return journal.Query{Tenant: s.Caller.Scope.Tenant, Principal: s.Caller.Scope.Principal, Status: status}
+}
+
+// waker wakes the Runs that selects returns true for, each at most once.
+type waker struct {
+	Service
+
+	selects func(*journal.State) bool
+	visited map[string]bool
+	// resumed holds the IDs of the woken Runs that were suspended.
+	resumed []string
+}
+
+func (s Service) newWaker(selects func(*journal.State) bool) *waker {
+	return &waker{Service: s, selects: selects, visited: map[string]bool{}, resumed: []string{}}
+}
+
+// wakeSuspended pages through all of the caller's suspended Runs, because the first page may hold only Runs that wait for
+// something else.
+func (w *waker) wakeSuspended(ctx context.Context, login Login) error {
+	query := w.ownRuns(journal.StatusSuspended)
+	for {
+		page, err := w.Engine.Store.Runs(ctx, query)
+		if err != nil || len(page) == 0 {
+			return runstore.Failure(err)
+		}
+		for _, run := range page {
+			if len(w.resumed) >= MaxResumed {
+				return nil
+			}
+			query.Before = run.RunID
+			// The summary has only the reason of the Run's first wait. A listed Run may wait for an approval first, and
+			// for the login second, so it is read in any case.
+			if run.Reason == journal.ReasonAuthorization || login.lists(run.RunID) {
+				w.wake(ctx, run.RunID)
+			}
+		}
+	}
+}
+
+// wake wakes a Run and its sub-agents, if they are selected. It only logs an error, so that the other Runs still continue.
+func (w *waker) wake(ctx context.Context, id string) {
+	if w.visited[id] {
+		return
+	}
+	w.visited[id] = true
+	if err := w.tryWake(ctx, id); err != nil {
+		w.Engine.Logger.Warn("cannot resume run after consent", zap.String("run", id), zap.Error(err))
+	}
+}
+
+func (w *waker) tryWake(ctx context.Context, id string) error {
+	run, err := w.Runs().Summarize(ctx, id)
+	if err != nil || !w.selects(&run.State) {
+		return err
+	}
+	if err := w.CheckAuthor(ctx, id); err != nil {
+		return err
+	}
+	// If the Run continued first, it would find its sub-agents still waiting, and ask for the login again.
+	for _, child := range runstore.Delegations(&run.State) {
+		if child.Call.Child.Stored {
+			w.wake(ctx, child.ID())
+		}
+	}
+	wasSuspended := false
+	woken, err := runstore.WakeIf(ctx, w.Engine.Store, id, func(latest *journal.State) bool {
+		wasSuspended = latest.Resting
+		return w.selects(latest)
+	})
+	if woken && wasSuspended {
+		w.resumed = append(w.resumed, id)
+		w.Engine.Scheduler.Adopt(id, run.Started.Scope.Tenant) // a process that does not serve would not claim it otherwise
+	}
+	return err
+}
