@@ -27,6 +27,7 @@ type childRunner struct {
 
 	run interface {
 		deadline() time.Time
+		childReserve() (reservedMS, spareMS int64)
 		fail(err error) []effect
 	}
 	calls interface {
@@ -129,8 +130,14 @@ func (c *childRunner) onClaimed() {
 // areRunning reports whether a poll since the Run's last claim has found a descendant that is not suspended.
 func (c *childRunner) areRunning() bool { return c.active && c.log.HasChildren() }
 
+func (c *childRunner) delegation(logged journal.Call) runstore.Delegation {
+	delegation := runstore.NewDelegation(c.log, logged)
+	delegation.ReservedMS, delegation.SpareMS = c.run.childReserve()
+	return delegation
+}
+
 func (c *childRunner) create(call *toolCall) effect {
-	return pollChild{runstore.NewDelegation(c.log, *c.log.Call(call.id)), c.run.deadline(), true}
+	return pollChild{c.delegation(*c.log.Call(call.id)), c.run.deadline(), true}
 }
 
 // poll returns the effect that reads the state of a call's child, for a call that started before this process claimed
@@ -139,7 +146,7 @@ func (c *childRunner) poll(logged journal.Call) effect {
 	call := c.table.get(logged.CallID)
 	call.attempt = attempt{route: offer.Route{Tool: offer.Tool{Public: logged.Started.Name, Kind: toolkind.SubAgent}}, startedAt: logged.StartedAt}
 	c.table.move(call, phaseRunning)
-	delegation := runstore.NewDelegation(c.log, logged)
+	delegation := c.delegation(logged)
 	delegation.RetriesConsent = c.retriesConsent
 	if c.waits.wasReleasedForChildren() {
 		// The Run was released to wait for its children. The scheduler continues such a Run when a child has changed,

@@ -202,6 +202,9 @@ type rules struct {
 	stalled *hostcall.Stalled
 	// jitter returns a random number from 0 to 1.
 	jitter func() float64
+	// clock is [Deps.Clock], and budgets is [Deps.Budgets], from which the machine reads only prices. Both may be nil.
+	clock   func() time.Time
+	budgets *budget.Enforcer
 }
 
 // rules returns the settings of a Run. A Run for a [Client] has neither sub-agents nor tools such as ask_user.
@@ -245,5 +248,7 @@ func (d *Deps) rules(scope messages.Scope, definition spec.Spec, byClient bool) 
 		hasPolicy:        d.Policy != nil,
 		stalled:          d.stalled,
 		jitter:           rand.Float64,
+		clock:            d.Clock,
+		budgets:          d.Budgets,
 	}
 }

@@ -27,7 +27,10 @@ func (r *run) runHostTool(e runHostTool) {
 	}
 	if !e.uninterruptible && r.drive.Client == nil {
 		left := r.deadline.Sub(r.deps.Clock())
-		call.Latest = r.deadline.Add(-min(left/5, maxAnswerTime))
+		call.Latest = r.deadline.Add(-answerTime(left))
+		if e.readOnly {
+			call.Latest = r.machine.readDeadline(call.Latest)
+		}
 	}
 	info := toolcall.Info{RunID: r.drive.RunID, CallID: e.callID, Metadata: r.machine.log.Started.Metadata}
 	span := r.spanOfCall(e.callID)

@@ -2,17 +2,22 @@ package run
 
 import "github.com/psych-systems/psych-go/journal"
 
-// observe releases the streamed text of a response once the journal has that response.
+// observe releases the streamed text of a response once the journal has that response, and updates the forecast.
 func (t *turnRunner) observe(entry journal.Entry) {
-	if entry.Type() == journal.TypeModelCallFinished {
-		t.streamed = nil
+	response, ok := entry.(journal.ModelCallFinished)
+	if !ok {
+		return
+	}
+	t.streamed = nil
+	if t.reportsEarly() {
+		t.pace.forecast.Observe(response, t.log)
 	}
 }
 
-// withIncompleteText completes the last record of a cancelled Run. If the model was responding at that time, it adds the
-// text so far. That may be the whole response, if the cancellation was stored before the response could be.
+// withIncompleteText completes the last record of a Run that was cancelled or ran out of time. If the model was responding, it
+// adds the text so far. That may be the whole response, if the cancellation was stored before the response could be.
 func (t *turnRunner) withIncompleteText(end journal.RunFinished) journal.RunFinished {
-	if end.State == journal.StateAborted {
+	if end.State == journal.StateAborted || t.timedOut {
 		end.IncompleteText = t.streamed.Answer()
 	}
 	return end

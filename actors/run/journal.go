@@ -187,6 +187,8 @@ func (j *journalWriter) flush() []effect {
 	}
 	j.log.PrepareWarnings(j.queued, nil) // parallel calls may have queued the same warning
 	switch {
+	case j.hasQueuedReport():
+		return j.applyEarly()
 	case !j.canDelay():
 	case j.canApplyEarly():
 		return j.applyEarly()
@@ -213,7 +215,7 @@ func (j *journalWriter) flush() []effect {
 			j.log.Call(call.id).Unsent = true
 		}
 		end := j.turn.withIncompleteText(*j.ending)
-		j.writing = j.children.stopped.Amend(j.withAnswers(journal.Settle(j.log, end)))
+		j.writing = j.children.stopped.Amend(j.log, j.withAnswers(journal.Settle(j.log, end)))
 		j.log.PrepareWarnings(j.writing, nil)
 	}
 	j.delayed = false

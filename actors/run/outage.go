@@ -110,7 +110,7 @@ func (w *waiter) resetRetries() {
 // scheduleWait schedules a retry after delay. [waiter.suspend] records it later. If several retries are
 // scheduled, the latest retry time applies.
 func (w *waiter) scheduleWait(wait journal.RetryScheduled, delay time.Duration, now time.Time) {
-	delay = min(delay, w.deadline().Sub(now))
+	delay = min(delay, w.waitLimit(wait.Dependency, now).Sub(now))
 	wait.Attempt = w.lastRetry.Attempt + 1
 	wait.RetryAt = now.Add(delay).UTC()
 	if delay < longWait {

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
@@ -64,6 +65,8 @@ type Delegation struct {
 	// LikelyRests is set if the child has probably finished or suspended, because a child has just woken the parent.
 	// [Delegation.Poll] then reads the child's records directly, which saves the usual query for its status.
 	LikelyRests bool
+	// ReservedMS and SpareMS are for the child's [journal.Parent].
+	ReservedMS, SpareMS int64
 	// files lists the files under the parent's /files, from which the call may pass some to the child.
 	files []journal.File
 }
@@ -101,12 +104,14 @@ func (d Delegation) ID() string { return d.Call.Started.Child }
 // The caller must still set the entry's Context field.
 func (d Delegation) Start(parent spec.Version, deadline time.Time) (journal.RunStarted, spec.Version) {
 	link := &journal.Parent{
-		RunID:    d.ParentID,
-		CallID:   d.Call.CallID,
-		Agent:    d.Call.Started.Name,
-		Root:     d.ParentID,
-		Deadline: deadline.UTC(),
-		Declined: d.Declined,
+		RunID:      d.ParentID,
+		CallID:     d.Call.CallID,
+		Agent:      d.Call.Started.Name,
+		Root:       d.ParentID,
+		Deadline:   deadline.UTC(),
+		ReservedMS: d.ReservedMS,
+		SpareMS:    d.SpareMS,
+		Declined:   d.Declined,
 	}
 	if above := d.Parent.Parent; above != nil {
 		link.Root = above.Root
@@ -226,16 +231,15 @@ func (d Delegation) read(ctx context.Context, store journal.Store, child runlog.
 type StoppedChildren struct {
 	// Stopping lists the children that have not finished yet.
 	Stopping []string
-	// outcomes has an element for each child that has finished. It maps the ID of the parent's call to the entries that
-	// record that call's outcome.
-	outcomes map[string][]journal.Entry
+	// outcomes holds the report of each child that has finished, by the ID of the parent's call.
+	outcomes map[string]ChildReport
 }
 
 // StopChildren cancels the children of a Run that is about to finish, and their descendants. A child that no process
 // owns normally finishes immediately. The others are listed in the result's Stopping, and the caller can call
 // StopChildren again to check on them.
 func StopChildren(ctx context.Context, store journal.Store, open []Delegation) (stopped StoppedChildren, err error) {
-	stopped.outcomes = map[string][]journal.Entry{}
+	stopped.outcomes = map[string]ChildReport{}
 	for _, d := range open {
 		// Poll would pass the user's decisions on to the child, which could then execute an approved call although it
 		// is being cancelled. So remove them from this copy of the call.
@@ -257,7 +261,7 @@ func StopChildren(ctx context.Context, store journal.Store, open []Delegation) (
 		case report.Outcome == nil:
 			stopped.Stopping = append(stopped.Stopping, d.ID())
 		default:
-			stopped.outcomes[d.Call.CallID] = report.Outcome
+			stopped.outcomes[d.Call.CallID] = report
 		}
 	}
 	return stopped, nil
@@ -281,14 +285,26 @@ func (d Delegation) createAborted(ctx context.Context, store journal.Store) erro
 
 // Amend returns a copy of the entries that finish a parent Run, with the real outcome for each call whose child has
 // finished. The entries come from [journal.Settle], which cannot see the children, and so gives each open call a
-// generic outcome.
-func (s StoppedChildren) Amend(entries []journal.Entry) (amended []journal.Entry) {
+// generic outcome. The real outcomes also save the children's files, so that a follow-up or a retry can read them.
+func (s StoppedChildren) Amend(parent *journal.State, entries []journal.Entry) (amended []journal.Entry) {
+	existing := slices.Clip(parent.Files)
 	for _, entry := range entries {
-		if finished, ok := entry.(journal.ToolCallFinished); ok && s.outcomes[finished.CallID] != nil {
-			amended = append(amended, s.outcomes[finished.CallID]...)
-		} else {
+		generic, _ := entry.(journal.ToolCallFinished)
+		report, stopped := s.outcomes[generic.CallID]
+		if !stopped {
 			amended = append(amended, entry)
+			continue
 		}
+		last := len(report.Outcome) - 1
+		finished := report.Outcome[last].(journal.ToolCallFinished)
+		if len(report.Files) > 0 && parent.Started.SavesFiles {
+			changes, note := filetree.Receive(existing, report.Files, parent.RunID)
+			finished.Files = changes
+			finished.Result += "\n" + note
+			existing = append(existing, changes...)
+		}
+		amended = append(amended, report.Outcome[:last]...)
+		amended = append(amended, finished)
 	}
 	return amended
 }
@@ -306,7 +322,7 @@ func WithChildren(ctx context.Context, store journal.Store, state *journal.State
 	if err != nil {
 		return nil, false, err
 	}
-	return stopped.Amend(entries), len(stopped.Stopping) == 0, nil
+	return stopped.Amend(state, entries), len(stopped.Stopping) == 0, nil
 }
 
 // CheckRoot guards an operation that only a root Run supports: it returns an error if started belongs to a sub-agent's

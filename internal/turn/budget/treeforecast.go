@@ -71,7 +71,9 @@ func (t *treeOutlook) add(run journal.RunInfo, runID string, own Outlook) {
 		// While a history grows steadily, a request grows with the square root of the Run's total.
 		ratio := float64(run.Tokens) / float64(own.ownTokens)
 		scale = max(math.Sqrt(ratio), 1)
-		least = scaled(own.usual, min(ratio, 1))
+		// A Run that has used less may not be growing at all, so its low estimate falls faster than its total.
+		share := min(ratio, 1)
+		least = scaled(own.usual, share*share)
 	}
 	t.least = t.least.Add(least)
 	t.likely = t.likely.Add(scaled(own.likely.Add(own.after), scale))

@@ -1,0 +1,143 @@
+package run
+
+import (
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// A Run with limits.wrap_up keeps the end of its time free for reports; see [budget.TimePlan]. It shortens reads and waits
+// that would take that time, and a sub-agent ends before its deadline, when it is due. A write is never cut short for a
+// report, because its outcome would then be unknown.
+
+var errNearDeadline = modeltext.Failure(failure.KindDeadlineExceeded, "the run stopped because its deadline was near", " (limits.deadline)", nil)
+
+// duePassed is the message of the timer that was set for the time at which a sub-agent is due.
+type duePassed struct{ at time.Time }
+
+func (m *machine) timePlan() budget.TimePlan { return m.turn.pace.forecast.PlanTime(m.log, &m.spec) }
+
+// now returns the current time. A timer may fire slightly before the clock shows its time, which then counts as reached.
+func (m *machine) now() time.Time {
+	now := m.journal.recordedAt
+	if m.rules.clock != nil {
+		now = m.rules.clock()
+	}
+	if now.Before(m.passedDue) {
+		return m.passedDue
+	}
+	return now
+}
+
+// due returns the Run's deadline, less the time that the Runs above it have reserved.
+func (m *machine) due() time.Time {
+	if !m.reportsEarly() {
+		return m.deadline()
+	}
+	return m.timePlan().Due
+}
+
+// childReserve returns the [journal.Parent.ReservedMS] and [journal.Parent.SpareMS] of a new sub-agent.
+func (m *machine) childReserve() (reservedMS, spareMS int64) {
+	if !m.reportsEarly() {
+		return 0, 0
+	}
+	return m.timePlan().ForChild()
+}
+
+// armDeadline sets the timers for the Run's deadline and for the time at which it is due, unless they are set.
+func (r *run) armDeadline(at time.Time) {
+	if at.Equal(r.deadline) {
+		return
+	}
+	r.deadline = at
+	r.work.After(at.Sub(r.deps.Clock()), deadlinePassed{})
+	if due := r.machine.due(); due.Before(at) {
+		r.work.After(due.Sub(r.deps.Clock()), duePassed{due})
+	}
+}
+
+// onDue ends a sub-agent that is due. If it cannot end yet, [machine.proceed] checks again after each append.
+func (m *machine) onDue(at time.Time) []effect {
+	m.passedDue = at
+	if m.ending != nil || m.state == Resting || m.journal.busy() || !m.isOverdue() {
+		return nil
+	}
+	return m.onDeadline()
+}
+
+// isOverdue reports whether a sub-agent must end now to leave its parent time. It first waits for its writes in flight. It
+// also waits for its own sub-agents, which were due before it, and so are waiting for such writes.
+func (m *machine) isOverdue() bool {
+	due := m.due()
+	if !due.Before(m.deadline()) || m.now().Before(due) {
+		return false
+	}
+	return !m.log.HasChildren() && !slices.ContainsFunc(m.log.All(), m.isWriteInFlight)
+}
+
+func (m *machine) isWriteInFlight(logged journal.Call) bool {
+	if _, isWrite := logged.Write(); !isWrite || logged.Finished != nil {
+		return false
+	}
+	_, isSent := m.table.find(logged.CallID, phasesSent)
+	return isSent || logged.Task != nil
+}
+
+// readDeadline returns the deadline of a read-only call that starts now and would otherwise have the given one. A call that
+// starts late still gets half of the time that is left.
+func (m *machine) readDeadline(usual time.Time) time.Time {
+	if !m.reportsEarly() {
+		return usual
+	}
+	plan := m.timePlan()
+	deadline := plan.Due.Add(-plan.Due.Sub(m.now()) / 2)
+	if deadline.Before(plan.ReportAt()) {
+		deadline = plan.ReportAt()
+	}
+	if usual.Before(deadline) {
+		return usual
+	}
+	return deadline
+}
+
+// waitLimit returns the latest end of a wait for a dependency that starts now.
+func (m *machine) waitLimit(dependency journal.Dependency, now time.Time) time.Time {
+	if !m.reportsEarly() {
+		return m.deadline()
+	}
+	switch plan := m.timePlan(); {
+	case dependency == journal.DependencyMCPServer && m.log.Turn > 0 && now.Before(plan.ReportAt()):
+		return plan.ReportAt()
+	case now.Before(plan.Due):
+		return plan.Due
+	default:
+		return m.deadline()
+	}
+}
+
+// hasWaitedTooLong reports whether the Run has waited for an unavailable server until the time for its report, and has
+// sent none of its unfinished calls.
+func (c *callRunner) hasWaitedTooLong() bool {
+	hasWaited := c.state == Loading && c.waits.lastRetry.Dependency == journal.DependencyMCPServer
+	if !hasWaited || !c.reportsEarly() || c.log.Settled() || c.journal.busy() || c.now().Before(c.timePlan().ReportAt()) {
+		return false
+	}
+	return !slices.ContainsFunc(c.log.Calls, func(logged journal.Call) bool {
+		_, isUnsent := c.table.find(logged.CallID, phasePostponed)
+		return logged.Started != nil && logged.Finished == nil && !isUnsent
+	})
+}
+
+// abandonUnsent gives those calls the outcomes that the deadline would give them, so that the report can follow.
+func (c *callRunner) abandonUnsent() []effect {
+	for _, call := range c.table.list(phasePostponed) {
+		c.log.Call(call.id).Unsent = true
+	}
+	entries := journal.Settle(c.log, journal.RunFinished{Error: journalError(errNearDeadline)})
+	return c.journal.write(entries[:len(entries)-1]...)
+}
