@@ -67,7 +67,7 @@ type run struct {
 	ByOther bool           `json:"by_other,omitempty"`
 	Text    string         `json:"text"`
 	Error   *journal.Error `json:"error"`
-	// IncompleteText is the text of a response that a cancellation has ended. If ReachedLengthLimit is set, it is instead
+	// IncompleteText is the text of a response that a cancellation or the deadline has ended. If ReachedLengthLimit is set, it is instead
 	// that of the final response, which was too long and has therefore failed the Run.
 	IncompleteText     string `json:"incomplete_text,omitempty"`
 	ReachedLengthLimit bool   `json:"reached_length_limit,omitempty"`
