@@ -81,9 +81,9 @@ func (s *Session) load(ctx context.Context, name string) (saved *negotiated, lab
 // still has it, s switches to that one. Call Persist before any other method, and close s if it fails.
 func (s *Session) Persist(ctx context.Context, store SessionStore, runID string) error {
 	err := s.restore(ctx, store, runID)
-	// A gateway client's next request may reach another process, which must find this session in the store. So save it
-	// now instead of at the first tool call.
-	if err == nil && toolcall.IsClientSession(runID) {
+	// The next request of a gateway client or a conversation may reach another process, which must find this session in
+	// the store. So save it now instead of at the first tool call.
+	if err == nil && toolcall.OutlivesRuns(runID) {
 		s.saveRunSession(ctx, runID)
 	}
 	return err
@@ -104,7 +104,7 @@ func (s *Session) restore(ctx context.Context, store SessionStore, runID string)
 	if previous == nil {
 		return err
 	}
-	if toolcall.IsClientSession(runID) && store.RunEnded(ctx, runID) {
+	if toolcall.OutlivesRuns(runID) && store.RunEnded(ctx, runID) {
 		stream.deleteSession(previous)
 		return store.Delete(ctx, runID)
 	}
@@ -160,8 +160,8 @@ func (s *Session) saveRunSession(ctx context.Context, runID string) string {
 		p.label = agreed.label
 		p.dirty = p.store != nil
 	}
-	// The session of a gateway client is saved again from time to time, to record that it is still in use.
-	saveDue := p.store != nil && toolcall.IsClientSession(runID) && time.Since(p.savedAt) > toolcall.SessionSaveInterval
+	// The session of a gateway client or a conversation is saved again from time to time, to record that it is still in use.
+	saveDue := p.store != nil && toolcall.OutlivesRuns(runID) && time.Since(p.savedAt) > toolcall.SessionSaveInterval
 	if p.dirty || saveDue {
 		p.saved[runID] = savedSession{runID: runID}
 		p.savedAt = time.Now()

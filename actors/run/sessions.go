@@ -32,7 +32,7 @@ type sessions struct {
 // add remembers a target so that the supervisor can release its MCP session later. It ignores a target whose session is
 // shared, by the Scope's Runs, by those of a conversation, or by the calls of a [Client].
 func (s *sessions) add(target *messages.Target) {
-	if target.GetSession() == "" || toolcall.IsClientSession(target.GetSession()) {
+	if target.GetSession() == "" || toolcall.OutlivesRuns(target.GetSession()) {
 		return
 	}
 	s.mu.Lock()

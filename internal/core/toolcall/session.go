@@ -19,9 +19,9 @@ func ClientSession(spec, id string) string {
 	return prefix + spec + "/" + id
 }
 
-// IsClientSession reports whether name was returned by [ClientSession] or [ConversationSession.Name]. Such a session
-// outlives the Runs that use it.
-func IsClientSession(name string) bool { return strings.HasPrefix(name, prefix) }
+// OutlivesRuns reports whether the named session outlives the Runs that use it. That holds for a name from
+// [ClientSession] or [ConversationSession.Name].
+func OutlivesRuns(name string) bool { return strings.HasPrefix(name, prefix) }
 
 // conversationPrefix starts the name of a conversation's session. A node of release 0.11.0 may own the connection. It
 // would take any other name for a Run's ID, find no such Run, and close the session within seconds. So the name is that

@@ -65,7 +65,7 @@ func (s Store) RunEnded(ctx context.Context, runID string) bool {
 	if session, ok := toolcall.AsConversationSession(runID); ok {
 		return s.Conversations.State(ctx, s.Key.Scope(), session, s.Idle) == toolcall.SessionOver
 	}
-	if toolcall.IsClientSession(runID) {
+	if toolcall.OutlivesRuns(runID) {
 		saved, err := s.Load(ctx, runID)
 		return err == nil && time.Since(gjson.GetBytes(saved, "used_at").Time()) >= s.Idle
 	}
