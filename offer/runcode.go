@@ -1,12 +1,14 @@
 package offer
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/core/programlimits"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/narrow"
@@ -21,13 +23,23 @@ const maxShapesBytes, maxShapeBytes = 2 << 10, 512
 // describeRunCode returns the description of run_code. It mentions only what this offer's programs can use.
 func (o *Offer) describeRunCode(definition *spec.Spec, box sandbox.Sandbox) string {
 	code := definition.CodeExecution
-	sentences := []string{runCode.Description}
+	sentences := []string{
+		runCode.Description,
+		"If a ToolError's retry_after is not None, sleep that many seconds and retry.",
+		"No variables or imports remain from earlier programs.",
+	}
+	if limits, ok := programlimits.Of(box); ok {
+		sentences = append(sentences, fmt.Sprintf("A program is stopped after %g s including its calls, %g s of CPU, %d MiB or %d calls.",
+			limits.Wall.Seconds(), limits.CPU.Seconds(), limits.Memory>>20, limits.Calls))
+	}
 	if o.bindsDeferred() {
 		sentences = append(sentences, `A deferred tool, which is not listed, is named SERVER__TOOL; await list_tools(search="...") `+
 			`returns names and arguments, and await get_tool_info("NAME") a schema, both as text.`)
 	}
 	if code.Approvals != spec.ApprovalsSuspend {
 		sentences = append(sentences, "A call that needs approval, as a write may, fails inside a program; make it directly instead.")
+	} else {
+		sentences = append(sentences, "Gather the calls that a user may have to approve; a loop asks for each one separately.")
 	}
 	available := "Only the standard library is"
 	if venv, ok := box.(interface{ Packages() []string }); ok && len(venv.Packages()) > 0 {

@@ -56,6 +56,7 @@ func newConversation(conn io.ReadWriteCloser, limits Limits, ask func(Call)) *co
 		ask:     ask,
 		lines:   bufio.NewReaderSize(conn, 64<<10),
 		answers: make(chan []byte, MostOpen),
+		hold:    make(chan struct{}, 1),
 		open:    map[int]bool{},
 	}
 	c.written.L = &c.mu
@@ -76,7 +77,7 @@ func (c *conversation) run(ctx context.Context, program Program) (Result, error)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	writing.Go(func() { c.write(ctx, program) })
-	return c.listen(ctx)
+	return c.listen(ctx, program.Idle)
 }
 
 type conversation struct {
@@ -86,6 +87,10 @@ type conversation struct {
 	lines  *bufio.Reader
 	// answers queues the results to write. It has capacity for all open calls.
 	answers chan []byte
+	// hold has an element if the interpreter has yet to be told to stop its timers.
+	hold chan struct{}
+	// idleAt is the sum of the calls and answers at the latest report that the program is idle.
+	idleAt int
 	// received is the number of bytes read, and count is the number of calls.
 	received int64
 	count    int
@@ -112,7 +117,7 @@ type conversation struct {
 }
 
 // listen handles the interpreter's frames until the program finishes.
-func (c *conversation) listen(ctx context.Context) (Result, error) {
+func (c *conversation) listen(ctx context.Context, idle func(answers int)) (Result, error) {
 	defer c.finish()
 	for {
 		received, err := c.next()
@@ -127,12 +132,16 @@ func (c *conversation) listen(ctx context.Context) (Result, error) {
 			return Result{}, &Gone{err}
 		case received.End != nil:
 			return Result{
-				Value:     received.End.Value,
-				Traceback: received.End.Traceback,
-				Limit:     received.End.Limit,
-				Unsaved:   received.End.Unsaved,
-				Discarded: received.End.Discarded,
+				Value:      received.End.Value,
+				Traceback:  received.End.Traceback,
+				Limit:      received.End.Limit,
+				Unsaved:    received.End.Unsaved,
+				Discarded:  received.End.Discarded,
+				TaskFailed: received.End.TaskFailed,
 			}, nil
+		case received.Idle != nil:
+			c.onIdle(*received.Idle, idle)
+			continue
 		case received.Call == nil:
 			return protocolViolation(errors.New("duplicate ready frame")), nil
 		}
@@ -146,6 +155,22 @@ func (c *conversation) listen(ctx context.Context) (Result, error) {
 		if ended := c.onCall(*received.Call, received, change); ended != nil {
 			return *ended, nil
 		}
+	}
+}
+
+// onIdle passes on a report that the program is idle. A program could flood the host with forged reports, so at most one
+// follows each call or answer.
+func (c *conversation) onIdle(answers int, idle func(answers int)) {
+	if idle != nil && answers <= c.count && c.count+answers > c.idleAt {
+		c.idleAt = c.count + answers
+		idle(answers)
+	}
+}
+
+func (c *conversation) stopTimers() {
+	select {
+	case c.hold <- struct{}{}:
+	default:
 	}
 }
 
@@ -174,6 +199,8 @@ func (c *conversation) onCall(n int, call frame, change *Change) *Result {
 			Name:      call.Name,
 			Arguments: call.Arguments,
 			Change:    change,
+			Abandoned: call.Abandoned,
+			Hold:      c.stopTimers,
 			AwaitRoom: c.awaitRoom,
 			Answer:    func(answer Answer) { c.answer(n, answer) },
 		})
@@ -269,6 +296,7 @@ type programFrame struct {
 	Start           int64          `json:"start,omitempty"`
 	Seed            uint64         `json:"seed,omitempty"`
 	PackageDefaults bool           `json:"package_defaults,omitempty"`
+	ReportsIdle     bool           `json:"reports_idle,omitempty"`
 	Files           *filesFrame    `json:"files,omitempty"`
 	Limits          map[string]any `json:"limits"`
 }
@@ -285,6 +313,7 @@ func (c *conversation) write(ctx context.Context, program Program) {
 		Start:           milliseconds(program.Start),
 		Seed:            program.Seed,
 		PackageDefaults: program.PackageDefaults,
+		ReportsIdle:     program.Idle != nil,
 		Files:           c.filesFrame(),
 		Limits: map[string]any{
 			"cpu":       int64((c.limits.CPU + time.Second - 1) / time.Second),
@@ -304,6 +333,10 @@ func (c *conversation) write(ctx context.Context, program Program) {
 		select {
 		case <-ctx.Done():
 			return
+		case <-c.hold:
+			if _, err := io.WriteString(c.conn, `{"hold":true}`+"\n"); err != nil {
+				return
+			}
 		case answer := <-c.answers:
 			c.mu.Lock()
 			c.queued--

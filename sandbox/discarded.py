@@ -6,10 +6,10 @@ import types
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
-    from importlib.machinery import ModuleSpec
+    from collections.abc import Callable
     from typing import Any
 
+    from packages import Imports
     from program import Files
 
 MAX_DISCARDED = 20
@@ -71,31 +71,12 @@ class Workspace:
 
 
 class Pictures:
-    """The charts of matplotlib and the images of Pillow. Without a display, their show methods silently do nothing.
+    """The charts of matplotlib and the images of Pillow. Without a display, their show methods silently do nothing."""
 
-    Importing those packages is slow, so this import hook waits until the program does.
-    """
-
-    def __init__(self) -> None:
+    def __init__(self, imports: "Imports") -> None:
         self.shown: list[types.SimpleNamespace] = []
-        self.watchers = {"matplotlib.backend_bases": self.watch_matplotlib, "PIL.Image": self.watch_pillow}
-        sys.meta_path.insert(0, self)
-
-    def find_spec(self, name: str, path: "Sequence[str] | None", target: object = None) -> "ModuleSpec | None":
-        if name not in self.watchers:
-            return None
-        import importlib.machinery
-
-        spec = importlib.machinery.PathFinder.find_spec(name, path)
-        if spec and isinstance(spec.loader, importlib.machinery.SourceFileLoader):
-            execute = spec.loader.exec_module
-
-            def execute_and_watch(module: types.ModuleType) -> None:
-                execute(module)
-                self.watchers[name](module)
-
-            spec.loader.exec_module = execute_and_watch  # type: ignore[method-assign]
-        return spec
+        imports.watchers["matplotlib.backend_bases"] = self.watch_matplotlib
+        imports.watchers["PIL.Image"] = self.watch_pillow
 
     def watch_matplotlib(self, module: types.ModuleType) -> None:
         before(module.FigureManagerBase, "show", lambda manager: self.show_figure(manager.canvas.figure))

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// frame is a message from the interpreter. Exactly one of Ready, Call and End is set.
+// frame is a message from the interpreter. Exactly one of Ready, Call, Idle and End is set.
 type frame struct {
 	Ready bool `json:"ready"`
 	// Call is the number of a call, which has either a Name and Arguments, or a Change.
@@ -16,7 +16,10 @@ type frame struct {
 	Name      string          `json:"name"`
 	Arguments json.RawMessage `json:"arguments"`
 	Change    *changeFrame    `json:"change"`
-	End       *endFrame       `json:"end"`
+	Abandoned int             `json:"abandoned"`
+	// Idle is the argument of [Program.Idle].
+	Idle *int      `json:"idle"`
+	End  *endFrame `json:"end"`
 }
 
 // changeFrame is the wire form of a [Change]. Size bytes of content follow the frame.
@@ -28,11 +31,12 @@ type changeFrame struct {
 }
 
 type endFrame struct {
-	Value     json.RawMessage `json:"value"`
-	Traceback string          `json:"traceback"`
-	Limit     Limit           `json:"limit"`
-	Unsaved   []string        `json:"unsaved"`
-	Discarded []string        `json:"discarded"`
+	Value      json.RawMessage `json:"value"`
+	Traceback  string          `json:"traceback"`
+	Limit      Limit           `json:"limit"`
+	Unsaved    []string        `json:"unsaved"`
+	Discarded  []string        `json:"discarded"`
+	TaskFailed bool            `json:"task_failed"`
 }
 
 var errFrame = errors.New("invalid frame")
@@ -58,6 +62,8 @@ func (f *frame) valid() bool {
 	switch {
 	case f.Call == nil && f.Change != nil:
 		return false
+	case f.Idle != nil:
+		return !f.Ready && f.Call == nil && f.End == nil
 	case f.Call == nil && f.End == nil:
 		return f.Ready
 	case f.Call == nil:

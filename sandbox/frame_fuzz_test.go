@@ -22,7 +22,7 @@ func FuzzParseFrame(f *testing.F) {
 			t.Fatalf("%q is a frame", line)
 		}
 		set := 0
-		for _, one := range []bool{read.Ready, read.Call != nil, read.End != nil} {
+		for _, one := range []bool{read.Ready, read.Call != nil, read.Idle != nil, read.End != nil} {
 			if one {
 				set++
 			}

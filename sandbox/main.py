@@ -4,6 +4,7 @@ import contextlib
 import json
 import linecache
 import os
+import resource
 import sys
 import traceback
 
@@ -12,8 +13,24 @@ if TYPE_CHECKING:
     from typing import Any
 
     from discarded import Pictures, Workspace, first_names
-    from program import FD, FILE, FILES, Calls, Clock, Files, Loop, Returned, bind, bound, compiled, receive, seed_random, send, share
+    from packages import Imports, seed_numpy, show_whole_tables
+    from program import FD, FILE, FILES, Calls, Clock, Files, Returned, bind, compiled, receive, seed_random, send, share
     from values import jsonable
+    from waits import WatchedLoop
+
+
+def bound(limits: dict[str, int]) -> None:
+    # Numerical packages map about 300 MiB that they never touch. The host limits the memory that is in use.
+    address_space = limits["memory"] + (512 << 20 if "VIRTUAL_ENV" in os.environ else 0)
+    for what, soft, hard in (
+        (resource.RLIMIT_CORE, 1, 1),  # with 0, a host that pipes its cores to a program would start it
+        (resource.RLIMIT_CPU, limits["cpu"], limits["cpu"] + 1),
+        (resource.RLIMIT_AS, address_space, address_space),
+        (resource.RLIMIT_FSIZE, limits["disk"], limits["disk"]),
+        (resource.RLIMIT_NPROC, limits["processes"], limits["processes"]),
+        (resource.RLIMIT_NOFILE, limits["files"], limits["files"]),
+    ):
+        resource.setrlimit(what, (soft, hard))
 
 
 def limit_of(error: BaseException) -> "str | None":
@@ -28,32 +45,38 @@ def limit_of(error: BaseException) -> "str | None":
 
 
 def run(told: "dict[str, Any]", files: "Files | None") -> dict[str, object]:
-    loop = Loop()
+    loop = WatchedLoop()
     share(loop)
     clock = Clock(told.get("start", 0))
     if "start" in told:
         clock.install()
         seed_random(told.get("seed", 0))
     calls = Calls(loop, told["most_open"], told["largest_arguments"], clock, files)
+    if told.get("reports_idle"):
+        loop.watched = calls
     own = bind(calls, told["bindings"])
     if files:
         files.calls, files.variables = calls, own  # an open file must not be collected before finish flushes it
     own["__returned__"] = Returned
+    end: dict[str, object] = {}
     try:
         coroutine = eval(compiled(told["code"]), own)  # None unless the program awaits at the top level
         if coroutine is not None:
             loop.run(coroutine)
     except Returned as returned:
-        return {} if returned.value is None else {"value": jsonable(returned.value)}
-    return {}
+        if returned.value is not None:
+            end["value"] = jsonable(returned.value)
+    except SystemExit as error:
+        if error.code:
+            raise
+    end["task_failed"] = loop.task_failed or bool(calls.abandoned or calls.open)
+    return end
 
 
 def ended(told: "dict[str, Any]", files: "Files | None") -> dict[str, object]:
     try:
         return run(told, files)
     except SystemExit as error:
-        if not error.code:
-            return {}
         return {"traceback": f"SystemExit: {error.code}"}
     except BaseException as error:
         where = error.__traceback__
@@ -78,7 +101,12 @@ if "VIRTUAL_ENV" in os.environ:
 
     site.main()  # the interpreter was started without it, to save time
 workspace = Workspace()
-pictures = Pictures()
+imports = Imports()
+pictures = Pictures(imports)
+if not told.get("package_defaults"):
+    imports.watchers["pandas"] = show_whole_tables
+    if "start" in told:
+        imports.watchers["numpy.random"] = seed_numpy
 end = ended(told, files)
 if files and not end.get("limit"):  # a file may be incomplete after a limit was reached
     try:

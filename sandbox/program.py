@@ -3,7 +3,7 @@
 It runs before the program and shares the interpreter with it, so it guards nothing:
 it bounds the process, speaks for the program, and tells how it ended.
 
-The host appends values.py, discarded.py and main.py to this file, so all four share one namespace.
+The host appends the other Python files to this one, so all of them share one namespace.
 """
 import sys
 
@@ -17,7 +17,6 @@ import json
 import keyword
 import linecache
 import os
-import resource
 import threading
 import time
 import traceback
@@ -28,16 +27,18 @@ del sys.modules["ssl"]
 FD = 3
 FILE = "program.py"
 FILES = "/files"
+HOLD = b'{"hold":true}'
 MOST_UNSAVED = 20  # the number of failures after which saving stops
 PATIENCE = 1000  # rounds of the loop in which a program may keep busy before it is told an answer
 
 
 class ToolError(Exception):
-    """A call that failed: kind says how, name what was called."""
+    """A call that failed: kind says how, name what was called. retry_after is the delay of a rate limit in seconds, or None."""
 
-    def __init__(self, kind, message, name):
+    def __init__(self, kind, message, name, retry_after=None):
         super().__init__(f"{name}: {kind}: {message}")
         self.kind, self.message, self.name = kind, message, name
+        self.retry_after = retry_after
 
 
 class Returned(BaseException):
@@ -181,6 +182,7 @@ class Calls:
         self.count, self.open, self.unread = 0, {}, bytearray()
         self.told, self.passed, self.last_change = [], 0, 0
         self.room = asyncio.Semaphore(most_open)
+        self.abandoned = set()  # the numbers of the calls whose tasks were cancelled before the answer
         loop.add_reader(FD, self.read)
 
     async def make(self, name, arguments):
@@ -202,16 +204,23 @@ class Calls:
 
     async def request(self, name, members, content=None):
         """Make a call. content is that of a change to a file."""
-        async with self.room:
-            self.count += 1
-            answer = self.open[self.count] = self.loop.create_future()
-            send(b'{"call":%d,%s}\n' % (self.count, members))
-            if content is not None:
-                self.last_change = self.count
-                send(content)
+        await self.room.acquire()
+        self.count += 1
+        number = self.count
+        answer = self.open[number] = self.loop.create_future()
+        send(b'{"call":%d,"abandoned":%d,%s}\n' % (number, min(self.abandoned, default=0), members))
+        if content is not None:
+            self.last_change = number
+            send(content)
+        try:
             told = await answer
+        finally:
+            if number in self.open:  # the call stays in flight, so it keeps its slot until its answer arrives
+                self.abandoned.add(number)
+            else:
+                self.room.release()
         if "kind" in told:
-            raise ToolError(told["kind"], told["text"], name)
+            raise ToolError(told["kind"], told["text"], name, told.get("retry_after"))
         return told["value"] if "value" in told else told["text"]
 
     def read(self):
@@ -224,8 +233,10 @@ class Calls:
             return
         *lines, self.unread = self.unread.split(b"\n")
         waits = len(self.told) > 0
-        self.told += lines
-        if not waits:
+        if HOLD in lines:
+            self.loop.stop_timers()
+        self.told += [line for line in lines if line != HOLD]
+        if self.told and not waits:
             self.tell()
 
     def tell(self):
@@ -243,6 +254,8 @@ class Calls:
             answer = self.open.pop(told["answer"])
             if not answer.done():
                 answer.set_result(told)
+            if told["answer"] in self.abandoned:
+                self.room.release()
         if self.told:
             self.loop.call_soon(self.tell)
 
@@ -270,9 +283,10 @@ class Files:
 
     def read(self, path):
         with open(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
-            if os.fstat(file.fileno()).st_size > self.largest:
+            size = os.fstat(file.fileno()).st_size
+            if size > self.largest:
                 raise OSError(0, f"it is larger than {self.largest} bytes")
-            return file.read(self.largest)
+            return file.read(size)
 
     def scan(self):
         """Return the paths of the regular files, and note everything else as unsaved."""
@@ -410,18 +424,6 @@ def receive():
             os._exit(0)
         told = json.loads(line)
         return told, Files(told["files"], source) if "files" in told else None
-
-
-def bound(limits):
-    for what, soft, hard in (
-        (resource.RLIMIT_CORE, 1, 1),  # with 0, a host that pipes its cores to a program would start it
-        (resource.RLIMIT_CPU, limits["cpu"], limits["cpu"] + 1),
-        (resource.RLIMIT_AS, limits["memory"], limits["memory"]),
-        (resource.RLIMIT_FSIZE, limits["disk"], limits["disk"]),
-        (resource.RLIMIT_NPROC, limits["processes"], limits["processes"]),
-        (resource.RLIMIT_NOFILE, limits["files"], limits["files"]),
-    ):
-        resource.setrlimit(what, (soft, hard))
 
 
 def bind(calls, names):

@@ -35,6 +35,9 @@ type Program struct {
 	// and large numbers in full, and Seed also applies to NumPy. Set it to replay a program that 0.12.0 or an earlier
 	// release started.
 	PackageDefaults bool
+	// Idle, if not nil, is called when the program can do nothing until it gets another [Answer], with the number of answers
+	// that it has received. It is called in order with the program's calls, and must not block. A sandbox may never call it.
+	Idle func(answers int)
 }
 
 // Call is a tool call made by a program.
@@ -51,6 +54,11 @@ type Call struct {
 	// AwaitRoom, if not nil, blocks while the program is running and has too many bytes of earlier results
 	// left to read. Call it before Answer to limit the memory that queued results use.
 	AwaitRoom func()
+	// Hold, if not nil, reports that this execution will get no answer to the call. It stops the program's timers, so that
+	// the program does not time out on the call while its other tasks continue. It never blocks.
+	Hold func()
+	// Abandoned is the lowest number of an earlier call for which the program has stopped waiting, as after a timeout, or 0.
+	Abandoned int
 }
 
 // Answer is the result of a [Call].
@@ -101,6 +109,9 @@ type Result struct {
 	// Discarded names what the program made but did not save in its [Files]: the files in its working directory, such
 	// as "chart.svg", and the pictures that it only drew or showed. They may be scratch work, so they are no failure.
 	Discarded []string
+	// TaskFailed means that one of the program's concurrent tasks raised an exception or stopped waiting for a call. The
+	// program may then not know the outcomes of all its calls, even if it finished normally.
+	TaskFailed bool
 }
 
 // OK reports whether the program finished normally.
@@ -151,11 +162,15 @@ func (l Limits) WithDefaults() Limits {
 
 // Interpreter is the Python source that runs a program inside the sandbox. It communicates
 // with [Converse] over file descriptor 3.
-var Interpreter = programSource + valuesSource + discardedSource + mainSource
+var Interpreter = programSource + waitsSource + packagesSource + valuesSource + discardedSource + mainSource
 
 var (
 	//go:embed program.py
 	programSource string
+	//go:embed waits.py
+	waitsSource string
+	//go:embed packages.py
+	packagesSource string
 	//go:embed values.py
 	valuesSource string
 	//go:embed discarded.py

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/core/programlimits"
 	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/sandbox"
 )
@@ -34,8 +35,13 @@ type Options struct {
 	Programs int
 }
 
+// limitsReporter keeps the embedded field unexported.
+type limitsReporter = programlimits.Reporter
+
 // Sandbox implements [sandbox.Sandbox] with bubblewrap.
 type Sandbox struct {
+	limitsReporter
+
 	options  Options
 	packages *[]string // a pointer keeps Sandbox comparable
 	// slots limits concurrent programs.
@@ -60,6 +66,8 @@ func New(options Options) *Sandbox {
 	slots := fair.New(fair.Limits{Total: int64(options.Programs), HeldPerFree: 3})
 	_ = skillcopy.RemoveAbandoned() // a runtime tries again every hour, and in each erasure
 	return &Sandbox{
+		limitsReporter: programlimits.Report(options.Limits),
+
 		options:  options,
 		packages: new(listPackages(options.Venv)),
 		slots:    slots,

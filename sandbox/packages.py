@@ -1,0 +1,58 @@
+# The part of the interpreter that configures the packages which a program imports. See program.py.
+
+import sys
+import types
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from importlib.machinery import ModuleSpec
+    from typing import Any
+
+
+class Imports:
+    """Calls the watcher of a module once the program has imported it. Importing the packages beforehand would be slow."""
+
+    def __init__(self) -> None:
+        self.watchers: dict[str, Callable[[types.ModuleType], None]] = {}
+        sys.meta_path.insert(0, self)
+
+    def find_spec(self, name: str, path: "Sequence[str] | None", target: object = None) -> "ModuleSpec | None":
+        if name not in self.watchers:
+            return None
+        import importlib.machinery
+
+        spec = importlib.machinery.PathFinder.find_spec(name, path)
+        if spec and isinstance(spec.loader, importlib.machinery.SourceFileLoader):
+            execute = spec.loader.exec_module
+
+            def execute_and_watch(module: types.ModuleType) -> None:
+                execute(module)
+                self.watchers[name](module)
+
+            spec.loader.exec_module = execute_and_watch  # type: ignore[method-assign]
+        return spec
+
+
+def show_whole_tables(pandas: types.ModuleType) -> None:
+    """By default, pandas hides the columns that do not fit in 80 characters, and rounds large numbers to 7 digits."""
+    pandas.set_option("display.max_columns", 100)
+    pandas.set_option("display.width", 10_000)
+    pandas.set_option("display.float_format", format_float)
+
+
+def format_float(number: "Any") -> str:
+    """Show all digits before the decimal point, but not the rounding errors of a sum."""
+    if isinstance(number, complex) or number.imag:
+        return str(number)
+    if abs(number) < 1:
+        return repr(float(f"{number:.6g}"))
+    return repr(round(float(number), 6 if abs(number) < 1e6 else 4))
+
+
+def seed_numpy(module: "Any") -> None:
+    """Make numpy.random repeatable, and with it DataFrame.sample. The module random must be repeatable already."""
+    import random
+
+    module.bit_generator.randbits = lambda bits: random.Random().getrandbits(bits)  # default_rng() takes its seed from it
+    module.seed(random.Random().getrandbits(32))

@@ -1,0 +1,57 @@
+package interop_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/psych-systems/psych-go/sandbox"
+	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
+)
+
+func TestLargePeer_ProgramAnalysesData(t *testing.T) {
+	_, public := programVenv(t)
+	box := bubblewrap.New(bubblewrap.Options{Venv: public})
+	run := func(t *testing.T, program sandbox.Program) sandbox.Result {
+		program.Code = "import numpy as np, pandas as pd\n" + program.Code
+		result, err := box.Run(t.Context(), program, nil)
+		if err != nil || result.Traceback != "" {
+			t.Fatalf("got %+v, %v", result, err)
+		}
+		return result
+	}
+	t.Run("tables", func(t *testing.T) {
+		const code = `
+import io
+table = pd.DataFrame({f"month {n}": [116197812.37, 1.23456789e-9, np.nan, np.inf] for n in range(1, 13)})
+print(table, pd.Series([1 + 2j]), pd.Series([19.99], dtype="float32"), pd.Series([0.1 + 0.2, None], dtype="Float64"))
+workbook = io.BytesIO()
+table.to_excel(workbook)
+[table.to_csv(), pd.read_excel(workbook).to_csv()]`
+		whole := run(t, sandbox.Program{Code: code})
+		before := run(t, sandbox.Program{Code: code, PackageDefaults: true})
+		if strings.Count(whole.Stdout, "116197812.37") != 12 || !strings.Contains(whole.Stdout, "1.23457e-09") || !strings.Contains(before.Stdout, "1.161978e+08") {
+			t.Errorf("it prints\n%s\nand with the defaults\n%s", whole.Stdout, before.Stdout)
+		}
+		if string(whole.Value) != string(before.Value) {
+			t.Errorf("the saved files have changed from %s to %s", before.Value, whole.Value)
+		}
+	})
+	t.Run("samples", func(t *testing.T) {
+		sample := func(seed uint64) string {
+			const code = `[list(pd.Series(range(1000)).sample(5)), np.random.default_rng().random()]`
+			return string(run(t, sandbox.Program{Code: code, Start: time.Now(), Seed: seed}).Value)
+		}
+		if first := sample(1); first != sample(1) || first == sample(2) {
+			t.Errorf("the sample %s does not follow from the seed", first)
+		}
+	})
+	t.Run("memory", func(t *testing.T) {
+		if result := run(t, sandbox.Program{Code: "mapped = np.empty(300 << 20, 'b')\nused = np.ones(250 << 20, 'b')"}); !result.OK() {
+			t.Errorf("untouched memory counts: %+v", result)
+		}
+		if result := run(t, sandbox.Program{Code: "used = np.ones(600 << 20, 'b')\nawait asyncio.sleep(60)"}); result.Limit != sandbox.LimitMemory {
+			t.Errorf("the memory in use is not limited: %+v", result)
+		}
+	})
+}
