@@ -6,12 +6,42 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"testing"
 
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/sandbox"
+	"github.com/psych-systems/psych-go/spec"
 )
+
+// The other simulations seldom get as far as a replay. Here every turn has a program whose calls need approval.
+func TestMachine_ReplaysPrograms(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(t)
+		w.durable = true
+		w.definition.Limits.MaxTurns = 2
+		w.definition.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
+		w.onlyProgram = rapid.SampledFrom([]string{"paced", "result-dependent", "random", "concurrent", "sequential"}).Draw(t, "code")
+		w.restart()
+		for w.machine.state != Finished {
+			if w.stopped {
+				w.decide()
+				continue
+			}
+			if len(w.pending) == 0 {
+				t.Fatalf("the run hangs in state %s", w.machine.state)
+			}
+			i := rapid.IntRange(0, len(w.pending)-1).Draw(t, "which")
+			if isJournalEffect(w.pending[i]) {
+				i = slices.IndexFunc(w.pending, isJournalEffect)
+			}
+			next := w.pending[i]
+			w.pending = slices.Delete(w.pending, i, i+1)
+			w.take(w.complete(next))
+		}
+	})
+}
 
 // programCalls lists the calls of a fake program. Some need approval, and some fail.
 var programCalls = []string{"a__find", "a__drop", "list_tools", "c__find", "host", "none", "c__drop", "must"}
@@ -26,6 +56,8 @@ type fakeProgram struct {
 	order []int
 	// ended means that the machine has stopped it.
 	ended bool
+	// names lists its calls. A "paced" program has another order in each execution, if its Run allows that.
+	names []string
 }
 
 // initialCalls is the number of concurrent calls with which a "result-dependent" program starts. Each later
@@ -36,6 +68,40 @@ const initialCalls = 3
 type programStep struct{ callID string }
 
 func (programStep) isEffect() {}
+
+// idleReport is a pending report of one execution that it cannot continue.
+type idleReport struct {
+	programIdle
+
+	program *fakeProgram
+}
+
+func (idleReport) isEffect() {}
+
+// continueProgram schedules the next step of a program, or else its report that it is idle.
+func (w *world) continueProgram(callID string, program *fakeProgram) {
+	if program.ready() {
+		w.pending = append(w.pending, programStep{callID})
+	} else {
+		w.pending = append(w.pending, idleReport{programIdle{callID, len(program.answered)}, program})
+	}
+}
+
+func (w *world) reportIdle(report idleReport) []effect {
+	if w.programs[report.callID] != report.program {
+		return nil
+	}
+	return w.machine.programs.onIdle(report.programIdle)
+}
+
+// fireWatch fires a timer. A "paced" program never sleeps for as long as stallTimeout.
+func (w *world) fireWatch(timer armWatch) []effect {
+	if program := w.programs[timer.callID]; program != nil && program.code == "paced" && program.ready() {
+		w.pending = append(w.pending, timer)
+		return nil
+	}
+	return w.machine.programs.onWatchDue(watchDue(timer))
+}
 
 // ready reports whether the program can continue without another result.
 func (p *fakeProgram) ready() bool {
@@ -55,7 +121,10 @@ func (p *fakeProgram) ready() bool {
 func (w *world) handleProgramEffect(one effect) {
 	switch e := one.(type) {
 	case runProgram:
-		w.programs[e.callID] = &fakeProgram{code: e.program.Code, answered: map[int]bool{}}
+		w.programs[e.callID] = &fakeProgram{code: e.program.Code, answered: map[int]bool{}, names: programCalls}
+		if e.program.Code == "paced" && !e.program.PackageDefaults {
+			w.programs[e.callID].names = rapid.Permutation(programCalls).Draw(w.t, "order")
+		}
 		w.pending = append(w.pending, programStep{e.callID})
 	case endProgram:
 		w.endProgram(e.callID)
@@ -73,6 +142,9 @@ func (w *world) answerProgram(e answerProgram) {
 		w.t.Fatalf("unexpected result for call %d of %s, which has made %d calls; answered: %v", e.n, e.callID, program.asked, program.answered)
 	}
 	id := fmt.Sprint(w.state().Turn, " ", e.callID, " ", e.n)
+	if program.code == "paced" {
+		id = fmt.Sprint(w.state().Turn, " ", e.callID, " ", program.names[e.n-1])
+	}
 	answer := answerFor(*e.result)
 	if before, again := w.delivered[id]; again && !reflect.DeepEqual(before, answer) && program.code != "random" {
 		w.t.Fatalf("call %s returned %+v, and %+v on replay", id, before, answer)
@@ -80,8 +152,8 @@ func (w *world) answerProgram(e answerProgram) {
 	w.delivered[id] = answer
 	waited := !program.ready()
 	program.answered[e.n], program.order = true, append(program.order, e.n)
-	if waited && program.ready() {
-		w.pending = append(w.pending, programStep{e.callID})
+	if waited {
+		w.continueProgram(e.callID, program)
 	}
 }
 
@@ -120,7 +192,7 @@ func (w *world) stepProgram(step programStep) []effect {
 		}
 		return w.machine.programs.onExit(done, w.now)
 	}
-	name := programCalls[program.asked]
+	name := program.names[program.asked]
 	if program.code == "result-dependent" && program.asked >= initialCalls {
 		name = programCalls[(program.order[program.asked-initialCalls]*3+program.asked)%len(programCalls)]
 	}
@@ -129,9 +201,7 @@ func (w *world) stepProgram(step programStep) []effect {
 	}
 	program.asked++
 	effects := w.machine.programs.onCall(step.callID, program.asked, name, []byte(`{"server":"c"}`), nil)
-	if program.ready() {
-		w.pending = append(w.pending, step)
-	}
+	w.continueProgram(step.callID, program)
 	return effects
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -49,6 +50,9 @@ func (r *programRunner) recordStart(call *toolCall) []effect {
 	hasSkills := len(r.spec.Skills) > 0
 	if r.readsFiles() && (hasFiles || hasSkills) {
 		started.Labels = r.gate().ProgramLabels(hasFiles, hasSkills)
+	}
+	if r.mayReplay() && r.log.Started.Guard >= behaviour.KeepsPartialWork {
+		started.Replay = replayVersion
 	}
 	r.table.move(call, phaseStarting)
 	return r.journal.write(started)

@@ -67,7 +67,7 @@ func (r *programRunner) replayPaused(callID string) []effect {
 	}
 	logged := *r.log.Call(callID)
 	hasUnfinished := slices.ContainsFunc(logged.Nested, func(nested journal.Call) bool { return nested.Started != nil && nested.Finished == nil })
-	if hasUnfinished || len(r.nested(callID, phasesActive|phaseFinishing)) > 0 {
+	if hasUnfinished || r.hasInFlight(callID) {
 		return nil
 	}
 	call := r.table.get(callID)

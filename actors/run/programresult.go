@@ -1,44 +1,88 @@
 package run
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// maxListedCalls limits the entries of a list in a program's result, such as the calls that took effect before the
-// program failed.
-const maxListedCalls = 100
+// maxListedCalls limits the entries of a list in a program's result, such as the files that were not saved.
+const maxListedLines = 100
 
-// callsWithEffects lists the calls of a program that have changed something, or may have.
-func (r *programRunner) callsWithEffects(callID string) (calls []string) {
-	for _, nested := range r.log.Call(callID).Nested {
+// withPendingOutcomes returns a copy of a program's call, in which its nested calls have the outcomes among entries. Those are
+// about to be recorded.
+func withPendingOutcomes(program journal.Call, entries []journal.Entry) journal.Call {
+	outcomes := map[string]*journal.ToolCallFinished{}
+	for _, entry := range entries {
+		if finished, ok := entry.(journal.ToolCallFinished); ok {
+			outcomes[finished.CallID] = &finished
+		}
+	}
+	program.Nested = slices.Clone(program.Nested)
+	for i := range program.Nested {
+		nested := &program.Nested[i]
+		nested.Finished = cmp.Or(nested.Finished, outcomes[nested.CallID])
+	}
+	return program
+}
+
+// callsWithEffects describes the calls of a program and its sub-agents that have changed something, or may have.
+func callsWithEffects(program journal.Call) []string {
+	var own []writelist.Effect
+	var delegated []string
+	for _, nested := range program.Nested {
 		if child := nested.Child.Finished; child != nil {
-			calls = append(calls, child.Writes[:min(len(child.Writes), maxListedCalls-len(calls))]...)
+			delegated = append(delegated, child.Writes...)
 		}
-		outcome := journal.OutcomeUnknown
-		if nested.Finished != nil {
-			outcome = nested.Finished.Outcome
-		}
-		if nested.Started == nil || outcome == journal.OutcomeError || r.turn.currentOffer().ReadOnly(nested.Name) {
+		write, isWrite := nested.Write()
+		if !isWrite || write.Outcome == string(journal.OutcomeError) {
 			continue
 		}
-		if len(calls) == maxListedCalls {
-			return append(calls, "and others")
-		}
-		summary := shortened(nested.Name + " " + string(nested.Started.Arguments))
-		if outcome == journal.OutcomeUnknown {
-			summary += " (outcome unknown)"
-		}
-		calls = append(calls, summary)
+		isUnknown := write.Outcome == string(journal.OutcomeUnknown)
+		own = append(own, writelist.Effect{Tool: nested.Name, Arguments: nested.Started.Arguments, Unknown: isUnknown})
 	}
-	return calls
+	if runstore.MayOmitWrites(delegated) {
+		delegated = append(delegated[:min(len(delegated), maxListedLines)], writelist.Hint(program.CallID))
+	}
+	return append(writelist.Effects(own), delegated...)
+}
+
+// withManyWrites adds all the writes of a program that a crash has interrupted to its outcome. It does nothing if they are
+// few, because a request then has them in the list that follows the outcome.
+func withManyWrites(finished journal.ToolCallFinished, program journal.Call) journal.ToolCallFinished {
+	const few = 10
+	writes := 0
+	for _, nested := range program.Nested {
+		if write, isWrite := nested.Write(); isWrite && write.Outcome != string(journal.OutcomeError) {
+			writes++
+		}
+	}
+	if writes > few {
+		finished.Result += " These calls took effect:\n" + strings.Join(callsWithEffects(program), "\n")
+		finished.Labels = program.FileLabels()
+	}
+	return finished
+}
+
+// readWarnings says what may be wrong with the texts that a program has got from read_file, which contain no notice.
+func readWarnings(program journal.Call) (warnings []string) {
+	for _, nested := range program.Nested {
+		if nested.Name == toolkind.ReadFile && nested.Finished != nil {
+			warnings = append(warnings, nested.Finished.Warnings...)
+		}
+	}
+	return shortenedLines(warnings)
 }
 
 // programReport is the result of run_code, as the model reads it.
@@ -53,16 +97,16 @@ type programReport struct {
 	Unsaved     []string        `json:"unsaved,omitempty"`
 	Discarded   []string        `json:"discarded,omitempty"`
 	Note        string          `json:"note,omitempty"`
+	Warnings    []string        `json:"warnings,omitempty"`
 	Calls       int             `json:"calls,omitempty"`
 	TookEffect  []string        `json:"took_effect,omitempty"`
 	Unavailable []string        `json:"unavailable_bindings,omitempty"`
 }
 
 // outcome returns the outcome of the run_code call for a program that has exited. files lists the changes that the
-// program has saved, and hasFiles means that it had the directory /files. tookEffect lists its calls that may have
-// changed something. The result includes that list if the program failed, because the model may rewrite the program and
-// run it again.
-func (p *program) outcome(tookEffect []string, files []changedFile, hasFiles bool) journal.ToolCallFinished {
+// program has saved, and hasFiles means that it had the directory /files. logged has its calls. If the program failed, or may not
+// know the outcomes of all its calls, the result lists those that may have changed something, because the model may run it again.
+func (p *program) outcome(logged journal.Call, files []changedFile, hasFiles bool) journal.ToolCallFinished {
 	if p.done.err != nil {
 		return failed(p.done.err)
 	}
@@ -77,6 +121,7 @@ func (p *program) outcome(tookEffect []string, files []changedFile, hasFiles boo
 		Files:       files,
 		Unsaved:     p.unsaved(hasFiles),
 		Discarded:   shortenedLines(result.Discarded),
+		Warnings:    readWarnings(logged),
 		Calls:       p.calls,
 		Unavailable: p.unavailable,
 	}
@@ -103,7 +148,9 @@ func (p *program) outcome(tookEffect []string, files []changedFile, hasFiles boo
 	if why != "" {
 		finished.Outcome = journal.OutcomeError
 		finished.Error = &journal.Error{Kind: failure.KindProgramError, Message: why}
-		report.TookEffect = tookEffect
+	}
+	if why != "" || p.leftCalls || result.TaskFailed {
+		report.TookEffect = callsWithEffects(logged)
 	}
 	written, err := plainjson.Marshal(report)
 	if err != nil {
@@ -133,10 +180,10 @@ func discardedNote(hasFiles bool) string {
 	return lost + "A program cannot keep files here, so print or return what you need, or pass it to a tool."
 }
 
-// shortenedLines returns the first maxListedCalls lines, each truncated by [shortened]. The lines come from a program,
+// shortenedLines returns the first maxListedLines lines, each truncated by [shortened]. The lines come from a program,
 // so their number and length are otherwise unlimited.
 func shortenedLines(lines []string) (short []string) {
-	for _, line := range lines[:min(len(lines), maxListedCalls)] {
+	for _, line := range lines[:min(len(lines), maxListedLines)] {
 		short = append(short, shortened(line))
 	}
 	return short

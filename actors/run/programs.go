@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,12 +11,12 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
-	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/spec"
@@ -27,8 +26,14 @@ import (
 // of the call within the program. The IDs of the model's calls never contain it.
 const nestedSeparator = "/"
 
-// orphanTimeout is how long the Run waits for calls that are in flight when their program exits.
-const orphanTimeout = 5 * time.Second
+const (
+	// orphanTimeout is how long the Run waits for calls that are in flight when their program exits. It waits
+	// orphanWriteTimeout for a write that has been sent, because cancelling that would make its outcome unknown.
+	orphanTimeout      = 5 * time.Second
+	orphanWriteTimeout = 30 * time.Second
+	// defaultRetryAfter is the delay that a program gets from a rate limit which specifies none.
+	defaultRetryAfter = time.Second
+)
 
 var errProgramEnded = failure.New(failure.KindCancelled, "the program ended before the call was made", nil)
 
@@ -77,18 +82,26 @@ type programRunner struct {
 
 	// paused holds the IDs of the programs that are stopped until their children have finished.
 	paused map[string]bool
+	// timers counts the armWatch effects.
+	timers int
 }
 
 // program is the state of one execution of a program.
 type program struct {
-	// calls counts the calls that the program has made.
-	calls int
-	// recorded holds the calls that earlier executions of this program made, keyed by their position (1 for the first
-	// call). A replay gets their recorded outcomes instead of making them again.
-	recorded map[int]journal.Call
-	// undelivered lists the positions (keys of recorded) of the calls whose outcomes the replay has yet to deliver to
-	// the program, in journal order. New outcomes queue behind them.
-	undelivered []int
+	replay
+
+	// version is the program's [journal.ToolCallStarted.Replay].
+	version int
+	// calls counts the calls that the program has made, and answers the outcomes that have been sent to it.
+	calls, answers int
+	// idle means that the program has received all those outcomes, and needs another one to continue.
+	idle bool
+	// abandoned is the lowest number of a call for which the program has stopped waiting, or 0.
+	abandoned int
+	// gathersFrom is the value of calls when the program started to gather, or 0; see programwatch.go.
+	gathersFrom int
+	// timer identifies the latest armWatch, and unreachedAtTimer is the number of unreached calls at that time.
+	timer, unreachedAtTimer int
 	// unavailable lists the tools that the Spec lets programs call (its bindings), but that cannot be called now. The
 	// program's result names them.
 	unavailable []string
@@ -100,7 +113,12 @@ type program struct {
 	diverged string
 	// done is the program's result. It is nil while the program runs.
 	done *programDone
+	// leftCalls means that the program exited with calls in flight, and overdue that orphanTimeout has passed since.
+	leftCalls, overdue bool
 }
+
+// isRunning reports whether the program has neither exited nor been told to stop.
+func (p *program) isRunning() bool { return p.done == nil && !p.suspended && p.diverged == "" }
 
 // splitNestedID splits the ID of a program's call into the ID of the run_code call and the call's position: "call_1/3"
 // yields "call_1" and 3. n is 0 for any other ID.
@@ -140,16 +158,7 @@ func (r *programRunner) replay(call *toolCall, logged journal.Call) []effect {
 // rerun runs a program from the start, with the recorded outcomes of its earlier calls.
 func (r *programRunner) rerun(call *toolCall, logged journal.Call) []effect {
 	delete(r.paused, call.id)
-	p := &program{recorded: map[int]journal.Call{}}
-	for _, nested := range logged.Nested {
-		_, n := splitNestedID(nested.CallID)
-		p.recorded[n] = nested
-		if nested.Finished != nil {
-			p.undelivered = append(p.undelivered, n)
-		}
-	}
-	slices.SortFunc(p.undelivered, func(a, b int) int { return cmp.Compare(p.recorded[a].FinishedSeq, p.recorded[b].FinishedSeq) })
-	call.program = p
+	call.program = &program{replay: newReplay(logged.Nested)}
 	return r.calls.execute(call, call.startedAt)
 }
 
@@ -158,54 +167,67 @@ func (r *programRunner) rerun(call *toolCall, logged journal.Call) []effect {
 // call saves a file.
 func (r *programRunner) onCall(callID string, n int, name string, arguments json.RawMessage, s *programfiles.Save) []effect {
 	call, ok := r.find(callID)
-	if !ok || call.program.done != nil || call.program.suspended || call.program.diverged != "" {
+	if !ok || !call.program.isRunning() {
 		return nil
 	}
-	p := call.program
-	p.calls = n
-	before, known := p.recorded[n]
-	if known && !sameCall(before, name, arguments) {
-		p.diverged = fmt.Sprintf("its call %d changed from %s to %s, or has different arguments", n, before.Name, shortened(name))
-		return []effect{endProgram{callID}}
-	}
-	var effects []effect
-	if !known || before.Finished == nil {
-		effects = r.dispatch(callID+nestedSeparator+strconv.Itoa(n), name, arguments, s, before)
-	}
-	effects = append(p.deliverRecorded(callID), effects...)
-	if p.pausing || len(r.waits.heldNested(callID)) > 0 {
-		effects = append(effects, p.suspend(callID)...)
-	}
-	return effects
+	call.program.calls = n
+	call.program.idle = false
+	effects := r.place(call, programCall{n, name, arguments, s})
+	return append(effects, r.advance(call)...)
 }
 
-// deliverRecorded replays outcomes in journal order. Each outcome is delivered only after the program has
-// repeated all calls that preceded it, so that a program that depends on this order takes the same path.
-func (p *program) deliverRecorded(callID string) (effects []effect) {
-	for len(p.undelivered) > 0 {
-		next := p.recorded[p.undelivered[0]]
-		for n, other := range p.recorded {
-			if n > p.calls && other.AskedSeq <= next.FinishedSeq {
-				return effects
-			}
+// place finds the position of a program's call, and dispatches the call unless its outcome is recorded.
+func (r *programRunner) place(call *toolCall, made programCall) []effect {
+	p := call.program
+	position := p.match(made, p.version > 0)
+	before, isRecorded := p.recorded[position]
+	switch {
+	case position == 0:
+		p.deferred = append(p.deferred, made)
+		p.reordered = true
+		if p.version == 0 {
+			return p.diverge(call.id, p.divergence())
 		}
-		effects = append(effects, answerProgram{callID, p.undelivered[0], next.Finished, next.FinishedSeq, next.FinishedAt})
-		p.undelivered = p.undelivered[1:]
+		return nil
+	case isRecorded, p.abandoned == 0:
+	case p.reordered && p.abandoned <= p.lastRepeated:
+		// A call that comes early waits longer for its outcome than it did before. The program has timed out on such a
+		// call, which may have succeeded, so this new one may repeat a write.
+		return p.diverge(call.id, "its concurrent calls came in another order, and it timed out on one of them")
+	case p.gathersFrom > 0: // it may have timed out on a held call just before its timers were stopped
+		return p.suspend(call.id)
 	}
-	return effects
+	p.assign(position, made.number)
+	if before.Finished != nil {
+		return nil
+	}
+	return r.dispatch(call.id+nestedSeparator+strconv.Itoa(position), made.name, made.arguments, made.save, before)
+}
+
+// diverge stops a replay that differs from the earlier execution in the given way.
+func (p *program) diverge(callID, how string) []effect {
+	p.diverged = how
+	return []effect{endProgram{callID}}
+}
+
+// answer returns the effect that gives the program the outcome of the call at a position. seq and at identify its record.
+func (p *program) answer(callID string, position int, outcome *journal.ToolCallFinished, seq int64, at time.Time) effect {
+	p.answers++
+	p.idle = false
+	return answerProgram{callID, p.numbers[position], outcome, seq, at}
+}
+
+func (p *program) answerRecorded(callID string, position int) effect {
+	recorded := p.recorded[position]
+	return p.answer(callID, position, recorded.Finished, recorded.FinishedSeq, recorded.FinishedAt)
 }
 
 // suspend stops a program because one of its calls waits for approval or for a sub-agent. It does nothing during a
 // replay that has yet to reach a call which a user has approved or denied. The program must reach that call for the
 // decision to take effect.
 func (p *program) suspend(callID string) []effect {
-	if p.suspended {
+	if p.suspended || p.missesDecision() {
 		return nil
-	}
-	for n, before := range p.recorded {
-		if n > p.calls && before.Decision != nil && before.Finished == nil {
-			return nil
-		}
 	}
 	p.suspended = true
 	return []effect{endProgram{callID}}
@@ -245,12 +267,12 @@ func (r *programRunner) requireApproval(call *toolCall, now time.Time) []effect 
 	return r.calls.stop(call, tool.Public, decision)
 }
 
-// hold suspends a call that a model-written program made, and stops the program. Its calls in flight still
+// hold suspends a call that a model-written program made. The program is stopped soon, but its calls in flight still
 // finish and are recorded. The program is replayed once the call is approved, denied or answered.
 func (r *programRunner) hold(wait journal.Suspended) (effects []effect) {
 	r.waits.hold(wait)
 	if parent, ok := r.find(wait.ParentCallID); ok {
-		effects = parent.program.suspend(parent.id)
+		effects = r.advance(parent)
 	}
 	return append(effects, r.waits.suspend()...)
 }
@@ -268,9 +290,9 @@ func (r *programRunner) onOutcomeRecorded(entry journal.ToolCallFinished, at tim
 	if p := call.program; len(p.undelivered) > 0 {
 		p.recorded[n] = *r.log.Call(entry.CallID)
 		p.undelivered = append(p.undelivered, n)
-		return p.deliverRecorded(call.id)
+		return r.advance(call)
 	}
-	return []effect{answerProgram{call.id, n, &entry, r.log.Seq, at}}
+	return []effect{call.program.answer(call.id, n, &entry, r.log.Seq, at)}
 }
 
 // answerFor converts the outcome of a nested call to the value that its program receives.
@@ -279,6 +301,7 @@ func answerFor(finished journal.ToolCallFinished) sandbox.Answer {
 		return sandbox.Answer{Text: finished.Result, Structured: finished.Structured}
 	}
 	answer := sandbox.Answer{Kind: string(failure.KindOutcomeUnknown), Text: finished.Result}
+	answer.RetryAfter = time.Duration(finished.RetryAfterMS) * time.Millisecond
 	if finished.Error != nil {
 		answer.Kind = string(finished.Error.Kind)
 		answer.Text = history.ErrorForModel(finished) // the program's author is a model
@@ -293,7 +316,12 @@ func outcomeInProgram(tool offer.Tool, done *messages.CallDone) journal.ToolCall
 		return failed(failure.New(failure.KindInputRequiredInProgram, fmt.Sprintf(
 			"%s requested input, which a program cannot provide: call it yourself, outside of a program", tool.Public), nil))
 	}
-	return withoutContext(tool, outcomeOf(done, false))
+	finished := withoutContext(tool, outcomeOf(done, false))
+	if why := done.GetFailure(); why.GetRateLimited() && !done.GetSent() && finished.Outcome == journal.OutcomeError {
+		finished.RetryAfterMS = cmp.Or(why.GetRetryAfterMs(), defaultRetryAfter.Milliseconds())
+		finished.Result += fmt.Sprintf("; nothing was done, so retry the call after %s", time.Duration(finished.RetryAfterMS)*time.Millisecond)
+	}
+	return finished
 }
 
 // onExit handles the exit of a program. Unless the program was stopped to wait for a decision or a sub-agent, it
@@ -304,22 +332,28 @@ func (r *programRunner) onExit(done programDone, now time.Time) []effect {
 		return nil
 	}
 	p := call.program
+	// A deferred call may have made the program time out or fail, so the divergence is the better explanation.
+	hasSkipped := p.reordered && len(p.unreached) > 0
+	if p.isRunning() && hasSkipped && (len(p.deferred) > 0 || done.result.OK()) {
+		p.diverged = p.divergence()
+	}
 	held := r.waits.heldNested(call.id)
 	if paused := (p.pausing && p.diverged == "") || r.hasChildren(call.id); paused || (p.diverged == "" && len(held) > 0) {
 		r.table.drop(call)
 		if paused {
 			r.markPaused(call.id)
 		}
-		for n, before := range p.recorded {
+		for _, position := range p.unreached {
 			// The replay may have stopped before it reached a call that still waits for a decision. Keep waiting for
 			// that call too, so that the Run notices the decision.
-			if n > p.calls && before.Finished == nil && before.Decision == nil {
+			if before := p.recorded[position]; before.Finished == nil && before.Decision == nil {
 				r.waits.hold(*before.Wait)
 			}
 		}
 		return append(r.replayPaused(call.id), r.waits.suspend()...)
 	}
 	p.done = &done
+	p.leftCalls = r.hasInFlight(call.id)
 	var effects []effect
 	for _, nested := range held {
 		effects = append(effects, r.calls.refuse(nested, nested.wait.Name, errProgramEnded)...)
@@ -335,16 +369,21 @@ func (r *programRunner) onExit(done programDone, now time.Time) []effect {
 
 // onOrphanTimeout records outcomes for the calls that are still active orphanTimeout after their program exited, and
 // then the program's outcome. A call that may have taken effect gets the outcome "unknown", and is cancelled at its
-// server.
+// server. A write that has been sent gets one extension, to orphanWriteTimeout.
 func (r *programRunner) onOrphanTimeout(callID string, now time.Time) []effect {
 	call, ok := r.find(callID)
 	if !ok || call.program.done == nil {
 		return nil
 	}
 	var effects []effect
+	mayExtend := !call.program.overdue
+	call.program.overdue = true
 	for _, nested := range r.nested(callID, phasesActive) {
 		if nested.in(phaseResending) || nested.executor().atomic {
 			effects = append(effects, r.calls.settle(nested, now, failed(errProgramEnded))...)
+			continue
+		}
+		if mayExtend && nested.route.Tool.Class != narrow.ReadOnly {
 			continue
 		}
 		if nested.target != nil {
@@ -355,6 +394,9 @@ func (r *programRunner) onOrphanTimeout(callID string, now time.Time) []effect {
 			Result:  journal.UnknownResult,
 			Error:   &journal.Error{Kind: failure.KindOutcomeUnknown, Message: "the program ended while the call was in flight"},
 		})...)
+	}
+	if len(r.nested(callID, phasesActive)) > 0 {
+		effects = append(effects, armProgram{callID, orphanWriteTimeout - orphanTimeout})
 	}
 	return append(effects, r.finish(call, now)...)
 }
@@ -370,7 +412,7 @@ func (r *programRunner) finish(call *toolCall, now time.Time) []effect {
 	r.journal.enqueue(journal.SettlePrograms(left, journalError(errProgramEnded))...)
 	logged := r.log.Call(call.id)
 	files := changedFiles(*logged, r.journal.pending())
-	finished := call.program.outcome(r.callsWithEffects(call.id), files, r.mountsFor(call.id).Files)
+	finished := call.program.outcome(withPendingOutcomes(*logged, r.journal.pending()), files, r.mountsFor(call.id).Files)
 	finished.Labels = logged.FileLabels()
 	return r.calls.settle(call, now, finished)
 }
@@ -378,14 +420,4 @@ func (r *programRunner) finish(call *toolCall, now time.Time) []effect {
 // nested returns a program's calls that are in one of phases, sorted by ID.
 func (r *programRunner) nested(parent string, phases phase) []*toolCall {
 	return slices.DeleteFunc(r.table.list(phases), func(call *toolCall) bool { return r.parentOf(call.id) != parent })
-}
-
-// sameCall reports whether a replayed call matches the recorded one. A refused call has no recorded arguments,
-// so only its name is compared.
-func sameCall(before journal.Call, name string, arguments json.RawMessage) bool {
-	if before.Name != shortened(name) {
-		return false
-	}
-	// A store may reformat JSON. Decode keeps the digits of numbers, so that long IDs do not round to the same value.
-	return before.Arguments == "" || reflect.DeepEqual(rawjson.Decode([]byte(before.Arguments)), rawjson.Decode(arguments))
 }

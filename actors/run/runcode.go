@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -27,7 +28,7 @@ func init() {
 // startProgram begins a permitted call of run_code by checking that the sandbox works. The call's start is recorded
 // only afterwards, so an unusable sandbox refuses the call.
 func (c *callRunner) startProgram(call *toolCall) []effect {
-	call.program = &program{}
+	call.program = &program{replay: newReplay(nil)}
 	if !call.in(phasePreparing) {
 		c.table.move(call, phasePreparing)
 	}
@@ -59,14 +60,22 @@ func (c *callRunner) runProgram(call *toolCall, _ time.Time) []effect {
 	bound := c.turn.offer.Bind(*call.route.Program, c.rules.tenant)
 	call.program.unavailable = bound.Unavailable
 	program := sandbox.Program{Code: bound.Code, Bindings: bound.Bindings}
+	program.PackageDefaults = c.log.Started.Guard < behaviour.KeepsPartialWork
 	// The program may be stopped for a sub-agent or an approval, and then replayed. Give each execution the same start
 	// time and random seed, so that it makes the same calls.
-	if len(c.spec.Agents) > 0 || c.spec.CodeExecution.Approvals == spec.ApprovalsSuspend {
+	if c.programs.mayReplay() {
+		call.program.version = c.log.Call(call.id).Started.Replay
+		program.PackageDefaults = call.program.version == 0
 		program.Start = c.log.Call(call.id).StartedAt
 		sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d", c.runID, call.id, program.Start.UnixMilli()))
 		program.Seed = binary.BigEndian.Uint64(sum[:])
 	}
 	return []effect{runProgram{call.id, program, c.programs.mountsFor(call.id)}}
+}
+
+// mayReplay reports whether the Run's programs can be stopped for a wait.
+func (r *programRunner) mayReplay() bool {
+	return len(r.spec.Agents) > 0 || r.spec.CodeExecution.Approvals == spec.ApprovalsSuspend
 }
 
 func (c *callRunner) resumeProgram(call *toolCall, logged journal.Call, routeErr error) []effect {
@@ -87,7 +96,9 @@ func interruptedProgram(call journal.Call) []journal.Entry {
 	waiting := call
 	waiting.Nested = slices.DeleteFunc(slices.Clone(call.Nested), func(nested journal.Call) bool { return nested.Started != nil })
 	outcome := withChangedFiles(interruptedOutcome(call).(journal.ToolCallFinished), call)
-	return slices.Concat(interruptedCalls(call), journal.SettlePrograms(waiting, journalError(errProgramEnded)), []journal.Entry{outcome})
+	interrupted := interruptedCalls(call)
+	outcome = withManyWrites(outcome, withPendingOutcomes(call, interrupted))
+	return slices.Concat(interrupted, journal.SettlePrograms(waiting, journalError(errProgramEnded)), []journal.Entry{outcome})
 }
 
 // interruptedCalls returns the outcomes of a program's calls that were in flight when its owner crashed.

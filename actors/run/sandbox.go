@@ -19,9 +19,54 @@ const checkTimeout = 30 * time.Second
 // runningProgram is the actor's handle to a program in the sandbox.
 type runningProgram struct {
 	end func()
-	// answers holds the program's tool calls whose results have not been delivered yet, by their position (1 for the
+	// hold is the [sandbox.Call.Hold] of the latest call.
+	hold func()
+	// answers holds the program's tool calls whose results have not been delivered yet, by their number (1 for the
 	// first call).
 	answers map[int]programAsked
+}
+
+// receiveForProgram handles a message from the sandbox or from a program's timer.
+func (r *run) receiveForProgram(ctx actor.Context, own any) {
+	switch message := own.(type) {
+	case sandboxChecked:
+		r.do(ctx, r.machine.programs.onSandboxChecked(message.callID, message.err))
+	case programAsked:
+		r.onProgramAsked(ctx, message)
+	case programDone:
+		delete(r.running, message.callID)
+		r.do(ctx, r.machine.programs.onExit(message, r.deps.Clock()))
+	case programOverdue:
+		r.do(ctx, r.machine.programs.onOrphanTimeout(message.callID, r.deps.Clock()))
+	case programIdle:
+		r.do(ctx, r.machine.programs.onIdle(message))
+	case watchDue:
+		r.do(ctx, r.machine.programs.onWatchDue(message))
+	case pauseDue:
+		r.do(ctx, r.machine.programs.onPauseDue(message.callID))
+	}
+}
+
+// doForProgram performs an effect that concerns a program.
+func (r *run) doForProgram(one effect) {
+	switch e := one.(type) {
+	case checkSandbox:
+		r.checkSandbox(e)
+	case runProgram:
+		r.runProgram(e)
+	case answerProgram:
+		r.answerProgram(e)
+	case endProgram:
+		r.endProgram(e)
+	case armProgram:
+		r.work.After(e.after, programOverdue{e.callID})
+	case holdProgram:
+		r.holdProgram(e)
+	case armWatch:
+		r.work.After(e.after, watchDue(e))
+	case armPause:
+		r.work.After(pauseDelay, pauseDue(e))
+	}
 }
 
 func (r *run) checkSandbox(e checkSandbox) {
@@ -46,6 +91,9 @@ func (r *run) runProgram(e runProgram) {
 		Reader:  r.fileReader(e.callID),
 		Shared:  r.sharedSkills(),
 		Account: r.deps.Memory.Open(tenant, ""),
+	}
+	if !e.program.Start.IsZero() {
+		e.program.Idle = func(answers int) { group.Tell(programIdle{e.callID, answers}) }
 	}
 	end := async.Go(group, 0,
 		func(ctx context.Context) (_ sandbox.Result, err error) {
@@ -76,7 +124,9 @@ func (r *run) sharedSkills() programfiles.SharedSkills {
 func (r *run) onProgramAsked(ctx actor.Context, asked programAsked) {
 	if program, ok := r.running[asked.callID]; ok {
 		program.answers[asked.call.N] = asked
+		program.hold = asked.call.Hold
 	}
+	r.machine.programs.onAbandoned(asked.callID, asked.call.Abandoned)
 	r.do(ctx, r.machine.programs.onCall(asked.callID, asked.call.N, asked.call.Name, asked.call.Arguments, asked.save))
 }
 
@@ -94,6 +144,14 @@ func (r *run) answerProgram(e answerProgram) {
 		}
 		r.deliver(e, asked.call)
 	}
+}
+
+func (r *run) holdProgram(e holdProgram) {
+	if program, ok := r.running[e.callID]; ok && program.hold != nil {
+		program.hold()
+		return
+	}
+	r.endProgram(endProgram(e))
 }
 
 func (r *run) endProgram(e endProgram) {

@@ -113,7 +113,7 @@ await asyncio.gather(crm__write(n=1), crm__read(), crm__write(n=2), crm__write(n
 func TestProgram_DivergentReplayFails(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct{ code, want string }{
-		"another tool": {"turn = open('/proc/sys/kernel/random/uuid').read()\nawait call_tool('crm__read', u=turn)\nawait crm__write()", "its call 1 changed from crm__read to crm__read, or has different arguments"},
+		"another tool": {"turn = open('/proc/sys/kernel/random/uuid').read()\nawait call_tool('crm__read', u=turn)\nawait crm__write()", `its call 1 changed from crm__read to the same tool with other values for "u"`},
 		"fewer calls":  {"await lookup()\nif await lookup2() == '1': await crm__write()\n'short'", ""},
 		"another kind": {"if await lookup() and ord(open('/dev/urandom','rb').read(1)) < 300: pass\nimport os\nawait call_tool('crm__' + ('read' if time() else 'read'), n=os.urandom(8).hex())\nawait crm__write()", "its call 2 changed"},
 		"approved call replayed with other large numbers": {"import os\nawait crm__write(ids=[10**18 + n % 60 for n in os.urandom(8)])", "its call 1 changed from crm__write"},

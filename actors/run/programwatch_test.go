@@ -1,0 +1,34 @@
+package run
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// A program that has stopped waiting for a call may retry it. The Run must not send the retry if it has caused that timeout.
+func TestProgram_RetryAfterOurDelayIsNotDispatched(t *testing.T) {
+	recorded := []journal.Call{
+		{CallID: "p/1", Name: "read", Arguments: "{}", Finished: &journal.ToolCallFinished{}},
+		{CallID: "p/2", Name: "pay", Arguments: "{}", Finished: &journal.ToolCallFinished{}},
+	}
+	for name, test := range map[string]struct {
+		calls       string
+		gathersFrom int
+	}{
+		"in a reordered replay": {calls: "pay read pay"},
+		"while it gathers":      {calls: "read pay pay", gathersFrom: 2},
+	} {
+		call := &toolCall{id: "p"}
+		call.program = &program{replay: newReplay(recorded), version: replayVersion, abandoned: 1, gathersFrom: test.gathersFrom}
+		var effects []effect
+		for i, tool := range strings.Fields(test.calls) {
+			effects = append(effects, new(programRunner).place(call, programCall{number: i + 1, name: tool, arguments: []byte("{}")})...)
+		}
+		if !slices.Equal(effects, []effect{endProgram{"p"}}) || len(call.program.numbers) != len(recorded) {
+			t.Errorf("%s: the effects are %v", name, effects)
+		}
+	}
+}
