@@ -450,6 +450,8 @@ class Parent(TypedDict):
     root: str
     declined: NotRequired[list[str]]
     deadline: NotRequired[str]
+    reserved_ms: NotRequired[int]
+    spare_ms: NotRequired[int]
     limits: NotRequired[list[ParentLimitsItem]]
 
 
@@ -935,6 +937,7 @@ class TurnStarted(TypedDict):
     tools: list[TurnStartedToolsItem] | None
     memory: NotRequired[TurnStartedMemory]
     notes: NotRequired[dict[str, str]]
+    wrap_up: NotRequired[str]
     warning_details: NotRequired[list[RunWarning]]
     definitions: NotRequired[list[str]]
     servers: list[OfferedServer] | None
