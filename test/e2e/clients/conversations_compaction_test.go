@@ -34,6 +34,7 @@ func (v *verbose) Generate(_ context.Context, request model.Request, _ func(stri
 }
 
 func TestCompaction_KeepsTaskAndSteeringVerbatim(t *testing.T) {
+	const answeredNote = "[Earlier message, already answered. It is not a new request: keep to its constraints, but do not repeat what was done.]\n"
 	port := &verbose{}
 	durable(t, func(o *psych.Options, s *spec.Spec) { o.Model, s.Model.ContextTokens = psych.UseModel(port), 3000 }, func(f *conversationFixture) {
 		var last, sent []string
@@ -48,10 +49,14 @@ func TestCompaction_KeepsTaskAndSteeringVerbatim(t *testing.T) {
 				return err
 			}
 		}
-		expectRead := func(id string) {
+		expectRead := func(id string, earlier ...string) {
 			f.t.Helper()
 			_, _ = f.Wait(f.t.Context(), id) // the first Run fails
-			if want := append([]string{"SUMMARY"}, sent...); !slices.Equal(last, want) {
+			var answered []string
+			for _, text := range earlier {
+				answered = append(answered, answeredNote+text)
+			}
+			if want := slices.Concat(answered, []string{"SUMMARY"}, sent); !slices.Equal(last, want) {
 				f.t.Errorf("the model read %q, want %q", last, want)
 			}
 		}
@@ -61,7 +66,7 @@ func TestCompaction_KeepsTaskAndSteeringVerbatim(t *testing.T) {
 		sent = []string{"audit the orders"}
 		steer(first, 6, failure.New(failure.KindModelError, "rejected", nil))
 		failed := f.send(first, sent[0])
-		expectRead(failed)
+		expectRead(failed, "an earlier task")
 		if result, _ := f.Wait(f.t.Context(), failed); result.State != journal.StateFailed || len(result.EarlierAnswers) != 6 {
 			f.t.Errorf("the run is %s with %d earlier answers", result.State, len(result.EarlierAnswers))
 		}
@@ -69,10 +74,10 @@ func TestCompaction_KeepsTaskAndSteeringVerbatim(t *testing.T) {
 		steer(first, 4, nil)
 		retry, err := f.Retry(f.t.Context(), failed, spec.Version{})
 		f.check(err)
-		expectRead(retry.ID())
+		expectRead(retry.ID(), "an earlier task")
 
 		sent = []string{"a new task"}
 		steer(first, 4, nil)
-		expectRead(f.send(first, sent[0]))
+		expectRead(f.send(first, sent[0]), "be brief 7", "be brief 8", "be brief 9", "be brief 10")
 	})
 }
