@@ -36,7 +36,7 @@ type childRunner struct {
 	waits interface {
 		wasReleasedForChildren() bool
 		hold(wait journal.Suspended)
-		suspend() []effect
+		advance() []effect
 		handOver() []effect
 	}
 	journal interface {
@@ -180,7 +180,7 @@ func (c *childRunner) onPolled(callID string, report runstore.ChildReport, err e
 	if c.isHandingOver() {
 		return append(effects, c.waits.handOver()...)
 	}
-	return append(effects, c.waits.suspend()...)
+	return append(effects, c.waits.advance()...)
 }
 
 // await makes a call keep waiting for a child that a poll has found unfinished. If the child waits for a user, for

@@ -83,7 +83,7 @@ func (c *callRunner) onConnectChecked(call *toolCall, err error, now time.Time) 
 		wait = *recorded // a new wait would reject the denial of a user who has seen this one
 	}
 	c.waits.hold(wait)
-	return c.waits.suspend()
+	return c.waits.advance()
 }
 
 // whyCannotAsk returns what keeps the Run from asking the user to connect a server, or "" if nothing does.

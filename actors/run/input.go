@@ -101,5 +101,5 @@ func (t inputTool) execute(c *callRunner, call *toolCall, now time.Time) []effec
 	wait := c.waits.newWait(journal.ReasonInput, call, "", now)
 	wait.Input = &journal.Input{Requests: requests}
 	c.waits.hold(wait)
-	return c.waits.suspend()
+	return c.waits.advance()
 }

@@ -147,6 +147,6 @@ func (c *callRunner) onServerChecked(checked callServerChecked, now time.Time) [
 		return c.settle(call, now, failed(checked.err))
 	default:
 		c.waits.hold(*checked.wait)
-		return c.waits.suspend()
+		return c.waits.advance()
 	}
 }

@@ -107,7 +107,7 @@ func (w *waiter) resetRetries() {
 	w.serverRetriesSince = time.Time{}
 }
 
-// scheduleWait schedules a retry after delay. [waiter.suspend] records it later. If several retries are
+// scheduleWait schedules a retry after delay. [waiter.advance] records it later. If several retries are
 // scheduled, the latest retry time applies.
 func (w *waiter) scheduleWait(wait journal.RetryScheduled, delay time.Duration, now time.Time) {
 	delay = min(delay, w.waitLimit(wait.Dependency, now).Sub(now))

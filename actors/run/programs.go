@@ -62,7 +62,7 @@ type programRunner struct {
 		canWait(reason journal.Reason) bool
 		hold(wait journal.Suspended)
 		heldNested(parent string) []*toolCall
-		suspend() []effect
+		advance() []effect
 		handOver() []effect
 	}
 	journal interface {
@@ -274,7 +274,7 @@ func (r *programRunner) hold(wait journal.Suspended) (effects []effect) {
 	if parent, ok := r.find(wait.ParentCallID); ok {
 		effects = r.advance(parent)
 	}
-	return append(effects, r.waits.suspend()...)
+	return append(effects, r.waits.advance()...)
 }
 
 // onOutcomeRecorded delivers the recorded outcome of a nested call to its program.
@@ -350,7 +350,7 @@ func (r *programRunner) onExit(done programDone, now time.Time) []effect {
 				r.waits.hold(*before.Wait)
 			}
 		}
-		return append(r.replayPaused(call.id), r.waits.suspend()...)
+		return append(r.replayPaused(call.id), r.waits.advance()...)
 	}
 	p.done = &done
 	p.leftCalls = r.hasInFlight(call.id)

@@ -87,7 +87,7 @@ func (w *waiter) onQueueDone(done queueDone, now time.Time) []effect {
 	}
 	w.scheduleWait(w.lastRetry, backoff.Delay(w.lastRetry.Attempt+1, longWait, w.rules.jitter()), now)
 	w.nextRetry.Owner = ""
-	return w.suspend()
+	return w.advance()
 }
 
 // latestWait returns the latest recorded retry. If the Run waits in a queue, that record may be missing, as in a Run

@@ -131,7 +131,7 @@ func (c *callRunner) onCallDone(done *messages.CallDone, now time.Time) []effect
 		server := c.server(wait.Server)
 		if !server.OnDemand || wait.Reason != journal.ReasonAuthorization {
 			c.waits.hold(*wait)
-			return c.waits.suspend()
+			return c.waits.advance()
 		}
 		if server.UsesLogin() { // otherwise the user could not end the wait, so the call fails
 			return c.checkBeforeWaiting(call, server, wait)
@@ -168,7 +168,7 @@ func (c *callRunner) postpone(call *toolCall, err error, now time.Time) ([]effec
 		c.table.drop(call)
 	}
 	c.waits.scheduleRetry(*cause, now)
-	return c.waits.suspend(), true
+	return c.waits.advance(), true
 }
 
 // resend retries a call that did not reach its server. After delay, it resolves the server's credential again and sends

@@ -95,7 +95,7 @@ func (c *callRunner) onTaskResponse(call *toolCall, done *messages.CallDone, now
 			Because:    status,
 		}, delay, now)
 	}
-	return append(c.journal.flush(), c.waits.suspend()...)
+	return append(c.journal.flush(), c.waits.advance()...)
 }
 
 // openTasks returns the calls that have become MCP tasks and have no outcome yet.
