@@ -14,6 +14,21 @@ func (s takenStep) connectOnCard() {
 // connectInDialog connects the wiki in the console's dialog, which resumes no Run.
 func (s takenStep) connectInDialog() { s.connectFor("[]") }
 
+// connectAndRepeat sends a message from a chat client. If that gets the notice of a login, ann connects the wiki in the
+// dialog, and the client repeats its request.
+func (s takenStep) connectAndRepeat() {
+	if !s.attemptCompletion(0) {
+		return
+	}
+	for _, run := range s.runs() {
+		if run.Get("input_preview").Str == s.text() && run.Get("reason").Str == "authorization" {
+			s.connectInDialog()
+			s.attemptCompletion(0)
+			return
+		}
+	}
+}
+
 // connectFor is like connect, with runs as the JSON value of connect_for.
 func (s takenStep) connectFor(runs string) {
 	const route = "POST /v1/specs/agent/servers/wiki/"

@@ -40,6 +40,7 @@ var walkActions = []struct {
 	{"connect", 2, takenStep.connect},
 	{"connect-card", 1, takenStep.connectOnCard},
 	{"connect-dialog", 1, takenStep.connectInDialog},
+	{"connect-repeat", 1, takenStep.connectAndRepeat},
 	{"leave-login", 1, takenStep.leaveLogin},
 	{"decline", 2, takenStep.decline},
 	{"revoke", 1, takenStep.revoke},

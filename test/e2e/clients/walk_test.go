@@ -106,6 +106,7 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"a regenerated lost delegation":        "send delegate respond hang; strand; regenerate; approve",
 		"a login after a crash":                "send wiki; restart; connect; revoke; send wiki; send delegatewiki; decline",
 		"a login and a denial":                 "send delegatewiki; connect + decline; disconnect; send wiki; queue single; send wiki; steer chat + connect",
+		"a login and a repeated request":       "connect-repeat wiki; disconnect; connect-repeat delegatewiki",
 		"a login for one card":                 "send wiki; connect-dialog; connect-card; disconnect; send delegatewiki; connect-card; disconnect; send wiki; interrupt single",
 		"a retry":                              "send single hang; cancel; retry; deny",
 		"an SDK's retries":                     "sdk-retry program respond hang; sdk-retry stream",
