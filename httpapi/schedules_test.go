@@ -206,7 +206,9 @@ func TestSchedules_SuspendedRunOverlaps(t *testing.T) {
 		skip, queue := s.schedule("ann", object{"input": "drop"}), s.schedule("ann", object{"input": "drop", "overlap": "queue"})
 		allow := s.schedule("ann", object{"input": "drop", "overlap": "allow"})
 		time.Sleep(3*time.Minute + 10*time.Second)
-		s.expectSchedule(skip, "active skipped skipped suspended")
+		if got := s.expectSchedule(skip, "active skipped skipped suspended"); got.Get("recent.0.warning_codes").Raw != `["schedule_missed"]` {
+			t.Errorf("a time behind a waiting Run has no warning: %s", got.Raw)
+		}
 		s.expectSchedule(allow, "active suspended suspended suspended")
 		if got := s.do("ann", "POST", skip+"/run", nil); got.status != http.StatusConflict {
 			t.Errorf("%d %s", got.status, got.Raw)

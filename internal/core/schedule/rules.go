@@ -233,12 +233,22 @@ func (s *State) addDue(now time.Time) {
 		}
 		s.start(entry, entry.Time)
 	case s.Settings.Overlap != journal.OverlapQueue:
-		entry.skip(blocked)
+		s.skipOverlap(entry, blocked)
 	case queued != nil:
-		entry.skip(blocked + ", and another time is already queued")
+		s.skipOverlap(entry, blocked+", and another time is already queued")
 	default:
 		entry.Status = Queued
 	}
+}
+
+// skipOverlap skips a time because an earlier Run is unfinished. If that Run is still working, this is what the setting
+// overlap is for. If it is suspended, as for an approval that was overlooked, the time counts as missed.
+func (s *State) skipOverlap(entry *Entry, reason string) {
+	if s.find(func(earlier Entry) bool { return earlier.Status == string(journal.StatusSuspended) }) == nil {
+		entry.skip(reason)
+		return
+	}
+	s.miss(entry, reason)
 }
 
 // start lets attempts to start an entry's Run begin. They may continue for catch_up after from.
