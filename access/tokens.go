@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -43,7 +44,17 @@ func digestOf(token string) string {
 //
 //   - {sha256: 9f86d0…, tenant: acme, principal: ann, roles: [approver]}
 type Tokens struct {
-	source *livefile.File[map[string]Caller]
+	source *livefile.File[tokenList]
+}
+
+// tokenList is one version of the file.
+type tokenList struct {
+	// callers is keyed by the digest of a token.
+	callers map[string]Caller
+	// disabled holds the digests that appear in an invalid entry, or twice.
+	disabled []string
+	// emptied means that the file has zero bytes, although an earlier version had content.
+	emptied bool
 }
 
 // NewTokens returns an authenticator for the file at path.
@@ -83,29 +94,37 @@ func CheckTokens(path string, data []byte) error {
 
 // Authenticate implements [Authenticator].
 func (t *Tokens) Authenticate(ctx context.Context, token string) (Caller, error) {
-	return t.Recheck(ctx, digestOf(token))
+	caller, err := t.Recheck(ctx, digestOf(token))
+	if unknown, ok := errors.AsType[*Unknown](err); ok {
+		return Caller{}, unknown
+	}
+	return caller, err
 }
 
-// Recheck implements [Rechecker].
+// Recheck implements [Rechecker]. If the token's entry is invalid or the file has shrunk to zero bytes, the token was
+// probably not meant to be revoked. The error then wraps both an [*Unknown] and [secret.ErrUnavailable].
 func (t *Tokens) Recheck(_ context.Context, digest string) (Caller, error) {
-	callers, _, err := t.source.Read()
+	list, _, err := t.source.Read()
 	if err != nil {
 		return Caller{}, unavailable(err)
 	}
-	caller, known := callers[digest]
-	if !known {
-		return Caller{}, &Unknown{Why: "not listed in the tokens file"}
+	if caller, known := list.callers[digest]; known {
+		return caller, nil
 	}
-	return caller, nil
+	unknown := &Unknown{Why: "not listed in the tokens file"}
+	if list.emptied || slices.Contains(list.disabled, digest) {
+		return Caller{}, failure.New(unknown.Kind(), unknown.Error(), errors.Join(unknown, secret.ErrUnavailable))
+	}
+	return Caller{}, unknown
 }
 
 // WithRole returns the Scope of each token in the file that has a role. It returns none while the file cannot be read.
 func (t *Tokens) WithRole(role Role) (scopes []messages.Scope) {
-	callers, _, err := t.source.Read()
+	list, _, err := t.source.Read()
 	if err != nil {
 		return nil
 	}
-	for _, caller := range callers {
+	for _, caller := range list.callers {
 		if caller.Is(role) {
 			scopes = append(scopes, caller.Scope)
 		}
@@ -131,6 +150,8 @@ func isLarge(data []byte) bool { return len(data) > 1<<20 || bytes.Count(data, [
 type tokenParser struct {
 	// previous is keyed by the digest of an entry's text.
 	previous map[[sha256.Size]byte][]listedToken
+	// hadContent is set once a version was not empty.
+	hadContent bool
 }
 
 type listedToken struct {
@@ -159,17 +180,21 @@ func (p *tokenParser) parseEntry(path, text string, next map[[sha256.Size]byte][
 // parse returns the callers of a file's valid entries. A token is disabled if
 // its digest appears twice, or in an invalid entry. An invalid file without any valid
 // entry is unusable.
-func (p *tokenParser) parse(path string, data []byte) (callers map[string]Caller, problems []error, err error) {
+func (p *tokenParser) parse(path string, data []byte) (_ tokenList, problems []error, err error) {
+	if len(data) == 0 {
+		return tokenList{emptied: p.hadContent}, nil, nil
+	}
+	p.hadContent = true
 	callers, fileErr := parseTokens(path, data)
 	if fileErr == nil {
-		return callers, nil, nil
+		return tokenList{callers: callers}, nil, nil
 	}
 	entries, isList := splitEntries(string(yamlinput.Text(data)))
 	if isLarge(data) {
 		fileErr = failure.New(failure.KindSpecInvalid, path+": the tokens file is not a list of valid entries", nil)
 	}
 	if !isList {
-		return nil, nil, fileErr
+		return tokenList{}, nil, fileErr
 	}
 	callers = make(map[string]Caller, len(entries))
 	next := make(map[[sha256.Size]byte][]listedToken, len(entries))
@@ -193,13 +218,13 @@ func (p *tokenParser) parse(path string, data []byte) (callers map[string]Caller
 		}
 	}
 	if len(callers) == 0 && len(entries) > 0 {
-		return nil, nil, fileErr
+		return tokenList{}, nil, fileErr
 	}
 	p.previous = next
 	for _, digest := range disabled {
 		delete(callers, digest)
 	}
-	return callers, problems, nil
+	return tokenList{callers: callers, disabled: disabled}, problems, nil
 }
 
 const duplicateToken = "duplicate token"

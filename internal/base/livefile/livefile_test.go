@@ -141,3 +141,39 @@ func TestFile_WaitsForOpenWriter(t *testing.T) {
 		})
 	}
 }
+
+// Correcting a file's mode changes neither its size nor its time.
+func TestLastGood_RetriesUnchangedFiles(t *testing.T) {
+	path, write := newPath(t)
+	testenv.Bubble(t, func(t *testing.T) {
+		write("old")
+		var unreadable error
+		var loads, reports int
+		load := func() (string, error) {
+			loads++
+			data, err := os.ReadFile(path)
+			return string(data), errors.Join(err, unreadable)
+		}
+		file, err := NewLastGood(load, func(error) { reports++ }, path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect := func(want string, wantLoads int) {
+			t.Helper()
+			if got := file.Get(); got != want || loads != wantLoads || reports != 1 {
+				t.Errorf("got %q after %d loads and %d reports, want %q after %d and 1", got, loads, reports, want, wantLoads)
+			}
+		}
+		unreadable = os.ErrPermission
+		write("renewed")
+		expect("old", 2)
+		expect("old", 2)
+		time.Sleep(retryInterval)
+		expect("old", 3)
+		unreadable = nil
+		time.Sleep(retryInterval)
+		expect("renewed", 4)
+		time.Sleep(retryInterval)
+		expect("renewed", 4)
+	})
+}

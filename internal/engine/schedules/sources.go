@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -179,6 +180,8 @@ func (s *Sources) check(ctx context.Context, state *schedule.State) (schedule.Au
 	caller, err := s.Recheck(ctx, authority)
 	holder := messages.Scope{Tenant: state.Scope.Tenant, Principal: cmp.Or(authority.Delegate, state.Scope.Principal)}
 	switch {
+	case isUnknown(err) && errors.Is(err, secret.ErrUnavailable):
+		return authority, failure.New(failure.KindBusy, "the tokens file is empty, or its entry for the schedule's token is invalid", nil)
 	case isUnknown(err):
 		return authority, denied("the schedule's token was revoked or has expired")
 	case err != nil:
