@@ -128,6 +128,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.RunStarted{Sessions: map[string]string{"s": "1"}}, journal.HistoryJoined{Sessions: map[string]string{"s": "1"}},
 		},
 		"@13": {
+			journal.ToolCallStarted{Replay: 1},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
