@@ -1,6 +1,7 @@
 package servers_test
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -66,6 +67,17 @@ func TestRecipe_BrowserAgent(t *testing.T) {
 	browser := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
 	files := npm.Install(t, "stdio-servers", os.DirFS("testdata/servers"))
 	runRecipe(t, "browser.py", "docs/guides/browser-agent.md", "BROWSER_SERVER="+browser, "FILE_SERVER="+files)
+}
+
+func TestRecipe_MailAssistant(t *testing.T) {
+	startRecipe(t, "bwrap", "node", "/usr/lib/chromium/chromium", "/usr/lib/dovecot/imap")
+	harness.ReadFile(t, "test/e2e/servers/testdata/recipes/mailassistant.cjs") // a change must invalidate the cached result
+	server := venv.Install(t, "testdata/recipes/mail-server.txt", "--compile-bytecode")
+	browser := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
+	_, port, err := net.SplitHostPort(testenv.LoopbackAddress(t))
+	testfail.On(t, err)
+	runRecipe(t, "mailassistant.py", "docs/guides/mail-assistant.md",
+		"MAIL_SERVER="+string(server), "NODE_PATH="+filepath.Join(browser, "node_modules"), "IMAP_PORT="+port)
 }
 
 func TestRecipe_Alerts(t *testing.T) {
