@@ -25,6 +25,8 @@ const (
 	Modern = "modern"
 	// Strict exits on server/discover, as some older servers do.
 	Strict = "strict"
+	// Writing annotates the tools as writes. By default they are read-only.
+	Writing = "writing"
 	// Reads adds the tool read, which returns the content of the file at the path q.
 	Reads = "reads"
 )
@@ -112,7 +114,7 @@ func (r request) handle() {
 			tools = append(tools, object{
 				"name":        name,
 				"inputSchema": object{"type": "object"},
-				"annotations": object{"readOnlyHint": true},
+				"annotations": object{"readOnlyHint": !slices.Contains(os.Args, Writing)},
 			})
 		}
 		r.respond(object{"tools": tools})

@@ -87,6 +87,26 @@ func TestConversationSession_LastsOnTwoNodes(t *testing.T) {
 	}
 }
 
+// One of the two nodes owns the connection, so the other learns of the loss through the cluster.
+func TestLostSession_OnTwoNodes(t *testing.T) {
+	t.Parallel()
+	server := newDatabaseServer(t)
+	var options psych.Options
+	nodes := startTwoNodes(t, spec.Server{URL: server.URL()}, func(store journal.Store) psych.Options {
+		options = sessionOptions(store, "s__drop")
+		return options
+	})
+	for _, u := range nodes {
+		c := &databaseChat{chatUser: u, server: server, options: options}
+		first := c.startHere(harness.Steps(useStaging))
+		c.answer(first)
+		server.DropSessions()
+		c.expect(c.startHere(harness.Steps(addRow), psych.Following(first)), "refused", "")
+		// This branch also knows only the first session, and its tool list shows the new one.
+		c.expect(c.startHere(harness.Steps(dropTable), psych.Following(first)), "refused", "")
+	}
+}
+
 func TestConversationSession_IsDeletedFromEitherNode(t *testing.T) {
 	t.Parallel()
 	server := newSessionServer(t)
