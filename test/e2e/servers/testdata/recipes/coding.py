@@ -3,9 +3,10 @@
 import errno
 import os
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from fixture import Call, Model, documents, equal, load, locate_launchers, outcomes, serve
+from fixture import Call, Model, check_pins, documents, equal, lasting_store, load, locate_launchers, outcomes, serve
 
 
 def shell(command: str) -> Call:
@@ -16,12 +17,20 @@ def git(*arguments: str) -> None:
     subprocess.run(["git", "-C", "mirror", "-c", "user.name=test", "-c", "user.email=test@example.com", *arguments], check=True)
 
 
+def patches_every_edit(job: int) -> None:
+    """The edits are slow, so a patch command that did not wait would miss them. The failed command skips nothing."""
+    edits = [shell(f"sleep 0.3; echo {job}.{line} >> repo/a.txt") for line in range(3)]
+    patch = page.solve("mirror", model.script([*edits, shell("false"), finish])).decode()
+    assert patch.endswith(f"+{job}.0\n+{job}.1\n+{job}.2\n"), patch
+
+
 Path("mirror").mkdir()
 Path("mirror/a.txt").write_text("old\n")
 git("init", "--quiet")
 git("add", ".")
 git("commit", "--quiet", "--message", "Start")
 
+check_pins(os.environ["SHELL_SERVER"])
 config, spec = documents()
 locate_launchers(config, os.environ["SHELL_SERVER"])
 finish = shell("cd /work/repo && " + spec["instructions"].splitlines()[-1])
@@ -57,3 +66,24 @@ with serve(model, [spec, impatient, per_run], config, "acme", ["delegate"]) as c
     run = ann.runs.start("impatient", model.script(shell("sleep 600"), shell("true")))
     equal(run.result().status, "completed")
     assert outcomes(ann, run.id) in (["unknown", "ok"], ["unknown", "unknown"]), outcomes(ann, run.id)
+
+# There are more jobs than the tenant may have processes.
+with serve(model, [spec], config, "acme", ["delegate"]):
+    page = load()
+    jobs = config["tenants"]["acme"]["max_processes"] + 2
+    with ThreadPoolExecutor(jobs) as pool:
+        list(pool.map(patches_every_edit, range(jobs)))
+
+# The page holds no command, so a further rule does. The shell keeps its state in the mount, which outlasts a restart.
+holding = {"name": "hold", "when": "args.command.contains('second')", "then": "ask"}
+config |= lasting_store() | {"rules": [*config["rules"], holding]}
+with serve(model, [spec], config, "acme", ["delegate", "approver"]) as client:
+    steps = [shell("echo first > steps"), shell("false"), shell("echo second >> steps"), shell("cat steps")]
+    run = client.for_user("ann").runs.start("coder", model.script(steps))
+    equal(len(run.result().waits), 1)
+with serve(model, [spec], config, "acme", ["delegate", "approver"]) as client:
+    ann = client.for_user("ann")
+    run = ann.runs.get(run.id)
+    run.result().waits[0].approve()
+    assert "first\nsecond" in run.result().text, run.result().text
+    equal(outcomes(ann, run.id), ["ok", "error", "ok", "ok"])

@@ -85,36 +85,41 @@ def listen(handle: Handler) -> str:
 
 
 class Model:
-    """A model that makes the calls which the user's latest message names, one in each turn, and then repeats their results."""
+    """A model that makes the calls which the user's latest message names, and then repeats their results."""
 
     def __init__(self) -> None:
-        self.scripts: dict[str, list[Call]] = {}
+        self.scripts: dict[str, list[list[Call]]] = {}
         self.url = listen(self.respond)
 
-    def script(self, *calls: Call) -> str:
-        """Returns the word that makes the model make these calls."""
+    def script(self, *turns: Call | list[Call]) -> str:
+        """Returns the word that makes the model make these calls. A list is one response with several calls."""
         word = f"script{uuid.uuid4().hex}"
-        self.scripts[word] = list(calls)
+        self.scripts[word] = [turn if isinstance(turn, list) else [turn] for turn in turns]
         return word
 
     def respond(self, _: Message, body: bytes) -> tuple[int, str, str]:
         if not body:
             return 200, "application/json", '{"data": []}'
         text = ""
+        turn = 0
         results: list[str] = []
         for message in json.loads(body)["messages"]:
             if message["role"] == "user":
                 text = str(message["content"])
+                turn = 0
                 results = []
+            elif message.get("tool_calls"):
+                turn += 1
             elif message["role"] == "tool":
                 results.append(str(message["content"]))
-        calls = next((calls for word, calls in list(self.scripts.items()) if word in text), [])
+        turns = next((turns for word, turns in list(self.scripts.items()) if word in text), [])
         choice: dict[str, Any] = {"delta": {"content": "\n".join(results) or f"I read: {text}"}, "finish_reason": "stop"}
-        if len(results) < len(calls):
-            name, arguments = calls[len(results)]
-            function = {"name": name, "arguments": json.dumps(arguments)}
-            call = {"index": 0, "id": f"call_{uuid.uuid4().hex[:8]}", "type": "function", "function": function}
-            choice = {"delta": {"tool_calls": [call]}, "finish_reason": "tool_calls"}
+        if turn < len(turns):
+            calls = []
+            for index, (name, arguments) in enumerate(turns[turn]):
+                function = {"name": name, "arguments": json.dumps(arguments)}
+                calls.append({"index": index, "id": f"call_{uuid.uuid4().hex[:8]}", "type": "function", "function": function})
+            choice = {"delta": {"tool_calls": calls}, "finish_reason": "tool_calls"}
         return 200, "text/event-stream", f"data: {json.dumps({'choices': [choice]})}\n\ndata: [DONE]\n\n"
 
 
@@ -154,6 +159,21 @@ class Server:
                 self.release.wait(HANG)
             reply = {"result": {"content": [{"type": "text", "text": "done"}]}}
         return 200, "application/json", json.dumps({"jsonrpc": "2.0", "id": request["id"], **reply})
+
+
+def check_pins(*directories: str) -> None:
+    """Checks that the page's npm command names the versions that are installed in these directories."""
+    tested: set[str] = set()
+    for directory in directories:
+        dependencies = json.loads(Path(directory, "package.json").read_text())["dependencies"]
+        tested.update(f"{name}@{version}" for name, version in dependencies.items())
+    (packages,) = re.findall(r"`npm install --prefix servers (.*?)`", Path(os.environ["GUIDE"]).read_text(encoding="utf-8"))
+    equal(set(packages.split()) - tested, set())
+
+
+def lasting_store() -> dict[str, str]:
+    """Returns the setting for a new store that outlasts a restart."""
+    return {"store": f"sqlite:{os.path.abspath(uuid.uuid4().hex)}.db"}
 
 
 def locate_launchers(config: dict[str, Any], packages: str) -> None:
