@@ -105,7 +105,7 @@ func (m *machine) park(r *entry, claimAt time.Time) {
 // nextCheck returns when a Run that starts to wait now should next be read from the store. The delay grows with the
 // number of waiting Runs; see checkSpacing.
 func (m *machine) nextCheck() time.Time {
-	return m.now.Add(max(pollInterval, time.Duration(len(m.parked))*checkSpacing))
+	return m.now.Add(max(pollInterval, m.minCheckInterval, time.Duration(len(m.parked))*checkSpacing))
 }
 
 // backOff parks a Run after a failure, for a time that grows with each consecutive failure.

@@ -15,6 +15,7 @@ type settings struct {
 	durable               bool
 	maxRuns, maxPerTenant int
 	lease                 time.Duration
+	minCheckInterval      time.Duration
 	// preferred reports whether a Run's ID hashes to this process.
 	preferred func(id string) bool
 	newHandle func(id string) Handle

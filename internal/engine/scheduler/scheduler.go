@@ -36,6 +36,8 @@ type Deps struct {
 	// Lease is nil if the store is not durable.
 	Lease                     *Lease
 	MaxRuns, MaxRunsPerTenant int
+	// MinCheckInterval is the least time between two reads of a waiting Run that is not due. It is zero except in tests.
+	MinCheckInterval time.Duration
 	// Memory limits the memory that each tenant's Runs use. It is nil if there is no limit.
 	Memory *memory.Budget
 	// Refusal returns why the process may not start or claim Runs now, or nil.
@@ -93,10 +95,11 @@ func New(deps Deps) *Scheduler {
 		deps.Placement = Placement{Prefers: func(string) bool { return true }, Mark: func(string) {}, Unmark: func(string) {}}
 	}
 	fixed := settings{
-		maxRuns:      deps.MaxRuns,
-		maxPerTenant: deps.MaxRunsPerTenant,
-		preferred:    deps.Placement.Prefers,
-		newHandle:    deps.NewHandle,
+		maxRuns:          deps.MaxRuns,
+		maxPerTenant:     deps.MaxRunsPerTenant,
+		preferred:        deps.Placement.Prefers,
+		newHandle:        deps.NewHandle,
+		minCheckInterval: deps.MinCheckInterval,
 	}
 	fixed.hasMemory = func(tenant string) bool { return deps.Memory.HasRoom(tenant, 0) }
 	fixed.parentLogs.Budget = deps.Memory

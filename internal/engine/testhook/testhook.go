@@ -27,6 +27,8 @@ type Settings struct {
 	StartProcess StartProcess
 	// ExchangeTimeout limits token requests; 0 selects the default.
 	ExchangeTimeout time.Duration
+	// MinCheckInterval is that of scheduler.Deps. It saves CPU in a test whose Runs wait for virtual hours.
+	MinCheckInterval time.Duration
 	// TaskTime, if not zero, is the time that sub-agents receive with their tasks.
 	TaskTime time.Time
 	// OnlyInspects is set by a command that starts no Runs, such as "runtime tools". Its memory store is not the store of the
