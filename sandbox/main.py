@@ -62,7 +62,7 @@ def run(told: "dict[str, Any]", files: "Files | None") -> dict[str, object]:
     try:
         coroutine = eval(compiled(told["code"]), own)  # None unless the program awaits at the top level
         if coroutine is not None:
-            loop.run(coroutine)
+            loop.run(coroutine)  # type: ignore[no-untyped-call]
     except Returned as returned:
         if returned.value is not None:
             end["value"] = jsonable(returned.value)

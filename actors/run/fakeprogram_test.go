@@ -78,11 +78,12 @@ type idleReport struct {
 
 func (idleReport) isEffect() {}
 
-// continueProgram schedules the next step of a program, or else its report that it is idle.
+// continueProgram schedules the next step of a program, or else its report that it is idle. A "random" program
+// sends no reports, like one with a thread, so only the Run's timers can stop it.
 func (w *world) continueProgram(callID string, program *fakeProgram) {
 	if program.ready() {
 		w.pending = append(w.pending, programStep{callID})
-	} else {
+	} else if program.code != "random" {
 		w.pending = append(w.pending, idleReport{programIdle{callID, len(program.answered)}, program})
 	}
 }
