@@ -36,6 +36,7 @@ import (
 var (
 	ann      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ann"}}
 	cho      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "cho"}, Roles: []access.Role{access.Approver}}
+	sam      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "sam"}, Roles: []access.Role{access.SelfApprover}}
 	ada      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "ada"}, Roles: []access.Role{access.Admin, access.Approver}}
 	oda      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "oda"}, Roles: []access.Role{access.Operator, access.Admin}}
 	eve      = access.Caller{Scope: messages.Scope{Tenant: "acme", Principal: "00u1f3a9c2-7b41"}, DisplayName: "Eve <i>Okafor</i>"}
@@ -139,7 +140,7 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	}
 	s.publishSpecs(gone.URL())
 	api := httpapi.New(httpapi.Options{
-		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "ada": ada, "root": operator, "oda": oda, "eve": eve, "long": long}, Consents: consents,
+		Runtime: s.runtime, Access: access.Known{"ann": ann, "cho": cho, "sam": sam, "ada": ada, "root": operator, "oda": oda, "eve": eve, "long": long}, Consents: consents,
 		Specs: func() map[string]spec.Version { return s.specs }, Currency: "EUR",
 	})
 	api.Mount("GET "+console.Path, console.Pages())

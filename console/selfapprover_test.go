@@ -1,0 +1,27 @@
+package console_test
+
+import (
+	"testing"
+
+	drive "github.com/psych-systems/psych-go/mcptest/browser"
+)
+
+func TestApprovals_SelfApproverStartsInChatAndDecidesOnlyOwnCalls(t *testing.T) {
+	s := newFixture(t)
+	other := s.start("ann", "support", `shop__drop {"of":"ann"}`)
+	own := s.start("sam", "support", `shop__drop {"of":"sam"}`)
+	s.signIn("sam", drive.Look{}).Do(`
+		await page.goto(given.url + "#/");
+		await page.locator(".shell.bare").waitFor();
+		await page.goto(given.url + "#/waiting/" + given.other);
+		await page.getByText("This request was not found.").waitFor();
+		await page.goto(given.url + "#/waiting");
+		await page.getByRole("button", { name: "Approve" }).click();
+		await page.getByText("No pending requests.").waitFor();
+		await page.goto(given.url + "#/run/" + given.own);
+		await page.getByText("I read: dropped").waitFor();
+	`, object{"url": s.url, "own": own, "other": other}, nil)
+	if sent := s.called("drop"); len(sent) != 1 || sent[0] != `{"of":"sam"}` {
+		t.Errorf("the shop received %s", sent)
+	}
+}
