@@ -72,7 +72,7 @@ type ChildFinished struct {
 func (ChildFinished) Type() Type { return TypeChildFinished }
 
 // ChildChanged wakes a Run that waits for its children. Any process may write it, after a child has finished or
-// suspended.
+// suspended. If Child is the Run's own ID, the Run has work of its own, as after its user has logged in to a server.
 type ChildChanged struct {
 	Child string `json:"child"`
 	// Withdrawn is the [Suspended.CallID] of a wait that the child no longer has, for example because it has expired.
