@@ -33,7 +33,8 @@ type Files struct {
 	// MaxFileBytes limits the size of a file that the program saves.
 	MaxFileBytes int64
 	// SaveBefore names the tools that use the files, such as read_file. The program saves its changes before it
-	// calls one of them, and when it ends.
+	// calls one of them, and when it ends. An element that ends in a colon, such as "base64:", instead selects the
+	// calls with a value that starts with it and FilesDir.
 	SaveBefore []string
 	// Reserve, if not nil, is called before the content of a change is read into memory. It may block. The program
 	// has at most one change in flight.

@@ -198,7 +198,7 @@ class Calls:
         if len(encoded) > self.largest:
             raise ToolError("InvalidArguments", f"the arguments are longer than {self.largest} bytes", name)
         members = b'"name":%s,"arguments":%s' % (json.dumps(name).encode(), encoded.encode())
-        if self.files and name in self.files.save_before:
+        if self.files and (name in self.files.save_before or self.files.is_sent(f'"{FILES}/', members)):
             return await self.files.call(name, arguments, members)
         return await self.request(name, members)
 
@@ -351,10 +351,17 @@ class Files:
                 return
         self.unsaved[path] = self.rejected[path][1]
 
+    def is_sent(self, quoted_path: str, members: bytes) -> bool:
+        """Report whether a call has a reference, such as "base64:/files/a", to a path whose JSON starts with quoted_path."""
+        return any(f'"{form}{quoted_path[1:]}'.encode(errors="replace") in members for form in self.save_before if form.endswith(":"))
+
     async def call(self, name, arguments, members):
         """Call a tool that uses the files. It sees the program's changes, and the program sees those of a file tool."""
         async with self.lock:
             await self.save()
+            for path, why in self.unsaved.items():
+                if self.is_sent(json.dumps(path, ensure_ascii=False), members):  # the server would get the old content
+                    raise ToolError("InvalidArguments", f"cannot send {path}, which was not saved: {why}", name)
             if name in ("write_file", "edit_file", "delete_file"):
                 result = await self.calls.request(name, members)
                 try:

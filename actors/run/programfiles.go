@@ -9,9 +9,11 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/programfiles"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // A program works on a copy of /files as it was when the program's start was recorded, so a replay starts from the same
@@ -34,6 +36,9 @@ func (r *programRunner) mountsFor(callID string) programfiles.Mounts {
 	}
 	for _, agent := range r.spec.Agents {
 		m.SaveBefore = append(m.SaveBefore, agent.Name)
+	}
+	if slices.ContainsFunc(r.spec.MCPServers, func(server spec.Server) bool { return server.SendFiles }) {
+		m.SaveBefore = append(m.SaveBefore, fileref.Base64, fileref.DataURI, fileref.Path)
 	}
 	return m
 }
