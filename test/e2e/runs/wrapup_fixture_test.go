@@ -80,6 +80,8 @@ func (researcher) Generate(ctx context.Context, request model.Request, onText fu
 	switch {
 	case request.NoToolCalls:
 		response.Text = "report(" + found + ")"
+		// This usage gets its own record, after which an ordinary answer would be stored before the end of its Run.
+		response.ExtraUsage.Input = new(int64(1))
 	case turn >= s.Turns:
 		response.Text = "answer(" + found + ")"
 	default:
