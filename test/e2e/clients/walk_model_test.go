@@ -169,7 +169,7 @@ func (m walkModel) Generate(ctx context.Context, request model.Request, onText f
 	case read.isNew && read.shape == walkAsk:
 		response.ToolCalls = walkCallOf("ask_user", `{"question":%q}`, "Refund it?")
 	case read.isNew:
-		response.ToolCalls = shapeNamed(read.shape).calls(task)
+		response.ToolCalls = append(shapeNamed(read.shape).calls(task), task.mailAttachment(read.text)...)
 	}
 	for i := range response.ToolCalls {
 		response.ToolCalls[i].ID = m.log.newCallID()

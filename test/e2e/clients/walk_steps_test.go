@@ -21,6 +21,7 @@ var walkActions = []struct {
 	take   func(takenStep)
 }{
 	{"send", 5, takenStep.send},
+	{"attach", 2, takenStep.attach},
 	{"steer", 2, func(s takenStep) { s.sendWith(`"mode":"steer"`) }},
 	{"steer-in-workspace", 2, takenStep.steerInWorkspace},
 	{"queue", 2, func(s takenStep) { s.sendWith(`"mode":"queue"`) }},

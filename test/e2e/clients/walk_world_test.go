@@ -92,13 +92,15 @@ func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration,
 		harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text(walkSecret) }),
 	))
 	shop.On(mcptest.CallOf("refund"), mcptest.Do("meet its fate", w.refund))
-	server := spec.Server{Name: "shop", URL: shop.URL(), SendMetadata: []string{"workspace"}}
+	server := spec.Server{Name: "shop", URL: shop.URL(), SendMetadata: []string{"workspace"}, SendFiles: true}
 	helper := harness.Agent(t, func(agent *spec.Spec) {
+		agent.Files = true
 		agent.Name = "helper"
 		agent.AskUser = true
 		agent.CallOrder = order.callOrder()
 	}, server, w.wiki.declared).Spec()
 	w.version = harness.Agent(t, func(agent *spec.Spec) {
+		agent.Files = true
 		agent.CallOrder = order.callOrder()
 		agent.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
 		agent.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
@@ -126,6 +128,7 @@ func (w *walkWorld) mail(_ context.Context, call mcptest.Call) mcptest.Result {
 	if strings.Contains(string(call.Arguments), walkSecret) {
 		w.report("a label was lost: the server received the mail %s", call.Arguments)
 	}
+	w.checkAttachment(call.Arguments)
 	return mcptest.Text("sent")
 }
 
