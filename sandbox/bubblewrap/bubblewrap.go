@@ -35,13 +35,17 @@ type Options struct {
 	Programs int
 }
 
-// limitsReporter keeps the embedded field unexported.
-type limitsReporter = programlimits.Reporter
+func init() {
+	programlimits.Of = func(box sandbox.Sandbox) (sandbox.Limits, bool) {
+		if s, ok := box.(*Sandbox); ok && s != nil {
+			return s.options.Limits, true
+		}
+		return sandbox.Limits{}, false
+	}
+}
 
 // Sandbox implements [sandbox.Sandbox] with bubblewrap.
 type Sandbox struct {
-	limitsReporter
-
 	options  Options
 	packages *[]string // a pointer keeps Sandbox comparable
 	// slots limits concurrent programs.
@@ -66,8 +70,6 @@ func New(options Options) *Sandbox {
 	slots := fair.New(fair.Limits{Total: int64(options.Programs), HeldPerFree: 3})
 	_ = skillcopy.RemoveAbandoned() // a runtime tries again every hour, and in each erasure
 	return &Sandbox{
-		limitsReporter: programlimits.Report(options.Limits),
-
 		options:  options,
 		packages: new(listPackages(options.Venv)),
 		slots:    slots,
