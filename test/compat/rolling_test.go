@@ -86,6 +86,7 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 	addSpec("session", 12, strings.Replace(peers.spec(), "name: shop,", "name: shop, session: conversation,", 1))
 	helper := fmt.Sprintf(`{model: m, mcp_servers: [{name: tickets, url: "%s/tickets", session: conversation}]}`, peers.origin)
 	addSpec("agent_session", 12, peers.spec()+"agents: [{name: helper, description: Helps., spec: "+helper+"}]\n")
+	addSpec("send_files", 13, strings.Replace(peers.spec(), "name: shop,", "name: shop, send_files: true,", 1)+"files: true\n")
 	for i := range 8 {
 		runs[fmt.Sprint("admitted", i)] = []journal.Entry{plain}
 	}
