@@ -112,7 +112,7 @@ func TestApprovals_EditStringsAsText(t *testing.T) {
 	for _, asJSON := range []bool{false, true} {
 		id := s.start("cho", "support", "shop__drop "+fmt.Sprintf(arguments, `"Hello,\r\nBye"`))
 		page.Do(capture+`
-			await page.goto(given.url + "#/runs/" + given.id);
+			await page.goto(given.url + "#/run/" + given.id);
 			await page.getByRole("heading", { name: "Timeline" }).waitFor();
 			const card = page.getByRole("article", { name: "shop__drop" });
 			await card.getByRole("button", { name: "Edit" }).click();
