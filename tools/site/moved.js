@@ -127,6 +127,7 @@ const movedSections = {
   "guides/servers#the-stdio-sandbox": "docs/guides/stdio.md#the-stdio-sandbox",
   "guides/testing-agents#limits": "docs/reference/limits.md#feedback-and-search",
   "guides/testing-agents#replay-a-plan": "docs/reference/go.md#replay-a-plan",
+  "guides/upgrading#from-0110": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-0100": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-010": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-020": "docs/guides/upgrading.md#from-an-older-release",
