@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"encoding/json"
 	"slices"
 	"testing"
 )
@@ -13,5 +14,12 @@ func TestConversation_DropsRepeatedAndImpossibleIdleReports(t *testing.T) {
 	}
 	if !slices.Equal(passed, []int{0, 1, 2}) {
 		t.Errorf("the host got the reports %v", passed)
+	}
+}
+
+// A custom sandbox may send a program without files to a remote service as JSON, which cannot represent a function.
+func TestProgram_EncodesAsJSON(t *testing.T) {
+	if _, err := json.Marshal(Program{Code: "1", Idle: func(int) {}}); err != nil {
+		t.Error(err)
 	}
 }

@@ -37,7 +37,7 @@ type Program struct {
 	PackageDefaults bool
 	// Idle, if not nil, is called when the program can do nothing until it gets another [Answer], with the number of answers
 	// that it has received. It is called in order with the program's calls, and must not block. A sandbox may never call it.
-	Idle func(answers int)
+	Idle func(answers int) `json:"-"`
 }
 
 // Call is a tool call made by a program.
