@@ -17,7 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-// maxListedCalls limits the entries of a list in a program's result, such as the files that were not saved.
+// maxListedLines limits the entries of a list in a program's result, such as the files that were not saved.
 const maxListedLines = 100
 
 // withPendingOutcomes returns a copy of a program's call, in which its nested calls have the outcomes among entries. Those are
