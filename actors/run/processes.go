@@ -156,5 +156,10 @@ func (r *run) bookProcesses(ctx actor.Context, e bookProcesses) {
 }
 
 func (r *run) giveBackProcess(ctx actor.Context, e giveBackProcess) {
+	// The turn has not contacted a server that its booking left out, but an earlier Run may have started that process. A
+	// message on each retry would keep it from becoming idle, although this Run may be waiting for its slot.
+	if r.booking.Errors[e.target.GetServer()] != nil {
+		return
+	}
 	ctx.Request(r.deps.Pool, toolcall.GiveBack(e.target))
 }

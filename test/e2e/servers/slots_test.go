@@ -207,3 +207,12 @@ func TestSlots_StartedRunOutlastsLoweredLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestSlots_RunTakesSlotOfServerThatItLeavesOut(t *testing.T) {
+	underEachLimit(t, 1, func(_ testing.TB, n *slotNode, _ string) {
+		earlier := n.user("acme/ann", "b")
+		earlier.answer(earlier.send("", harness.Steps("b__id {}")))
+		u := n.user("acme/ann", "a b?")
+		u.answerWithin(2*time.Minute, u.send("", useA))
+	})
+}
