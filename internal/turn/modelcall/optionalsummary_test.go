@@ -61,6 +61,41 @@ func TestOptionalSummary_FailsWithoutLossAndPauses(t *testing.T) {
 	}
 }
 
+func TestOptionalSummary_IsSkippedBeforeAnEarlyReport(t *testing.T) {
+	c := newConversation(0, false)
+	c.step.Spec.Model.ContextTokens = 15_000
+	asked := false
+	port := portFunc(func(request model.Request) (model.Response, error) {
+		asked = asked || strings.HasPrefix(request.System, "Summarize")
+		return model.Response{Text: "Fine."}, nil
+	})
+	caller := Caller{Port: port, OnText: func(string) {}, Now: time.Now}
+	// Find the first step that asks for a summary in an ordinary turn.
+	for {
+		entries, err := caller.Do(t.Context(), c.step)
+		if err != nil || c.step.Turn > 60 {
+			t.Fatalf("no summary was requested until turn %d: %v", c.step.Turn, err)
+		}
+		if asked {
+			break
+		}
+		if compacted, ok := entries[0].(journal.ContextCompacted); ok {
+			c.step.History.Compaction = compacted.Compaction
+		} else {
+			c.add(10, 4000)
+			c.step.Turn++
+		}
+		c.step.Meter.Observe(entries[0], &journal.State{Conversation: c.step.History.Messages, Compaction: c.step.History.Compaction})
+	}
+
+	asked = false
+	c.step.WrapUp = "max_tokens"
+	entries, err := caller.Do(t.Context(), c.step)
+	if err != nil || asked || entries[0].Type() != journal.TypeContextCompacted {
+		t.Errorf("the report's step got %+v, %v; asked for a summary: %t", entries, err, asked)
+	}
+}
+
 func TestHistoryText_StaysCharged(t *testing.T) {
 	// Loading the attachment resets the account.
 	h := history.History{Messages: []model.Message{
