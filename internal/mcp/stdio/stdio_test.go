@@ -44,6 +44,29 @@ func TestDirName_IsStableAndUnique(t *testing.T) {
 	}
 }
 
+func TestNewManager_RejectsRedactOnALiteral(t *testing.T) {
+	check := func(value launcher.Value) error {
+		config := launcher.Config{Command: []string{"server"}, Env: map[string]launcher.Value{"A": value}}
+		_, err := NewManager(map[string]launcher.Config{"a": config}, zap.NewNop())
+		return err
+	}
+	t.Setenv("TMPDIR", t.TempDir()) // NewManager removes abandoned homes there
+	err := check(launcher.Value{Value: "TOP-SECRET", Redact: new(true)})
+	if err == nil || !strings.Contains(err.Error(), "only a credential is redacted") || strings.Contains(err.Error(), "TOP-SECRET") {
+		t.Errorf("error = %v, want a rejection that omits the value", err)
+	}
+	for name, value := range map[string]launcher.Value{
+		"literal":               {Value: "a"},
+		"unredacted literal":    {Value: "a", Redact: new(false)},
+		"redacted credential":   {Credential: "mail-password", Redact: new(true)},
+		"unredacted credential": {Credential: "mail-address", Redact: new(false)},
+	} {
+		if err := check(value); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestNewManager_RejectsInvalidLaunchers(t *testing.T) {
 	data, link, command := t.TempDir(), filepath.Join(t.TempDir(), "link"), []string{"server"}
 	if err := os.Symlink(data, link); err != nil {
