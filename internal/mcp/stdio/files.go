@@ -3,7 +3,6 @@ package stdio
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -60,12 +59,21 @@ func (p *Process) PlaceFile(call, name string, data []byte) (string, error) {
 	}
 	p.copies.list = append(p.copies.list, fileCopy{call: call, dir: dir, size: len(data)})
 	p.copies.bytes += len(data)
-	file, err := root.OpenFile(path.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
-	if err != nil {
+	if err := writeCopy(root, path.Join(dir, name), data); err != nil {
 		return "", err
 	}
+	return path.Join(scratchDir(p.config), dir, name), nil
+}
+
+// writeCopy creates a read-only file. The server may have changed the directory since its creation, so writeCopy fails if
+// name exists or leads out of root.
+func writeCopy(root *os.Root, name string, data []byte) error {
+	file, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
+	if err != nil {
+		return err
+	}
 	_, err = file.Write(data)
-	return path.Join(scratchDir(p.config), dir, name), errors.Join(err, file.Close())
+	return errors.Join(err, file.Close())
 }
 
 // ReleaseFiles removes the copies of a call. With keep, they stay until newer ones need their space.
@@ -121,7 +129,7 @@ func (p *Process) openScratch() (*os.Root, error) {
 	if dir == "" {
 		return nil, errors.New("the process has no sandbox with a directory in memory")
 	}
-	root, err := os.OpenRoot(fmt.Sprintf("/proc/%d/root%s", p.sandboxPID(), dir))
+	root, err := os.OpenRoot(p.sandboxRoot() + dir)
 	select {
 	case <-p.exited: // its ID may belong to another process by now
 		if err == nil {

@@ -45,7 +45,9 @@ type Process struct {
 	sandboxInfo *os.File
 	// sandboxPID returns that ID, or 0 if it cannot be read.
 	sandboxPID func() int
-	copies     copies
+	// sandboxRoot returns the host's path to the sandbox's root directory.
+	sandboxRoot func() string
+	copies      copies
 	// tempHome, if set, is removed when the process stops.
 	tempHome *tempHome
 	exited   chan struct{}
@@ -121,6 +123,7 @@ func (p *Process) command(config launcher.Config, env Environment) (cmd *exec.Cm
 	case config.Sandboxed():
 		cmd, p.sandboxInfo, err = sandboxCommand(config, env, p.key.Scope(), home)
 		p.sandboxPID = sync.OnceValue(func() int { return sandboxLeader(p.sandboxInfo) })
+		p.sandboxRoot = func() string { return fmt.Sprintf("/proc/%d/root", p.sandboxPID()) }
 		return cmd, err
 	default:
 		return directCommand(config, env, home)
