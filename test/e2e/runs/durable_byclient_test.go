@@ -88,7 +88,7 @@ func TestByClient_ContactsOnlyTargetServer(t *testing.T) {
 		runtime := newDurableRuntime(t, harness.NewStore(t), nil, nil)
 		for name, says := range map[string]string{
 			"crm__read": "read done", "away__read": `the server "away" is unavailable`, "locked__read": "no credential",
-			"crm__drop": "which needs the approver role",
+			"crm__drop": "which needs the approver or self_approver role",
 		} {
 			run, err := runtime.Start(t.Context(), harness.Acme, version, name, psych.ByClient("inspector", psych.Client{Tool: name}))
 			if err != nil {
