@@ -57,6 +57,8 @@ var protocolCallers = access.Known{
 	"boss":     {Scope: psych.Scope{Tenant: "acme", Principal: "boss"}, Roles: []access.Role{access.Approver}},
 	"backend":  {Scope: psych.Scope{Tenant: "acme", Principal: "backend"}, Roles: []access.Role{access.Delegate}},
 	"globex":   {Scope: psych.Scope{Tenant: "globex", Principal: "ann"}, Roles: []access.Role{access.Approver}},
+	"own-ann":  {Scope: harness.Acme, Roles: []access.Role{access.SelfApprover}},
+	"own-bob":  {Scope: psych.Scope{Tenant: "acme", Principal: "bob"}, Roles: []access.Role{access.SelfApprover}},
 	"portal-for-ann": {Scope: harness.Acme, Via: &access.Caller{
 		Scope: psych.Scope{Tenant: "acme", Principal: "portal"}, Roles: []access.Role{access.Delegate, access.Approver},
 	}},

@@ -165,9 +165,10 @@ func checkAction(e *exchange, p protocol, key string, action waitkind.Action) {
 	}
 	if action == waitkind.Approve {
 		e.wantRejected(p.decide(e, choice{action: action, extra: object{"args": object{"amount": 5}}}), "unknown field")
+		approver := e.token
 		e.token = "ann"
 		e.wantRejected(p.decide(e, choice{action: action}), "approver")
-		e.token = "approver"
+		e.token = approver
 	}
 	response := p.decide(e, choice{action: action, text: "teal"})
 	want := journal.StateAborted
@@ -185,6 +186,18 @@ func checkAction(e *exchange, p protocol, key string, action waitkind.Action) {
 	}
 	result, _ := e.runtime.Wait(e.t.Context(), e.run) // a cancelled Run has an error
 	equal(e.t, "state", result.State, want)
+}
+
+// checkSelfApprover approves ann's call with the role self_approver: first as bob, which must fail, and then as ann.
+func checkSelfApprover(e *exchange, p protocol) {
+	other := *e
+	other.token = "own-bob"
+	response := p.decide(&other, choice{action: waitkind.Approve})
+	if e.decision() != nil || strings.Contains(response, "shop__refund") {
+		e.t.Fatalf("another user decided or read the call: %.500s", response)
+	}
+	e.token = "own-ann"
+	checkAction(e, p, "approval/approve", waitkind.Approve)
 }
 
 // Every protocol shows every kind of wait, and takes each of its decisions unless it has an exemption.
@@ -207,6 +220,9 @@ func TestProtocols_CoverEveryWaitAndDecision(t *testing.T) {
 							checkAction(e, p, key, action)
 						}
 					})
+				}
+				if row.Kind == waitkind.Approval && p.exempt["approval"] == "" {
+					t.Run(name+"/self_approver", func(t *testing.T) { checkSelfApprover(f.open(t, p, row.Kind), p) })
 				}
 			}
 		})

@@ -3,6 +3,7 @@ package clients_test
 import (
 	"bufio"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -118,6 +119,18 @@ func TestSubAgentProgress_RepeatsNoLineAfterApprovals(t *testing.T) {
 	f.approve(first.run)
 	_, lines = send(second)
 	equal(t, "after both", lines, "Calling shop__drop")
+}
+
+func TestSubAgent_SelfApproverApprovesOnlyItsOwnCall(t *testing.T) {
+	f := newChatFixture(t, func(options *httpapi.Options) { options.Access = protocolCallers })
+	waiting := f.say("own-ann", agUI, "delegate")
+	other := f.do("own-bob", "POST /v1/runs/"+waiting.run+"/approve", "{}")
+	equal(t, "another user's approval", other.status, http.StatusNotFound)
+
+	id := streamed(waiting.body, "outcome.interrupts.0.id")
+	resume := fmt.Sprintf(`,"resume":[{"interruptId":%q,"status":"resolved","payload":{"approved":true}}]`, id)
+	got := f.do("own-ann", agUI, fmt.Sprintf(chatProtocols[agUI], "delegate", "", resume))
+	contains(t, streamed(got.body, "delta"), "I read: dropped")
 }
 
 func TestSubAgentProgress_EndsWithItsStream(t *testing.T) {
