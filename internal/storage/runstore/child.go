@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -309,6 +310,15 @@ func (s StoppedChildren) Amend(parent *journal.State, entries []journal.Entry) (
 	return amended
 }
 
+func (s StoppedChildren) returnsFiles() bool {
+	for _, report := range s.outcomes {
+		if len(report.Files) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // WithChildren cancels a Run's unfinished children if the given entries would finish the Run. In the entries that it
 // returns, each call of a finished child has that child's real outcome. complete is false if some children are still
 // stopping. If the entries do not finish the Run, they are returned unchanged.
@@ -321,6 +331,13 @@ func WithChildren(ctx context.Context, store journal.Store, state *journal.State
 	stopped, err := StopChildren(ctx, store, Delegations(state))
 	if err != nil {
 		return nil, false, err
+	}
+	// The state may be a summary, which lacks the attachments of later messages. A child's file would then replace one.
+	if len(state.Received) > 0 && stopped.returnsFiles() {
+		state, err = State(ctx, store, state.RunID, math.MaxInt64) // the Run's actor has limited its size
+		if err != nil {
+			return nil, false, err
+		}
 	}
 	return stopped.Amend(state, entries), len(stopped.Stopping) == 0, nil
 }
