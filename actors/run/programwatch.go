@@ -117,7 +117,7 @@ func (r *programRunner) onWatchDue(due watchDue) []effect {
 	case len(p.unreached) < p.unreachedAtTimer, r.hasInFlight(call.id):
 		return []effect{r.watch(call, stallTimeout)}
 	default:
-		return p.diverge(call.id, p.divergence())
+		return p.diverge(call.id, p.divergence()+", and it repeated no other call for "+stallTimeout.String())
 	}
 }
 
