@@ -18,7 +18,7 @@ type briefing struct {
 // Past requests are rebuilt with these notes, so a change needs a new tooldefs.Wording.
 const (
 	// answeredNote precedes an earlier message. The summary has replaced its response, so it would look like an open request.
-	answeredNote = "[Earlier message, already answered. It is not a new request: keep to its constraints, but do not repeat what was done.]\n"
+	answeredNote = "[Earlier message, not a new request. Keep to its constraints. The summary says what was done; do not repeat that work.]\n"
 	// changedNote follows MEMORY.md if the summary has replaced a call that changes the file.
 	changedNote = "\n[You may have changed this file since. Use read_file for its current text.]"
 )
@@ -45,7 +45,7 @@ func (h History) withBriefing(room int) History {
 // briefingFrom returns the value of [briefing.from] for messages of at most limit bytes. It keeps the newest ones without a
 // gap, because a missing message may have withdrawn an older one.
 func (h History) briefingFrom(limit int) (from int) {
-	isShortRun := h.responses(h.InputAt, len(h.Messages)) < recentTurns
+	isShortRun := h.responses(h.InputAt, len(h.Messages)) < recentTurns && !h.keepsDocument()
 	kept := 0
 	for i := h.TaskFrom - 1; i >= 0; i-- {
 		if !isTask(h.Messages[i]) {
@@ -60,6 +60,17 @@ func (h History) briefingFrom(limit int) (from int) {
 		kept++
 	}
 	return from
+}
+
+// keepsDocument reports whether the current briefing has a long text or an attachment of the user. The summary was made
+// only because that could stay, so a few short follow-ups must not displace it.
+func (h History) keepsDocument() bool {
+	for i, message := range h.Messages[:min(h.Compaction.Summarized, len(h.Messages))] {
+		if isTask(message) && h.isInBriefing(i) && (len(message.Parts) > 0 || Size(message) > LeastBytes) {
+			return true
+		}
+	}
+	return false
 }
 
 // memoryAt returns the index of the last message that shows MEMORY.md, or -1.

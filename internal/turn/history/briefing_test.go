@@ -107,3 +107,15 @@ func TestCompact_KeepsTheLatestMemoryIfItFits(t *testing.T) {
 		}
 	}
 }
+
+func TestBriefing_KeepsItsDocumentAfterShortFollowUps(t *testing.T) {
+	paste := strings.Repeat("p", LeastBytes+1)
+	h := afterYes(3, paste, "a", "b", "c", "d")
+	h.Compaction.Summarized = 4
+	h.Compaction.Summary = "So far."
+	h.Compaction.BriefingFrom = 1
+	h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
+	if got := briefingOf(t, h); !slices.Contains(got, answeredNote+paste) {
+		t.Errorf("%+v keeps %.200q", h.Compaction, got)
+	}
+}

@@ -34,7 +34,7 @@ func (v *verbose) Generate(_ context.Context, request model.Request, _ func(stri
 }
 
 func TestCompaction_KeepsTaskAndSteeringVerbatim(t *testing.T) {
-	const answeredNote = "[Earlier message, already answered. It is not a new request: keep to its constraints, but do not repeat what was done.]\n"
+	const answeredNote = "[Earlier message, not a new request. Keep to its constraints. The summary says what was done; do not repeat that work.]\n"
 	port := &verbose{}
 	durable(t, func(o *psych.Options, s *spec.Spec) { o.Model, s.Model.ContextTokens = psych.UseModel(port), 3000 }, func(f *conversationFixture) {
 		var last, sent []string
