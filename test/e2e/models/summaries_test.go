@@ -264,7 +264,7 @@ func TestSummary_KeepsTheTaskAndMemory(t *testing.T) {
 	check(t, err)
 	c.finish(c.start("Audit the orders. Never refund."))
 	sent := c.finish(c.start("Yes.", readPages(2*longTurns)...))
-	contains(t, sent, "Likes tea.", "do not repeat what was done.]\nAudit the orders. Never refund.", "From the cache.\n</summary>\n\nYes.")
+	contains(t, sent, "Likes tea.", "do not repeat that work.]\nAudit the orders. Never refund.", "From the cache.\n</summary>\n\nYes.")
 	rebuilt, err := rebuild.Request(t.Context(), c.options.Store, c.lastRun, rebuild.Last)
 	check(t, err)
 	contains(t, fmt.Sprint(rebuilt.Messages), "Likes tea.", "Never refund.")

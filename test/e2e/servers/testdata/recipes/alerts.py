@@ -81,7 +81,7 @@ def denies_waits_when_resolved(page: Any, server: Server) -> None:
 def denies_later_waits_when_resolved(page: Any, server: Server) -> None:
     alert, run = fire(page, WRITE, start="2030-01-01T02:30:00Z")
     equal(run.result().status, "suspended")
-    model.scripts["has resolved"] = [WRITE]  # the model ignores the message
+    model.scripts["has resolved"] = [[WRITE]]  # the model ignores the message
     page.on_alert(alert | {"status": "resolved"})
     assert "has resolved" in next_post()
     del model.scripts["has resolved"]
@@ -120,7 +120,7 @@ def reports_after_a_limit(page: Any, server: Server) -> None:
 
     # This follow-up tries to call tools, until it fails too.
     server.calls.clear()
-    model.scripts["Report what you found"] = [READ, WRITE, READ]
+    model.scripts["Report what you found"] = [[READ], [WRITE], [READ]]
     _, run = fire(page, READ, READ, READ, start="2030-01-01T06:00:00Z")
     assert "ended as failed, without a report" in next_post()
     del model.scripts["Report what you found"]
