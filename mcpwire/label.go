@@ -15,12 +15,12 @@ func (s *Session) Label() string {
 	return s.label
 }
 
-// sessionLabel returns the label of the session. n is nil during negotiation.
-func (n *negotiated) sessionLabel() string {
-	if n == nil {
+// sessionLabel returns the label of the session. a is nil during negotiation.
+func (a *negotiated) sessionLabel() string {
+	if a == nil {
 		return ""
 	}
-	return n.label
+	return a.label
 }
 
 // checkSession returns a fault if call, which may be nil, requires another session than the one with the given label.

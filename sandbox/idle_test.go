@@ -19,7 +19,7 @@ func TestConversation_DropsRepeatedAndImpossibleIdleReports(t *testing.T) {
 
 // A custom sandbox may send a program without files to a remote service as JSON, which cannot represent a function.
 func TestProgram_EncodesAsJSON(t *testing.T) {
-	if _, err := json.Marshal(Program{Code: "1", Idle: func(int) {}}); err != nil {
+	if _, err := json.Marshal(Program{Code: "1", Idle: func(int) {}}); err != nil { //nolint:staticcheck // only Files cannot be encoded, and it is nil
 		t.Error(err)
 	}
 }

@@ -69,7 +69,7 @@ func TestRead_ReportsUnknownMarkup(t *testing.T) {
 			f[name] = strings.Join(pieces[:i], "") + "<novel><t>inside</t></novel>" + strings.Join(pieces[i:], "")
 			got, err := read(t.Context(), f.pack())
 			if err != nil || !bytes.Contains(got.Text, []byte("[unknown element: <novel> inside]")) || !strings.Contains(got.Warning, "1 unknown element") {
-				t.Errorf("%s\ngives %q, %v", f[name], got, err)
+				t.Errorf("%s\ngives %+v, %v", f[name], got, err)
 			}
 		}
 	}
@@ -207,7 +207,7 @@ func FuzzRead(f *testing.F) {
 			t.Errorf("%d bytes stay charged for a text of %d", account.Used(), len(got.Text))
 		}
 		if err == nil && (!utf8.Valid(got.Text) || !bytes.Contains(got.Text, []byte(got.Warning))) {
-			t.Errorf("got %q", got)
+			t.Errorf("got %+v", got)
 		}
 	})
 }

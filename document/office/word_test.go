@@ -189,6 +189,6 @@ func TestWord_NumbersLists(t *testing.T) {
 	}
 	got, err = read(t.Context(), f.replace(t, "word/numbering.xml", "<w:abstractNum ", "<< ").pack())
 	if err != nil || !strings.HasPrefix(string(got.Text), "- x\n") || got.Warning != "not shown: 1 damaged part" {
-		t.Errorf("with damaged definitions: %q, %v", got, err)
+		t.Errorf("with damaged definitions: %+v, %v", got, err)
 	}
 }

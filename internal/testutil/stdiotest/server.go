@@ -166,7 +166,7 @@ func (r request) call(q string) {
 }
 
 func (r request) read(file string) {
-	content, err := os.ReadFile(file) //nolint:gosec // the test names the file
+	content, err := os.ReadFile(file)
 	if err != nil {
 		r.text(err.Error())
 		return
