@@ -193,7 +193,10 @@ func checkSelfApprover(e *exchange, p protocol) {
 	other := *e
 	other.token = "own-bob"
 	response := p.decide(&other, choice{action: waitkind.Approve})
-	if e.decision() != nil || strings.Contains(response, "shop__refund") {
+	// An AG-UI request repeats the user's message, so bob's starts a Run of his own, which makes the same call.
+	_, err := e.runtime.As(psych.Scope{Tenant: harness.Acme.Tenant, Principal: "bob"}).Find(e.t.Context(), other.run)
+	showsOwnRun := err == nil && !strings.Contains(response, e.run)
+	if e.decision() != nil || (strings.Contains(response, "shop__refund") && !showsOwnRun) {
 		e.t.Fatalf("another user decided or read the call: %.500s", response)
 	}
 	e.token = "own-ann"
