@@ -27,6 +27,11 @@ var testedElsewhere = map[string]string{
 	"run childrenStopped": "agents_*_test.go",
 	"run pauseDue":        "agents_*_test.go",
 	"run rootStopped":     "test/e2e/runs/agents_stop_test.go",
+	"run treeForecast":    "test/e2e/runs/wrapup_test.go",
+	"run duePassed":       "test/e2e/runs/wrapup_test.go",
+	// These messages occur only with a program that may be replayed.
+	"run programIdle": "actors/run",
+	"run watchDue":    "actors/run",
 	// This message occurs only while a client executes a function.
 	"run resultPollDue": "test/e2e/policy/functions_test.go",
 	// A scenario in real time produces this message only by chance.

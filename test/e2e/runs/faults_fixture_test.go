@@ -109,6 +109,10 @@ func scenarioTurn(request model.Request, turn int) (scripted.Turn, error) {
 		if name == "connect_server" {
 			arguments = `{"server":"wiki"}`
 		}
+		if name == "a payment with a file" {
+			name = "crm__pay"
+			arguments = fmt.Sprintf(`{"who":%q,"n":%d,"file":"base64:/files/notes.txt"}`, given.Who, given.First+i)
+		}
 		if name == "write_file" {
 			arguments = `{"path":"/files/notes.txt","content":"paid"}`
 		}
@@ -329,7 +333,7 @@ func (s *faultFixture) checkRun(run *psych.Run, given scenarioInput) {
 			if outcome.Outcome == journal.OutcomeUnknown || (outcome.Outcome == journal.OutcomeOK) != (len(outcome.Files) == 1) {
 				s.Errorf("call %s ended %s with the changes %v", id, outcome.Outcome, outcome.Files)
 			}
-		case names[id] == "note" || names[id] == "run_code":
+		case names[id] == "note" || names[id] == "run_code" || names[id] == "read_tool_output":
 		case outcome.Outcome == journal.OutcomeOK && times != 1, times > 0 && !started[id], outcome.Outcome == journal.OutcomeRefused && times > 0:
 			s.Errorf("call %s ended %s and was executed %d times", id, outcome.Outcome, times)
 		}

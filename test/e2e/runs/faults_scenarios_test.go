@@ -3,6 +3,7 @@ package runs_test
 import (
 	"context"
 	"net/http"
+	"strings"
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
@@ -55,6 +56,20 @@ func rateLimitedFor(length time.Duration) func(*psych.Options) {
 			return scripted.Turn{}, failure.New(failure.KindModelError, "rate limit reached", cause)
 		}))
 	}
+}
+
+// readsLargeNote gives the tool "note" a large result, which the model reads in its second turn.
+func readsLargeNote(o *psych.Options) {
+	o.Tools = []psych.HostTool{psych.NewTool("note", "Notes it.", func(context.Context, psych.Scope, toolArgs) (string, error) {
+		return strings.Repeat("noted ", 10_000), nil
+	})}
+	o.Model = psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
+		last := request.Messages[len(request.Messages)-1]
+		if turn != 2 || !strings.Contains(last.Text, "noted") {
+			return scenarioTurn(request, turn)
+		}
+		return scripted.Turn{ToolCalls: []scripted.Call{{Name: "read_tool_output", Arguments: map[string]string{"handle": last.CallID}}}}, nil
+	}))
 }
 
 // scenarios together produce every message of every actor. The cheap ones come first.
@@ -140,6 +155,13 @@ var scenarios = []scenario{
 	{name: "a file is written twice", play: func(s *faultFixture) {
 		s.start(faultAnn, func(agent *spec.Spec) { agent.Files = true }, "write_file", "write_file")
 	}},
+	{name: "a file is sent", play: func(s *faultFixture) {
+		s.start(faultAnn, func(agent *spec.Spec) {
+			agent.Files = true
+			agent.MCPServers[0].SendFiles = true
+		}, "write_file", "a payment with a file")
+	}},
+	{name: "a large result is read", options: readsLargeNote, play: func(s *faultFixture) { s.start(faultAnn, nil, "note") }},
 	{name: "the model asks for a server on demand", play: func(s *faultFixture) {
 		wiki := spec.Server{Name: "wiki", URL: s.server.URL() + "/wiki", OAuth: harness.UserGrant, OnDemand: true}
 		s.start(faultAnn, func(agent *spec.Spec) { agent.MCPServers = append(agent.MCPServers, wiki) }, "connect_server", "crm__pay")
