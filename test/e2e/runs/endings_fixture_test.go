@@ -33,7 +33,7 @@ var (
 )
 
 // auditor is a model that follows a [harness.Script]. A turn that calls "spend" uses a million tokens. After auditRequest, it
-// reads each handle and file that it is told of, and responds with all that it was told, without its own calls and tasks.
+// reads each handle and file that its request names, and responds with all that it has read, without its own calls and tasks.
 type auditor struct{}
 
 func (auditor) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {

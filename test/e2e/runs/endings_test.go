@@ -74,8 +74,8 @@ func (h workHolder) script(ending earlyEnding) string {
 	return script
 }
 
-// However work ends, and whoever held it, the next message's model can identify each write that the server made, and read
-// each file that it is told of.
+// For each ending and each holder of work, the next message's model can identify each write that the server made, and read
+// each file that its request names.
 func TestEndings_LeaveEveryWriteAndFile(t *testing.T) {
 	for endingName, ending := range earlyEndings {
 		for holderName, holder := range workHolders {
