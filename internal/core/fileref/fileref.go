@@ -15,7 +15,7 @@ import (
 )
 
 // Since is the first version whose nodes replace references. An older node would send them as text.
-const Since = "0.12.0+dev"
+const Since = "0.13.0"
 
 // The forms in which a server can receive a file. Each is the prefix of a reference.
 const (
