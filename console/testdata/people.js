@@ -178,8 +178,11 @@ export async function writeAgent(page, given) {
   await capture(page, given, "invalid-definition");
 
   await write(editor(page), `name: desk\nmcp_servers: [{name: unused, url: "${given.unused}"}]\nmodel: {model: gpt-5, `);
-  await page.keyboard.type("tempe");
-  await page.getByRole("option", { name: "temperature" }).click();
+  const option = page.getByRole("option", { name: "temperature" });
+  await page.keyboard.type("temp");
+  await option.hover();
+  await page.keyboard.type("e"); // the open list must accept a click directly after a key
+  await option.click();
   await page.keyboard.type("0.5}");
   await see(page, /\+ +temperature: 0.5/);
 }

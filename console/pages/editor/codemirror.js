@@ -37,7 +37,8 @@ function completions(name) {
   const schema = loadSchema(name).catch(() => ({})); // the editor works without suggestions
   return async ({ state, pos, explicit }) => {
     const { typed, options } = suggest(await schema, state.sliceDoc(0, pos));
-    return options.length > 0 && (explicit || typed) ? { from: pos - typed.length, options } : null;
+    // Without validFor, CodeMirror requests the options again after each key, and ignores clicks and Enter in the meantime.
+    return options.length > 0 && (explicit || typed) ? { from: pos - typed.length, options, validFor: /^[\w@][\w@-]*$/ } : null;
   };
 }
 
