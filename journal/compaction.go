@@ -56,6 +56,8 @@ type ContextCompacted struct {
 	UsageEstimated bool    `json:"usage_estimated,omitempty"`
 	Unpriced       bool    `json:"unpriced,omitempty"`
 	PerUser        bool    `json:"per_user,omitempty"`
+	// WrapUp, if not nil, replaces the [TurnStarted.WrapUp] of the turn, whose request now has another size and cost.
+	WrapUp *string `json:"wrap_up,omitempty"`
 	// WarningDetails is an array of warnings; see [WarningsOf].
 	WarningDetails JSON `json:"warning_details,omitempty"`
 }
@@ -71,6 +73,9 @@ func (s *State) compact(entry ContextCompacted) string {
 		return "it summarizes messages that do not exist"
 	}
 	s.Compaction = entry.Compaction
+	if entry.WrapUp != nil {
+		s.WrapUp = *entry.WrapUp
+	}
 	s.addUsage(entry.Usage, entry.Cost)
 	return ""
 }

@@ -114,7 +114,7 @@ func (j *journalWriter) onAppended(records []journal.Record, at time.Time) []eff
 		case journal.ToolCallFinished:
 			effects = append(effects, j.programs.onOutcomeRecorded(entry, at)...)
 		case journal.ContextCompacted:
-			j.turn.onCompacted()
+			j.turn.onCompacted(entry)
 		case journal.RunFinished:
 			return append(effects, j.becomeFinished()...)
 		}

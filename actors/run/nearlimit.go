@@ -90,9 +90,17 @@ func (t *turnRunner) findNearLimit(outlook budget.Outlook) string {
 	plan := t.timePlan()
 	startedLate := slices.ContainsFunc(t.log.Calls, func(call journal.Call) bool { return plan.MayReport(call.StartedAt) })
 	if plan.IsNear(t.now()) || (turnedAway && startedLate) {
-		return modelcall.LimitDeadline
+		return budget.LimitDeadline
 	}
 	return outlook.Near(t.spec.Limits, turnedAway)
+}
+
+// margin returns the [modelcall.Step.Margin] of the current turn. The turn after max_turns is the report whatever its size.
+func (t *turnRunner) margin() *budget.Margin {
+	if !t.reportsEarly() || modelcall.WrapsUp(&t.spec, t.log.Turn) {
+		return nil
+	}
+	return t.pace.forecast.Margin(t.log, &t.spec, t.rules.budgets)
 }
 
 // forecastTree ignores an error of the store, because the check before the model's request reads the same totals.

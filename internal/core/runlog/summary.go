@@ -20,6 +20,8 @@ type Summary struct {
 	Standing journal.Standing
 	// ChangedAt is the time of the last record.
 	ChangedAt time.Time
+	// WasNearLimit means that WrapUp has been set, even if a compaction has cleared it since.
+	WasNearLimit bool
 
 	// waits holds the latest consecutive Suspended records. Standing is computed from all of them together.
 	waits []journal.Record
@@ -139,6 +141,7 @@ func (s *Summary) Add(record journal.Record) error {
 	}
 	s.Conversation = earlier
 	s.ChangedAt = record.At
+	s.WasNearLimit = s.WasNearLimit || s.WrapUp != ""
 	s.Observe(record)
 	if response, ok := record.Entry.(journal.ModelCallFinished); ok {
 		for _, call := range response.ToolCalls {

@@ -340,7 +340,7 @@ func isConflict(err error) bool {
 // hasNextTurn reports whether a Run can still show another message to its model: it has not finished or been cancelled,
 // and is below its limits of turns and of steering messages. Once the result is false, it stays false.
 func hasNextTurn(run *runlog.Summary) bool {
-	if run.Finished != nil || run.Cancelled != nil || run.WrapUp != "" || len(run.Received) >= maxSteering {
+	if run.Finished != nil || run.Cancelled != nil || run.WasNearLimit || len(run.Received) >= maxSteering {
 		return false
 	}
 	version, err := spec.Parse("the Spec of run "+run.RunID, run.Started.Definition)

@@ -52,6 +52,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ModelCallFinished{Parts: parts}, journal.ToolCallFinished{Parts: parts}, journal.RunFinished{State: journal.StateCompleted, Output: journal.JSON("{}")},
 			journal.ToolCallFinished{Raw: []byte("{}")},
 			journal.WithWarnings(journal.ContextCompacted{Unpriced: true}, warnings...), journal.WithWarnings(journal.ModelCallDiscarded{Unpriced: true}, warnings...),
+			journal.ContextCompacted{WrapUp: new("")},
 			journal.RetryScheduled{}, journal.ContextCompacted{}, journal.OutputRejected{}, journal.TaskStarted{}, journal.ModelCallDiscarded{},
 			journal.ToolCallFinished{Error: &journal.Error{Kind: failure.KindMcpToolError}},
 			journal.RunStarted{Conversation: "c", Metadata: map[string]string{"k": "v"}, TraceParent: "p", TraceState: "s", Webhooks: "w", Compaction: compaction},

@@ -119,10 +119,7 @@ func (f *Forecast) Outlook(state *journal.State, enforcer *Enforcer) Outlook {
 	if f.responses == 0 {
 		return o
 	}
-	var price model.Price
-	if enforcer != nil {
-		price, _ = FindPrice((*enforcer.prices.Load())[cmp.Or(f.endpoint, policy.DefaultModel)], f.model)
-	}
+	price := f.price(enforcer)
 	bytes := shownBytes(state.Conversation[f.messages:]) + shownBytes(state.Unread)
 	low := bytes / sparseBytesPerToken
 	if f.addedBytes > 0 {
@@ -135,6 +132,14 @@ func (f *Forecast) Outlook(state *journal.State, enforcer *Enforcer) Outlook {
 	o.likely = f.request(price, f.input, high, f.output)
 	o.after = f.request(price, f.input+high, high, f.output)
 	return o
+}
+
+// price returns the price of the model that gave the latest response.
+func (f *Forecast) price(enforcer *Enforcer) (price model.Price) {
+	if enforcer != nil {
+		price, _ = FindPrice((*enforcer.prices.Load())[cmp.Or(f.endpoint, policy.DefaultModel)], f.model)
+	}
+	return price
 }
 
 // request returns the spend of a request that repeats and adds the given input tokens. It assumes that the prompt cache works

@@ -111,6 +111,9 @@ func (a *attempt) summarizeCached(ctx context.Context, writer *summarizer, trans
 	if writer.asked || length == 0 {
 		return "", nil
 	}
+	if writer.optional && a.endangersReport(writer, transcript, room, limit, true) {
+		return "", history.ErrNoSummary
+	}
 	earlier := a.step
 	earlier.History.Messages = earlier.History.Messages[:length]
 	request := a.request

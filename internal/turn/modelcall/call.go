@@ -40,6 +40,8 @@ type Step struct {
 	Turn  int
 	// WrapUp is as in [journal.TurnStarted].
 	WrapUp string
+	// Margin is set if a compaction may change WrapUp.
+	Margin *budget.Margin
 	// Agent is as in [model.Request].
 	Agent string
 	// Instructions holds additional instructions from the Run's caller. The system prompt has them after the Spec's

@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -89,7 +90,11 @@ func TestOptionalSummary_IsSkippedBeforeAnEarlyReport(t *testing.T) {
 	}
 
 	asked = false
-	c.step.WrapUp = "max_tokens"
+	c.step.WrapUp = budget.LimitDeadline
+	state := &journal.State{Started: &journal.RunStarted{}, Conversation: c.step.History.Messages, WrapUp: c.step.WrapUp}
+	var forecast budget.Forecast
+	forecast.Observe(journal.ModelCallFinished{}, state)
+	c.step.Margin = forecast.Margin(state, c.step.Spec, nil)
 	entries, err := caller.Do(t.Context(), c.step)
 	if err != nil || asked || entries[0].Type() != journal.TypeContextCompacted {
 		t.Errorf("the report's step got %+v, %v; asked for a summary: %t", entries, err, asked)
