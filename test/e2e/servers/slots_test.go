@@ -216,3 +216,19 @@ func TestSlots_RunTakesSlotOfServerThatItLeavesOut(t *testing.T) {
 		u.answerWithin(2*time.Minute, u.send("", useA))
 	})
 }
+
+// A suspended Run has no actor, so the limiter does not learn of its cancellation.
+func TestSlots_CancelledSuspendedRunFreesItsSlot(t *testing.T) {
+	t.Parallel()
+	for _, server := range []string{"a:run", "a:conversation"} {
+		t.Run(server, func(t *testing.T) {
+			underEachLimit(t, 2, func(t testing.TB, n *slotNode, _ string) {
+				holder := n.user("acme/bob", server)
+				card := holder.held(holder.send("", clickA))
+				testfail.On(t, n.runtime.Runs().Cancel(t.Context(), card, "bob"))
+				u := n.user("acme/ann", "a b")
+				u.answerWithin(3*time.Minute, u.send("", useBoth))
+			}, func(options *psych.Options) { options.MCP.IdleClose = time.Hour })
+		})
+	}
+}
