@@ -110,14 +110,10 @@ func loginWaits(run *journal.State) (waits []loginWait) {
 func (s Service) FinishLogin(ctx context.Context, login Login) (resumed []string, _ error) {
 	w := s.newWaker(func(run *journal.State) bool { return login.endsWait(run) || login.mayBeMissed(run) })
 	// The running Runs come first, so that one which suspends in the meantime is in at least one of the two lists.
-	running, err := s.Engine.Store.Runs(ctx, s.ownRuns(journal.StatusRunning))
-	if err != nil {
-		return nil, runstore.Failure(err)
+	if err := w.wakeRunning(ctx); err != nil {
+		return w.resumed, err
 	}
-	for _, run := range running {
-		w.wake(ctx, run.RunID)
-	}
-	err = w.wakeSuspended(ctx, login)
+	err := w.wakeSuspended(ctx, login)
 	return w.resumed, err
 }
 
@@ -158,6 +154,22 @@ type waker struct {
 
 func (s Service) newWaker(selects func(*journal.State) bool) *waker {
 	return &waker{Service: s, selects: selects, visited: map[string]bool{}, resumed: []string{}}
+}
+
+// wakeRunning pages through all of the caller's running Runs. The newest come first, so in a large batch the first page
+// may hold only Runs that no process is executing yet.
+func (w *waker) wakeRunning(ctx context.Context) error {
+	query := w.ownRuns(journal.StatusRunning)
+	for {
+		page, err := w.Engine.Store.Runs(ctx, query)
+		if err != nil || len(page) == 0 {
+			return runstore.Failure(err)
+		}
+		for _, run := range page {
+			query.Before = run.RunID
+			w.wake(ctx, run.RunID)
+		}
+	}
 }
 
 // wakeSuspended pages through all of the caller's suspended Runs, because the first page may hold only Runs that wait for
