@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
@@ -24,6 +26,10 @@ import (
 // maxUnknownWrites is the number of consecutive unknown outcomes of a tool after which its other writes in the response are
 // skipped.
 const maxUnknownWrites = 3
+
+// everySequence is the [orderEntry.sequence] of a malformed call that may have been meant for any server. It is not a valid
+// alias.
+const everySequence = "*"
 
 // notSent returns the error of a call that the Run refuses for a reason outside the call itself. Package guard does not
 // count a refusal of this kind as a failure of the tool.
@@ -52,7 +58,8 @@ func (s setbacks) add(write orderEntry, finished *journal.ToolCallFinished) {
 
 // whySkipped returns why the next write must not be sent, or nil.
 func (s setbacks) whySkipped(write orderEntry) error {
-	if earlier := s.failed[write.sequence]; earlier != nil {
+	earlier := cmp.Or(s.failed[everySequence], s.failed[write.sequence])
+	if earlier != nil && write.sequence != "" {
 		return notSent(fmt.Sprintf("the earlier call of %s in the same session did not succeed (outcome %s)", shortened(earlier.Name), earlier.Outcome))
 	}
 	if s.unknown[write.tool] >= maxUnknownWrites {
@@ -128,16 +135,36 @@ func (c *callRunner) sequenceOn(alias string) string {
 
 // invalidOrderEntry returns the entry of a call that cannot be made, as when its arguments are not JSON or its tool is
 // misspelled. If it was meant for a server with "session: conversation", the later writes may build on it. So it counts as
-// a write there, unless its tool is known to be read-only.
+// a write there, unless its tool is known to be read-only. A call_tool that names none of the Spec's servers counts as a
+// write on all such servers.
 func (c *callRunner) invalidOrderEntry(logged journal.Call, route offer.Route) orderEntry {
 	name := cmp.Or(route.Tool.Public, logged.Name)
+	if name == narrow.CallTool {
+		name = cmp.Or(c.intendedTool(logged.Arguments), name)
+	}
 	for _, server := range c.spec.MCPServers {
+		if server.Session != spec.SessionConversation {
+			continue
+		}
+		if name == narrow.CallTool {
+			return orderEntry{ordered: true, isWrite: true, tool: name, sequence: everySequence}
+		}
 		isMeant := strings.HasPrefix(name, narrow.Prefix(server.Name))
-		if isMeant && server.Session == spec.SessionConversation && !c.turn.offer.ReadOnly(name) {
+		if isMeant && !c.turn.offer.ReadOnly(name) {
 			return orderEntry{ordered: true, isWrite: true, tool: name, sequence: server.Name}
 		}
 	}
 	return orderEntry{}
+}
+
+// intendedTool returns the public name of the tool in the arguments of a call_tool, which need not be valid JSON. It returns
+// "" if they name none of the Spec's servers.
+func (c *callRunner) intendedTool(arguments string) string {
+	alias := gjson.Get(arguments, "server").Str
+	if c.server(alias) == nil {
+		return ""
+	}
+	return narrow.PublicName(alias, gjson.Get(arguments, "tool").Str)
 }
 
 // buildsOnUnfinished reports whether the call at index i is a write whose sequence has an earlier write without an outcome.

@@ -34,6 +34,38 @@ func TestSequence_StopsAtAWriteThatDidNotSucceed(t *testing.T) {
 	}
 }
 
+func TestSequence_StopsAtAMalformedCallTool(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		arguments string
+		stops     bool
+	}{
+		"invalid inner arguments": {`{"server":"s","tool":"add","arguments":[1]}`, true},
+		"a misplaced argument":    {`{"server":"s","tool":"add","row":1}`, true},
+		"invalid JSON":            {`{"server":"s","tool":"add","arguments":{"row":}`, true},
+		"no server":               {`{"tool":"add","arguments":{}}`, true},
+		"no object":               {`[1]`, true},
+		"a read":                  {`{"server":"s","tool":"use","row":1}`, false},
+		"another server":          {`{"server":"other","tool":"add","row":1}`, false},
+	} {
+		databaseCase(t, name, func(t testing.TB) {
+			c := startDatabaseChat(t, spec.SessionConversation)
+			deferred := c.declared(spec.SessionConversation)
+			deferred.Preload = new(false)
+			other := c.declared(spec.SessionShared)
+			other.Name = "other"
+			c.version = harness.Agent(t, nil, deferred, other)
+			const put = `call_tool {"server":"s","tool":"put","arguments":{}}`
+			id := c.send("", harness.Script([]string{"call_tool " + test.arguments, put, "other__add {}"}))
+			if test.stops {
+				c.expect(id, "refused refused ok", "add production")
+			} else {
+				c.expect(id, "refused ok ok", "put production, add production")
+			}
+		})
+	}
+}
+
 func TestSequence_WithApprovals(t *testing.T) {
 	t.Parallel()
 	databaseCase(t, "a failure withdraws the later cards", func(t testing.TB) {
