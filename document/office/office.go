@@ -122,10 +122,11 @@ func (r *reader) convert(data []byte) {
 // result completes the text with a line about what it lacks.
 func (r *reader) result() content.Office {
 	text := bytes.TrimRight(bytes.ToValidUTF8(r.text, nil), "\n") // truncation may have split a character
+	withoutNotes := len(text) + len("\n")
 	if len(text) == 0 {
 		text = []byte("[the file has no text]")
+		withoutNotes = 0
 	}
-	withoutNotes := len(text)
 	var warning string
 	if len(r.omitted) > 0 {
 		summary := "not shown: " + r.omissions()
@@ -138,7 +139,8 @@ func (r *reader) result() content.Office {
 		text = fmt.Appendf(text, "\n[truncated: %v]", r.err)
 		warning = r.err.Error()
 	}
-	return content.Office{Text: append(text, '\n'), Warning: warning, NoteBytes: len(text) - withoutNotes, Truncated: r.err != nil}
+	text = append(text, '\n')
+	return content.Office{Text: text, Warning: warning, NoteBytes: len(text) - withoutNotes, Truncated: r.err != nil}
 }
 
 // fail stops the reader, unless err is nil.

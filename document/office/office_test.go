@@ -52,6 +52,13 @@ func TestRead_FilesOfOtherPrograms(t *testing.T) {
 	}
 }
 
+func TestRead_FileWithoutTextHasOnlyNotes(t *testing.T) {
+	got, err := read(t.Context(), wordFile(para()).pack())
+	if err != nil || string(got.Text) != "[the file has no text]\n" || got.NoteBytes != len(got.Text) {
+		t.Errorf("got %q with %d bytes of notes, %v", got.Text, got.NoteBytes, err)
+	}
+}
+
 // An element that the reader has never heard of is reported, with its text, wherever a file may have content.
 func TestRead_ReportsUnknownMarkup(t *testing.T) {
 	const slot = "<!--slot-->"

@@ -8,14 +8,18 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/model"
 )
 
 // readForProgram returns all the requested text without any notice, or an error. office is the zero value unless the text
 // is that of an Office file.
 func (r Request) readForProgram(ctx context.Context, decoded charset.Text, office content.Office) (result Result, _ error) {
 	data := decoded.UTF8[:len(decoded.UTF8)-office.NoteBytes]
+	if len(data) == 0 && office.Truncated {
+		return result, invalid("cannot read %s, because %s; use open() with a package such as openpyxl", r.Path, office.Warning)
+	}
 	if len(data) == 0 {
-		return result, nil
+		return Result{Warnings: r.programWarnings(decoded, office)}, nil
 	}
 	start, end, err := r.span(data)
 	if err != nil {
@@ -37,12 +41,18 @@ func (r Request) readForProgram(ctx context.Context, decoded charset.Text, offic
 	if err != nil {
 		return result, invalid("cannot read %s: %v", r.Path, err)
 	}
+	result.Warnings = r.programWarnings(decoded, office)
+	return result, nil
+}
+
+// programWarnings returns the Run's warnings about a text that a program has read without its notices.
+func (r Request) programWarnings(decoded charset.Text, office content.Office) (warnings []model.Warning) {
 	if decoded.Guessed {
-		result.Warnings = append(result.Warnings, warning.EncodingGuessed.New(r.Path,
+		warnings = append(warnings, warning.EncodingGuessed.New(r.Path,
 			"a program read %q, whose encoding was guessed to be %s, so letters outside ASCII may be wrong", r.Path, decoded.Encoding))
 	}
 	if office.Warning != "" {
-		result.Warnings = append(result.Warnings, warning.FileIncomplete.New(r.Path, "a program read incomplete text of %q: %s", r.Path, office.Warning))
+		warnings = append(warnings, warning.FileIncomplete.New(r.Path, "a program read incomplete text of %q: %s", r.Path, office.Warning))
 	}
-	return result, nil
+	return warnings
 }

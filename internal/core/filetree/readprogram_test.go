@@ -75,6 +75,14 @@ func TestProgram_GetsNoNotesInOfficeText(t *testing.T) {
 	if result, err := readInProgram(t, filetree.Request{EndLine: 1}, workbook); result.Text != "a\n" {
 		t.Errorf("its start is %+v, %v", result, err)
 	}
+	office.NoteBytes = len(office.Text)
+	if result, err := readInProgram(t, filetree.Request{}, workbook); err == nil {
+		t.Errorf("a file that is truncated before its first text gives %+v", result)
+	}
+	office.Truncated = false
+	if result, err := readInProgram(t, filetree.Request{}, workbook); err != nil || result.Text != "" || len(result.Warnings) != 1 {
+		t.Errorf("a file with only notes gives %+v, %v", result, err)
+	}
 }
 
 func TestTree_DoesNotAttachAPDFForASearch(t *testing.T) {
