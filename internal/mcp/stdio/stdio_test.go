@@ -113,3 +113,13 @@ func TestStart_GivesPathsAndAdviceOnlyToTheOperator(t *testing.T) {
 		}
 	}
 }
+
+func TestNormalize_CopiesRedact(t *testing.T) {
+	redact := true
+	env := map[string]launcher.Value{"KEY": {Credential: "key", Redact: &redact}}
+	copied := Normalize(map[string]launcher.Config{"s": {Env: env}}, ".")
+	redact = false
+	if !*copied["s"].Env["KEY"].Redact {
+		t.Error("a change of the input turned off redaction in the copy")
+	}
+}

@@ -47,6 +47,12 @@ func Normalize(launchers map[string]launcher.Config, base string) map[string]lau
 		if len(c.Command) > 0 && filepath.Base(c.Command[0]) != c.Command[0] {
 			c.Command[0] = absolute(c.Command[0])
 		}
+		for variable, value := range c.Env {
+			if value.Redact != nil {
+				value.Redact = new(*value.Redact)
+				c.Env[variable] = value
+			}
+		}
 		for i, mount := range c.Mounts {
 			c.Mounts[i].Source = absolute(mount.Source)
 			c.Mounts[i].Target = cmp.Or(mount.Target, c.Mounts[i].Source)
