@@ -49,7 +49,19 @@ func TestRouter_PreservesCallFieldsAndAdjustsSendByForClockSkew(t *testing.T) {
 
 // A node of 0.8.0 or earlier would make the call without its metadata.
 func TestRouter_SendsMetadataOnlyToNodesThatSupportIt(t *testing.T) {
-	for tag, supports := range map[string]bool{"": false, "_v0.7.0+dev": false, release.Tag: true} {
+	expectNeedsSupport(t, "send_metadata", &messages.CallTool{Metadata: []byte(`{"workspace":"w1"}`)}, "", "_v0.7.0+dev")
+}
+
+// A node of 0.12.0 would send the references as text.
+func TestRouter_SendsFilesOnlyToNodesThatSupportThem(t *testing.T) {
+	expectNeedsSupport(t, "send_files", &messages.CallTool{Files: []*messages.ContentPart{{Name: "/files/a"}}}, "_v0.12.0")
+}
+
+// expectNeedsSupport checks that a call with the given fields reaches a node of this release, but none that has one of
+// oldTags. A call without them must reach every node.
+func expectNeedsSupport(t *testing.T, feature string, fields *messages.CallTool, oldTags ...string) {
+	for _, tag := range append(oldTags, release.Tag) {
+		supports := tag == release.Tag
 		withCluster(t, nil, func(t *testing.T, w *world) {
 			w.set(func() { w.releaseTag = tag })
 			caller := w.nodes[0]
@@ -58,9 +70,11 @@ func TestRouter_SendsMetadataOnlyToNodesThatSupportIt(t *testing.T) {
 			time.Sleep(time.Second)
 			target := targetOf(t, w.ownedBy(owner))
 
-			caller.ask(&messages.CallTool{CallId: "1", Target: target, Tool: "with", Metadata: []byte(`{"workspace":"w1"}`)})
+			call := &messages.CallTool{CallId: "1", Target: target, Tool: "with"}
+			proto.Merge(call, fields)
+			caller.ask(call)
 			done := responseTo[*messages.CallDone](t, caller, "1")
-			isUnsent := !done.GetSent() && strings.Contains(done.GetFailure().GetMessage(), "does not support send_metadata")
+			isUnsent := !done.GetSent() && strings.Contains(done.GetFailure().GetMessage(), "does not support "+feature)
 			var reached bool
 			w.set(func() { reached = len(w.carried["with"]) > 0 })
 			if reached != supports || isUnsent == supports {
@@ -69,7 +83,7 @@ func TestRouter_SendsMetadataOnlyToNodesThatSupportIt(t *testing.T) {
 
 			caller.ask(&messages.CallTool{CallId: "2", Target: target, Tool: "without"})
 			if done := responseTo[*messages.CallDone](t, caller, "2"); done.GetResult() == nil {
-				t.Errorf("%q: a call without metadata got %v", tag, done)
+				t.Errorf("%q: a call without %s got %v", tag, feature, done)
 			}
 		})
 	}
