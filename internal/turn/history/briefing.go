@@ -23,8 +23,8 @@ const (
 	changedNote = "\n[You may have changed this file since. Use read_file for its current text.]"
 )
 
-// shortBriefing is how many earlier messages a Run keeps during its first [recentTurns] turns. Most Runs of a chat end by
-// then, and each of their requests would pay for more.
+// shortBriefing is how many earlier messages a Run keeps during its first [recentTurns] turns, if they do not all fit.
+// That happens in a long chat, whose Runs mostly end by then, and each of whose requests would pay for more.
 const shortBriefing = 4
 
 // withBriefing returns h with the briefing that fits a history of room bytes. The user's earlier messages get an eighth of
@@ -45,19 +45,25 @@ func (h History) withBriefing(room int) History {
 // briefingFrom returns the value of [briefing.from] for messages of at most limit bytes. It keeps the newest ones without a
 // gap, because a missing message may have withdrawn an older one.
 func (h History) briefingFrom(limit int) (from int) {
-	isShortRun := h.responses(h.InputAt, len(h.Messages)) < recentTurns && !h.keepsDocument()
-	kept := 0
+	var fitting []int
 	for i := h.TaskFrom - 1; i >= 0; i-- {
 		if !isTask(h.Messages[i]) {
 			continue
 		}
+		if !h.isSent(i) || h.isMarked(i) {
+			break
+		}
 		limit -= len(answeredNote) + Size(h.shortened(i))
-		isFull := limit < 0 || (isShortRun && kept == shortBriefing)
-		if isFull || !h.isSent(i) || h.isMarked(i) {
+		if limit < 0 {
 			break
 		}
 		from = i + 1
-		kept++
+		fitting = append(fitting, from)
+	}
+	isLongChat := limit < 0 && len(fitting) > shortBriefing
+	isShortRun := h.responses(h.InputAt, len(h.Messages)) < recentTurns
+	if isLongChat && isShortRun && !h.keepsDocument() {
+		return fitting[shortBriefing-1]
 	}
 	return from
 }

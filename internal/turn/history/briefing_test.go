@@ -46,14 +46,15 @@ func TestCompact_KeepsTheNewestEarlierMessagesAsAnswered(t *testing.T) {
 		earlier = append(earlier, fmt.Sprintf("%0*d", briefingRoom/80-len(answeredNote), i))
 	}
 	for name, test := range map[string]struct {
-		turns, want int
-		blocked     []int
+		skip, turns, want int
+		blocked           []int
 	}{
-		"an eighth":         {turns: 20, want: 10},
-		"a short Run":       {turns: 3, want: shortBriefing},
-		"a blocked message": {turns: 20, want: 2, blocked: []int{2 * 27}},
+		"an eighth":               {turns: 20, want: 10},
+		"a short Run, if all fit": {skip: 21, turns: 3, want: 9},
+		"a short Run":             {turns: 3, want: shortBriefing},
+		"a blocked message":       {turns: 20, want: 2, blocked: []int{2 * 27}},
 	} {
-		h := afterYes(test.turns, earlier...)
+		h := afterYes(test.turns, earlier[test.skip:]...)
 		h.Compaction.Blocked = h.without(test.blocked).Shortened
 		h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
 		var want []string
@@ -110,8 +111,8 @@ func TestCompact_KeepsTheLatestMemoryIfItFits(t *testing.T) {
 
 func TestBriefing_KeepsItsDocumentAfterShortFollowUps(t *testing.T) {
 	paste := strings.Repeat("p", LeastBytes+1)
-	h := afterYes(3, paste, "a", "b", "c", "d")
-	h.Compaction.Summarized = 4
+	h := afterYes(3, strings.Repeat("o", 1000), paste, "a", "b", "c", "d")
+	h.Compaction.Summarized = 6
 	h.Compaction.Summary = "So far."
 	h.Compaction.BriefingFrom = 1
 	h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
