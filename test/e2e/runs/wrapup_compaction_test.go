@@ -58,8 +58,8 @@ func (r *pageReader) Generate(ctx context.Context, request model.Request, _ func
 		response.Usage = model.Usage{CacheRead: &read, CacheWrite: new(input - read), Output: new(int64(40))}
 	}
 	if strings.Contains(request.System+request.Messages[len(request.Messages)-1].Text, "Summarize this part") {
-		response.Text = "<summary>" + strings.Repeat("fact ", 200) + "</summary>"
-		response.Usage.Output = new(int64(250))
+		response.Text = "<summary>" + strings.Repeat("fact ", 800) + "</summary>"
+		response.Usage.Output = new(int64(1000))
 		return response, backoff.Sleep(ctx, r.summaryTime)
 	}
 	r.cached = request.Messages
@@ -130,7 +130,7 @@ func TestWrapUp_AllowsForCompaction(t *testing.T) {
 					if got.err != nil || got.Text != "answer" || !isSame {
 						t.Errorf("%d turns that need 90%%:\ngot  %v\nwant %v", turns, got, free)
 					}
-					for _, factor := range []float64{0.85, 0.92, 0.97, 0.995} {
+					for _, factor := range []float64{0.72, 0.85, 0.92, 0.97, 0.995} {
 						for _, limits := range []spec.Limits{{MaxTokens: tokens(factor)}, {MaxCost: free.Cost * factor}} {
 							limits.WrapUp = true
 							if got := read(99, limits); failure.KindOf(got.err) != failure.KindBudgetExceeded || got.Text != "report" {
