@@ -9,7 +9,6 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -90,10 +89,10 @@ func TestFiles_GoDownAndReturn(t *testing.T) {
 		if got, want := f.contents(run.ID(), result), "notes-2.md=added notes.md=later out/sum.txt=3 secret=s"; got != want {
 			t.Errorf("the root has %s, want %s", got, want)
 		}
-		if counter, counts := f.Runs().Store().(journal.Counter); counts && f.Runs().Store().Durable() {
-			const want = int64(len("1,2" + "s" + "add" + "later" + "added" + "3"))
-			if got, err := counter.CountStored(t.Context(), inventory.FileQuota.Name, harness.Acme.Tenant, 1<<20); got != want || err != nil {
-				t.Errorf("the quota counts %d bytes (%v), want %d", got, err, want)
+		if f.Runs().Store().Durable() {
+			const want = len("1,2" + "s" + "add" + "later" + "added" + "3")
+			if got := f.fileBytes(); got != want {
+				t.Errorf("the quota counts %d bytes, want %d", got, want)
 			}
 		}
 	})
