@@ -76,6 +76,9 @@ type walkRun struct {
 	queued, thinking, replaces bool
 	// resumed means that the Run has received an answer or a decision.
 	resumed bool
+	// isNearLimit means that a response was costly, and reports that the turn of the report has started. report is its text.
+	isNearLimit, reports bool
+	report               string
 	// sent is when the user took the step that started the Run, and stopped is when it was cancelled or finished.
 	sent, started, turn, responded, stopped, finished tick
 	// deleting is when the user asked to delete the Run, and deleted is when that was confirmed.
@@ -306,6 +309,7 @@ func (l *walkLog) stored(records []journal.Record) {
 		} else if run := l.runs[record.RunID]; run != nil {
 			l.apply(run, record.Entry)
 			l.checkOrder(run, record.Entry)
+			l.checkReport(run, record.Entry)
 		}
 	}
 }

@@ -23,7 +23,7 @@ type walkShape struct {
 }
 
 // walkStalls names the shapes whose final response stalls after its first words, so that the user can stop it.
-var walkStalls = []string{"stream", "report"}
+var walkStalls = []string{"stream", "report", walkCostly}
 
 // walkAsk is the shape of a sub-agent's task that makes it ask the user, and refund once it has the answer.
 const walkAsk = "ask"
@@ -51,6 +51,10 @@ var walkShapes = []walkShape{
 	}},
 	{"delegatewiki", func(task walkTask) []model.ToolCall {
 		return slices.Concat(walkCallOf("helper", `{"task":"%s wiki %s"}`, task.id, task.note), task.refunds(task.id+"a"))
+	}},
+	{walkCostly, func(task walkTask) []model.ToolCall { return task.refunds(task.id + "a") }},
+	{"delegatecostly", func(task walkTask) []model.ToolCall {
+		return walkCallOf("helper", `{"task":"%s %s %s"}`, task.id, walkCostly, task.note)
 	}},
 	{"read", func(walkTask) []model.ToolCall { return walkCallOf("shop__find", "%s", "{}") }},
 	{"mail", func(task walkTask) []model.ToolCall { return walkCallOf("shop__mail", `{"body":%q}`, task.note) }},
@@ -164,12 +168,17 @@ func (m walkModel) Generate(ctx context.Context, request model.Request, onText f
 	}
 	response := model.Response{ToolCalls: task.refunds(read.lost...)}
 	switch {
+	case request.NoToolCalls:
+		response.ToolCalls = nil
 	case read.isAnswered:
 		response.ToolCalls = task.refunds(task.id + "c")
 	case read.isNew && read.shape == walkAsk:
 		response.ToolCalls = walkCallOf("ask_user", `{"question":%q}`, "Refund it?")
 	case read.isNew:
 		response.ToolCalls = append(shapeNamed(read.shape).calls(task), task.mailAttachment(read.text)...)
+		if read.shape == walkCostly {
+			response.Usage = model.Usage{Input: new(int64(walkCostlyTokens)), Output: new(int64(1))}
+		}
 	}
 	for i := range response.ToolCalls {
 		response.ToolCalls[i].ID = m.log.newCallID()
@@ -177,7 +186,7 @@ func (m walkModel) Generate(ctx context.Context, request model.Request, onText f
 	if len(response.ToolCalls) > 0 {
 		return response, nil
 	}
-	if slices.Contains(walkStalls, read.shape) {
+	if slices.Contains(walkStalls, read.shape) && request.Spec != "helper" {
 		return m.stall(ctx, onText)
 	}
 	response.Text = "Done."

@@ -26,6 +26,7 @@ import (
 //   - order: the shop's books, and the order of one response's calls.
 //   - agents: the actions that concern sub-agents.
 //   - files: a message with a file, which the model mails.
+//   - reports: a Run that comes near its budget, and reports early.
 //   - retry: an SDK that times out and retries.
 //   - logins: the actions that concern a server with on_demand.
 //   - briefing: what an approver must be shown after any step, and the actions that depend on it.

@@ -103,6 +103,7 @@ func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration,
 		agent.Files = true
 		agent.CallOrder = order.callOrder()
 		agent.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
+		agent.Limits = spec.Limits{MaxTokens: walkBudget, WrapUp: true}
 		agent.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
 	}, server, w.wiki.declared)
 	w.start()
