@@ -383,7 +383,9 @@ func TestTrusted_InAGoPolicy(t *testing.T) {
 
 func TestTrusted_SurvivesCompaction(t *testing.T) {
 	t.Parallel()
-	// The summary names Eve, and replaces the message that named Bob.
+	// The summary names Eve, and replaces the message that named Bob. That message has a third of the history, which is
+	// too much to stay beside the summary.
+	draft := "Draft a mail to " + bobsAddress + strings.Repeat(" soon", 5000)
 	summarizing := scripted.Func(func(request model.Request, _ int) (scripted.Turn, error) {
 		last := request.Messages[len(request.Messages)-1]
 		switch {
@@ -395,6 +397,8 @@ func TestTrusted_SurvivesCompaction(t *testing.T) {
 			return scripted.Turn{Text: strings.Repeat("wordy", 10_000)}, nil
 		case mentions(request, "wordywordy"):
 			return scripted.Turn{}, &model.ContextOverflow{}
+		case mentions(request, bobsAddress) || !mentions(request, evesAddress):
+			t.Error("the request still names Bob, or lacks the summary")
 		}
 		return scripted.Turn{ToolCalls: []scripted.Call{
 			{Name: "mail__send", Arguments: map[string]string{"to": bobsAddress}}, {Name: "mail__send", Arguments: map[string]string{"to": evesAddress}},
@@ -403,7 +407,7 @@ func TestTrusted_SurvivesCompaction(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		o := newOffice(t)
 		n := startNode(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{}, Approvals: onlyKnown, Model: psych.UseModel(summarizing)}, nil)
-		id := n.run(o.agent("model"), "Send it.", psych.Following(n.run(o.agent("model"), "Draft a mail to "+bobsAddress)))
+		id := n.run(o.agent("model"), "Send it.", psych.Following(n.run(o.agent("model"), draft)))
 		if !slices.ContainsFunc(entries[journal.ContextCompacted](n, id), func(c journal.ContextCompacted) bool { return c.Summarized > 0 }) {
 			t.Error("nothing was summarized")
 		}
