@@ -1049,6 +1049,7 @@ class ContextCompacted(TypedDict):
     warning_details: NotRequired[list[RunWarning]]
     type: Literal["context_compacted"]
     turn: int
+    wrap_up: NotRequired[str]
 
 
 class OutputRejected(TypedDict):
