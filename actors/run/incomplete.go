@@ -2,15 +2,16 @@ package run
 
 import "github.com/psych-systems/psych-go/journal"
 
-// observe releases the streamed text of a response once the journal has that response, and updates the forecast.
+// observe releases the streamed text of a response once the journal has that response, and updates t.pace.
 func (t *turnRunner) observe(entry journal.Entry) {
-	response, ok := entry.(journal.ModelCallFinished)
-	if !ok {
-		return
-	}
-	t.streamed = nil
-	if t.reportsEarly() {
-		t.pace.forecast.Observe(response, t.log)
+	switch entry := entry.(type) {
+	case journal.OutputRejected:
+		t.pace.repairTurn = entry.Turn + 1
+	case journal.ModelCallFinished:
+		t.streamed = nil
+		if t.reportsEarly() {
+			t.pace.forecast.Observe(entry, t.log)
+		}
 	}
 }
 

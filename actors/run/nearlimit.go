@@ -19,6 +19,8 @@ type pace struct {
 	forecast budget.Forecast
 	// near is the limit because of which the turn that is being resolved is the report, or "".
 	near string
+	// repairTurn is the turn after the latest rejected output.
+	repairTurn int
 	// requested is the turn of the latest forecastTree effect, and tree is the latest result of one.
 	requested int
 	tree      treeForecast
@@ -95,9 +97,10 @@ func (t *turnRunner) findNearLimit(outlook budget.Outlook) string {
 	return outlook.Near(t.spec.Limits, turnedAway)
 }
 
-// margin returns the [modelcall.Step.Margin] of the current turn. The turn after max_turns is the report whatever its size.
+// margin returns the [modelcall.Step.Margin] of the current turn. The report after max_turns and the repair of an output
+// are final responses whatever their size.
 func (t *turnRunner) margin() *budget.Margin {
-	if !t.reportsEarly() || modelcall.WrapsUp(&t.spec, t.log.Turn) {
+	if !t.reportsEarly() || modelcall.WrapsUp(&t.spec, t.log.Turn) || t.pace.repairTurn == t.log.Turn {
 		return nil
 	}
 	return t.pace.forecast.Margin(t.log, &t.spec, t.rules.budgets)

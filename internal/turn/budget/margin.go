@@ -40,7 +40,9 @@ func (f *Forecast) Margin(state *journal.State, definition *spec.Spec, enforcer 
 		limits:   definition.Limits,
 		used:     SpentByTree(state),
 	}
-	if state.WrapUp == LimitDeadline || SharesLimits(state, definition.Limits) {
+	// In a tree, the usage of other Runs may have led to the report, and a smaller request does not change that.
+	isInTree := state.Children > 0 || SharesLimits(state, definition.Limits)
+	if state.WrapUp == LimitDeadline || isInTree {
 		m.settled = state.WrapUp
 	}
 	return m

@@ -199,6 +199,9 @@ func (r *replay) advance(ctx context.Context, turn int) (*Turn, error) {
 			// messages is recorded after the request has succeeded, so that request did not have the tool.
 			isOmission := slices.Contains(r.guards.History(&r.log).OmitBlocked(), entry.Compaction)
 			r.compacted = r.compacted || !isOmission
+			if entry.WrapUp != nil && *entry.WrapUp == "" { // the Run resumes its work instead of reporting
+				r.resumed = true
+			}
 		case journal.RunContinued:
 			r.resumed = true
 		}

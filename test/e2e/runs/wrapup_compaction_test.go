@@ -33,6 +33,8 @@ type pageReader struct {
 	contextTokens int
 	hidesCache    bool
 	summaryTime   time.Duration
+	// schema is the output schema, which only a second answer matches.
+	schema spec.JSON
 
 	library   *mcptest.Server
 	responses int
@@ -68,7 +70,11 @@ func (r *pageReader) Generate(ctx context.Context, request model.Request, _ func
 	switch {
 	case request.NoToolCalls:
 		response.Text = "report"
-	case r.responses >= r.turns:
+	case r.responses > r.turns:
+		response.Text = "{}"
+	case r.responses == r.turns && r.schema != "":
+		response.Text = strings.Repeat("x", r.page)
+	case r.responses == r.turns:
 		response.Text = "answer"
 	default:
 		response.ToolCalls = []model.ToolCall{harness.Call(fmt.Sprint("c", r.responses), "crm__read", fmt.Sprintf(`{"n":%d}`, r.responses))}
@@ -98,6 +104,7 @@ func (r *pageReader) start(t testing.TB, store journal.Store) func(turns int, li
 		r.cached = nil
 		agent := harness.Agent(t, func(s *spec.Spec) {
 			s.Model.ContextTokens = r.contextTokens
+			s.OutputSchema = r.schema
 			s.Limits = limits
 			s.Limits.MaxTurns = 100
 		}, harness.ServerSpec(r.library))
@@ -176,10 +183,32 @@ func TestWrapUp_WithdrawnReportListsTheToolsAgain(t *testing.T) {
 		if got.err != nil || !slices.ContainsFunc(reader.tools, isAdded) {
 			t.Errorf("%v, with %d tools", got, len(reader.tools))
 		}
+		shown, err := rebuild.Request(t.Context(), store, got.id, rebuild.Last)
+		testfail.On(t, err)
+		if !strings.Contains(strings.Join(shown.Missing, " "), "listed its tools again") {
+			t.Errorf("the rebuilt request has the notices %q", shown.Missing)
+		}
 		summary, err := runlog.Summarize(t.Context(), store, got.id)
 		testfail.On(t, err)
 		if !summary.WasNearLimit || summary.WrapUp != "" {
 			t.Errorf("WasNearLimit is %t, and WrapUp is %q", summary.WasNearLimit, summary.WrapUp)
 		}
+	})
+}
+
+func TestWrapUp_RepairStaysAnAnswerAfterASlowSummary(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		// The Runs get longer, until the invalid answer is what fills the window.
+		reader := pageReader{page: 2000, contextTokens: readerWindow, summaryTime: 30 * time.Second, schema: `{"type":"object"}`}
+		read := reader.start(t, nil)
+		for turns := 19; turns < 24; turns++ {
+			start := time.Now()
+			testfail.On(t, read(turns, spec.Limits{}).err)
+			if took := time.Since(start); took > reader.summaryTime {
+				testfail.On(t, read(turns, spec.Limits{WrapUp: true, Deadline: took + time.Second/2}).err)
+				return
+			}
+		}
+		t.Error("no repair needed a summary")
 	})
 }

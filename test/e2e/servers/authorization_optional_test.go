@@ -413,3 +413,25 @@ func TestResultChallenge_IsNotRelayedToAClient(t *testing.T) {
 		}
 	})
 }
+
+func TestResultChallenge_ReportClaimsNoLogin(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		o := newOptionalLogin(t, withoutToken(sdkChallenge))
+		o.options.Model = psych.UseModel(scripted.Func(func(request model.Request, _ int) (scripted.Turn, error) {
+			if request.NoToolCalls {
+				return scripted.Turn{Text: request.Messages[len(request.Messages)-2].Text}, nil
+			}
+			return scripted.Turn{ToolCalls: []scripted.Call{{Name: "crm__save", Arguments: `{}`}}}, nil
+		}))
+		version := harness.Agent(t, func(s *spec.Spec) { s.Limits = spec.Limits{MaxTurns: 1, WrapUp: true} }, o.version.Spec().MCPServers...)
+		run, err := o.start(false, harness.NewStore(t)).Start(t.Context(), harness.Acme, version, "Save.")
+		if err != nil {
+			t.Fatal(err)
+		}
+		result, err := run.Wait(t.Context())
+		if !strings.HasPrefix(result.Text, "Log in.") || strings.Contains(result.Text, "has now logged in") {
+			t.Errorf("the model read %q (%v)", result.Text, err)
+		}
+	})
+}
