@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -109,9 +110,14 @@ func (t *turnRunner) margin() *budget.Margin {
 // forecastTree ignores an error of the store, because the check before the model's request reads the same totals.
 func (r *run) forecastTree(e forecastTree) {
 	tree := r.tree()
-	runID := r.drive.RunID
+	store := r.deps.Store
+	isReporting := func(ctx context.Context, runID string) bool {
+		other, err := runlog.Summarize(ctx, store, runID)
+		return err != nil || other.WrapUp != ""
+	}
+	member := budget.Member{RunID: r.drive.RunID, Outlook: e.outlook, IsReporting: isReporting}
 	async.Go(r.work, prepareTimeout,
-		func(ctx context.Context) (budget.Shortage, error) { return tree.Forecast(ctx, runID, e.outlook) },
+		func(ctx context.Context) (budget.Shortage, error) { return tree.Forecast(ctx, member) },
 		func(shortage budget.Shortage, _ error) any { return treeForecast{e.turn, shortage} })
 }
 

@@ -133,6 +133,26 @@ func TestWrapUp_LeavesAParentRoomToAnswer(t *testing.T) {
 	}
 }
 
+// The budget has room for three more requests after the fourth turn. The fastest readers start theirs before the others'
+// usage is recorded, so the slower ones must count requests that are still in flight.
+func TestWrapUp_CountsTheRequestsOfSiblings(t *testing.T) {
+	for _, lags := range [][4]int{
+		{0, 0, 0, 0}, {1, 1, 1, 0}, {0, 1, 1, 1}, {1, 1, 0, 0}, {0, 0, 1, 1}, {1, 0, 0, 1}, {0, 1, 2, 3}, {3, 2, 1, 0}, {2, 0, 3, 1},
+	} {
+		inInstitute(t, fmt.Sprint(lags), false, func(t testing.TB, f institute) {
+			var readers []study
+			for _, lag := range lags {
+				pace := 5*time.Second + time.Duration(lag)*10*time.Millisecond
+				readers = append(readers, study{Turns: 99, Page: 20_000, Pace: pace, Wait: time.Millisecond})
+			}
+			got := f.conduct(spec.Limits{MaxTokens: 200_000, WrapUp: true}, above(readers...))
+			if got.err != nil || !strings.Contains(got.Text, "report()") {
+				t.Error(got)
+			}
+		})
+	}
+}
+
 func TestWrapUp_EndsAParentThatKeepsDelegating(t *testing.T) {
 	for kind, limits := range map[failure.Kind]spec.Limits{
 		failure.KindDeadlineExceeded: shortTime,
