@@ -234,7 +234,7 @@ func (r *replay) request(ctx context.Context, response *journal.ModelCallFinishe
 		out.Missing = append(out.Missing, "The instructions lack the description of the servers, which was not recorded.")
 	}
 	if r.resumed && len(r.turn.Servers) > 0 {
-		out.Missing = append(out.Missing, "The Run was resumed during this turn and listed its tools again. These are the tools of the first attempt.")
+		out.Missing = append(out.Missing, "The Run was resumed or withdrew its report during this turn, and listed its tools again. These are the tools of the first attempt.")
 	}
 	if response != nil && wasSimplified(response) {
 		out.Missing = append(out.Missing, "The response is to a simpler request, which the Run's warnings describe. Its settings and history may have been reduced.")
