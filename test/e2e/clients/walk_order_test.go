@@ -150,7 +150,7 @@ func TestWalk_OrdersCalls(t *testing.T) {
 	t.Parallel()
 	for order, want := range map[walkOrder]string{walkAnnotated: "#m0a #m3c #m3a #m3b", walkStrict: "#m0a #m3a #m3b #m3c"} {
 		harness.Virtual(t, func(t testing.TB) {
-			w := newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, order)
+			w := newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, order, spec.Limits{})
 			broken := w.walk(parseWalk(t, "send single; raise; raise; send sequence; approve 2; approve; approve"))
 			equal(t, "the broken guarantees", strings.Join(broken, "\n"), "")
 			equal(t, "the books", strings.Join(w.books, " "), want)

@@ -1,10 +1,13 @@
 package clients_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -15,6 +18,16 @@ const (
 	walkCostly       = "costly"
 	walkCostlyTokens = walkBudget * 495 / 1000
 )
+
+var walkLimits = spec.Limits{MaxTokens: walkBudget, WrapUp: true}
+
+// limitsFor returns no limits for a walk without a costly step, so that the walks also cover an agent without wrap_up.
+func limitsFor(steps []walkStep) spec.Limits {
+	if slices.ContainsFunc(steps, func(step walkStep) bool { return strings.HasSuffix(step.shape, walkCostly) }) {
+		return walkLimits
+	}
+	return spec.Limits{}
+}
 
 // checkReport checks that a costly response is followed by a report, which makes no call and never counts as a success.
 func (l *walkLog) checkReport(run *walkRun, entry journal.Entry) {

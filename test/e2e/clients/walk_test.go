@@ -44,7 +44,7 @@ type walker func(t *testing.T, steps []walkStep) []string
 
 func walkInVirtualTime(t *testing.T, steps []walkStep) (broken []string) {
 	harness.Virtual(t, func(t testing.TB) {
-		broken = newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, steps[0].order).walk(steps)
+		broken = newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, steps[0].order, limitsFor(steps)).walk(steps)
 	})
 	return broken
 }
@@ -65,7 +65,7 @@ func TestWalk_RandomOnPostgres(t *testing.T) {
 			store, err := postgres.Open(t.Context(), server.Database())
 			check(t, err)
 			t.Cleanup(func() { _ = store.Close() })
-			world := newOrderedWalkWorld(t, store, 150*time.Millisecond, steps[0].order)
+			world := newOrderedWalkWorld(t, store, 150*time.Millisecond, steps[0].order, limitsFor(steps))
 			// A sub-agent needs half a minute to outlive its parent. The usual run leaves that to the walks in virtual
 			// time, and only delays the sub-agent.
 			if os.Getenv(walkCount) == "" {

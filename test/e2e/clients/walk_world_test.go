@@ -72,10 +72,10 @@ type walkWorld struct {
 }
 
 func newWalkWorld(t testing.TB, store journal.Store, quiet time.Duration) *walkWorld {
-	return newOrderedWalkWorld(t, store, quiet, walkOverlapping)
+	return newOrderedWalkWorld(t, store, quiet, walkOverlapping, walkLimits)
 }
 
-func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration, order walkOrder) *walkWorld {
+func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration, order walkOrder, limits spec.Limits) *walkWorld {
 	w := &walkWorld{
 		walkLog:  newWalkLog(order),
 		t:        t,
@@ -103,7 +103,7 @@ func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration,
 		agent.Files = true
 		agent.CallOrder = order.callOrder()
 		agent.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &helper}}
-		agent.Limits = spec.Limits{MaxTokens: walkBudget, WrapUp: true}
+		agent.Limits = limits
 		agent.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
 	}, server, w.wiki.declared)
 	w.start()
