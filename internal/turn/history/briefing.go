@@ -46,6 +46,8 @@ func (h History) withBriefing(room int) History {
 // gap, because a missing message may have withdrawn an older one.
 func (h History) briefingFrom(limit int) (from int) {
 	var fitting []int
+	used := 0
+	isLongChat := false
 	for i := h.TaskFrom - 1; i >= 0; i-- {
 		if !isTask(h.Messages[i]) {
 			continue
@@ -53,14 +55,16 @@ func (h History) briefingFrom(limit int) (from int) {
 		if !h.isSent(i) || h.isMarked(i) {
 			break
 		}
-		limit -= len(answeredNote) + Size(h.shortened(i))
-		if limit < 0 {
+		size := len(answeredNote) + Size(h.shortened(i))
+		if used+size > limit {
+			// One large paste also exceeds the limit, but the few messages after it cost little.
+			isLongChat = len(fitting) > shortBriefing && used > limit/2
 			break
 		}
+		used += size
 		from = i + 1
 		fitting = append(fitting, from)
 	}
-	isLongChat := limit < 0 && len(fitting) > shortBriefing
 	isShortRun := h.responses(h.InputAt, len(h.Messages)) < recentTurns
 	if isLongChat && isShortRun && !h.keepsDocument() {
 		return fitting[shortBriefing-1]

@@ -120,3 +120,11 @@ func TestBriefing_KeepsItsDocumentAfterShortFollowUps(t *testing.T) {
 		t.Errorf("%+v keeps %.200q", h.Compaction, got)
 	}
 }
+
+func TestBriefing_KeepsShortMessagesAfterAPasteThatDoesNotFit(t *testing.T) {
+	h := afterYes(3, strings.Repeat("p", briefingRoom/4), "Never delete.", "a", "b", "c", "d")
+	h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
+	if got := briefingOf(t, h); !slices.Contains(got, answeredNote+"Never delete.") {
+		t.Errorf("%+v keeps %.200q", h.Compaction, got)
+	}
+}
