@@ -3,6 +3,7 @@ package runs_test
 import (
 	"context"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -89,26 +90,36 @@ func (r *pageReader) tool() mcptest.Tool {
 	return read
 }
 
-// start returns a function that executes one Run. store may be nil.
-func (r *pageReader) start(t testing.TB, store journal.Store) func(turns int, limits spec.Limits) studied {
-	r.library = mcptest.NewServer(t, mcptest.Tools(r.tool()))
-	runtime := harness.Start(t, psych.Options{
+// open returns a runtime with this model. store may be nil.
+func (r *pageReader) open(t testing.TB, store journal.Store) *psych.Runtime {
+	if r.library == nil {
+		r.library = mcptest.NewServer(t, mcptest.Tools(r.tool()))
+	}
+	return harness.Start(t, psych.Options{
 		Model:  psych.UseModel(r),
 		MCP:    &psych.MCP{},
 		Store:  store,
 		Prices: map[string]model.Prices{"default": {"m": {Input: 3, Output: 15, CacheRead: new(0.3), CacheWrite: new(3.75)}}},
 	})
+}
+
+func (r *pageReader) agent(t testing.TB, limits spec.Limits) spec.Version {
+	return harness.Agent(t, func(s *spec.Spec) {
+		s.Model.ContextTokens = r.contextTokens
+		s.OutputSchema = r.schema
+		s.Limits = limits
+		s.Limits.MaxTurns = 100
+	}, harness.ServerSpec(r.library))
+}
+
+// start returns a function that executes one Run. store may be nil.
+func (r *pageReader) start(t testing.TB, store journal.Store) func(turns int, limits spec.Limits) studied {
+	runtime := r.open(t, store)
 	return func(turns int, limits spec.Limits) studied {
 		r.turns = turns
 		r.responses = 0
 		r.cached = nil
-		agent := harness.Agent(t, func(s *spec.Spec) {
-			s.Model.ContextTokens = r.contextTokens
-			s.OutputSchema = r.schema
-			s.Limits = limits
-			s.Limits.MaxTurns = 100
-		}, harness.ServerSpec(r.library))
-		run, err := runtime.Start(t.Context(), harness.Acme, agent, "Read.")
+		run, err := runtime.Start(t.Context(), harness.Acme, r.agent(t, limits), "Read.")
 		testfail.On(t, err)
 		result, err := run.Wait(harness.Timeout(t, time.Hour))
 		return studied{Result: result, id: run.ID(), err: err}
@@ -211,4 +222,50 @@ func TestWrapUp_RepairStaysAnAnswerAfterASlowSummary(t *testing.T) {
 		}
 		t.Error("no repair needed a summary")
 	})
+}
+
+// crashingAtDecision is a store whose process crashes once it has stored a compaction that starts or withdraws a report.
+type crashingAtDecision struct{ crashing }
+
+func (c *crashingAtDecision) Append(ctx context.Context, id string, expected int64, records []journal.Record) error {
+	for _, record := range records {
+		if compacted, ok := record.Entry.(journal.ContextCompacted); ok && compacted.WrapUp != nil {
+			c.mu.Lock()
+			c.left = min(c.left, 1)
+			c.mu.Unlock()
+		}
+	}
+	return c.crashing.Append(ctx, id, expected, records)
+}
+
+func TestWrapUp_DecisionOfACompactionSurvivesACrash(t *testing.T) {
+	for want, test := range map[string]struct {
+		turns  int
+		limits spec.Limits
+		state  journal.RunState
+	}{
+		"answer": {4, spec.Limits{WrapUp: true, MaxTokens: 20_000}, journal.StateCompleted},
+		"report": {99, spec.Limits{WrapUp: true, MaxCost: 0.093}, journal.StateFailed},
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			shared := harness.NewStore(t)
+			store := &crashingAtDecision{crashing{Store: shared, left: math.MaxInt}}
+			reader := pageReader{turns: test.turns, page: 15_000, contextTokens: readerWindow}
+			first := reader.open(t, store)
+			run, err := first.Start(t.Context(), harness.Acme, reader.agent(t, test.limits), "Read.")
+			testfail.On(t, err)
+			time.Sleep(20 * time.Second)
+			if !store.crashed() {
+				t.Fatalf("no compaction decided on the %s", want)
+			}
+			_ = first.Close(harness.Timeout(t, time.Second)) // it cannot release its Runs
+
+			second := treeFixture{Runtime: reader.open(t, shared), t: t}
+			second.claimRuns()
+			result, err := second.Wait(harness.Timeout(t, time.Hour), run.ID())
+			if result.State != test.state || result.Text != want {
+				t.Errorf("the Run is %s with %q, want the %s (%v)", result.State, result.Text, want, err)
+			}
+		})
+	}
 }
