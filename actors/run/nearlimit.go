@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
@@ -110,15 +112,27 @@ func (t *turnRunner) margin() *budget.Margin {
 // forecastTree ignores an error of the store, because the check before the model's request reads the same totals.
 func (r *run) forecastTree(e forecastTree) {
 	tree := r.tree()
-	store := r.deps.Store
-	isReporting := func(ctx context.Context, runID string) bool {
-		other, err := runlog.Summarize(ctx, store, runID)
-		return err != nil || other.WrapUp != ""
-	}
-	member := budget.Member{RunID: r.drive.RunID, Outlook: e.outlook, IsReporting: isReporting}
+	member := budget.Member{RunID: r.drive.RunID, Outlook: e.outlook, IsReporting: r.reportCheck()}
 	async.Go(r.work, prepareTimeout,
 		func(ctx context.Context) (budget.Shortage, error) { return tree.Forecast(ctx, member) },
 		func(shortage budget.Shortage, _ error) any { return treeForecast{e.turn, shortage} })
+}
+
+// reportCheck returns the [budget.Member.IsReporting] function. A Run that cannot be read counts as reporting, which keeps
+// the larger margin.
+func (r *run) reportCheck() func(context.Context, string) bool {
+	store := r.store
+	accounts := r.deps.Memory
+	tenant := r.drive.Scope.Tenant
+	runID := r.drive.RunID
+	return func(ctx context.Context, otherID string) bool {
+		account := accounts.Open(tenant, runID)
+		defer account.Close()
+		other, err := runjournal.Retried(ctx, store, func(ctx context.Context) (*runlog.Summary, error) {
+			return runlog.Summarize(memory.With(ctx, account), store.Shared(), otherID)
+		})
+		return err != nil || other.WrapUp != ""
+	}
 }
 
 func (t *turnRunner) onTreeForecast(found treeForecast) []effect {

@@ -53,6 +53,8 @@ const (
 // Forecast estimates a Run's next model request from its recorded ones. The zero value is ready to use.
 type Forecast struct {
 	responses int
+	// firstInput is the input tokens of the first request.
+	firstInput int64
 	// These fields describe the latest request. messages is the number of its messages.
 	endpoint, model string
 	input, output   int64
@@ -72,6 +74,7 @@ func (f *Forecast) Observe(response journal.ModelCallFinished, state *journal.St
 	input := usage.Tokens() - f.output
 	messages := len(state.Conversation) - 1
 	if f.responses == 0 {
+		f.firstInput = input
 		f.shortestOutput = shortAnswer
 	} else if input >= f.input { // otherwise the history was compacted
 		f.addedTokens += input - f.input
@@ -111,6 +114,8 @@ type Outlook struct {
 	least, likely, after journal.Spend
 	// usual is like least, but disregards an unusually large result, so that it can stand for a similar Run.
 	usual journal.Spend
+	// first estimates the first request of a similar Run.
+	first journal.Spend
 }
 
 // Outlook returns the estimates for a Run that is between two turns. If enforcer is nil, models have no prices.
@@ -129,6 +134,7 @@ func (f *Forecast) Outlook(state *journal.State, enforcer *Enforcer) Outlook {
 	high := max(low, bytes/bytesPerToken)
 	o.least = f.request(price, f.input, low, f.shortestOutput)
 	o.usual = f.request(price, f.input, min(low, f.largestGrowth), f.shortestOutput)
+	o.first = f.request(price, 0, f.firstInput, f.output)
 	o.likely = f.request(price, f.input, high, f.output)
 	o.after = f.request(price, f.input+high, high, f.output)
 	return o

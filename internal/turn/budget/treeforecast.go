@@ -47,7 +47,9 @@ func (t Tree) Forecast(ctx context.Context, m Member) (Shortage, error) {
 	if err != nil {
 		return shortage, err
 	}
-	return latest, nil
+	// The limit may no longer seem near. But the others have stopped to make room for a report, not for an ordinary turn.
+	shortage.NoReport = latest.NoReport
+	return shortage, nil
 }
 
 // findShortage reads the tree's usage once. wait is the time that the sub-agents after m get to decide first.
@@ -67,7 +69,10 @@ func (t Tree) findShortage(ctx context.Context, m Member) (_ Shortage, wait time
 		if field == "" {
 			continue
 		}
-		wait = longestWait * time.Duration(sum.later) / time.Duration(max(sum.running, 1))
+		// Even the last sub-agent waits, so that the others find the limit near before it stops.
+		if sum.running > 1 {
+			wait = longestWait * time.Duration(sum.later+1) / time.Duration(sum.running+1)
+		}
 		return Shortage{Limit: field, NoReport: !sum.allowsReport(ctx, m, limit)}, wait, nil
 	}
 	return Shortage{}, 0, nil
@@ -83,17 +88,17 @@ type treeOutlook struct {
 	pending journal.Spend
 	// running counts those sub-agents, and later the ones among them whose IDs follow this sub-agent's.
 	running, later int
-	// others holds the IDs of the Runs besides the sub-agent and its ancestors.
-	others []string
-	// hasExhausted means that a Run ran out of budget.
-	hasExhausted bool
+	// mayReport holds the IDs of the other Runs that may have started a report for the budget.
+	mayReport []string
+	// hasOthers means that there is a Run besides the sub-agent and its ancestors, and hasExhausted that one ran out of budget.
+	hasOthers, hasExhausted bool
 }
 
 // allowsReport reports whether the Runs above m can probably still answer after its report.
 func (t *treeOutlook) allowsReport(ctx context.Context, m Member, limit journal.TreeLimit) bool {
 	// The parent of an only sub-agent would have nothing to say without its report, and a sub-agent that has delegated
 	// must pass on the reports that it has got.
-	if len(t.others) == 0 || m.Outlook.delegated {
+	if !t.hasOthers || m.Outlook.delegated {
 		return true
 	}
 	total := t.used.Add(t.pending)
@@ -103,8 +108,8 @@ func (t *treeOutlook) allowsReport(ctx context.Context, m Member, limit journal.
 	if runThreshold.near(limit.MaxTokens, limit.MaxCost, total, total) != "" {
 		return false
 	}
-	// The report fits the limit, but takes from the margin for the answers above. Only the tree's first report may do that.
-	return !slices.ContainsFunc(t.others, func(runID string) bool { return m.IsReporting(ctx, runID) })
+	// The report fits the limit, but takes from the margin for the answers above. That is worthwhile only while they have no other.
+	return !slices.ContainsFunc(t.mayReport, func(runID string) bool { return m.IsReporting(ctx, runID) })
 }
 
 func (t *treeOutlook) add(run journal.RunInfo, runID string, own Outlook) {
@@ -116,7 +121,10 @@ func (t *treeOutlook) add(run journal.RunInfo, runID string, own Outlook) {
 		if runstore.InTree(run.RunID, runID) {
 			return // the threshold leaves a margin for the answers of ancestors
 		}
-		t.others = append(t.others, run.RunID)
+		t.hasOthers = true
+		if !run.Status.Ended() || run.ErrorKind == failure.KindBudgetExceeded {
+			t.mayReport = append(t.mayReport, run.RunID)
+		}
 		if run.Status.Ended() || own.ownTokens == 0 {
 			return
 		}
@@ -132,7 +140,11 @@ func (t *treeOutlook) add(run journal.RunInfo, runID string, own Outlook) {
 	if run.RunID != runID && run.Status == journal.StatusSuspended {
 		return
 	}
-	t.pending = t.pending.Add(scaled(own.likely, scale))
+	request := scaled(own.likely, scale)
+	if run.RunID != runID && run.Tokens == 0 {
+		request = own.first
+	}
+	t.pending = t.pending.Add(request)
 	t.running++
 	if run.RunID > runID {
 		t.later++

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTreeOutlook_AllowsReport(t *testing.T) {
-	own := Outlook{ownTokens: 300, likely: journal.Spend{Tokens: 200}}
+	own := Outlook{ownTokens: 300, likely: journal.Spend{Tokens: 200}, first: journal.Spend{Tokens: 100}}
 	for name, test := range map[string]struct {
 		limit, siblingTokens int64
 		status               journal.Status
@@ -18,6 +18,7 @@ func TestTreeOutlook_AllowsReport(t *testing.T) {
 		"room for one":                {900, 300, journal.StatusRunning, false, false},
 		"suspended sibling":           {900, 300, journal.StatusSuspended, false, true},
 		"small sibling":               {600, 3, journal.StatusRunning, false, true},
+		"sibling's first request":     {600, 0, journal.StatusRunning, false, false},
 		"first report in the margin":  {1030, 300, journal.StatusRunning, false, true},
 		"second report in the margin": {1030, 300, journal.StatusRunning, true, false},
 	} {

@@ -110,19 +110,23 @@ func TestWrapUp_LeavesAParentRoomToAnswer(t *testing.T) {
 	quick := study{Turns: 2}
 	hanging := study{Turns: 3, Hang: 2}
 	reader := study{Turns: 99, Page: 20_000, Pace: time.Second}
+	// Because its reads take time, this one sees all responses of the same moment before it decides.
+	inStep := reader
+	inStep.Wait = time.Millisecond
 	for name, test := range map[string]struct {
 		limits spec.Limits
 		study  study
 		want   string
 	}{
-		"hanging model":      {shortTime, above(quick, quick, hanging), "half a sentence"},
-		"hanging grandchild": {shortTime, above(above(hanging)), "half a sentence"},
-		"hanging read":       {shortTime, above(study{Turns: 99, Wait: time.Hour, Pace: time.Second}), "report()"},
-		"endless child":      {shortTime, above(endlessStudy), "report()"},
-		"endless grandchild": {shortTime, above(above(endlessStudy)), "report()"},
-		"tokens":             {spec.Limits{MaxTokens: 200_000, WrapUp: true}, above(endlessStudy, endlessStudy, quick), "report()"},
-		"large pages":        {spec.Limits{MaxTokens: 200_000, WrapUp: true}, above(reader, reader, reader, reader), "report()"},
-		"cost":               {spec.Limits{MaxCost: 0.2, WrapUp: true}, above(above(endlessStudy, endlessStudy)), "report()"},
+		"hanging model":       {shortTime, above(quick, quick, hanging), "half a sentence"},
+		"hanging grandchild":  {shortTime, above(above(hanging)), "half a sentence"},
+		"hanging read":        {shortTime, above(study{Turns: 99, Wait: time.Hour, Pace: time.Second}), "report()"},
+		"endless child":       {shortTime, above(endlessStudy), "report()"},
+		"endless grandchild":  {shortTime, above(above(endlessStudy)), "report()"},
+		"tokens":              {spec.Limits{MaxTokens: 200_000, WrapUp: true}, above(endlessStudy, endlessStudy, quick), "report()"},
+		"large pages":         {spec.Limits{MaxTokens: 200_000, WrapUp: true}, above(reader, reader, reader, reader), "report()"},
+		"room for one report": {spec.Limits{MaxTokens: 65_000, WrapUp: true}, above(inStep, inStep), "report()"},
+		"cost":                {spec.Limits{MaxCost: 0.2, WrapUp: true}, above(above(endlessStudy, endlessStudy)), "report()"},
 	} {
 		inInstitute(t, name, true, func(t testing.TB, f institute) {
 			got := f.conduct(test.limits, test.study)
