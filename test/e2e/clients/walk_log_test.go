@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -41,7 +42,7 @@ type walkLog struct {
 
 	runs  map[string]*walkRun
 	calls []*walkCall
-	// committing holds a semaphore for each Run; see [walkLog.lockCommits].
+	// committing holds a semaphore for each root Run; see [walkLog.lockCommits].
 	committing map[string]chan struct{}
 	// approvals holds, by call ID, the arguments that the user has approved.
 	approvals map[string][]string
@@ -286,10 +287,13 @@ func (l *walkLog) receive(arguments, workspace string) (fate string, released <-
 	return fate, l.released
 }
 
-// lockCommits returns the function that unlocks a Run's commits. A commit is visible in the store before the log has it, so
-// another writer's next records could reach the log first. The lock therefore covers both the commit and [walkLog.stored].
-// It is a channel, because waiting for a mutex would stop virtual time.
+// lockCommits returns the function that unlocks the commits of a Run's tree. A commit is visible in the store before the log
+// has it, so the records of another writer, or of a parent that has read it, could reach the log first. The lock therefore
+// covers both the commit and [walkLog.stored]. It is a channel, because waiting for a mutex would stop virtual time.
 func (l *walkLog) lockCommits(run string) func() {
+	for runstore.ParentID(run) != "" {
+		run = runstore.ParentID(run)
+	}
 	l.mu.Lock()
 	if l.committing[run] == nil {
 		l.committing[run] = make(chan struct{}, 1)
