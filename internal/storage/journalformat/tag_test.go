@@ -129,7 +129,12 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.RunStarted{Sessions: map[string]string{"s": "1"}}, journal.HistoryJoined{Sessions: map[string]string{"s": "1"}},
 		},
 		"@13": {
-			journal.ToolCallStarted{Replay: 1},
+			journal.ToolCallStarted{Replay: 1}, withSpec(`{"mcp_servers":[{"send_files":true}]}`),
+			journal.ToolCallStarted{SentFiles: []journal.File{{Path: "/files/a"}}}, journal.ToolCallFinished{SentFiles: []journal.File{{Size: 1}}},
+			journal.Suspended{SentFiles: []journal.File{{Digest: "d"}}}, journal.Resumed{SentFiles: []journal.File{{Attached: true}}},
+		},
+		"@14": {
+			journal.ToolCallStarted{Replay: 2},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
@@ -165,11 +170,12 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"call_id":"a","raw":{},"invented":1}`:  journal.ToolCallFinished{Raw: []byte("{}")},
 		`{"full":{"invented":1}}`:                journal.ToolCallFinished{Raw: []byte(`{"stored":"in a document"}`)},
 		`{"parent":{"limits":[{"invented":1}]}}`: journal.RunStarted{},
+		`{"sent_files":[{"invented":1}]}`:        journal.Resumed{},
 		`{"origin":{"invented":1}}`:              journal.Suspended{},
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@13"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@14"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
