@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -126,5 +127,34 @@ func TestBriefing_KeepsShortMessagesAfterAPasteThatDoesNotFit(t *testing.T) {
 	h.Compaction, _ = h.Compact(briefingRoom, shortSummary)
 	if got := briefingOf(t, h); !slices.Contains(got, answeredNote+"Never delete.") {
 		t.Errorf("%+v keeps %.200q", h.Compaction, got)
+	}
+}
+
+func TestCompact_QuotesTheAnswerBeforeTheInput(t *testing.T) {
+	const draft = "Dear customer,\nyour price is 12.50."
+	longest := func(_ string, _ Transcript, limit int) (string, error) { return strings.Repeat("s", limit), nil }
+	for name, test := range map[string]struct {
+		answer string
+		before journal.Compaction
+		want   int
+	}{
+		"fits":      {answer: draft, want: 1},
+		"too long":  {answer: draft + strings.Repeat(" ", briefingRoom/12)},
+		"blocked":   {answer: draft, before: journal.Compaction{Blocked: `{"2":0}`}},
+		"shortened": {answer: draft, before: journal.Compaction{Shortened: `{"2":9}`}},
+		"dropped":   {answer: draft, before: journal.Compaction{Summarized: 2, Summary: "Left out."}},
+	} {
+		h := afterYes(0, "Write a draft.")
+		h.Messages[1].Text = test.answer
+		h.Compaction = test.before
+		for round := range 2 {
+			for range 20 {
+				h = withTurn(h, briefingRoom/20, "found")
+			}
+			h.Compaction, _ = h.Compact(briefingRoom, longest)
+			if got := strings.Count(fmt.Sprint(h.Render()), draft); got != test.want || len(h.Compaction.Summary) != briefingRoom/6 {
+				t.Errorf("%s: summary %d has %d bytes, and the request has %d drafts", name, round, len(h.Compaction.Summary), got)
+			}
+		}
 	}
 }

@@ -264,7 +264,8 @@ func TestSummary_KeepsTheTaskAndMemory(t *testing.T) {
 	check(t, err)
 	c.finish(c.start("Audit the orders. Never refund."))
 	sent := c.finish(c.start("Yes.", readPages(2*longTurns)...))
-	contains(t, sent, "Likes tea.", "do not repeat that work.]\nAudit the orders. Never refund.", "From the cache.\n</summary>\n\nYes.")
+	contains(t, sent, "Likes tea.", "do not repeat that work.]\nAudit the orders. Never refund.")
+	contains(t, sent, "From the cache.\n\n[An earlier answer", "]\nDone.\n</summary>\n\nYes.")
 	rebuilt, err := rebuild.Request(t.Context(), c.options.Store, c.lastRun, rebuild.Last)
 	check(t, err)
 	contains(t, fmt.Sprint(rebuilt.Messages), "Likes tea.", "Never refund.")
@@ -276,4 +277,14 @@ func TestSummary_KeepsTheTaskAndMemory(t *testing.T) {
 	if shown := strings.Count(sent, "Likes tea."); shown != 1 || string(file.Content) != "Likes coffee." {
 		t.Errorf("the file was shown %d times, and has %q", shown, file.Content)
 	}
+}
+
+func TestSummary_KeepsTheDraftThatTheInputRefersTo(t *testing.T) {
+	t.Parallel()
+	const draft = "Dear customer, your price is 12.50."
+	c := newLongChat(t, dialects[0], taggedSummary)
+	_, err := c.start("Write a draft.", mcptest.Say(draft)).Wait(t.Context())
+	check(t, err)
+	sent := c.finish(c.start("Look up these 12 customers, and then send exactly that draft.", readPages(longTurns)...))
+	contains(t, sent, "From the cache.", draft)
 }
