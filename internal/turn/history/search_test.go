@@ -18,8 +18,8 @@ func TestText_LacksWhatAModelHasNotAccepted(t *testing.T) {
 	h.Compaction.Blocked = `{"2":0,"3":0}`
 	h.Compaction.Shortened = `{"4":0,"5":300}`
 	h.summarize(len(h.Messages), "a summary")
-	text, err := h.Text(nil, func(int) error { return nil })
-	if err != nil || text != strings.ToLower(text) || !strings.Contains(text, "accepted\n") || !strings.Contains(text, "start") {
+	text, skipped, err := h.Text(nil, func(int) error { return nil })
+	if err != nil || skipped != "" || text != strings.ToLower(text) || !strings.Contains(text, "accepted\n") || !strings.Contains(text, "start") {
 		t.Errorf("got %q, %v", text, err)
 	}
 }
@@ -36,11 +36,25 @@ func TestText_LoadsResultsUpToALimitAndReservesFirst(t *testing.T) {
 		}
 		return strings.Repeat("x", full.Bytes), nil
 	}
-	text, err := h.Text(load, func(bytes int) error {
+	text, skipped, err := h.Text(load, func(bytes int) error {
 		reserved = bytes
 		return nil
 	})
 	if err != nil || reserved != len(text) || strings.Count(text, " excerpt") != 1 || !strings.Contains(text, "second excerpt") {
 		t.Errorf("got %d bytes with %d excerpts, of which %d are reserved: %v", len(text), strings.Count(text, " excerpt"), reserved, err)
+	}
+	if !strings.HasSuffix(skipped, `: handle "c0-1"]`) {
+		t.Errorf("the note is %q", skipped)
+	}
+}
+
+func TestText_NamesTheFirstAttachmentsThatItSkips(t *testing.T) {
+	parts := []model.Part{{Type: model.PartImage, Name: "a.png"}}
+	for range 23 {
+		parts = append(parts, model.Part{Type: model.PartFile, Name: "a.log", MediaType: "text/plain", StoredBytes: 1 << 20})
+	}
+	_, skipped, err := History{Messages: []model.Message{{Role: model.RoleUser, Parts: parts}}}.Text(nil, func(int) error { return nil })
+	if err != nil || strings.Count(skipped, `attachment "a.log"`) != 20 || !strings.HasSuffix(skipped, " and 3 later ones]") {
+		t.Errorf("the note is %q: %v", skipped, err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // HistoryText returns [history.History.Text], with the large results and the attachments that l loads from the store. The
 // text stays charged to the context's memory account, which must hold nothing else.
-func (l *Loading) HistoryText(ctx context.Context, h history.History, scope messages.Scope) (string, error) {
+func (l *Loading) HistoryText(ctx context.Context, h history.History, scope messages.Scope) (text, skipped string, err error) {
 	load := func(full model.FullText) (string, error) {
 		whole, err := l.Load(ctx, full.Digest)
 		return string(whole), err
