@@ -67,8 +67,8 @@ func (f *fileRunner) receive(files []journal.File, finished journal.ToolCallFini
 			existing = append(existing, journal.File{Path: request.Path, Digest: "pending", Size: len(request.Content)})
 		}
 	}
-	changes, note := filetree.Receive(existing, files, f.runID)
+	changes, note, unsaved := filetree.Receive(existing, files, f.runID)
 	finished.Files = changes
 	finished.Result += "\n" + note
-	return finished
+	return journal.WithWarnings(finished, unsaved...)
 }

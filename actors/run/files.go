@@ -50,12 +50,15 @@ func (f *fileRunner) saveParts(call *toolCall, finished *journal.ToolCallFinishe
 	}
 	taken := slices.Concat(f.journal.pendingChanges(), finished.Files, f.log.Files)
 	changes, note := journal.SaveParts(taken, finished.Parts, journal.File{Labels: labels, RunID: f.runID})
+	why := filetree.NoRoom
 	if len(changes) > 0 {
 		if err := f.checkQuota(); err != nil {
 			changes = nil
-			note = "[not saved in " + filename.Files + ": " + modeltext.Of(err) + "]"
+			why = modeltext.Of(err)
+			note = "[not saved in " + filename.Files + ": " + why + "]"
 		}
 	}
+	*finished = journal.WithWarnings(*finished, filetree.Unsaved(finished.Parts, append(taken, changes...), why)...)
 	if note != "" {
 		finished.Files = append(finished.Files, changes...)
 		finished.Result += "\n" + note

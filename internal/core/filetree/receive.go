@@ -7,12 +7,13 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
 )
 
 // Receive returns the changes that add another Run's files to /files, and the text that tells the model their paths.
 // existing holds the files and then the changes that are yet to be recorded. Like [journal.SaveParts], it never replaces a
-// file: a second /files/out/report.md becomes /files/out/report-2.md.
-func Receive(existing, files []journal.File, runID string) (changes []journal.File, note string) {
+// file: a second /files/out/report.md becomes /files/out/report-2.md. unsaved has a warning for each file that does not fit.
+func Receive(existing, files []journal.File, runID string) (changes []journal.File, note string, unsaved []model.Warning) {
 	tree := fileSet{}
 	total := 0
 	for _, file := range existing {
@@ -32,6 +33,7 @@ func Receive(existing, files []journal.File, runID string) (changes []journal.Fi
 		if _, isSaved := tree[file.Path]; !isSaved {
 			if ConversationLimits.Check(file, len(tree), total) != nil {
 				lines[i] = fmt.Sprintf("[not saved as %s, because %s is full]", file.Path, filename.Files)
+				unsaved = append(unsaved, notSaved(original, NoRoom))
 				continue
 			}
 			tree[file.Path] = file
@@ -43,7 +45,7 @@ func Receive(existing, files []journal.File, runID string) (changes []journal.Fi
 			lines[i] = fmt.Sprintf("[saved as %s; the agent called it %s]", file.Path, original)
 		}
 	}
-	return changes, strings.Join(lines, "\n")
+	return changes, strings.Join(lines, "\n"), unsaved
 }
 
 // fileSet holds files by path.

@@ -31,7 +31,10 @@ func TestReceive_ReplacesNothing(t *testing.T) {
 		"too many":          {full, files{file("a", "x"), file("b", "y")}, "/files/a", "[not saved as /files/b, because /files/ is full]"},
 		"too large":         {files{{Path: "/files/big", Size: filename.MaxConversationBytes}}, files{file("a", "x")}, "", "is full"},
 	} {
-		changes, note := filetree.Receive(c.existing, c.received, "run_parent")
+		changes, note, unsaved := filetree.Receive(c.existing, c.received, "run_parent")
+		if len(unsaved) != strings.Count(c.note, "is full") {
+			t.Errorf("%s: the warnings are %v", name, unsaved)
+		}
 		var paths []string
 		for _, change := range changes {
 			paths = append(paths, change.Path)

@@ -26,9 +26,16 @@ func Handle(callID string) string {
 	return callHandlePrefix + callID
 }
 
-// Hint returns the line that tells a model to read the [Handle] of a call.
-func Hint(callID string) string {
-	return fmt.Sprintf("[%s with handle %s lists every call with its arguments and outcome.]", narrow.ReadToolOutput, quote(Handle(callID)))
+// Hint returns the line that tells a model to read the [Handle] of a call. hasPrograms means that the model has run_code, and
+// so need not copy hundreds of IDs into its next program.
+func Hint(callID string, hasPrograms bool) string {
+	handle := quote(Handle(callID))
+	hint := fmt.Sprintf("%s with handle %s lists every call with its arguments and outcome.", narrow.ReadToolOutput, handle)
+	if hasPrograms {
+		hint += fmt.Sprintf(" A program can read it too: await %s(handle=%s) returns one JSON object per line, with tool, arguments and outcome.",
+			narrow.ReadToolOutput, handle)
+	}
+	return "[" + hint + "]"
 }
 
 // ParseHandle reports whether a handle is one that [Handle] returns, and returns the ID of its call.

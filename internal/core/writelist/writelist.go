@@ -1,7 +1,8 @@
 // Package writelist describes the calls that may have changed something, and formats the list of them that a model reads
 // when its request omits those calls. Without the list, a model that no longer sees its refund would make it again.
 //
-// Past requests are rebuilt with this code. A change to what it produces therefore needs a new version in package behaviour.
+// Past requests are rebuilt with this code. A change to what it produces therefore needs a new tooldefs.Wording, or a new
+// version in package behaviour.
 package writelist
 
 import (

@@ -42,7 +42,7 @@ func foldRuns(t testing.TB, runs [][]journal.Record) map[string]*journal.State {
 
 // resultOfChild returns the result that the call of a completed child must have. If a write below that call is unknown, or its
 // agent has stopped halfway, a model also reads where to find the writes.
-func resultOfChild(child *journal.State, call journal.ToolCallFinished, runs [][]journal.Record) string {
+func resultOfChild(parent, child *journal.State, call journal.ToolCallFinished, runs [][]journal.Record) string {
 	isStoppedWriter := func(record journal.Record) bool {
 		below, ok := record.Entry.(journal.ChildFinished)
 		return ok && record.RunID == child.RunID && below.State != journal.StateCompleted && len(below.Writes) > 0
@@ -50,7 +50,8 @@ func resultOfChild(child *journal.State, call journal.ToolCallFinished, runs [][
 	hasStoppedWriter := slices.ContainsFunc(runs, func(records []journal.Record) bool { return slices.ContainsFunc(records, isStoppedWriter) })
 	answer := cmp.Or(string(child.Finished.Output), child.Finished.Text)
 	if call.ParentCallID == "" && (len(child.UnknownCalls) > 0 || hasStoppedWriter) {
-		return answer + "\n[A part of the agent's work was interrupted.]\n" + writelist.Hint(call.CallID)
+		hasPrograms := gjson.GetBytes(parent.Started.Definition, "code_execution").Exists()
+		return answer + "\n[A part of the agent's work was interrupted.]\n" + writelist.Hint(call.CallID, hasPrograms)
 	}
 	return answer
 }
@@ -74,7 +75,7 @@ func treeViolations(runs [][]journal.Record, states map[string]*journal.State) (
 				recorded[call{record.RunID, entry.CallID}] = entry.Child
 			case journal.ToolCallFinished:
 				child := states[recorded[call{record.RunID, entry.CallID}]]
-				if entry.Name == toolAgent && entry.Outcome == journal.OutcomeOK && (child == nil || child.Finished == nil || resultOfChild(child, entry, runs) != entry.Result) {
+				if entry.Name == toolAgent && entry.Outcome == journal.OutcomeOK && (child == nil || child.Finished == nil || resultOfChild(states[record.RunID], child, entry, runs) != entry.Result) {
 					found = append(found, fmt.Sprintf("%s: the result of call %s is not that of its child", oneChild, entry.CallID))
 				}
 			}

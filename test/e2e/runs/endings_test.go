@@ -191,7 +191,11 @@ func TestEndings_StoppedChildrenStayWithinTheLimitOfFiles(t *testing.T) {
 		run := f.start(oneTurn(children...))
 		time.Sleep(4 * time.Second)
 		run.Cancel()
-		saved := len(f.wait(run, journal.StateAborted).Files)
+		result := f.wait(run, journal.StateAborted)
+		if !strings.Contains(fmt.Sprint(result.WarningDetails), "file_not_saved") {
+			t.Errorf("the warnings are %q", result.Warnings)
+		}
+		saved := len(result.Files)
 		if _, told := f.audit(run.ID()); saved != filename.MaxConversationFiles || !strings.Contains(told, "is full") {
 			t.Errorf("%d files were saved, and the model was told %.500s", saved, told)
 		}

@@ -379,3 +379,44 @@ sorted(errors)`)
 	}
 	server.expectOnce(t, 60)
 }
+
+func TestProgram_ResultAtALimitSaysWhatIsLeft(t *testing.T) {
+	t.Parallel()
+	for _, writes := range []int{0, 2, 50} {
+		harness.Virtual(t, func(t testing.TB) {
+			box := goProgram(func(call func(string, string) <-chan sandbox.Answer) sandbox.Result {
+				for n := range writes {
+					<-call("crm__credit", fmt.Sprintf(`{"id":%d,"key":"%0700d"}`, n, n))
+				}
+				return sandbox.Result{Stdout: strings.Repeat("imported\n", 1000) + "one was rejected", Limit: sandbox.LimitWall}
+			})
+			version := harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(newBank(t).Server))
+			_, text := textOfRun(t, newJobRuntime(t, harness.NewStore(t), programmer{}, box), version, "await")
+			for part, want := range map[string]bool{
+				"one was rejected":                      true,
+				"unfinished":                            true,
+				"would repeat":                          writes > 0,
+				`"took_effect":["[This list is partial`: writes == 50,
+				"writes:p":                              writes == 50,
+			} {
+				if strings.Contains(text, part) != want {
+					t.Errorf("after %d writes, the result has %q: %t", writes, part, !want)
+				}
+			}
+		})
+	}
+}
+
+// The list of the first program's writes is partial, so the second one follows its hint.
+func TestProgram_FinishesAJobFromItsHandle(t *testing.T) {
+	t.Parallel()
+	box := newSandbox(t, sandbox.Limits{})
+	server := newBank(t)
+	job := strings.Replace(jobThat("raise ValueError(n)"), "amount=5", `note=f"{n:100}"`, 1)
+	playing := harness.Play(harness.Ask(runCodeCall("p", job)), harness.Ask(runCodeCall("rest", fmt.Sprintf(`
+done = {json.loads(line)["arguments"]["id"] for line in (await read_tool_output(handle="writes:p")).splitlines()}
+for n in set(range(%d)) - done: await crm__credit(id=n)`, jobRecords))), harness.Say("done"))
+	version := harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server))
+	textOfRun(t, newJobRuntime(t, harness.NewStore(t), playing, box), version, "go")
+	server.expectOnce(t, jobRecords)
+}
