@@ -63,7 +63,7 @@ func (t *turnRunner) takeNewOffer() (resolved toolcache.Resolved, ok bool) {
 		return resolved, false
 	}
 	resolved = toolcache.Resolved{Offer: t.newOffer, HostTools: len(t.rules.hosts), ForModel: t.client == nil}
-	for _, server := range t.listings {
+	for _, server := range t.listings.results {
 		resolved.Lists = append(resolved.Lists, server.snapshot)
 	}
 	t.newOffer = nil

@@ -9,8 +9,8 @@ import (
 
 // staleLists returns a warning for each server whose tools in this turn are those of an earlier list.
 func (t *turnRunner) staleLists() (warnings []model.Warning) {
-	for i, found := range t.listings {
-		if server := t.spec.MCPServers[i].Name; found.snapshot.GetStale() {
+	for _, found := range t.listings.results {
+		if server := found.server.Name; found.snapshot.GetStale() {
 			warnings = append(warnings, warning.ToolListStale.New(server,
 				"the server %s sent a malformed tool list, so the model was offered the tools of its previous list", server))
 		}
