@@ -4,14 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
-	"unicode/utf8"
 )
 
 // toolName matches the function names that endpoints accept.
 var toolName = regexp.MustCompile(`^[a-zA-Z0-9_-]{1,64}$`)
-
-// maxDescriptionChars limits a function's description.
-const maxDescriptionChars = 1024
 
 // invalid returns why a real endpoint would reject a request, or "".
 func (r *ModelRequest) invalid() string {
@@ -31,10 +27,7 @@ func (r *ModelRequest) invalid() string {
 		}
 		named[t.Name] = true
 		var parameters any
-		switch err := json.Unmarshal(t.Parameters, &parameters); {
-		case utf8.RuneCountInString(t.Description) > maxDescriptionChars:
-			return fmt.Sprintf("Invalid 'tools[%d].function.description': string too long", i)
-		case err == nil && lacksItems(parameters):
+		if err := json.Unmarshal(t.Parameters, &parameters); err == nil && lacksItems(parameters) {
 			return fmt.Sprintf("Invalid schema for function '%s': array schema missing items", t.Name)
 		}
 	}

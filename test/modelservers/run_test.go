@@ -5,6 +5,8 @@ package modelservers_test
 import (
 	"context"
 	"crypto/rand"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -34,7 +36,33 @@ func TestOllama_CompletesRuns(t *testing.T) {
 	isolated(t, "ollama", func(program string) {
 		startOllama(t, program)
 		runOnEveryAPI(t)
+		t.Run("a long description", checkRenderedDescription)
 	})
+}
+
+// checkRenderedDescription passes a Run's request to Ollama, and checks that the prompt has a tool's whole description, once.
+func checkRenderedDescription(t *testing.T) {
+	const start = "Tracks an order."
+	description := start + strings.Repeat(" It may be slow.", 80) + " Never guess a code."
+	orders := mcptest.NewServer(t, mcptest.Tools(mcptest.Tool{Name: "track", Description: description, InputSchema: `{"type":"object"}`}))
+	agent := harness.Agent(t, func(s *spec.Spec) {
+		s.Model = spec.Model{Model: modelName, ExtraBody: `{"_debug_render_only":true}`}
+	}, harness.ServerSpec(orders))
+	recorder := mcptest.NewModel(t, mcptest.Say("Done."))
+	options := psych.Options{Model: psych.Endpoint{BaseURL: recorder.URL()}.OpenAI(), MCP: &psych.MCP{}}
+	harness.RunAgent(t, harness.Start(t, options), agent)
+
+	// Ollama returns the prompt only in a response that is not streamed.
+	body := strings.Replace(string(recorder.Requests()[0].Body), `"stream":true`, `"stream":false`, 1)
+	response, err := http.Post("http://"+address+"/v1/chat/completions", "application/json", strings.NewReader(body))
+	check(t, err)
+	defer response.Body.Close()
+	rendered, err := io.ReadAll(response.Body)
+	check(t, err)
+	prompt := gjson.GetBytes(rendered, "_debug_info.rendered_template").Str
+	if !strings.Contains(prompt, description) || strings.Count(prompt, start) != 1 {
+		t.Errorf("want the whole description once, got %s", rendered)
+	}
 }
 
 func runOnEveryAPI(t *testing.T) {
