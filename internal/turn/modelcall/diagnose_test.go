@@ -19,7 +19,9 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-func isProbe(request model.Request) bool { return request.Messages[0].Text == provider.ProbeText }
+func isProbe(request model.Request) bool {
+	return request.Messages[len(request.Messages)-1].Text == provider.ProbeText
+}
 
 // outcome names what a step's error means for its Run.
 func outcome(err error) string {

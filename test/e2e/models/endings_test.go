@@ -214,3 +214,21 @@ func TestSilence_IsNotRetriedWithoutTheMessageThatAskedForIt(t *testing.T) {
 		}
 	})
 }
+
+func TestSilence_WithoutTokensKeepsTheHistoryToo(t *testing.T) {
+	t.Parallel()
+	const request = "Stay out of this unless I ask."
+	eachAPI(t, func(t *testing.T, d dialect) {
+		c := newWindowedChat(t, d, lookingAgent, mcptest.Say(""), func(body string) mcptest.ModelAnswer {
+			if strings.Contains(body, request) && !isProbe(body) {
+				return mcptest.Say("")
+			}
+			return mcptest.Say("I have restarted it.")
+		})
+		for _, message := range []string{request, "Bob, please restart the server.", "Bob, it still hangs."} {
+			if result, bodies := c.say(message); result.State != journal.StateCompleted || !result.Empty {
+				t.Fatalf("%q, after %d requests: %+v", message, len(bodies), result)
+			}
+		}
+	})
+}
