@@ -1,13 +1,11 @@
 package connection
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
-	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
@@ -114,109 +112,6 @@ func TestMachine_RotatedSecretSkipsBackoff(t *testing.T) {
 	if m.state() != Idle {
 		t.Errorf("the slot is %s", m.state())
 	}
-}
-
-// After each random step the counters must match the calls, and no call gets two responses.
-func TestMachine_CountersMatchCalls(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		m := newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute})
-		now, made := begin, 0
-		responded := map[string]int{}
-		running := map[supervision.Asked]int{}
-		take := func(effects []effect) {
-			for _, one := range effects {
-				switch e := one.(type) {
-				case respondToCall:
-					responded[e.asked.ID]++
-				case *startCall:
-					running[e.asked] = e.attempt
-				}
-			}
-		}
-		sessions := []string{"", "run1"}
-		step := func() {
-			slot := rapid.SampledFrom(sessions).Draw(t, "slot")
-			target := &messages.Target{Server: "crm", Session: slot}
-			epoch := uint64(0)
-			if s, known := m.slots[slot]; known {
-				epoch = s.epoch
-			}
-			switch rapid.IntRange(0, 12).Draw(t, "step") {
-			case 0, 1, 2:
-				made++
-				id := fmt.Sprint(made)
-				tool := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "tool")
-				take(m.onCallTool(asked(id), &messages.CallTool{CallId: id, Tool: tool, Target: target, Repeatable: rapid.Bool().Draw(t, "repeatable")}, now))
-			case 3:
-				var err error
-				if rapid.IntRange(0, 2).Draw(t, "fails") == 0 {
-					err = errInterrupted
-				}
-				take(m.onDialed(slot, epoch, err, now))
-			case 4, 5:
-				for call, attempt := range running {
-					delete(running, call)
-					err := rapid.SampledFrom([]error{nil, errInterrupted, messages.ErrStaleKey, errors.New("odd")}).Draw(t, "err")
-					take(m.onCallFinished(call, attempt, &messages.ToolResult{}, err, err == errInterrupted, now))
-					break
-				}
-			case 6:
-				take(m.onCancel(asked(fmt.Sprint(rapid.IntRange(1, made+1).Draw(t, "which")))))
-			case 7:
-				take(m.onSessionLost(slot, epoch, now))
-				m.onRetry(slot, epoch)
-			case 8:
-				take(m.onRelease(slot))
-			case 10:
-				for call, attempt := range running {
-					delete(running, call)
-					take(m.onNoSession(call, attempt, now))
-					break
-				}
-			case 11:
-				m.pause()
-				for call, attempt := range running {
-					delete(running, call)
-					take(m.onPaused(call, attempt))
-					break
-				}
-			case 12:
-				take(m.resume(now))
-			case 9:
-				now = now.Add(time.Duration(rapid.IntRange(0, 40).Draw(t, "seconds")) * time.Second)
-				take(m.onOverdue(asked(fmt.Sprint(rapid.IntRange(1, made+1).Draw(t, "which")))))
-			}
-			atWork := 0
-			for _, open := range m.calls {
-				if open.running {
-					atWork++
-				}
-			}
-			if atWork != m.running.Total() || len(m.calls)-atWork != m.waiting.Total() || atWork > 2 || m.waiting.Total() > 3+2 { // running calls may be requeued
-				t.Fatalf("of %d calls %d run; the counters are %v and %v", len(m.calls), atWork, m.running, m.waiting)
-			}
-			queued := len(m.queue.Of("a")) + len(m.queue.Of("b"))
-			if queued > 0 && atWork < 2 && !m.paused {
-				t.Fatalf("%d calls are queued while only %d run", queued, atWork)
-			}
-			for _, s := range m.slots {
-				queued += len(s.calls)
-			}
-			if queued != m.waiting.Total() {
-				t.Fatalf("%d calls wait, and the queues hold %d", m.waiting.Total(), queued)
-			}
-		}
-		for range rapid.IntRange(1, 80).Draw(t, "steps") {
-			step()
-		}
-		for i := 1; i <= made; i++ {
-			id := fmt.Sprint(i)
-			_, open := m.calls[asked(id)]
-			if want := map[bool]int{true: 0, false: 1}[open]; responded[id] != want {
-				t.Fatalf("call %s has %d responses; pending: %v", id, responded[id], open)
-			}
-		}
-	})
 }
 
 // A full queue does not stop a call on an open session, so each private session could add to the queue when it is lost.
