@@ -97,14 +97,15 @@ func killAfterFirstRows(target *database, command *exec.Cmd) {
 func TestRollingUpgrade_FinishesOnlyWithoutOlderProcesses(t *testing.T) {
 	t.Parallel()
 	for r, name := range map[release]string{
-		fifthRelease:    "0.5.0 or earlier",
-		sixthRelease:    "0.6.0",
-		seventhRelease:  "0.7.0",
-		eighthRelease:   "0.8.0",
-		ninthRelease:    "0.9.0",
-		tenthRelease:    "0.10.0",
-		eleventhRelease: "0.11.0",
-		twelfthRelease:  "0.12.0",
+		fifthRelease:      "0.5.0 or earlier",
+		sixthRelease:      "0.6.0",
+		seventhRelease:    "0.7.0",
+		eighthRelease:     "0.8.0",
+		ninthRelease:      "0.9.0",
+		tenthRelease:      "0.10.0",
+		eleventhRelease:   "0.11.0",
+		twelfthRelease:    "0.12.0",
+		thirteenthRelease: "0.13.0",
 	} {
 		t.Run(r.commit, func(t *testing.T) { testFinish(t, r, name) })
 	}

@@ -55,6 +55,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 12 {
 		generateDepot(old, db, r, peers)
 	}
+	if r.format >= 13 {
+		generateOffice(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -198,6 +201,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 12 {
 			checkDepot(current, db, r, peers)
+		}
+		if r.format >= 13 {
+			checkOffice(current, db, r, peers)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

@@ -57,12 +57,13 @@ const reasonedText = "<think>Let me see.</think>It is decided."
 
 // peers are a model (see respond), an A2A agent, the OAuth-protected MCP server "shop", the open MCP server "tickets",
 // the MCP server "notes", whose login is optional, the MCP server "bank", which loses the responses of "wire", and a receiver of webhooks.
-// The MCP server "browser" has sessions.
+// The MCP servers "browser" and "mail" have sessions.
 // The authorization server is stateless, so that it accepts the refresh token in the fixtures.
 type peers struct {
 	model   *mcptest.Model
 	bank    *mcptest.Server
 	browser *mcptest.Server
+	mail    *mcptest.Server
 	origin  string
 	// release unblocks the tool "slow".
 	release       chan struct{}
@@ -80,7 +81,12 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 		return err == nil
 	})
 	p := &peers{model: mcptest.NewModel(t), origin: "http://" + listener.Addr().String(), release: make(chan struct{})}
-	p.model.AnswerWith(respond)
+	p.model.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+		if gjson.GetBytes(request.Body, "model").Str == "clerk" {
+			return respondAsClerk(request)
+		}
+		return respond(request)
+	})
 	tools := mcptest.NewServer(t, mcptest.Tools(append([]mcptest.Tool{
 		{Name: "lookup", Description: "Looks up an order.", Call: p.call}, {Name: "refund", Call: p.call}, {Name: "slow", Call: p.call}, {Name: "large", Call: p.call},
 	}, extra...)...))
@@ -97,6 +103,8 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 	look := mcptest.Tool{Name: "look", Annotations: `{"readOnlyHint": true}`, Call: p.call}
 	p.browser = mcptest.NewServer(t, mcptest.Legacy("2025-11-25"), mcptest.Tools(look))
 	mux.Handle("/browser", p.browser)
+	p.mail = newMailServer(t)
+	mux.Handle("/mail", p.mail)
 	p.bank = mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "pay", Call: p.call},
 		mcptest.Tool{Name: "wire", Call: p.call},

@@ -41,25 +41,26 @@ type release struct {
 }
 
 var (
-	firstRelease    = release{"a953923", 1, http.StatusInternalServerError, "127.0.0.1:23923"}
-	secondRelease   = release{"193c643", 2, http.StatusServiceUnavailable, "127.0.0.1:23643"}
-	thirdRelease    = release{"f066085e", 3, http.StatusServiceUnavailable, "127.0.0.1:23085"}
-	fourthRelease   = release{"5ce99fbd", 4, http.StatusServiceUnavailable, "127.0.0.1:23599"}
-	fifthRelease    = release{"f6f57809", 5, http.StatusServiceUnavailable, "127.0.0.1:23578"}
-	sixthRelease    = release{"0d03c707", 6, http.StatusServiceUnavailable, "127.0.0.1:23707"}
-	seventhRelease  = release{"afeed101", 7, http.StatusServiceUnavailable, "127.0.0.1:23101"}
-	eighthRelease   = release{"19cf74f0", 8, http.StatusServiceUnavailable, "127.0.0.1:23974"}
-	ninthRelease    = release{"bc486e96", 9, http.StatusServiceUnavailable, "127.0.0.1:23486"}
-	tenthRelease    = release{"778700f2", 10, http.StatusServiceUnavailable, "127.0.0.1:23778"}
-	eleventhRelease = release{"2dcf42c6", 11, http.StatusServiceUnavailable, "127.0.0.1:23426"}
-	twelfthRelease  = release{testenv.LastRelease, 12, http.StatusServiceUnavailable, "127.0.0.1:23178"}
-	lastRelease     = twelfthRelease
+	firstRelease      = release{"a953923", 1, http.StatusInternalServerError, "127.0.0.1:23923"}
+	secondRelease     = release{"193c643", 2, http.StatusServiceUnavailable, "127.0.0.1:23643"}
+	thirdRelease      = release{"f066085e", 3, http.StatusServiceUnavailable, "127.0.0.1:23085"}
+	fourthRelease     = release{"5ce99fbd", 4, http.StatusServiceUnavailable, "127.0.0.1:23599"}
+	fifthRelease      = release{"f6f57809", 5, http.StatusServiceUnavailable, "127.0.0.1:23578"}
+	sixthRelease      = release{"0d03c707", 6, http.StatusServiceUnavailable, "127.0.0.1:23707"}
+	seventhRelease    = release{"afeed101", 7, http.StatusServiceUnavailable, "127.0.0.1:23101"}
+	eighthRelease     = release{"19cf74f0", 8, http.StatusServiceUnavailable, "127.0.0.1:23974"}
+	ninthRelease      = release{"bc486e96", 9, http.StatusServiceUnavailable, "127.0.0.1:23486"}
+	tenthRelease      = release{"778700f2", 10, http.StatusServiceUnavailable, "127.0.0.1:23778"}
+	eleventhRelease   = release{"2dcf42c6", 11, http.StatusServiceUnavailable, "127.0.0.1:23426"}
+	twelfthRelease    = release{"d1ac78ab", 12, http.StatusServiceUnavailable, "127.0.0.1:23178"}
+	thirteenthRelease = release{testenv.LastRelease, 13, http.StatusServiceUnavailable, "127.0.0.1:23258"}
+	lastRelease       = thirteenthRelease
 )
 
 // releases lists all releases, oldest first.
 var releases = []release{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease,
-	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease, twelfthRelease,
+	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease, twelfthRelease, thirteenthRelease,
 }
 
 // releasesSince returns first and all later releases.
