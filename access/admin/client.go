@@ -202,11 +202,18 @@ var quotas = map[string]int{
 const maxRecentDeletions = 100_000
 
 func (c Client) checkQuota(key journal.ResourceKey) error {
-	switch quota, limited := quotas[key.Kind]; {
-	case !limited || c.isOperator():
-	case c.host.Count(key.Kind, key.Tenant) >= quota:
+	quota, limited := quotas[key.Kind]
+	if !limited || c.isOperator() {
+		return nil
+	}
+	if c.host.Count(key.Kind, key.Tenant) >= quota {
 		return conflictWith(errcode.QuotaFull, "the tenant has reached its limit of %d %s entries; only a platform admin can add more", quota, key.Kind)
-	case c.host.RecentDeletions(key.Kind, key.Tenant) >= maxRecentDeletions:
+	}
+	return c.checkRecentDeletions(key)
+}
+
+func (c Client) checkRecentDeletions(key journal.ResourceKey) error {
+	if !c.isOperator() && c.host.RecentDeletions(key.Kind, key.Tenant) >= maxRecentDeletions {
 		return conflictWith(errcode.QuotaFull, "the tenant has deleted %d %s entries within a week; only a platform admin can add more for now", maxRecentDeletions, key.Kind)
 	}
 	return nil
