@@ -7,38 +7,43 @@ import { canDecide } from "./wait.js";
 /** @param {RunRow} row */
 const versionOf = (row) => `${row.run_id} ${row.changed_at}`;
 
-/** @param {string} id @param {Caller} caller @param {AbortSignal} signal */
-async function countCalls(id, caller, signal) {
+/**
+ * Returns the reason of each wait of a Run that the caller can decide.
+ * @param {string} id @param {Caller} caller @param {AbortSignal} signal
+ */
+async function readReasons(id, caller, signal) {
   try {
     const run = await getRun(id, signal);
-    return run.waits.filter((wait) => canDecide(run, wait.reason, caller)).length;
+    return run.waits.map((wait) => wait.reason).filter((reason) => canDecide(run, reason, caller));
   } catch (error) {
     if (statusOf(error) !== 404) throw error;
-    return 0;
+    return [];
   }
 }
 
 /**
- * Returns the number of calls in suspended Runs that the caller can decide. It stops counting at limit.
+ * Returns the number of calls in suspended Runs that the caller can decide, and their Runs. It stops counting at limit.
  * @param {RunRow[]} rows @param {Caller} caller @param {number} limit
  */
 export function usePendingCalls(rows, caller, limit) {
-  const counts = useRef(/** @type {Map<string, number>} */ (new Map()));
+  const reasonsByVersion = useRef(/** @type {Map<string, Wait["reason"][]>} */ (new Map()));
   const shown = useRef(0);
   const versions = rows.map(versionOf);
   const { data } = useQuery(async (signal) => {
-    const known = new Map([...counts.current].filter(([version]) => versions.includes(version)));
-    counts.current = known;
+    const known = new Map([...reasonsByVersion.current].filter(([version]) => versions.includes(version)));
+    reasonsByVersion.current = known;
     let total = 0;
     // The Runs are read one at a time, so that a long queue does not use up the tenant's rate limit.
     for (const row of rows) {
       if (total >= limit) break;
-      const count = known.get(versionOf(row)) ?? await countCalls(row.run_id, caller, signal);
-      known.set(versionOf(row), count);
-      total += count;
+      const reasons = known.get(versionOf(row)) ?? await readReasons(row.run_id, caller, signal);
+      known.set(versionOf(row), reasons);
+      total += reasons.length;
     }
     return total;
   }, versions, () => 0); // with a function as its interval, a failed load is retried
   shown.current = data ?? shown.current;
-  return shown.current;
+  // A row has only the reason of its first wait, which may be a login that precedes an approval.
+  const described = rows.map((row) => ({ ...row, reason: reasonsByVersion.current.get(versionOf(row))?.[0] ?? row.reason }));
+  return { pendingCalls: shown.current, pendingRuns: described.filter((row) => canDecide(row, row.reason, caller)) };
 }

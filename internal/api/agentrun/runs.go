@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -17,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -39,6 +41,19 @@ func (r Runs) Search(ctx context.Context, filter journal.Filter) ([]journal.RunI
 		return nil, err
 	}
 	found, err := r.features.Searcher.Search(ctx, filter)
+	return found, runstore.Failure(err)
+}
+
+// SearchWithOwnLogins lists the Runs that match filter for display, except those of other users that wait only for
+// logins. With a custom store, it fails with [errors.ErrUnsupported].
+func (r Runs) SearchWithOwnLogins(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error) {
+	if r.features.HasCustomSearch() {
+		return nil, errors.ErrUnsupported
+	}
+	found, err := r.features.Internal.SearchWithOwnLogins(ctx, filter, user)
+	for i := range found {
+		found[i].Metadata = bodylabel.Without(found[i].Metadata)
+	}
 	return found, runstore.Failure(err)
 }
 

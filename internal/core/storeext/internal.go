@@ -34,6 +34,8 @@ type Internal interface {
 	// Links maps the IDs of at most limit of a conversation's newest Runs to the Run that each follows or retries. It
 	// omits the Runs that have not left the conversation's queue, and may omit any other.
 	Links(ctx context.Context, conversation string, limit int) (map[string]string, error)
+	// SearchWithOwnLogins is like [journal.Searcher.Search], but omits the Runs of other users that wait only for logins.
+	SearchWithOwnLogins(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error)
 	// PartSize returns the length of a stored image or file.
 	PartSize(ctx context.Context, digest string) (int, error)
 	// CollectGarbage deletes the documents that nothing references.
@@ -76,6 +78,11 @@ func (NoInternal) Leases(context.Context) ([]Lease, error) { return nil, errors.
 
 // Links returns none.
 func (NoInternal) Links(context.Context, string, int) (map[string]string, error) { return nil, nil }
+
+// SearchWithOwnLogins fails.
+func (NoInternal) SearchWithOwnLogins(context.Context, journal.Filter, messages.Scope) ([]journal.RunInfo, error) {
+	return nil, errors.ErrUnsupported
+}
 
 // PartSize fails.
 func (NoInternal) PartSize(context.Context, string) (int, error) { return 0, errors.ErrUnsupported }
@@ -143,6 +150,12 @@ func Provide(methods Internal, outer journal.Store) Provider { return Provider{m
 func (p Provider) provided() Provider { return p }
 
 type provider interface{ provided() Provider }
+
+// HasCustomSearch reports whether searches go to a custom store, or to a wrapper that may have its own Search method.
+func (f *Features) HasCustomSearch() bool {
+	p, ok := f.Searcher.(provider)
+	return !ok || any(p.provided().outer) != any(f.Searcher)
+}
 
 // EmbedsBuiltIn reports whether store is a wrapper such as struct{ *sqlite.Store }.
 func EmbedsBuiltIn(store journal.Store) bool {

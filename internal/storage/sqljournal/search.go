@@ -60,10 +60,7 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 			return found, err
 		}
 	}
-	needsIndex := filter.Kind != "" || filter.Conversation != "" || len(filter.Metadata) > 0 || filter.Failed
-	if !needsIndex && !needsDetails {
-		s.backfillSmallBacklog(ctx)
-	} else if err := s.awaitIndex(ctx, filter); err != nil {
+	if err := s.prepareSearch(ctx, filter); err != nil {
 		return nil, err
 	}
 	q, err := s.newRunQuery(ctx, filter)
@@ -75,6 +72,16 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 		return selectLimited(ctx, s, filter.Tenant, scanRunInfo, query, q.args...)
 	}
 	return Select(ctx, s.db, scanRunInfo, query, q.args...)
+}
+
+// prepareSearch waits until the Runs of older processes are indexed, if the filter depends on that.
+func (s *Store) prepareSearch(ctx context.Context, filter journal.Filter) error {
+	needsIndex := filter.Kind != "" || filter.Conversation != "" || len(filter.Metadata) > 0 || filter.Failed
+	if needsIndex || filter.Tool != "" || filter.Text != "" {
+		return s.awaitIndex(ctx, filter)
+	}
+	s.backfillSmallBacklog(ctx)
+	return nil
 }
 
 // searchIfIndexed runs a search, and checks in the same round trip whether any older Runs still have to be indexed.
