@@ -65,6 +65,7 @@ func TestThinClients(t *testing.T) {
 			if got, _ := os.ReadFile(filepath.Join(project, "report.csv")); string(got) != "order,7\n" {
 				t.Errorf("report.csv has %q", got)
 			}
+			checkLongLists(t, client.name, execute)
 		})
 	}
 }
