@@ -289,7 +289,7 @@ func ExampleOutputSchema() {
 	}))
 	defer func() { _ = runtime.Close(ctx) }()
 	version := orPanic(spec.New(spec.Spec{
-		Name: "triage", Model: spec.Model{Model: "any"}, OutputSchema: orPanic(psych.OutputSchema[triage]()),
+		Name: "triage", Model: spec.Model{Model: "any"}, OutputSchema: orPanic(psych.ExactOutputSchema[triage]()),
 	}))
 
 	run := orPanic(runtime.Start(ctx, psych.Scope{Tenant: "acme"}, version, "I was charged twice!"))
