@@ -55,6 +55,9 @@ func (j *testJob) Escalate(_ string, calls []journal.UnknownCall, err error) err
 	if errors.Is(err, errExpired) {
 		j.outcome = "escalated a sub-agent"
 	}
+	if errors.Is(err, errNotDone) {
+		j.outcome = "escalated as not done"
+	}
 	if len(calls) > 0 {
 		j.outcome = "escalated " + calls[0].Name
 	}
@@ -82,7 +85,7 @@ type desk struct {
 	t       testing.TB
 	runtime *psych.Runtime
 	version psych.Version
-	// refunded is the sum of the refunds. A refund of 13 loses its response, and one of 50 takes five seconds.
+	// refunded is the sum of the refunds. A refund of 0 fails, one of 13 loses its response, and one of 50 takes five seconds.
 	refunded atomic.Int64
 	// recovered stops the model from failing.
 	recovered atomic.Bool
@@ -128,6 +131,8 @@ type refundArguments struct {
 func (d *desk) refund(ctx context.Context, _ psych.Scope, in refundArguments) (string, error) {
 	d.refunded.Add(in.Amount)
 	switch in.Amount {
+	case 0:
+		return "", errors.New("the amount must be positive")
 	case 13:
 		return "", failure.New(failure.KindOutcomeUnknown, "the bank did not respond", nil)
 	case 50:
