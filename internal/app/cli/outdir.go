@@ -36,7 +36,7 @@ func (p *program) makeOutDir() error {
 
 // saveFiles saves the files that a Run has produced in the directory of --out. It continues after one that fails.
 func (p *program) saveFiles(ctx context.Context, w *worker, id string) error {
-	if p.outDir == "" && w.temporary == "" && w.Runs().Store().Durable() {
+	if p.outDir == "" && w.keepsRuns() {
 		return nil
 	}
 	ctx = context.WithoutCancel(ctx) // an interrupted Run has results too

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
+	"github.com/psych-systems/psych-go/mcptest"
+)
+
+func temporaryFile(t *testing.T, name, content string) string {
+	path := filepath.Join(t.TempDir(), name)
+	testfail.On(t, os.WriteFile(path, []byte(content), 0o600))
+	return path
+}
+
+// runArguments returns the start of a command line that runs an agent. Its Spec has the given further lines.
+func runArguments(t *testing.T, store, specLines string) []string {
+	endpoint := mcptest.NewModel(t, mcptest.Say("done"))
+	config := fmt.Sprintf("store: %q\nmodel: {base_url: %q}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}", store, endpoint.URL())
+	return []string{"run", temporaryFile(t, "agent.yaml", "name: a\nmodel: m\n"+specLines), "--config", temporaryFile(t, "runtime.yaml", config)}
+}
+
+// standardErrorOf runs a command that must succeed.
+func standardErrorOf(t *testing.T, in io.Reader, args []string) string {
+	t.Helper()
+	var errs bytes.Buffer
+	if code := execute(args, in, io.Discard, &errs); code != 0 {
+		t.Fatalf("%q exits with %d: %s", args, code, &errs)
+	}
+	return errs.String()
+}
+
+const unusedInputNote = "note: the agent does not get standard input"
+
+func TestRun_NotesAPipeWithoutReadingIt(t *testing.T) {
+	t.Parallel()
+	reader, writer, err := os.Pipe()
+	testfail.On(t, err)
+	defer reader.Close()
+	fmt.Fprint(writer, "a diff")
+	printed := standardErrorOf(t, reader, append(runArguments(t, "memory", ""), "--input", "Review"))
+	testfail.On(t, writer.Close())
+	if left, _ := io.ReadAll(reader); string(left) != "a diff" || !strings.Contains(printed, unusedInputNote) {
+		t.Errorf("it leaves %q, and prints %s", left, printed)
+	}
+}
+
+func TestRun_NotesOnlyUnusedInput(t *testing.T) {
+	t.Parallel()
+	diff := temporaryFile(t, "diff.txt", "a diff")
+	for _, test := range []struct {
+		input string
+		flags []string
+		notes bool
+	}{
+		{diff, []string{"--input", "Review"}, true},
+		{diff, []string{"--input", "Review", "--attach", temporaryFile(t, "style.txt", "rules")}, true},
+		{diff, []string{"--input", "Review", "--attach", diff}, false},
+		{diff, []string{"--input", "Review", "--json"}, false},
+		{diff, []string{"--input", "-", "--instructions", "Review"}, false},
+		{temporaryFile(t, "empty", ""), []string{"--input", "Review"}, false},
+		{os.DevNull, []string{"--input", "Review"}, false},
+	} {
+		file, err := os.Open(test.input)
+		testfail.On(t, err)
+		printed := standardErrorOf(t, file, append(runArguments(t, "memory", ""), test.flags...))
+		testfail.On(t, file.Close())
+		if strings.Contains(printed, unusedInputNote) != test.notes {
+			t.Errorf("%q < %s prints %s", test.flags, test.input, printed)
+		}
+	}
+}
+
+func TestRun_WarnsOfAKeyWithoutAStore(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		store, key string
+		warns      bool
+	}{
+		{"memory", "k", true},
+		{"memory", "", false},
+		{"sqlite:" + filepath.Join(t.TempDir(), "psych.db"), "k", false},
+	} {
+		printed := standardErrorOf(t, strings.NewReader(""), append(runArguments(t, test.store, ""), "--input", "Hi", "--idempotency-key", test.key))
+		if strings.Contains(printed, "warning: --idempotency-key has no effect") != test.warns {
+			t.Errorf("%+v prints %s", test, printed)
+		}
+	}
+}
+
+func TestRun_PrintsWarningsBeforeTheLastJSONRecord(t *testing.T) {
+	t.Parallel()
+	server := mcptest.NewServer(t)
+	server.On(mcptest.Any, mcptest.Status(404, "text/plain", "gone"))
+	optional := fmt.Sprintf("mcp_servers: [{name: desk, url: %q, optional: true}]", server.URL())
+	arguments := func() []string { return append(runArguments(t, "memory", optional), "--input", "Hi", "--json") }
+	const warning = "runtime: warning: a turn ran without the server desk"
+	if printed := standardErrorOf(t, strings.NewReader(""), arguments()); strings.Count(printed, warning) != 1 {
+		t.Errorf("standard error has %q", printed)
+	}
+
+	merged, err := os.Create(filepath.Join(t.TempDir(), "merged"))
+	testfail.On(t, err)
+	defer merged.Close()
+	execute(append(arguments(), "--idempotency-key", "k"), strings.NewReader(""), merged, merged)
+	printed, err := os.ReadFile(merged.Name())
+	testfail.On(t, err)
+	lines := strings.Split(strings.TrimSpace(string(printed)), "\n")
+	if gjson.Get(lines[len(lines)-1], "state").Str != "completed" {
+		t.Errorf("the merged streams are %s", printed)
+	}
+}
