@@ -18,6 +18,8 @@ from mailhost import MailHost, mail_host
 # This address contains Ann's.
 JOANN = "joann@acme.example"
 TEAM = f"{JOANN}\nann@acme.example\nbob@acme.example\n".encode()
+INVOICE = "Rechnung März.pdf"
+PDF = b"%PDF-1.4\n\xe2\xe3\xcf\xd3\n%%EOF\n"
 
 
 def call(tool: str, **arguments: Any) -> Call:
@@ -33,6 +35,7 @@ def request_for(user: str, other: str) -> bytes:
     message["Message-ID"] = f"<{user}.1@acme.example>"
     message.set_content(f"Only {user} has this text.")
     message.add_attachment(TEAM, maintype="text", subtype="csv", filename="team.csv")
+    message.add_attachment(PDF, maintype="application", subtype="pdf", filename=INVOICE)
     return message.as_bytes()
 
 
@@ -70,6 +73,28 @@ def check_delivery(host: MailHost, user: str, other: str, upload: str) -> None:
         assert attached.get_content() == Path(upload).read_bytes(), "the attachment has changed"
 
 
+def check_forwarding(client: psych_client.Client, host: MailHost) -> None:
+    """Passes on the received invoice, first with its mail and then alone."""
+    script = model.script(
+        [
+            call("get_attachment_content", email_id="1", attachment_name=INVOICE),
+            call("forward_email", email_id="1", recipients=[JOANN]),
+        ]
+    )
+    attach = call("send_email", recipients=[JOANN], subject="Invoice", body="Please pay.", attachments=[f"path:/files/{INVOICE}"])
+    run = client.runs.start("assistant", script)
+    approve_mail(run)
+    approve_mail(client.conversations.send(run.id, model.script(attach)))
+    received = [part.get_content() for message in host.inbox(JOANN) for part in message.walk() if part.get_filename() == INVOICE]
+    equal(received, [PDF, PDF])
+
+
+def approve_mail(run: psych_client.Run) -> None:
+    (wait,) = run.result().waits
+    wait.approve()
+    equal(run.result().status, "completed")
+
+
 config, secrets, spec = documents()
 model = Model()
 others = {"ann": "bob", "bob": "ann"}
@@ -102,3 +127,5 @@ with mail_host(passwords | {JOANN: "joanns-password"}, int(os.environ["IMAP_PORT
             with psych_client.Client(served.url, tokens[user], timeout=HANG) as client:
                 check_run(client, user)
             check_delivery(host, user, other, plans[user]["upload"])
+        with psych_client.Client(served.url, tokens["ann"], timeout=HANG) as client:
+            check_forwarding(client, host)

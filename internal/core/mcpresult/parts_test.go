@@ -1,0 +1,38 @@
+package mcpresult
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestBinaryPart_NamesAResource(t *testing.T) {
+	const pdf = "application/pdf"
+	for _, test := range []struct{ uri, mediaType, meta, want string }{
+		{"mail://content/O8RTet", pdf, `{"filename":"Rechnung März.pdf"}`, "Rechnung März.pdf"},
+		{"mail://content/O8RTet", pdf, `{"filename":"a%20b"}`, "a%20b"},
+		{"mail://content/O8RTet", pdf, `{"filename":"../x\\a.pdf"}`, "a.pdf"},
+		{"mail://content/O8RTet", pdf, `null`, "O8RTet.pdf"},
+		{"file:///Rechnung%20M%C3%A4rz.pdf", pdf, `{}`, "Rechnung März.pdf"},
+		{"s3://bucket/..%2Fa%5Cb.pdf", pdf, `{}`, ".._a_b.pdf"},
+
+		// These names need no change.
+		{"https://example.com/a+b.pdf?v=1", pdf, `{"filename":7}`, "a+b.pdf"},
+		{"file:///a.pdf", pdf, `{"filename":".."}`, "a.pdf"},
+		{"file:///100%.pdf", pdf, `{}`, "100%.pdf"},
+		{"file:///10%cashback.pdf", pdf, `{}`, "10%cashback.pdf"},
+		{"file:///up 5%25.pdf", pdf, `{}`, "up 5%25.pdf"},
+		{"file:///19%01.pdf", pdf, `{}`, "19%01.pdf"},
+		{"file:///scan", pdf, `{}`, "scan"},
+		{"repo://main/README", "text/markdown", `{}`, "README"},
+		{"repo://main/kubeconfig", "application/yaml", `{}`, "kubeconfig"},
+		{"repo://main/server", "application/octet-stream", `{}`, "server"},
+		{"repo://main/app.jar", "application/zip", `{}`, "app.jar"},
+		{"data:application/pdf;base64,YQ==", pdf, `{}`, ""},
+		{"", pdf, `{}`, ""},
+	} {
+		block := fmt.Appendf(nil, `{"type":"resource","_meta":%s,"resource":{"uri":%q,"mimeType":%q,"blob":"YQ=="}}`, test.meta, test.uri, test.mediaType)
+		if got := binaryPart(block, "").GetName(); got != test.want {
+			t.Errorf("%s has the name %q, want %q", block, got, test.want)
+		}
+	}
+}
