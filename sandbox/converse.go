@@ -289,16 +289,17 @@ func (c *conversation) finish() {
 
 // programFrame is the wire form of a [Program] and its limits.
 type programFrame struct {
-	Code            string         `json:"code"`
-	Bindings        []string       `json:"bindings"`
-	MostOpen        int            `json:"most_open"`
-	Arguments       int            `json:"largest_arguments"`
-	Start           int64          `json:"start,omitempty"`
-	Seed            uint64         `json:"seed,omitempty"`
-	PackageDefaults bool           `json:"package_defaults,omitempty"`
-	ReportsIdle     bool           `json:"reports_idle,omitempty"`
-	Files           *filesFrame    `json:"files,omitempty"`
-	Limits          map[string]any `json:"limits"`
+	Code              string         `json:"code"`
+	Bindings          []string       `json:"bindings"`
+	MostOpen          int            `json:"most_open"`
+	Arguments         int            `json:"largest_arguments"`
+	Start             int64          `json:"start,omitempty"`
+	Seed              uint64         `json:"seed,omitempty"`
+	PackageDefaults   bool           `json:"package_defaults,omitempty"`
+	GlobalFloatFormat bool           `json:"global_float_format,omitempty"`
+	ReportsIdle       bool           `json:"reports_idle,omitempty"`
+	Files             *filesFrame    `json:"files,omitempty"`
+	Limits            map[string]any `json:"limits"`
 }
 
 // write sends the program and then each result. A failed write means that the interpreter has exited, which
@@ -306,15 +307,16 @@ type programFrame struct {
 func (c *conversation) write(ctx context.Context, program Program) {
 	defer c.finish()
 	line, err := json.Marshal(programFrame{
-		Code:            program.Code,
-		Bindings:        append([]string{}, program.Bindings...),
-		MostOpen:        MostOpen,
-		Arguments:       maxArgumentBytes,
-		Start:           milliseconds(program.Start),
-		Seed:            program.Seed,
-		PackageDefaults: program.PackageDefaults,
-		ReportsIdle:     program.Idle != nil,
-		Files:           c.filesFrame(),
+		Code:              program.Code,
+		Bindings:          append([]string{}, program.Bindings...),
+		MostOpen:          MostOpen,
+		Arguments:         maxArgumentBytes,
+		Start:             milliseconds(program.Start),
+		Seed:              program.Seed,
+		PackageDefaults:   program.PackageDefaults,
+		GlobalFloatFormat: program.GlobalFloatFormat,
+		ReportsIdle:       program.Idle != nil,
+		Files:             c.filesFrame(),
 		Limits: map[string]any{
 			"cpu":       int64((c.limits.CPU + time.Second - 1) / time.Second),
 			"memory":    c.limits.Memory,

@@ -24,8 +24,9 @@ import (
 // has repeated every recorded call, so a replay that diverges makes no new call.
 
 // replayVersion is the [journal.ToolCallStarted.Replay] of a new program. Before version 1, calls had to be repeated in
-// order, and the sandbox configured neither pandas nor NumPy.
-const replayVersion = 1
+// order, and the sandbox configured neither pandas nor NumPy. In version 1, the sandbox's format for pandas' numbers also
+// applied to exports.
+const replayVersion = 2
 
 // programCall is a call as a program has made it.
 type programCall struct {

@@ -37,6 +37,30 @@ table.to_excel(workbook)
 			t.Errorf("the saved files have changed from %s to %s", before.Value, whole.Value)
 		}
 	})
+	t.Run("formats", func(t *testing.T) {
+		const table = `table = pd.DataFrame({"sum": [116197812.37, 2.5], "share": [0.123456, 0.001]}, index=[116197812.37, 1])` + "\n"
+		const printed = table + `print(table, table["sum"], table.to_string(), table.describe(), [table], table.index, table["sum"].array)`
+		const chosen = table + `
+str(table)
+try:
+    table.to_string(columns=["missing"])
+except KeyError:
+    pass
+print(table.to_html(), table.to_html(decimal=","), table.to_string(decimal=","), table.to_string(float_format="%.1f", index=False))
+for option in [("display.precision", 2), ("display.chop_threshold", 0.01), ("display.float_format", "{:,.1f}".format)]:
+    with pd.option_context(*option):
+        print(table, table["share"], table.to_html())`
+		for _, reference := range []sandbox.Program{{Code: printed, GlobalFloatFormat: true}, {Code: chosen, PackageDefaults: true}} {
+			got := run(t, sandbox.Program{Code: reference.Code}).Stdout
+			if want := run(t, reference).Stdout; got != want {
+				t.Errorf("it prints\n%s\nwant\n%s", got, want)
+			}
+		}
+		replayed := run(t, sandbox.Program{Code: table + `print(table.to_html(decimal=","))`, GlobalFloatFormat: true})
+		if !strings.Contains(replayed.Stdout, "<td>116197812.37</td>") {
+			t.Errorf("a program of 0.13.0 now prints\n%s", replayed.Stdout)
+		}
+	})
 	t.Run("samples", func(t *testing.T) {
 		sample := func(seed uint64) string {
 			const code = `[list(pd.Series(range(1000)).sample(5)), np.random.default_rng().random()]`

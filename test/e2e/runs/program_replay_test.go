@@ -144,20 +144,31 @@ await crm__check(id=0)`)
 	}
 }
 
-// A held call's argument may depend on pandas' options, which 0.12.0 did not set. So a replay keeps the options of the
-// release that started the program, and 0.12.0 must leave a newer program alone.
+// A held call's argument may depend on pandas' options, which differ between releases. So a replay keeps the options of the
+// release that started the program, and that release must leave a newer program alone.
 func TestProgram_ReplaysAcrossAnUpgrade(t *testing.T) {
 	t.Parallel()
+	for commit, options := range map[string]string{"d1ac78ab": "", "2258bcce": "display.max_columns display.width display.float_format"} {
+		t.Run(commit, func(t *testing.T) { replayAcrossUpgrade(t, testenv.ReleasedBinary(t, commit), options) })
+	}
+}
+
+func replayAcrossUpgrade(t *testing.T, released, releasedOptions string) {
 	box := newSandbox(t, sandbox.Limits{})
-	released := testenv.ReleasedBinary(t, "d1ac78ab")
 	const code = `
 import sys
-open("pandas.py", "w").write("options = {}\nset_option = options.__setitem__")
+open("pandas.py", "w").write("""
+options = {}
+set_option = options.__setitem__
+get_option = options.get
+class DataFrame: to_string = repr
+class Series: to_string = repr
+""")
 sys.path.append(".")
 import pandas
-await crm__credit(id=0, configured=bool(pandas.options))
-bool(pandas.options)`
-	for binary, want := range map[string]string{released: "false", testenv.RuntimeBinary(t): "true"} {
+await crm__credit(id=0, configured=list(pandas.options))
+" ".join(pandas.options)`
+	for binary, want := range map[string]string{released: releasedOptions, testenv.RuntimeBinary(t): "display.max_columns display.width"} {
 		server := newBank(t)
 		cmd := programCommand(t, binary, server, code, "")
 		_ = cmd.Run() // a suspended Run has its own exit status
@@ -166,12 +177,12 @@ bool(pandas.options)`
 		if binary != released {
 			resume := exec.CommandContext(t.Context(), released, "runs", "resume", id, "--config", "runtime.yaml")
 			resume.Dir = cmd.Dir
-			if output, err := resume.CombinedOutput(); err == nil || !strings.Contains(string(output), "format 13") {
-				t.Errorf("0.12.0 has resumed the Run: %s", output)
+			if output, err := resume.CombinedOutput(); err == nil || !strings.Contains(string(output), "format 1") {
+				t.Errorf("the older release has resumed the Run: %s", output)
 			}
 		}
 		resumeAndWait(t, newJobRuntime(t, store, harness.ScriptFollower{}, box), id)
-		if result := outcomesOf(t, store, id)["job"].Result; !strings.HasPrefix(result, `{"value":`+want) {
+		if result := outcomesOf(t, store, id)["job"].Result; !strings.HasPrefix(result, `{"value":"`+want+`"`) {
 			t.Errorf("the program of %s has the result %s", binary, result)
 		}
 		server.expectOnce(t, 1)
