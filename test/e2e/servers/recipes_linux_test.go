@@ -85,6 +85,11 @@ func TestRecipe_Alerts(t *testing.T) {
 	runRecipe(t, "alerts.py", "docs/guides/alerts.md")
 }
 
+func TestRecipe_Monitor(t *testing.T) {
+	startRecipe(t)
+	runRecipe(t, "monitor.py", "docs/guides/schedules.md")
+}
+
 func TestRecipe_GroupChat(t *testing.T) {
 	startRecipe(t)
 	runRecipe(t, "groupchat.py", "docs/guides/group-chat.md")

@@ -1,0 +1,74 @@
+package runs_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func TestSchedules_CountOnlyAnOutageOnce(t *testing.T) {
+	t.Parallel()
+	serverStatus := func(status int) func(*mcptest.Server) {
+		return func(server *mcptest.Server) { server.On(mcptest.Any, mcptest.Status(status, "text/plain", "no")) }
+	}
+	hangs := func(server *mcptest.Server) { server.On(mcptest.CallOf("find"), mcptest.Hang()) }
+	works := func(*mcptest.Server) {}
+	find := mcptest.Ask(mcptest.ModelCall{ID: "call", Name: "shop__find", Arguments: "{}"})
+	unavailable := mcptest.ModelFailure(http.StatusServiceUnavailable, "unavailable")
+	for name, test := range map[string]struct {
+		server        func(*mcptest.Server)
+		firstResponse mcptest.ModelAnswer
+		failures      int
+	}{
+		"the server is down":                 {(*mcptest.Server).Stop, find, 1},
+		"the server responds with 503":       {serverStatus(http.StatusServiceUnavailable), find, 1},
+		"the model is down":                  {works, unavailable, 1},
+		"the server rejects the key":         {serverStatus(http.StatusUnauthorized), find, 2},
+		"the server forbids the key":         {serverStatus(http.StatusForbidden), find, 2},
+		"the model rejects the key":          {works, mcptest.ModelFailure(http.StatusUnauthorized, "invalid key"), 2},
+		"a call hangs":                       {hangs, find, 2},
+		"the model is down after a response": {works, find, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				time.Sleep(59 * time.Second) // before the runtime starts, so that it polls less
+				server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+				test.server(server)
+				endpoint := mcptest.NewModel(t)
+				endpoint.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+					if request.Messages[len(request.Messages)-1].Content == "hello" {
+						return test.firstResponse
+					}
+					return unavailable
+				})
+				shop := spec.Server{Name: "shop", URL: server.URL(), Credential: "key"}
+				agent := harness.Agent(t, func(s *spec.Spec) { s.Limits.Deadline = 10 * time.Second }, shop)
+				runtime := harness.Start(t, psych.Options{
+					Store: harness.NewStore(t),
+					Model: psych.OpenAI(endpoint.URL(), nil),
+					MCP:   &psych.MCP{Secrets: harness.Secrets{"acme": {"key": "the-shops-key"}}},
+				})
+				runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
+				go runtime.Serve(t.Context())
+
+				schedules := runtime.Schedules(psych.Scope{Tenant: "acme", Principal: "ann"})
+				created, err := schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: "hello", Cron: "* * * * *"})
+				testfail.On(t, err)
+				time.Sleep(75 * time.Second) // two Runs
+				read, err := schedules.Get(t.Context(), created.ID)
+				testfail.On(t, err)
+				if read.Failures != test.failures || len(read.Recent) != 2 || read.Recent[0].Status != "failed" {
+					_, failed := runtime.Runs().Get(t.Context(), read.Recent[0].RunID)
+					t.Errorf("got %+v, want %d failures; the last Run has the error %v", read, test.failures, failed)
+				}
+			})
+		})
+	}
+}
