@@ -1343,6 +1343,7 @@ class RunFinished(TypedDict):
     text: str
     incomplete_text: NotRequired[IncompleteText]
     error: OptionalFailure
+    server_rejected: NotRequired[bool]
     model_message: NotRequired[str]
     output: NotRequired[Any]
     webhooks: NotRequired[Webhooks]
