@@ -1589,6 +1589,7 @@ class Connection(TypedDict):
 
 
 class ListRunsFilters(TypedDict):
+    logins: NotRequired[Literal["own"] | None]
     status: NotRequired[Status | None]
     failed: NotRequired[Literal[True] | None]
     tenant: NotRequired[str | None]
