@@ -145,7 +145,7 @@ func TestMachine_StoreStallsAfterAProgramHasExited(t *testing.T) {
 		w.machine.programs.onCall("p", 1, "a__find", []byte(`{}`), nil)
 		w.take()
 		start := w.awaitAppend(journal.TypeToolCallStarted)
-		w.machine.programs.onExit(programDone{callID: "p"}, w.now)
+		w.machine.programs.onExit(programDone{callID: "p"})
 		w.take()
 		w.complete(await[armProgram](w))
 		w.complete(start)
@@ -168,7 +168,7 @@ func TestMachine_RefusesUnsentWriteAfterTwoLoginsAndALostSession(t *testing.T) {
 		w.restart()
 		listing := await[getCatalogue](w)
 		w.logIn()
-		w.machine.turn.onCatalogue(listing.requestID, nil, errConsent, w.now)
+		w.machine.turn.onCatalogue(listing.requestID, nil, errConsent)
 		w.take()
 		call := await[sendCall](w)
 		if !w.state().Call("c").Lost {
@@ -224,7 +224,7 @@ func TestMachine_ReplayReachesAHeldCallThatWasJustApproved(t *testing.T) {
 		w.restart()
 		runCode()
 		await[pollChild](w)
-		w.machine.children.onPolled("p/1", runstore.ChildReport{}, nil, w.now)
+		w.machine.children.onPolled("p/1", runstore.ChildReport{}, nil)
 		w.take()
 		w.play()
 
@@ -243,6 +243,6 @@ func TestMachine_ReplayReachesAHeldCallThatWasJustApproved(t *testing.T) {
 // finishChild completes the poll of a sub-agent that has succeeded.
 func (w *world) finishChild(callID string) {
 	report := runstore.ChildReport{Outcome: []journal.Entry{journal.ToolCallFinished{Outcome: journal.OutcomeOK}}}
-	w.machine.children.onPolled(callID, report, nil, w.now)
+	w.machine.children.onPolled(callID, report, nil)
 	w.take()
 }

@@ -42,7 +42,7 @@ func (w *world) requireReport(hasLists bool) {
 		}
 		if w.stopped {
 			if retry := w.state().Retry; retry != nil {
-				w.now = retry.RetryAt
+				w.setTime(retry.RetryAt)
 			}
 			w.restart()
 		}
@@ -60,7 +60,7 @@ func (w *world) completeDuringOutage(one effect, hasLists bool) {
 			w.complete(e)
 			return
 		}
-		w.machine.turn.onCatalogue(e.requestID, nil, errLongOutage, w.now)
+		w.machine.turn.onCatalogue(e.requestID, nil, errLongOutage)
 		w.take()
 	case sendCall:
 		w.answerCall(e, notSentBecause(errLongOutage))
@@ -103,7 +103,7 @@ func TestWrapUp_ListingFailsJustAfterTheTimeForTheReport(t *testing.T) {
 		w := reportingWorld(t, model.ToolCall{ID: "c", Name: "a__find"})
 		w.complete(await[sendCall](w))
 		listing := await[getCatalogue](w)
-		w.now = w.now.Add(reportDeadline - 20*time.Second)
+		w.setTime(w.now.Add(reportDeadline - 20*time.Second))
 		w.completeDuringOutage(listing, false)
 		w.requireReport(false)
 	})

@@ -27,11 +27,11 @@ func (a *simActor) performForTool(one effect) {
 		a.runHostTool(e)
 	case loadSkill:
 		a.work("skill "+e.callID, func(cancelled error) {
-			a.m.calls.onHostToolDone(e.callID, HostResult{Text: "Refund."}, cancelled, time.Now())
+			a.m.calls.onHostToolDone(e.callID, HostResult{Text: "Refund."}, cancelled)
 		})
 	case readOutput:
 		a.work("outputRead "+e.callID, func(cancelled error) {
-			a.m.calls.onOutputRead(outputRead{callID: e.callID, text: "part", err: cancelled}, time.Now())
+			a.m.calls.onOutputRead(outputRead{callID: e.callID, text: "part", err: cancelled})
 		})
 	case runFileTool:
 		a.runFileTool(e)
@@ -65,7 +65,7 @@ func (a *simActor) runHostTool(e runHostTool) {
 	}
 	a.workAfter(delay, "hostToolDone "+e.callID, func(error) {
 		truth.isRunning = false
-		a.m.calls.onHostToolDone(e.callID, HostResult{Text: resultOf(e.callID)}, err, time.Now())
+		a.m.calls.onHostToolDone(e.callID, HostResult{Text: resultOf(e.callID)}, err)
 	})
 }
 
@@ -83,7 +83,7 @@ func (a *simActor) runFileTool(e runFileTool) {
 	}
 	a.work("fileToolDone "+e.callID, func(cancelled error) {
 		done.err = cmp.Or(cancelled, done.err)
-		a.m.files.onDone(done, time.Now())
+		a.m.files.onDone(done)
 	})
 }
 
@@ -110,7 +110,7 @@ func (a *simActor) pollChild(e pollChild) {
 		if cancelled == nil {
 			report = a.readOrCreateChild(e)
 		}
-		a.tell(a.latency(), "childPolled "+e.Call.CallID, func() { a.m.children.onPolled(e.Call.CallID, report, cancelled, time.Now()) })
+		a.tell(a.latency(), "childPolled "+e.Call.CallID, func() { a.m.children.onPolled(e.Call.CallID, report, cancelled) })
 	})
 }
 

@@ -1,0 +1,116 @@
+package run
+
+import (
+	"time"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/turn/budget"
+	"github.com/psych-systems/psych-go/internal/turn/modelcall"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// maxPasses limits the loop that follows an event. Each turn needs an append, which ends the loop, so a correct machine
+// needs only a few passes.
+const maxPasses = 100
+
+var errEndlessStep = failure.New(failure.KindInternal, "the run could not choose its next step; this is a bug in the runtime", nil)
+
+// startEvent must be called before the handler of each event, with the time at which the event arrived.
+func (m *machine) startEvent(at time.Time) { m.eventAt = at }
+
+// step must be called after the handler of each event. A handler only changes state, queues entries and continues its own
+// call or listing. step then chooses what the Run does next, starts at most one append, and returns the effects of all that.
+func (m *machine) step() []effect {
+	if m.journal.loaded {
+		m.loop(m.pass)
+	}
+	m.journal.readIfNotified()
+	effects := m.effects
+	m.effects = nil
+	return effects
+}
+
+func (m *machine) emit(effects ...effect) { m.effects = append(m.effects, effects...) }
+
+// loop calls pass until it returns false. If a bug keeps it from doing so, the actor would never receive another message,
+// not even its deadline. So the Run fails after maxPasses, and its actor stops if it cannot record that either.
+func (m *machine) loop(pass func() (again bool)) {
+	if m.converges(pass) {
+		return
+	}
+	m.illegal = errEndlessStep
+	m.endWith(m.lastRecord(journal.StateFailed, errEndlessStep))
+	if !m.converges(pass) {
+		m.giveUp(errEndlessStep)
+	}
+}
+
+func (m *machine) converges(pass func() (again bool)) bool {
+	for range maxPasses {
+		if !pass() || m.hasStopped() {
+			return true
+		}
+	}
+	return false
+}
+
+// pass starts the work that is possible now. It reports whether that has changed the Run's state, so that more may be.
+func (m *machine) pass() (again bool) {
+	before := m.state
+	m.proceed()
+	m.files.next()
+	return m.journal.flush() || m.state != before
+}
+
+// proceed determines the Run's next step from the journal and starts it, unless that step is already in
+// progress. No other method chooses the next step, so a resumed Run behaves like one that never stopped.
+func (m *machine) proceed() {
+	if m.ending != nil || m.hasStopped() || !m.journal.isCurrent() {
+		return
+	}
+	answered := m.log.Answered
+	settled := m.log.Settled()
+	overrun := budget.Overrun(m.spec.Limits, budget.SpentByTree(m.log))
+	switch {
+	case answered && m.log.WrapUp != "": // even during a handover; see journalWriter.hasQueuedReport
+		m.fail(m.turn.limitError())
+	case m.waits.handingOver:
+		m.waits.handOver()
+	case m.log.Retry != nil && !m.isOverdue(): // the Run waits in this actor, unless its queue was full
+		m.waits.suspendIfIdle()
+	case overrun != nil:
+		m.failOverBudget(overrun)
+	case m.client != nil && answered && settled:
+		m.end(journal.StateCompleted, nil)
+	case answered && modelcall.WrapsUp(&m.spec, m.log.Turn):
+		m.fail(m.turn.limitError())
+	case answered && len(m.log.Calls) == 0 && m.log.Cut != "":
+		m.fail(failure.New(failure.KindModelError, "the model's final response is incomplete: "+m.log.Cut, nil))
+	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected && len(m.log.Unread) == 0:
+		m.end(journal.StateCompleted, nil)
+	case m.isOverdue():
+		m.onDeadline()
+	case m.calls.hasWaitedTooLong():
+		m.calls.abandonUnsent()
+	case m.waits.awaitsResponse && (answered || m.state != Thinking):
+		m.waits.onHandOver()
+		m.waits.handOver()
+	case m.rules.hasRoom != nil && m.journal.bytes > m.rules.maxBytes:
+		m.fail(runlog.TooLarge(m.rules.maxBytes))
+	case m.turn.mustWait():
+		m.waits.suspendIfIdle()
+	case m.log.Turn == 0 || (answered && settled):
+		m.turn.next()
+	case m.turn.offerTurn != m.log.Turn:
+		m.turn.becomeResolving()
+	case !answered:
+		m.turn.becomeThinking()
+	case m.waits.mustYield(Thinking):
+		m.waits.yield()
+	default:
+		m.calls.becomeActing()
+		m.calls.advanceOrder()
+		m.waits.suspendIfIdle()
+	}
+}
