@@ -70,10 +70,17 @@ type part struct {
 // maxRunID limits the client's run ID, in bytes.
 const maxRunID = 256
 
+// Files describes where a message has its files.
+var Files = chat.FileLayout{
+	Parts:    "content",
+	Contents: [][]string{{"source", "value"}},
+	Parse:    parseContent,
+}
+
 // Parse parses a request body, and returns the encoder of its response.
-func Parse(body []byte, events *chat.Events) (*chat.Request, chat.Encoder, error) {
+func Parse(body chat.Body, events *chat.Events) (*chat.Request, chat.Encoder, error) {
 	var in input
-	if err := chat.Decode(body, &in); err != nil {
+	if err := chat.Decode(body.JSON, &in); err != nil {
 		return nil, nil, err
 	}
 	if in.ThreadID == "" || in.RunID == "" || len(in.RunID) > maxRunID {
@@ -115,7 +122,12 @@ func Parse(body []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 			return nil, nil, agentrun.Invalid("resume[%d]: %v", i, err)
 		}
 	}
-	return r, newEncoder(in, events), nil
+	body.Identify(r)
+	e := newEncoder(in, events)
+	if body.Abridged { // a snapshot of these messages would erase the client's own copies of their files
+		e.transcript = &transcript{dropped: true}
+	}
+	return r, e, nil
 }
 
 func addMessage(r *chat.Request, raw json.RawMessage) error {

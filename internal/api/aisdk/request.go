@@ -75,15 +75,27 @@ func (p part) approval() (a chat.Approval, err error) {
 	return a, err
 }
 
+// Files describes where a message has its files.
+var Files = chat.FileLayout{
+	Parts:    "parts",
+	Contents: [][]string{{"url"}},
+	Parse: func(parts json.RawMessage) (string, []chat.File, error) {
+		var m message
+		err := json.Unmarshal(parts, &m.Parts)
+		text, files := m.content()
+		return text, files, err
+	},
+}
+
 // Parse parses a request body, and returns the encoder of its response.
-func Parse(data []byte, events *chat.Events) (*chat.Request, chat.Encoder, error) {
+func Parse(data chat.Body, events *chat.Events) (*chat.Request, chat.Encoder, error) {
 	var b body
-	if err := cmp.Or(chat.Decode(data, &b), b.check()); err != nil {
+	if err := cmp.Or(chat.Decode(data.JSON, &b), b.check()); err != nil {
 		return nil, nil, err
 	}
 	r := &chat.Request{Thread: b.ID, Regenerate: b.Trigger == "regenerate-message"}
 	b.addContext(r)
-	_ = rawjson.EachMember(data, func(name, value []byte) { // it has an id, so it is an object
+	_ = rawjson.EachMember(data.JSON, func(name, value []byte) { // it has an id, so it is an object
 		if !slices.Contains(accepted, string(name)) && !chat.IsEmpty(value) {
 			r.Ignore(string(name))
 		}
@@ -113,6 +125,7 @@ func Parse(data []byte, events *chat.Events) (*chat.Request, chat.Encoder, error
 			return nil, nil, agentrun.Invalid("messages[%d]: the role %.40q is not supported", i, m.Role)
 		}
 	}
+	data.Identify(r)
 	return r, e, nil
 }
 

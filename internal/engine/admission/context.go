@@ -114,9 +114,17 @@ func (r *Request) validateClientTools() error {
 }
 
 // Unimported counts the images and files, and the tool results, that the import of a chat's earlier messages leaves out.
-type Unimported struct{ Files, Results int }
+type Unimported struct {
+	Files, Results int
+	// MissedFiles counts the files of earlier messages that an existing conversation has never received.
+	MissedFiles int
+}
 
 func (u Unimported) warnings() []model.Warning {
+	if u.MissedFiles > 0 {
+		return []model.Warning{warning.ImportIncomplete.New("history",
+			"the conversation never received some of the chat's earlier messages, so the model does not see their images and files (%d)", u.MissedFiles)}
+	}
 	var lost []string
 	if u.Files > 0 {
 		lost = append(lost, fmt.Sprintf("images and files (%d)", u.Files))

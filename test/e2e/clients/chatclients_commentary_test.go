@@ -1,10 +1,14 @@
 package clients_test
 
 import (
+	"bufio"
 	"fmt"
+	"io"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
@@ -40,10 +44,17 @@ func commentFirst(request mcptest.ModelRequest) mcptest.ModelAnswer {
 func newCommentaryFixture(t *testing.T, rules approval.Rules, change func(*spec.Spec)) *chatFixture {
 	f := &chatFixture{t: t, model: mcptest.NewModel(t)}
 	f.model.AnswerWith(commentFirst)
+	f.serveLedger(psych.Endpoint{BaseURL: f.model.URL()}.OpenAIResponses(), rules, change)
+	return f
+}
+
+// serveLedger starts one node, whose Spec "support" has the tools of [harness.NewLedger].
+func (f *chatFixture) serveLedger(model psych.Model, rules approval.Rules, change func(*spec.Spec)) {
+	t := f.t
 	version := harness.Agent(t, change, harness.ServerSpec(harness.NewLedger(t).Server))
 	runtime := harness.Start(t, psych.Options{
 		Store:     newStore(t),
-		Model:     psych.Endpoint{BaseURL: f.model.URL()}.OpenAIResponses(),
+		Model:     model,
 		MCP:       &psych.MCP{},
 		Approvals: rules,
 	})
@@ -63,7 +74,6 @@ func newCommentaryFixture(t *testing.T, rules approval.Rules, change func(*spec.
 	})
 	f.urls[0] = server.URL
 	f.runs = runtime.Runs()
-	return f
 }
 
 func TestCommentary_BeforeACallReachesTheUserAndTheApprover(t *testing.T) {
@@ -97,4 +107,52 @@ func TestCommentary_IsNotInTheOutput(t *testing.T) {
 	}
 	equal(t, "the output", f.readJSON("ann", "GET /v1/runs/"+got.run, "").Get("output").Raw, commentedAnswer)
 	equal(t, "the model's requests", len(f.model.Requests()), 2)
+}
+
+func TestCommentary_ThatARetryRewordsFollowsAsAParagraph(t *testing.T) {
+	for _, test := range []struct {
+		model  func(psych.Endpoint) psych.Model
+		path   string
+		broken []string
+	}{
+		{psych.Endpoint.OpenAIResponses, "/v1", []string{
+			`{"type":"response.output_item.done","output_index":0,"item":{"type":"message","phase":"commentary","content":[{"type":"output_text","text":"Wait."}]}}`,
+			`{"type":"response.output_item.added","output_index":1,"item":{"type":"function_call","call_id":"c","name":"crm__drop"}}`,
+		}},
+		{psych.Endpoint.Anthropic, "", []string{
+			`{"type":"message_start","message":{"role":"assistant"}}`,
+			`{"type":"content_block_start","index":0,"content_block":{"type":"text","text":""}}`,
+			`{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":"Wait."}}`,
+		}},
+	} {
+		f := &chatFixture{t: t, model: mcptest.NewModel(t), release: make(chan struct{})}
+		f.model.Play(mcptest.Say(commentBeforeCall).And(mcptest.ModelCall{ID: "c", Name: "crm__drop", Arguments: "{}"}), mcptest.Say("Done."))
+		var hasBroken atomic.Bool
+		endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodPost || hasBroken.Swap(true) {
+				f.model.ServeHTTP(w, r)
+				return
+			}
+			io.Copy(io.Discard, r.Body)
+			w.Header().Set("Content-Type", "text/event-stream")
+			io.WriteString(w, "data: "+strings.Join(test.broken, "\n\ndata: ")+"\n\n")
+			w.(http.Flusher).Flush()
+			f.awaitRelease(r.Context())
+			panic(http.ErrAbortHandler)
+		}))
+		t.Cleanup(endpoint.Close)
+		f.serveLedger(test.model(psych.Endpoint{BaseURL: endpoint.URL + test.path}), harness.NoApprovals, func(agent *spec.Spec) { agent.Name = "support" })
+		response := f.open("ann", completions, fmt.Sprintf(chatProtocols[completions], "hi", "", ""))
+		text := ""
+		for lines := bufio.NewScanner(response.Body); lines.Scan(); {
+			delta := streamedContent(lines.Text())
+			text += delta
+			if delta == "Wait." {
+				close(f.release)
+			}
+		}
+		response.Body.Close()
+		equal(t, "the content", text, "Wait.\n\n"+commentBeforeCall+"\n\nDone.")
+		equal(t, "the status", f.all()[0].Status, completed)
+	}
 }

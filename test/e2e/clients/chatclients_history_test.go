@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/api/chat"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 )
@@ -156,11 +157,7 @@ func TestNotice_AtEndOfThreadFollowsItsRun(t *testing.T) {
 	f.approve(waiting.run)
 	got := f.do("ann", completions, fmt.Sprintf(`{"model": "plain", "stream": true,
 		"messages": [{"role": "user", "content": "drop"}, {"role": "assistant", "content": %q}]}`, waiting.body), ui.headers...)
-	text := ""
-	for line := range strings.Lines(got.body) {
-		text += gjson.Get(strings.TrimPrefix(line, "data: "), "choices.0.delta.content").Str
-	}
-	if got.run != waiting.run || text != "\n\nI read: dropped" {
+	if got.run != waiting.run || streamedContent(got.body) != "\n\nI read: dropped" {
 		t.Errorf("after its approval, run %s got %+v", waiting.run, got)
 	}
 	if again := ui.post("drop"); again.run == waiting.run || !strings.Contains(again.body, "requires approval") {
@@ -174,7 +171,7 @@ func TestNotice_ContinuesConversationWithoutThread(t *testing.T) {
 	for first, want := range map[string]string{"drop": "drop|null|dropped|I read: dropped|history", "delegate": "|history"} {
 		waiting := ui.post(first)
 		for _, text := range []string{"approve", "cancel"} {
-			if got := ui.post(first, waiting.body+"\n", text); got.run != waiting.run || got.body != waiting.body {
+			if got := ui.post(first, waiting.body+"\n", text); got.run != waiting.run || got.body != chat.DroppedMessage+"\n\n"+waiting.body {
 				t.Errorf("%q got %+v, want the notice of %s", text, got, waiting.run)
 			}
 		}
@@ -195,6 +192,32 @@ func TestNotice_ContinuesConversationWithoutThread(t *testing.T) {
 		}
 	}
 	f.wantRuns(6)
+}
+
+func TestNotice_SaysThatAMessageWasDropped(t *testing.T) {
+	f := newChatFixture(t)
+	ui := chatUI{f, "ann", "support", nil}
+	question := ui.post("ask")
+	waiting := ui.post("ask", question.body, "drop") // the model then calls that tool
+	dropped := chat.DroppedMessage + "\n\n" + waiting.body
+	equal(t, "a repeated answer", ui.post("ask", question.body, "drop").body, waiting.body)
+	equal(t, "a late answer", ui.post("ask", question.body, "blue").body, dropped)
+	equal(t, "no message", ui.post("ask", question.body, "drop", waiting.body).body, waiting.body)
+	equal(t, "the answer's text as a new message", ui.post("ask", question.body, "drop", dropped, "drop").body, dropped)
+	correction := fmt.Sprintf(`,{"role":"assistant","content":%q},{"role":"user","content":"No, order 8!"}`, waiting.body)
+	equal(t, "a stream", streamedContent(f.do("ann", completions, fmt.Sprintf(chatProtocols[completions], "ask", correction, "")).body), dropped)
+
+	f.approveAndFinish(waiting.run)
+	read := ui.post("ask", question.body, "drop", waiting.body, "No, order 8!", dropped, "history").body
+	equal(t, "the history", read, "ask|null|drop|null|dropped|I read: dropped|history")
+}
+
+// streamedContent returns the text of a streamed chat completion.
+func streamedContent(body string) (text string) {
+	for line := range strings.Lines(body) {
+		text += gjson.Get(strings.TrimPrefix(line, "data: "), "choices.0.delta.content").Str
+	}
+	return text
 }
 
 func TestNotice_OfQuestionTakesTextAsAnswer(t *testing.T) {
