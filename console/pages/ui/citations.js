@@ -2,7 +2,7 @@
 // one link "1" that opens source 2, and hides definitions such as "[^1]: Handbook.pdf (page 12)".
 import { Tokenizer } from "../lib/marked.js";
 
-/** @typedef {ConstructorParameters<typeof import("../lib/marked.js").Marked>[0]} Extension */
+/** @typedef {ConstructorParameters<typeof import("../lib/marked.js").Marked<string, string>>[0]} Extension */
 
 // The label of a citation is a number, or the name of a footnote.
 const label = String.raw`\p{Nd}{1,9}|\^[^\s\[\]]{1,100}`;
