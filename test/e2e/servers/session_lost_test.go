@@ -82,6 +82,51 @@ func TestLostSession_OtherWritesAreSent(t *testing.T) {
 	})
 }
 
+// A script starts a new process for each approval, so every approval loses the session.
+func TestLostSession_EmptySessionHasNoStateToLose(t *testing.T) {
+	t.Parallel()
+	approveAfterRestarts := func(c *databaseChat, id string, approvals int) {
+		for range approvals {
+			c.held(id)
+			c.restart()
+			c.approveCard(id, 0, 1)
+		}
+	}
+	for name, test := range map[string]struct {
+		// responses follow the first refusal.
+		responses        [][]string
+		approvals        int
+		outcomes, writes string
+	}{
+		"the write alone":           {[][]string{{dropTable}}, 1, "ok", "drop production"},
+		"a use in its response":     {[][]string{{useStaging, dropTable}}, 1, "ok refused", ""},
+		"a use that follows it":     {[][]string{{dropTable, useStaging}}, 1, "refused ok", ""},
+		"a use in an earlier turn":  {[][]string{{useStaging}, {dropTable}}, 1, "ok | refused", ""},
+		"a call without a response": {[][]string{{addRow}, {dropTable}}, 1, "unknown | refused", ""},
+		"the asking ends after three": {
+			[][]string{{useStaging, dropTable}, {useStaging, dropTable}, {dropTable}}, 2, "ok refused | ok refused | refused", "",
+		},
+	} {
+		databaseCase(t, name, func(t testing.TB) {
+			c := startDatabaseChat(t, spec.SessionRun)
+			c.server.On(mcptest.CallOf("add"), mcptest.Status(http.StatusGatewayTimeout, "text/plain", "timeout"))
+			responses := append([][]string{{useStaging, dropTable}}, test.responses...)
+			id := c.send("", harness.Script(responses...))
+			approveAfterRestarts(c, id, 1+test.approvals)
+			c.expect(id, "ok refused | "+test.outcomes, test.writes)
+		})
+	}
+	databaseCase(t, "a read has found the loss, and restored the state", func(t testing.TB) {
+		c := startDatabaseChat(t, spec.SessionConversation)
+		first := c.send("", harness.Steps(useStaging))
+		c.answer(first)
+		c.server.DropSessions()
+		id := c.send(first, harness.Script([]string{useStaging, dropTable}, []string{dropTable}))
+		approveAfterRestarts(c, id, 1)
+		c.expect(id, "ok refused | refused", "")
+	})
+}
+
 // A process has a label even if it is shared, but only a private one is required.
 func TestLostSession_OfAProcess(t *testing.T) {
 	t.Parallel()
