@@ -102,4 +102,10 @@ func TestPlaywright_KeepsAPageForEachConversation(t *testing.T) {
 	if page := u.answer(u.send(laptops, snapshot)); !strings.Contains(page, "laptops") || !strings.Contains(page, "900") {
 		t.Errorf("the other chat sees:\n%s", page)
 	}
+
+	// Without a text to wait for, the wait fails immediately.
+	failedWait := harness.Script([]string{"s__browser_wait_for {}", `s__browser_click {"target": "button"}`})
+	if results := u.answer(u.send(laptops, failedWait)); len(form.placed()) != 1 || !strings.Contains(results, "did not succeed (outcome error)") {
+		t.Errorf("after a failed wait, the shop has the orders %q. The calls returned:\n%s", form.placed(), results)
+	}
 }
