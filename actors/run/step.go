@@ -77,7 +77,7 @@ func (m *machine) proceed() {
 		m.fail(m.turn.limitError())
 	case m.waits.handingOver:
 		m.waits.handOver()
-	case m.log.Retry != nil && !m.isOverdue(): // the Run waits in this actor, unless its queue was full
+	case m.waits.awaitsRetry && !m.isOverdue(): // the Run waits in this actor, unless its queue was full
 		m.waits.suspendIfIdle()
 	case overrun != nil:
 		m.failOverBudget(overrun)
