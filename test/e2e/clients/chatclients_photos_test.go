@@ -102,7 +102,7 @@ func TestPhotos_ThatTheThreadLacksAreReported(t *testing.T) {
 func (f *chatFixture) postChunked(route string, chunks ...string) (status int, body string) {
 	var readers []io.Reader
 	for _, chunk := range chunks {
-		readers = append(readers, strings.NewReader(chunk))
+		readers = append(readers, struct{ io.Reader }{strings.NewReader(chunk)}) // WriteTo would copy the whole chunk
 	}
 	request, _ := http.NewRequestWithContext(f.t.Context(), http.MethodPost, f.urls[0]+strings.TrimPrefix(route, "POST "), io.MultiReader(readers...))
 	request.Header = http.Header{"Authorization": {"Bearer ann"}, "Content-Type": {"application/json"}}
