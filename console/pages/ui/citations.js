@@ -22,7 +22,10 @@ export const citations = {
       const isText = /^\d{3}/.test(first) && !links[first];
       if (second !== undefined && (isText || !wholeLabel.test(second))) return false;
       const link = Tokenizer.prototype.reflink.call(this, `[${first}]`, links);
-      return link?.type === "link" ? { ...link, tokens: [textToken(link.raw)] } : link;
+      if (link?.type !== "link") return link;
+      // "[1][1]" is the long form of one link, whose text equals its label.
+      const raw = second === first ? link.raw.repeat(2) : link.raw;
+      return { ...link, raw, tokens: [textToken(link.raw)] };
     },
   },
   renderer: {
@@ -52,14 +55,26 @@ function textBeside(element, side) {
 }
 
 /**
+ * Reports whether a node is a link to another address, without brackets. Editors export a link with mixed formatting as
+ * several links to the same address, which must still read as one.
+ * @param {Node | null} node @param {Element} link
+ */
+function isOtherLink(node, link) {
+  if (!(node instanceof HTMLAnchorElement)) return false;
+  return node.getAttribute("href") !== link.getAttribute("href") && /^[^[]/.test(node.textContent ?? "");
+}
+
+/**
  * Reports whether a link's text would read as a part of what is beside it, as in "EUR 150[2](…)" or "[FAQ](…)[Terms](…)".
  * @param {Element} link
  */
 export function needsBrackets(link) {
   const own = link.textContent ?? "";
   if (!own || own.startsWith("[")) return false;
-  if ([link.previousSibling, link.nextSibling].some((node) => node?.nodeName === "A" && /^[^[]/.test(node.textContent ?? ""))) return true;
+  if (isOtherLink(link.previousSibling, link) || isOtherLink(link.nextSibling, link)) return true;
   const before = textBeside(link, "previousSibling").slice(-4);
-  if (!/^\^?\p{Nd}[\p{Nd}, –-]*$/u.test(own)) return /^\p{Nd}/u.test(own) && /\p{Nd}[.,]?$/u.test(before);
+  // A long number is a year or an ID, as in "RFC[9110](…)". In Chinese and Japanese, no space precedes it.
+  const isCitation = /^\^?\p{Nd}[\p{Nd}, –-]*$/u.test(own) && !/\p{Nd}{4}/u.test(own);
+  if (!isCitation) return /^\p{Nd}/u.test(own) && /\p{Nd}[.,]?$/u.test(before);
   return /(\p{Nd}[\s\p{Sc}]{1,2}|[\p{L}\p{N}\p{Pe}\p{Pf}.,%。])$/u.test(before) || /^[.,]?\p{Nd}/u.test(textBeside(link, "nextSibling"));
 }
