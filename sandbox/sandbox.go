@@ -35,8 +35,8 @@ type Program struct {
 	// and large numbers in full, and Seed also applies to NumPy. Set it to replay a program that 0.12.0 or an earlier
 	// release started.
 	PackageDefaults bool
-	// GlobalFloatFormat makes the format in which pandas prints numbers also apply to exports such as to_html, and override
-	// options such as display.precision. Set it to replay a program that 0.13.0 started. PackageDefaults takes precedence.
+	// GlobalFloatFormat makes the format in which pandas prints numbers override the program's own options, such as
+	// display.precision. Set it to replay a program that 0.13.0 started. PackageDefaults takes precedence.
 	GlobalFloatFormat bool
 	// Idle, if not nil, is called when the program can do nothing until it gets another [Answer], with the number of answers
 	// that it has received. It is called in order with the program's calls, and must not block. A sandbox may never call it.

@@ -24,8 +24,8 @@ import (
 // has repeated every recorded call, so a replay that diverges makes no new call.
 
 // replayVersion is the [journal.ToolCallStarted.Replay] of a new program. Before version 1, calls had to be repeated in
-// order, and the sandbox configured neither pandas nor NumPy. In version 1, the sandbox's format for pandas' numbers also
-// applied to exports.
+// order, and the sandbox configured neither pandas nor NumPy. In version 1, the sandbox's format for pandas' numbers
+// overrode the program's own options.
 const replayVersion = 2
 
 // programCall is a call as a program has made it.

@@ -39,14 +39,17 @@ table.to_excel(workbook)
 	})
 	t.Run("formats", func(t *testing.T) {
 		const table = `table = pd.DataFrame({"sum": [116197812.37, 2.5], "share": [0.123456, 0.001]}, index=[116197812.37, 1])` + "\n"
-		const printed = table + `print(table, table["sum"], table.to_string(), table.describe(), [table], table.index, table["sum"].array)`
+		const printed = table + `
+print(table.to_html(), pd.Categorical(table["sum"]))
+print(table, table["sum"], table.to_string(), table.describe(), [table], table.index, table["sum"].array)`
 		const chosen = table + `
 str(table)
 try:
     table.to_string(columns=["missing"])
 except KeyError:
     pass
-print(table.to_html(), table.to_html(decimal=","), table.to_string(decimal=","), table.to_string(float_format="%.1f", index=False))
+print(table.to_html(decimal=","), table.to_html(float_format="%.1f", index=False))
+print(table.to_string(decimal=","), table.to_string(float_format="%.1f", index=False))
 for option in [("display.precision", 2), ("display.chop_threshold", 0.01), ("display.float_format", "{:,.1f}".format)]:
     with pd.option_context(*option):
         print(table, table["share"], table.to_html())`

@@ -161,7 +161,8 @@ open("pandas.py", "w").write("""
 options = {}
 set_option = options.__setitem__
 get_option = options.get
-class DataFrame: to_string = repr
+class DataFrame: to_string = to_html = repr
+class Categorical: pass
 class Series: to_string = repr
 """)
 sys.path.append(".")
