@@ -58,3 +58,29 @@ func TestText_NamesTheFirstAttachmentsThatItSkips(t *testing.T) {
 		t.Errorf("the note is %q: %v", skipped, err)
 	}
 }
+
+func TestText_NamesTheFilesOfWhichItHasOnlyTheStart(t *testing.T) {
+	const saved = "[saved as /files/a]"
+	for name, test := range map[string]struct {
+		mediaType, note  string
+		size             int
+		isBlocked, named bool
+	}{
+		"log":       {mediaType: "text/plain", note: saved, size: 1 << 20, named: true},
+		"XML":       {mediaType: "application/xml", note: saved, size: 1 << 20, named: true},
+		"small":     {mediaType: "text/plain", note: saved, size: 2 * PreviewBytes},
+		"not saved": {mediaType: "text/plain", note: "[not saved as /files/a]", size: 1 << 20},
+		"blocked":   {mediaType: "text/plain", note: saved, size: 1 << 20, isBlocked: true},
+		"ZIP":       {mediaType: "application/zip", note: saved, size: 1 << 20},
+	} {
+		parts := []model.Part{{Type: model.PartFile, MediaType: test.mediaType, StoredBytes: test.size}, {Type: model.PartText, Text: test.note}}
+		h := History{Messages: []model.Message{{Role: model.RoleUser, Parts: parts}}}
+		if test.isBlocked {
+			h.Compaction.Blocked = `{"1":0}`
+		}
+		_, skipped, err := h.Text(nil, func(int) error { return nil })
+		if err != nil || (skipped != "") != test.named || strings.HasSuffix(skipped, `: file "/files/a"]`) != test.named {
+			t.Errorf("%s: the note is %q: %v", name, skipped, err)
+		}
+	}
+}
