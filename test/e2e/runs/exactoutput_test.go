@@ -43,11 +43,16 @@ func TestExactOutputSchema_MakesTheModelRepairADate(t *testing.T) {
 func TestOutputRepair_NamesEveryWrongFieldAndNoOther(t *testing.T) {
 	t.Parallel()
 	const schema = `{"type":"object","required":["vendor"],
-		"properties":{"count":{"type":"integer"},"paid":{"type":"boolean"},"price":{"multipleOf":0.01}},
+		"properties":{"count":{"type":"integer"},"paid":{"type":"boolean"},"price":{"multipleOf":0.01},
+			"address":{"properties":{"city":{"type":"string"},"zip":{"type":"string"}}}},
 		"oneOf":[{"required":["iban"]},{"required":["card"]}],
 		"if":{"properties":{"iban":{"const":""}}},"then":{"properties":{"price":{"const":0}}}}`
-	feedback, _ := repairOutput(t, schema, `{"count":"two","paid":"no","price":19.99,"iban":"DE"}`, `{"vendor":"a","price":19.99,"iban":"DE"}`)
-	for field, isWrong := range map[string]bool{"vendor": true, "count": true, "paid": true, "price": false, "iban": false, "card": false} {
+	const wrong = `{"count":"two","paid":"no","price":19.99,"iban":"DE","address":{"city":1,"zip":1}}`
+	feedback, _ := repairOutput(t, schema, wrong, `{"vendor":"a","price":19.99,"iban":"DE"}`)
+	for field, isWrong := range map[string]bool{
+		"vendor": true, "count": true, "paid": true, "city": true, "zip": true,
+		"price": false, "iban": false, "card": false,
+	} {
 		if strings.Contains(feedback, field) != isWrong {
 			t.Errorf("the feedback is wrong about %s: %s", field, feedback)
 		}
