@@ -33,6 +33,9 @@ func TestSchedules_CountOnlyAnOutageOnce(t *testing.T) {
 		"the server rejects the key":         {serverStatus(http.StatusUnauthorized), find, 2},
 		"the server forbids the key":         {serverStatus(http.StatusForbidden), find, 2},
 		"the model rejects the key":          {works, mcptest.ModelFailure(http.StatusUnauthorized, "invalid key"), 2},
+		"the server hangs":                   {func(server *mcptest.Server) { server.On(mcptest.Any, mcptest.Hang()) }, find, 1},
+		"the model reasons for too long":     {works, mcptest.Say("a long report").IdlesAfter(1), 2},
+		"the model writes for too long":      {works, mcptest.Say("a long report").IdlesAfter(2), 2},
 		"a call hangs":                       {hangs, find, 2},
 		"the model is down after a response": {works, find, 2},
 	} {
