@@ -9,7 +9,9 @@ func TestBinaryPart_NamesAResource(t *testing.T) {
 	const pdf = "application/pdf"
 	for _, test := range []struct{ uri, mediaType, meta, want string }{
 		{"mail://content/O8RTet", pdf, `{"filename":"Rechnung März.pdf"}`, "Rechnung März.pdf"},
-		{"mail://content/O8RTet", pdf, `{"filename":"a%20b"}`, "a%20b"},
+		{"mail://content/O8RTet", pdf, `{"filename":"a%20b.pdf"}`, "a%20b.pdf"},
+		{"file:///r.pdf", pdf, `{"filename":"Report"}`, "Report.pdf"},
+		{"mail://content/1.2", "text/plain", `{"filename":"README"}`, "README"},
 		{"mail://content/O8RTet", pdf, `{"filename":"../x\\a.pdf"}`, "a.pdf"},
 		{"mail://content/O8RTet", pdf, `null`, "O8RTet.pdf"},
 		{"file:///Rechnung%20M%C3%A4rz.pdf", pdf, `{}`, "Rechnung März.pdf"},
