@@ -119,11 +119,7 @@ func TestCommentary_ThatARetryRewordsFollowsAsAParagraph(t *testing.T) {
 			`{"type":"response.output_item.done","output_index":0,"item":{"type":"message","phase":"commentary","content":[{"type":"output_text","text":"Wait."}]}}`,
 			`{"type":"response.output_item.added","output_index":1,"item":{"type":"function_call","call_id":"c","name":"crm__drop"}}`,
 		}},
-		{psych.Endpoint.Anthropic, "", []string{
-			`{"type":"message_start","message":{"role":"assistant"}}`,
-			`{"type":"content_block_start","index":0,"content_block":{"type":"text","text":""}}`,
-			`{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":"Wait."}}`,
-		}},
+		{psych.Endpoint.Anthropic, "", brokenClaudeStream},
 	} {
 		f := &chatFixture{t: t, model: mcptest.NewModel(t), release: make(chan struct{})}
 		f.model.Play(mcptest.Say(commentBeforeCall).And(mcptest.ModelCall{ID: "c", Name: "crm__drop", Arguments: "{}"}), mcptest.Say("Done."))
@@ -155,4 +151,44 @@ func TestCommentary_ThatARetryRewordsFollowsAsAParagraph(t *testing.T) {
 		equal(t, "the content", text, "Wait.\n\n"+commentBeforeCall+"\n\nDone.")
 		equal(t, "the status", f.all()[0].Status, completed)
 	}
+}
+
+func TestAnswer_ThatARetryChangesAfterAWriteInvitesNoRepeat(t *testing.T) {
+	f := &chatFixture{t: t, model: mcptest.NewModel(t), release: make(chan struct{})}
+	f.model.Play(mcptest.Say(commentBeforeCall).And(mcptest.ModelCall{ID: "c", Name: "crm__drop", Arguments: "{}"}), mcptest.Say("Done."))
+	var requests atomic.Int32
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPost || requests.Add(1) != 2 {
+			f.model.ServeHTTP(w, r)
+			return
+		}
+		io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "text/event-stream")
+		for _, event := range brokenClaudeStream {
+			io.WriteString(w, "data: "+event+"\n\n")
+		}
+		w.(http.Flusher).Flush()
+		f.awaitRelease(r.Context())
+		panic(http.ErrAbortHandler)
+	}))
+	t.Cleanup(endpoint.Close)
+	f.serveLedger(psych.Endpoint{BaseURL: endpoint.URL}.Anthropic(), harness.NoApprovals, func(agent *spec.Spec) { agent.Name = "support" })
+	response := f.open("ann", completions, fmt.Sprintf(chatProtocols[completions], "hi", "", ""))
+	defer response.Body.Close()
+	stream := ""
+	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
+		stream += lines.Text()
+		if strings.HasSuffix(streamedContent(lines.Text()), "Wait.") {
+			close(f.release)
+		}
+	}
+	if !strings.Contains(stream, "could repeat its writes") || strings.Contains(stream, "and repeat the request") {
+		t.Errorf("the stream does not warn of the write: %s", stream)
+	}
+}
+
+var brokenClaudeStream = []string{
+	`{"type":"message_start","message":{"role":"assistant"}}`,
+	`{"type":"content_block_start","index":0,"content_block":{"type":"text","text":""}}`,
+	`{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":"Wait."}}`,
 }
