@@ -19,9 +19,9 @@ import (
 // Its tokens "operator", "metrics", "first" and "second" have expired, in that order.
 func newFullTokenStore(s *stores) *churnedStore {
 	const quota = 100_000
-	token := func(tenant, name string, hours time.Duration, roles ...access.Role) journal.Resource {
+	token := func(tenant, name string, hours int, roles ...access.Role) journal.Resource {
 		_, digest := registry.NewToken()
-		data, err := registry.Token{SHA256: digest, Roles: roles, ExpiresAt: time.Now().Add(hours * time.Hour)}.Encode()
+		data, err := registry.Token{SHA256: digest, Roles: roles, ExpiresAt: time.Now().Add(time.Duration(hours) * time.Hour)}.Encode()
 		check(s.t, err)
 		return journal.Resource{ResourceKey: journal.ResourceKey{Kind: registry.KindToken, Tenant: tenant, Principal: "bob", Name: name}, Data: data}
 	}
