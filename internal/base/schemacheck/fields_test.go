@@ -68,3 +68,11 @@ func TestExplainFields_LimitsItsLength(t *testing.T) {
 		}
 	}
 }
+
+// The search has no budget of its own, so following such a schema would overflow the stack.
+func TestExplainFields_DoesNotFollowACycleOfReferences(t *testing.T) {
+	const schema = `{"$defs":{"a":{"allOf":[{"$ref":"#/$defs/a"}]}},"properties":{"price":{"multipleOf":0.01},"x":{"$ref":"#/$defs/a"}}}`
+	if text := explainFields(t, schema, `{"price":0.001,"x":1}`); text != ErrTooCostly.Error() {
+		t.Error(text)
+	}
+}
