@@ -149,6 +149,56 @@ def check_datetime() -> None:
     raised(ValueError, lambda: schedules.create(spec="s", input="i", at=datetime(2040, 1, 2)))
 
 
+class Listing:
+    """Serves the Runs count to 1. A Run's ID is also its time."""
+
+    def __init__(self, count: int) -> None:
+        self.ids = set(range(1, count + 1))
+        self.requests = 0
+        self.code = "run_not_found"
+        self.runs = mocked(self.respond).runs
+
+    def respond(self, request: httpx.Request) -> httpx.Response:
+        self.requests += 1
+        before = int(request.url.params.get("before", 0))
+        if before and before not in self.ids:
+            return httpx.Response(404, json={"error": {"kind": "", "code": self.code, "message": "m"}})
+        ids = sorted((one for one in self.ids if not before or one < before), reverse=True)
+        runs = []
+        for one in ids[: int(request.url.params["limit"])]:
+            at = datetime.fromtimestamp(one, UTC).isoformat()
+            runs.append({"run_id": str(one), "started_at": at, "changed_at": at})
+        return httpx.Response(200, json={"runs": runs})
+
+
+def check_lists() -> None:
+    listing = Listing(7)
+    runs = listing.runs.list(limit=1)
+    assert next(runs)["run_id"] == "7" and listing.requests == 1
+    raised(APIError, listing.runs.list(limit=1, before="9").__next__)
+    listing.ids.remove(7)
+    listing.code = ""  # a proxy's 404
+    raised(APIError, runs.__next__)
+
+    for replaced in ("7654321", "5", "65432", "1"):
+        listing = Listing(7)
+        seen = ""
+        for run in listing.runs.list(limit=3):
+            seen += run["run_id"]
+            if run["run_id"] in replaced:
+                listing.ids.remove(int(run["run_id"]))
+                listing.ids.add(int(run["run_id"]) + 100)
+        assert seen == "7654321", (replaced, seen)
+
+    # If all remembered cursors are deleted, continuing from the start would repeat items.
+    listing = Listing(3000)
+    runs = listing.runs.list(limit=1000)
+    for _ in range(3000):
+        next(runs)
+    listing.ids = {3000}
+    raised(APIError, runs.__next__)
+
+
 def mistakes(client: Client, event: psych_client.RunEvent) -> None:
     """Never runs. mypy fails if it does not find the mistake that a comment ignores."""
     event.approve()  # type: ignore[union-attr]
@@ -171,3 +221,4 @@ check_timeout()
 check_run_text()
 check_reasoning()
 check_datetime()
+check_lists()

@@ -76,3 +76,54 @@ await assert.rejects(new Client(url, "token", options).runs.get("r").read(), Con
 assert.ok(retries > 0);
 server.close();
 server.closeAllConnections();
+
+/** Serves the Runs count to 1. A Run's ID is also its time. */
+class Listing {
+  requests = 0;
+  code = "run_not_found";
+  runs = new Client(url, "token", { fetch: async (address) => this.respond(new URL(String(address)).searchParams) }).runs;
+
+  /** @param {number} count */
+  constructor(count) {
+    this.ids = new Set(Array.from({ length: count }, (_, i) => i + 1));
+  }
+
+  /** @param {URLSearchParams} query @returns {Response} */
+  respond(query) {
+    this.requests++;
+    const before = Number(query.get("before"));
+    if (before && !this.ids.has(before)) return Response.json({ error: { kind: "", code: this.code, message: "m" } }, { status: 404 });
+    const ids = [...this.ids].filter((id) => !before || id < before).toSorted((a, b) => b - a);
+    const page = ids.slice(0, Number(query.get("limit")));
+    return Response.json({ runs: page.map((id) => ({ run_id: String(id), started_at: new Date(id), changed_at: new Date(id) })) });
+  }
+}
+
+let listing = new Listing(7);
+let runs = listing.runs.list({ limit: 1 });
+assert.equal((await runs.next()).value.run_id, "7");
+assert.equal(listing.requests, 1);
+await assert.rejects(listing.runs.list({ limit: 1, before: "9" }).next(), APIError);
+listing.ids.delete(7);
+listing.code = ""; // a proxy's 404
+await assert.rejects(runs.next(), APIError);
+
+for (const replaced of ["7654321", "5", "65432", "1"]) {
+  listing = new Listing(7);
+  let listed = "";
+  for await (const { run_id } of listing.runs.list({ limit: 3 })) {
+    listed += run_id;
+    if (replaced.includes(run_id)) {
+      listing.ids.delete(Number(run_id));
+      listing.ids.add(Number(run_id) + 100);
+    }
+  }
+  assert.equal(listed, "7654321", replaced);
+}
+
+// If all remembered cursors are deleted, continuing from the start would repeat items.
+listing = new Listing(3000);
+runs = listing.runs.list({ limit: 1000 });
+for (let i = 0; i < 3000; i++) await runs.next();
+listing.ids = new Set([3000]);
+await assert.rejects(runs.next(), APIError);
