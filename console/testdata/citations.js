@@ -21,6 +21,8 @@ const paragraphs = [
   ["25[7](Handbook.pdf)", "25[7](Handbook.pdf)"],
   ["Fixed in [482][pr] in [2024][1], see [the guide][2]", "Fixed in 482 in 2024, see the guide", b, a, b],
   [`Issue [482](${a}), #[483](${a}), 25[[8]](${a})`, "Issue 482, #483, 25[8]", a, a, a],
+  ["PR [42][1], [43][2], #[44][1] and **[45][2]**", "PR 42, 43, #44 and 45", a, b, a, b],
+  ["See [1][2], 25 [9][2] or [9][2][1]. [9][2]", "See [1][2], 25 [9][2] or [9][2][1]. [9][2]", a, b, b, b, a, b],
   ["Once 25[1][1], each once [1][1][2][2]", "Once 25[1], each once [1][2]", a, a, b],
   [`注文[12345](${a})は, RFC[9110](${a}), 25[2024](${a})`, "注文12345は, RFC9110, 25[2024]", a, a, a],
   [`[**Leave**](${a})[ policy](${a}), see [1](${a})[2](${a})`, "Leave policy, see [1][2]", a, a, a, a],

@@ -8,12 +8,27 @@ import { Tokenizer } from "../lib/marked.js";
 const label = String.raw`\p{Nd}{1,9}|\^[^\s\[\]]{1,100}`;
 const wholeLabel = new RegExp(`^(?:${label})$`, "u");
 const marker = new RegExp(String.raw`^\[(${label})\](?:\[([^\[\]]{0,999})\])?`, "u");
+const numberPair = /^\[(\p{Nd}{1,9})\]\[(\p{Nd}{1,9})\](?![[(])/u;
+const beforeWord = /(^\s?|[#(]|[\p{L}\p{M},:]\s)$/u;
 
 /** @param {string} text */
 const textToken = (text) => ({ type: /** @type {const} */ ("text"), raw: text, text });
 
 /** @type {Extension} */
 export const citations = {
+  extensions: [{
+    // In "PR [42][1]", the number is the text of an ordinary link, because it is a word of its sentence and no source has
+    // that label. In "days[9][2]", it is a citation whose source is missing. Unlike reflink, an extension gets the preceding text.
+    name: "linkedNumber",
+    level: "inline",
+    tokenizer(source, preceding) {
+      const [, first, second] = numberPair.exec(source) ?? [];
+      const { links } = this.lexer.tokens;
+      if (!first || links[first] || !links[second]) return undefined;
+      if (!beforeWord.test(preceding.at(-1)?.raw.slice(-4) ?? "")) return undefined;
+      return Tokenizer.prototype.reflink.call(this.lexer.options.tokenizer, source, links);
+    },
+  }],
   tokenizer: {
     reflink(source, links) {
       const [, first, second] = marker.exec(source) ?? [];
