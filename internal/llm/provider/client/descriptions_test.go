@@ -1,14 +1,18 @@
 package client_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/openai"
@@ -73,6 +77,10 @@ func TestDescriptions_MoveIntoTheSchemaBeforeAnythingIsLost(t *testing.T) {
 		"":                                                         422,
 		"Internal Server Error":                                    500,
 		"upstream: a description is too long":                      502,
+		"Bad Gateway":                                              502,
+		"All providers failed":                                     503,
+		"Input is too long":                                        400,
+		"Too large":                                                413,
 	} {
 		for _, api := range []string{chat, responses} {
 			s := serve(t, api, failsIf(status, message, hasWholeDescription))
@@ -102,18 +110,71 @@ func TestDescriptions_StayWholeAfterAnotherRejection(t *testing.T) {
 	}
 }
 
-// Each outage ends just before the request with short descriptions.
-func TestDescriptions_StayWholeAfterOutages(t *testing.T) {
+// Each call has one attempt, as in a durable Run.
+func TestDescriptions_StayWholeAfterOutagesAndOverflows(t *testing.T) {
 	request, _ := describedAtLength()
-	received := 0
-	s := serve(t, chat, failsIf(500, "down", func(string) bool {
-		received++
-		return received%4 == 1 || received%4 == 2
-	}))
-	for range 3 {
-		s.generate(t, request, 3)
-		if _, body := s.generate(t, request, 1); !hasWholeDescription(body) {
-			t.Fatalf("after an outage, the request is %s", body)
+	request.Attempts = 1
+	request.ServerErrors = 1
+	for message, status := range map[string]int{"down": 500, "": 502, "Input is too long": 400} {
+		// In outcomes, x is a request that fails. In want, W is one with whole descriptions, and a space ends a call.
+		for outcomes, want := range map[string]string{
+			"x..x.x..": "Ws W W W W W W ",
+			"xxxx..":   "Ws s s s W ",
+			"xx.x..":   "Ws s Ws W ",
+			"x.xx..":   "Ws Ws s W ",
+			".xxx.":    "W W W W W ",
+		} {
+			received := 0
+			s := serve(t, chat, failsIf(status, message, func(string) bool {
+				received++
+				return received <= len(outcomes) && outcomes[received-1] == 'x'
+			}))
+			var got strings.Builder
+			for range strings.Count(want, " ") {
+				got.WriteString(sentForms(t, s, request) + " ")
+			}
+			if got.String() != want {
+				t.Errorf("status %d, outcomes %s: sent %q, want %q", status, outcomes, got.String(), want)
+			}
+		}
+	}
+}
+
+// sentForms makes a call that may fail. It returns W for each request with whole descriptions, and s for each other.
+func sentForms(t *testing.T, s *server, request model.Request) string {
+	before := len(s.received())
+	_, _ = s.Generate(t.Context(), request, nil)
+	var forms strings.Builder
+	for _, body := range s.received()[before:] {
+		if hasWholeDescription(body) {
+			forms.WriteString("W")
+		} else {
+			forms.WriteString("s")
+		}
+	}
+	return forms.String()
+}
+
+func TestDescriptions_AreSuspectedAgainAfterTenMinutes(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		request, _ := describedAtLength()
+		request.Attempts = 1
+		var isStrict atomic.Bool
+		s := serve(t, chat, failsIf(502, "", func(body string) bool { return isStrict.Load() && hasWholeDescription(body) }))
+		s.generate(t, request, 1)
+		isStrict.Store(true)
+		time.Sleep(10 * time.Minute)
+		s.generate(t, request, 2)
+	})
+}
+
+func TestDescriptions_DoNotHideAnOverflow(t *testing.T) {
+	request, _ := describedAtLength()
+	for message, requests := range map[string]int{"Input is too long": 2, "The maximum context length is 8192 tokens": 1} {
+		s := serve(t, chat, rejects("Runs code.", message))
+		_, err := s.Generate(t.Context(), request, nil)
+		if _, ok := errors.AsType[*model.ContextOverflow](err); !ok || len(s.received()) != requests {
+			t.Errorf("%q: got %v after %d requests", message, err, len(s.received()))
 		}
 	}
 }
@@ -124,7 +185,9 @@ func TestDescriptions_AddAtMostOneRequestToAnOutage(t *testing.T) {
 		status, requests int
 	}{
 		{chat, longDescription, 500, 3},
-		{chat, longDescription, 503, 2},
+		{chat, longDescription, 502, 3},
+		{chat, longDescription, 503, 3},
+		{chat, longDescription, 504, 2},
 		{chat, longDescription, 429, 2},
 		{chat, strings.Repeat("é", 1024), 500, 2},
 		{claude, longDescription, 500, 2},

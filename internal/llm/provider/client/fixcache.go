@@ -37,6 +37,8 @@ type learnedFixes struct {
 	// request. 0 means no limit.
 	imageEdge, maxMedia int
 	reason              string
+	// descriptions is set only under a [session.descriptionsKey].
+	descriptions descriptionEvidence
 }
 
 type entry struct {
@@ -61,7 +63,9 @@ func (m *fixCache) get(k key) learnedFixes {
 	return learnedFixes{}
 }
 
-func (m *fixCache) put(k key, learned learnedFixes) {
+func (m *fixCache) put(k key, learned learnedFixes) { m.putFor(k, learned, fixCacheTTL) }
+
+func (m *fixCache) putFor(k key, learned learnedFixes, ttl time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.entries == nil {
@@ -73,5 +77,5 @@ func (m *fixCache) put(k key, learned learnedFixes) {
 		}
 		delete(m.entries, victim)
 	}
-	m.entries[k] = entry{learned, time.Now().Add(fixCacheTTL)}
+	m.entries[k] = entry{learned, time.Now().Add(ttl)}
 }

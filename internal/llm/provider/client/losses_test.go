@@ -65,6 +65,7 @@ func TestPlan_HasOnlyAdjustmentsOfKnownCost(t *testing.T) {
 		"imageEdge":   none,
 		// These are declared by their rules, or change no request.
 		"quirks": none, "shared": none, "learnedFixes": none, "reason": none, "change": none, "guess": none, "unproven": none, "triedFileForm": none,
+		"descriptions": none,
 	}
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[plan]()) {
 		if _, declared := codes[field.Name]; !declared {
