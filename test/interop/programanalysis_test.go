@@ -48,8 +48,8 @@ try:
     table.to_string(columns=["missing"])
 except KeyError:
     pass
-print(table.to_html(decimal=","), table.to_html(float_format="%.1f", index=False))
-print(table.to_string(decimal=","), table.to_string(float_format="%.1f", index=False))
+print(table.to_html(decimal=",", float_format="%.1f", index=False))
+print(table.to_string(float_format="%.1f", index=False))
 for option in [("display.precision", 2), ("display.chop_threshold", 0.01), ("display.float_format", "{:,.1f}".format)]:
     with pd.option_context(*option):
         print(table, table["share"], table.to_html())`
@@ -58,6 +58,10 @@ for option in [("display.precision", 2), ("display.chop_threshold", 0.01), ("dis
 			if want := run(t, reference).Stdout; got != want {
 				t.Errorf("it prints\n%s\nwant\n%s", got, want)
 			}
+		}
+		commas := run(t, sandbox.Program{Code: table + `print(table.to_html(decimal=","), table.to_string(decimal=","))`}).Stdout
+		if strings.Count(commas, "116197812,37") != 4 || strings.Contains(commas, ".") {
+			t.Errorf("with a decimal comma, it prints\n%s", commas)
 		}
 		replayed := run(t, sandbox.Program{Code: table + `print(table.to_html(decimal=","))`, GlobalFloatFormat: true})
 		if !strings.Contains(replayed.Stdout, "<td>116197812.37</td>") {
