@@ -85,7 +85,7 @@ func (s *session) mayHideLongDescription(err error) bool {
 	default:
 		return false
 	}
-	return rejection.Matches(descriptionWording) || isVague && s.latestEvidence() != wholeAccepted
+	return rejection.Matches(descriptionWording) || (isVague && s.latestEvidence() != wholeAccepted)
 }
 
 // tryShortDescriptions is like [session.adapt] for a cause of which [session.mayHideLongDescription] is true. If the request
