@@ -51,6 +51,8 @@ type program struct {
 	logJSON  bool
 	// serves is set for the command serve, whose only output is its log.
 	serves bool
+	// unusedInput is standard input if the command ignores it and has not noted that yet, and otherwise nil.
+	unusedInput *os.File
 }
 
 // runCommandLine runs one command line and returns the exit code. The first interrupt cancels the command's

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -24,7 +25,11 @@ func temporaryFile(t *testing.T, name, content string) string {
 // runArguments returns the start of a command line that runs an agent. Its Spec has the given further lines.
 func runArguments(t *testing.T, store, specLines string) []string {
 	endpoint := mcptest.NewModel(t, mcptest.Say("done"))
-	config := fmt.Sprintf("store: %q\nmodel: {base_url: %q}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}", store, endpoint.URL())
+	return runArgumentsAt(t, endpoint.URL(), store, specLines)
+}
+
+func runArgumentsAt(t *testing.T, modelURL, store, specLines string) []string {
+	config := fmt.Sprintf("store: %q\nmodel: {base_url: %q}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}", store, modelURL)
 	return []string{"run", temporaryFile(t, "agent.yaml", "name: a\nmodel: m\n"+specLines), "--config", temporaryFile(t, "runtime.yaml", config)}
 }
 
@@ -42,14 +47,41 @@ const unusedInputNote = "note: the agent does not get standard input"
 
 func TestRun_NotesAPipeWithoutReadingIt(t *testing.T) {
 	t.Parallel()
-	reader, writer, err := os.Pipe()
-	testfail.On(t, err)
-	defer reader.Close()
-	fmt.Fprint(writer, "a diff")
-	printed := standardErrorOf(t, reader, append(runArguments(t, "memory", ""), "--input", "Review"))
-	testfail.On(t, writer.Close())
-	if left, _ := io.ReadAll(reader); string(left) != "a diff" || !strings.Contains(printed, unusedInputNote) {
-		t.Errorf("it leaves %q, and prints %s", left, printed)
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows does not report the size of a pipe")
+	}
+	for name, test := range map[string]struct {
+		before, during string
+		closed         bool
+		notes          int
+	}{
+		"a fast writer":            {before: "a diff", notes: 1},
+		"a writer that has exited": {before: "a diff", closed: true, notes: 1},
+		"a slow writer":            {during: "a diff", notes: 1},
+		"empty and open":           {},
+		"empty and closed":         {closed: true},
+	} {
+		reader, writer, err := os.Pipe()
+		testfail.On(t, err)
+		fmt.Fprint(writer, test.before)
+		if test.closed {
+			testfail.On(t, writer.Close())
+		}
+		endpoint := mcptest.NewModel(t)
+		endpoint.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer {
+			fmt.Fprint(writer, test.during)
+			return mcptest.Say("done")
+		})
+		printed := standardErrorOf(t, reader, append(runArgumentsAt(t, endpoint.URL(), "memory", ""), "--input", "Review"))
+		if !test.closed {
+			testfail.On(t, writer.Close())
+		}
+		left, err := io.ReadAll(reader)
+		testfail.On(t, err)
+		testfail.On(t, reader.Close())
+		if string(left) != test.before+test.during || strings.Count(printed, unusedInputNote) != test.notes {
+			t.Errorf("%s: it leaves %q, and prints %s", name, left, printed)
+		}
 	}
 }
 
