@@ -33,6 +33,7 @@ func FailureOf(err error) *Failure {
 		ModelMessage:          modeltext.Of(err),
 		OwnFault:              errors.Is(err, ErrOwnFault),
 		Rejected:              hint.Rejected,
+		TokenRejected:         hint.TokenRejected,
 		LeaseExpired:          hint.LeaseExpired,
 		Interrupted:           hint.Interrupted,
 		RateLimited:           hint.RateLimited,
@@ -59,6 +60,7 @@ func (f *Failure) Err() error {
 	}
 	hint := backoff.Hint{
 		Rejected:           f.GetRejected(),
+		TokenRejected:      f.GetTokenRejected(),
 		LeaseExpired:       f.GetLeaseExpired(),
 		Interrupted:        f.GetInterrupted(),
 		RateLimited:        f.GetRateLimited(),

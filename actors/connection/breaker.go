@@ -212,6 +212,9 @@ func transportFailed(err error) bool {
 	if !ok || isInconclusive(err) || unreachable.Kind() != failure.KindMcpServerUnreachable {
 		return false
 	}
+	if hint, _ := errors.AsType[backoff.Hint](err); hint.TokenRejected { // this hint is a cause too, but the server has responded
+		return false
+	}
 	return modeltext.Underlying(unreachable.Unwrap()) != nil || wasSent(err)
 }
 

@@ -15,6 +15,9 @@ var ErrTokenStore = errors.New("the token store is unavailable")
 type Hint struct {
 	// Rejected means that the server is up and rejected the request, so waiting does not help.
 	Rejected bool
+	// TokenRejected means that the server is up and rejected a newly issued OAuth token. It may accept a later one, as after
+	// a rotation of the issuer's keys, so waiting can help.
+	TokenRejected bool
 	// LeaseExpired means that the request was not sent because the caller's lease had expired.
 	LeaseExpired bool
 	// SecretsUnavailable means that the request lacked a secret whose source is down.

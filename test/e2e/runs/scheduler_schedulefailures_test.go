@@ -2,6 +2,7 @@ package runs_test
 
 import (
 	"net/http"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -74,4 +75,75 @@ func TestSchedules_CountOnlyAnOutageOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+// startWithOAuth returns a runtime and an agent whose server rejects every token while rejects is set.
+func startWithOAuth(t testing.TB, modelURL string, rejects *atomic.Bool) (*psych.Runtime, spec.Version) {
+	authority := mcptest.Authority{Clients: []mcptest.Client{{ID: "service", Secret: "the-clients-secret"}}}
+	issuer, server := harness.Protected(t, authority, mcptest.Protection{Audience: func(string) bool { return !rejects.Load() }})
+	grant := &spec.OAuth{Issuer: issuer.Issuer(), PreregisteredClientID: "service", ClientSecretCredential: "client"}
+	runtime := harness.Start(t, psych.Options{
+		Store: harness.NewStore(t),
+		Model: psych.OpenAI(modelURL, nil),
+		MCP:   &psych.MCP{Secrets: harness.Secrets{"acme": {"client": "the-clients-secret"}}},
+	})
+	return runtime, harness.Agent(t, nil, spec.Server{Name: "shop", URL: server.URL(), OAuth: grant})
+}
+
+func TestSchedules_PauseIfServerRejectsNewTokens(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		time.Sleep(59 * time.Second) // before the runtime starts, so that it polls less
+		var rejects atomic.Bool
+		rejects.Store(true)
+		runtime, agent := startWithOAuth(t, mcptest.NewModel(t).URL(), &rejects)
+		runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
+		go runtime.Serve(t.Context())
+
+		schedules := runtime.Schedules(psych.Scope{Tenant: "acme", Principal: "ann"})
+		created, err := schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: "hello", Cron: "* * * * *"})
+		testfail.On(t, err)
+		time.Sleep(255 * time.Second) // five Runs
+		read, err := schedules.Get(t.Context(), created.ID)
+		testfail.On(t, err)
+		if read.Failures != 5 || read.PausedReason == "" {
+			t.Errorf("got %+v, want a pause after 5 failures", read)
+		}
+	})
+}
+
+// A schedule counts rejected tokens like a rejected key. But unlike that, they do not fail the call of a Run in progress.
+func TestRun_WaitsWhileServerRejectsNewTokens(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		var rejects atomic.Bool
+		endpoint := mcptest.NewModel(t)
+		endpoint.AnswerWith(func(request mcptest.ModelRequest) mcptest.ModelAnswer {
+			if request.Messages[len(request.Messages)-1].Content != "hello" {
+				return mcptest.Say("done")
+			}
+			rejects.Store(true)
+			time.AfterFunc(5*time.Second, func() { rejects.Store(false) })
+			return mcptest.Ask(mcptest.ModelCall{ID: "call", Name: "shop__find", Arguments: "{}"})
+		})
+		runtime, agent := startWithOAuth(t, endpoint.URL(), &rejects)
+		go runtime.Serve(t.Context())
+
+		user := runtime.As(harness.Acme)
+		id, err := user.Admit(t.Context(), agent, "hello")
+		testfail.On(t, err)
+		_, err = user.Wait(t.Context(), id)
+		testfail.On(t, err)
+		records, err := runtime.Runs().Records(t.Context(), id, 0)
+		testfail.On(t, err)
+		var finished journal.ToolCallFinished
+		for _, record := range records {
+			if entry, ok := record.Entry.(journal.ToolCallFinished); ok {
+				finished = entry
+			}
+		}
+		if finished.Outcome != journal.OutcomeOK {
+			t.Errorf("got %+v", finished)
+		}
+	})
 }
