@@ -18,7 +18,7 @@ func (s takenStep) approveAll() {
 	for _, wait := range waits {
 		s.world.approved(cmp.Or(wait.Get("origin.call_id").Str, wait.Get("call_id").Str), wait.Get("arguments").Raw)
 	}
-	if s.via == "ai-sdk" && len(waits) > 0 && s.approveInChat(run.run, len(waits)) {
+	if s.via == "ai-sdk" && len(waits) > 0 && s.approveInChat(run, len(waits)) {
 		return
 	}
 	for _, wait := range waits {
@@ -27,15 +27,15 @@ func (s takenStep) approveAll() {
 }
 
 // approveInChat reports false unless the chat's last message has count approvals, all of the given Run.
-func (s takenStep) approveInChat(run string, count int) bool {
+func (s takenStep) approveInChat(run walkResponse, count int) bool {
 	messages := s.loadChat()
 	if len(messages) == 0 {
 		return false
 	}
 	last := messages[len(messages)-1]
 	requested := last.Get(`parts.#(state=="approval-requested")#`).Array()
-	isOfOther := func(part gjson.Result) bool { return !strings.HasPrefix(part.Get("approval.id").Str, run) }
-	if len(requested) != count || slices.ContainsFunc(requested, isOfOther) {
+	isOfOther := func(part gjson.Result) bool { return !strings.HasPrefix(part.Get("approval.id").Str, run.run) }
+	if len(requested) != count || slices.ContainsFunc(requested, isOfOther) || s.hasChanged(run) {
 		return false
 	}
 	approve := strings.NewReplacer(`"approval-requested"`, `"approval-responded"`, `"approval":{`, `"approval":{"approved":true,`)
@@ -93,11 +93,14 @@ func (l *walkLog) checkLaterMessages(run *walkRun, shown gjson.Result) {
 	for _, other := range l.runs {
 		isWithdrawn := other.queued && other.stopped != never
 		isNewer := other.root == other && other.conversation() == run.conversation() && other.started > run.started
+		// Two messages of one moment may be stored in another order than they arrived, unless one is queued behind the other.
+		isBehind := other.queued && other.continues(run)
+		isUnordered := other.sent == run.sent && !isBehind && !isWithdrawn
 		var want []string
 		switch {
 		case other == run:
 			want = run.messages[run.shown:]
-		case other.sent == run.sent && !other.queued, other.deleting != never && other.deleted == never:
+		case isUnordered, other.deleting != never && other.deleted == never:
 			continue // it is unclear which Run is newer, or whether this one exists
 		case isNewer && !isWithdrawn && other.deleted == never:
 			want = other.messages

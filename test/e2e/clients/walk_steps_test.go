@@ -239,7 +239,7 @@ func (s takenStep) approve(amends bool) {
 		callID = origin.Get("call_id").Str
 	}
 	s.world.approved(callID, arguments)
-	if s.via == "ag-ui" && s.resume(run.run, arguments) {
+	if s.via == "ag-ui" && s.resume(run, arguments) {
 		return
 	}
 	body := fmt.Sprintf(`{"call_id":%s,"seen":%s,"arguments":%s}`, wait.Get("call_id").Raw, run.Get("seq").Raw, arguments)
@@ -247,15 +247,21 @@ func (s takenStep) approve(amends bool) {
 }
 
 // resume approves a call in AG-UI. It reports false unless the chat shows exactly one wait, which is of the given Run.
-func (s takenStep) resume(run, arguments string) bool {
+func (s takenStep) resume(run walkResponse, arguments string) bool {
 	interrupts := s.world.do("ann", "GET /v1/specs/agent/ag-ui/t/messages", "").Get("interrupts").Array()
-	if len(interrupts) != 1 || !strings.HasPrefix(interrupts[0].Get("id").Str, run) {
+	if len(interrupts) != 1 || !strings.HasPrefix(interrupts[0].Get("id").Str, run.run) || s.hasChanged(run) {
 		return false
 	}
 	const format = `{"threadId":"t","runId":"r%d","messages":[],` +
 		`"resume":[{"interruptId":%s,"status":"resolved","payload":{"approved":true,"editedArgs":%s}}]}`
 	s.world.do("ann", "POST /v1/specs/agent/ag-ui", fmt.Sprintf(format, s.n, interrupts[0].Get("id").Raw, arguments))
 	return true
+}
+
+// hasChanged reports whether a Run has new records since the step read it. After a simultaneous decision, the chat may show
+// the Run's next wait, and the step would approve another call than the one that it has noted in the log.
+func (s takenStep) hasChanged(run walkResponse) bool {
+	return s.world.do("ann", "GET /v1/runs/"+run.run, "").Get("seq").Int() != run.Get("seq").Int()
 }
 
 func (s takenStep) deny() {

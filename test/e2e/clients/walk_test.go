@@ -121,6 +121,8 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"a crash with queued calls":            "send annotated sequence respond hang; restart; approve-all",
 		"a stop with queued calls":             "send strict sequence hang; cancel; retry; approve-all",
 		"a lost write before queued calls":     "send ai-sdk annotated sequence drop; approve-all ai-sdk",
+		"a branch beside a queued message":     "send chat; send single hang; follow single drop 1 + queue chat",
+		"two approvers of ordered calls":       "send annotated parallel drop drop; approve + approve ag-ui; approve + approve-all ai-sdk",
 		"a write that finishes on a branch":    "send chat; send single hang; follow chat 1; release; send single",
 	} {
 		t.Run(name, func(t *testing.T) {
