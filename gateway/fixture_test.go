@@ -21,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -88,7 +89,7 @@ func newFixture(t testing.TB, tools []mcptest.Tool, change ...func(*psych.Option
 		t.Fatal(err)
 	}
 	var err error
-	if s.store, err = sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db")); err != nil {
+	if s.store, err = sqlite.Open(t.Context(), journalfile.New(t)); err != nil {
 		t.Fatal(err)
 	}
 	options := psych.Options{

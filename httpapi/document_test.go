@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -23,8 +24,8 @@ import (
 type apiDocument struct {
 	Paths      map[string]map[string]json.RawMessage `json:"paths"`
 	Components struct {
-		Schemas   json.RawMessage       `json:"schemas"`
-		Responses map[string]bodySchema `json:"responses"`
+		Schemas   map[string]*jsonschema.Schema `json:"schemas"`
+		Responses map[string]bodySchema         `json:"responses"`
 	} `json:"components"`
 }
 
@@ -45,6 +46,7 @@ type bodySchema struct {
 var parseDocument = sync.OnceValues(func() (document apiDocument, err error) {
 	text, err := yaml.YAMLToJSON(httpapi.Document)
 	if err == nil {
+		text = bytes.ReplaceAll(text, []byte("#/components/schemas/"), []byte("#/$defs/"))
 		err = json.Unmarshal(text, &document)
 	}
 	return document, err
@@ -96,7 +98,7 @@ func (d apiDocument) validate(schema bodySchema, contentType string, body []byte
 	if contentType != "application/json" {
 		return nil
 	}
-	resolved, err := compile(fmt.Sprintf(`{"$defs":%s,"allOf":[%s]}`, d.Components.Schemas, content.Schema))
+	resolved, err := d.compile(content.Schema)
 	if err != nil {
 		return err
 	}
@@ -110,13 +112,14 @@ func (d apiDocument) validate(schema bodySchema, contentType string, body []byte
 // compiled caches schemas by their text.
 var compiled sync.Map
 
-func compile(text string) (*jsonschema.Resolved, error) {
-	once, _ := compiled.LoadOrStore(text, sync.OnceValues(func() (*jsonschema.Resolved, error) {
+func (d apiDocument) compile(text json.RawMessage) (*jsonschema.Resolved, error) {
+	once, _ := compiled.LoadOrStore(string(text), sync.OnceValues(func() (*jsonschema.Resolved, error) {
 		var schema jsonschema.Schema
-		if err := json.Unmarshal([]byte(strings.ReplaceAll(text, "#/components/schemas/", "#/$defs/")), &schema); err != nil {
+		if err := json.Unmarshal(text, &schema); err != nil {
 			return nil, err
 		}
-		return schema.Resolve(nil)
+		root := jsonschema.Schema{Defs: d.Components.Schemas, AllOf: []*jsonschema.Schema{&schema}}
+		return root.Resolve(nil)
 	}))
 	return once.(func() (*jsonschema.Resolved, error))()
 }

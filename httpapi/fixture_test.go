@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -87,7 +87,7 @@ func newFixture(t testing.TB, change ...func(*httpapi.Options)) *fixture {
 	})
 	core, logs := observer.New(zap.DebugLevel)
 	s.logs = logs
-	store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db"))
+	store, err := sqlite.Open(t.Context(), journalfile.New(t))
 	if err != nil {
 		t.Fatal(err)
 	}

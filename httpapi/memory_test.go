@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	goruntime "runtime"
 	"strings"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -75,7 +75,7 @@ const largeText, steeringText, steeringCount = 600 << 10, 300 << 10, 7
 const slack = 500 << 10
 
 func newLargeRuns(t testing.TB, budget int64) *largeRuns {
-	store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db"))
+	store, err := sqlite.Open(t.Context(), journalfile.New(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,6 +23,7 @@ import (
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -54,7 +54,7 @@ type closableStore interface {
 
 // newTwoNodes starts the nodes on SQLite.
 func newTwoNodes(t testing.TB) *twoNodes {
-	file := filepath.Join(t.TempDir(), "runs.db")
+	file := journalfile.New(t)
 	n := newTwoNodesOn(t, func() (closableStore, error) { return sqlite.Open(t.Context(), file) })
 	var err error
 	n.db, err = sql.Open("sqlite", file+"?_pragma=busy_timeout(20000)")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +15,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
@@ -31,7 +31,7 @@ type idleAPI struct {
 }
 
 func newIdleAPI(t testing.TB, admitOnly bool) idleAPI {
-	store, err := sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "runs.db"))
+	store, err := sqlite.Open(t.Context(), journalfile.New(t))
 	if err != nil {
 		t.Fatal(err)
 	}

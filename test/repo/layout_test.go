@@ -34,7 +34,9 @@ func isOurs(path string) bool { return path == module || strings.HasPrefix(path,
 
 func packages(t *testing.T) []listed {
 	t.Helper()
-	output, err := exec.CommandContext(t.Context(), "go", "list", "-e", "-json", "./...").Output()
+	// Without a list of fields, the command would also hash every dependency to see which packages are stale.
+	const fields = "ImportPath,Dir,Doc,Imports,TestImports,XTestImports"
+	output, err := exec.CommandContext(t.Context(), "go", "list", "-e", "-json="+fields, "./...").Output()
 	if err != nil {
 		t.Fatalf("the packages cannot be listed: %v", err)
 	}

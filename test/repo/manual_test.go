@@ -140,7 +140,11 @@ func TestDocs_PathsInSourceFilesExist(t *testing.T) {
 		case !entry.Type().IsRegular():
 			return nil
 		}
-		for _, match := range mention.FindAllStringSubmatch(contentOf(t, path), -1) {
+		text := contentOf(t, path)
+		if !strings.Contains(text, "docs/") { // much faster than the pattern
+			return nil
+		}
+		for _, match := range mention.FindAllStringSubmatch(text, -1) {
 			found++
 			if _, err := os.Stat("docs/" + match[1]); err != nil || match[2] != "" && !anchors[match[0]] {
 				t.Errorf("%s names %s, which does not exist", path, match[0])

@@ -3,12 +3,12 @@ package models_test
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"testing"
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -53,7 +53,7 @@ func must[T any](value T, err error) T {
 }
 
 func openStore(t testing.TB) journal.Store {
-	store := must(sqlite.Open(t.Context(), filepath.Join(t.TempDir(), "psych.db")))
+	store := must(sqlite.Open(t.Context(), journalfile.New(t)))
 	t.Cleanup(func() { store.Close() })
 	return store
 }

@@ -3,13 +3,13 @@ package tenants_test
 import (
 	"context"
 	"net/netip"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/journal/sqlite"
@@ -54,7 +54,7 @@ func TestStores_SupportBudgetsAndWebhooks(t *testing.T) {
 	}
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
-		suite(t, func() string { return filepath.Join(t.TempDir(), "psych.db") },
+		suite(t, func() string { return journalfile.New(t) },
 			func(path string) journal.Store { return budgetMust(sqlite.Open(t.Context(), path)) })
 	})
 	t.Run("postgres", func(t *testing.T) {

@@ -1,34 +1,20 @@
 package harness
 
 import (
-	"os"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/journalfile"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// emptyJournal holds the file of a new journal, which is much faster to copy than to create.
-var emptyJournal atomic.Pointer[[]byte]
-
 // NewStore returns a temporary SQLite journal.
 func NewStore(t testing.TB) journal.Store {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "psych.db")
-	if emptyJournal.Load() == nil {
-		store, err := sqlite.Open(t.Context(), path)
-		testfail.On(t, err)
-		testfail.On(t, store.Close())
-		content, err := os.ReadFile(path)
-		testfail.On(t, err)
-		emptyJournal.Store(&content)
-	}
-	testfail.On(t, os.WriteFile(path, *emptyJournal.Load(), 0o600))
-	store, err := sqlite.Open(t.Context(), path)
+	store, err := sqlite.Open(t.Context(), journalfile.New(t))
 	testfail.On(t, err)
 	t.Cleanup(func() {
 		testfail.Note(t, store.Close())
