@@ -199,6 +199,36 @@ def check_lists() -> None:
     raised(APIError, runs.__next__)
 
 
+def check_shortened_conversations() -> None:
+    """A conversation outlives its last Run, which is its cursor."""
+    conversations: dict[str, list[int]] = {}
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        before = int(request.url.params.get("before", 0))
+        if before and not any(before in runs for runs in conversations.values()):
+            return httpx.Response(404, json={"error": {"kind": "", "code": "run_not_found", "message": "m"}})
+        at = "2040-01-02T00:00:00Z"
+        page = []
+        for name, runs in sorted(conversations.items(), key=lambda item: item[1][-1], reverse=True):
+            if not before or runs[-1] < before:
+                page.append({"id": name, "last_run_id": str(runs[-1]), "started_at": at, "changed_at": at})
+        return httpx.Response(200, json={"conversations": page[:2]})
+
+    for shortened in ("cba", "b", "c"):
+        for resends in (False, True):
+            conversations.update(a=[1, 4], b=[2, 5], c=[3, 6])
+            seen = ""
+            for conversation in mocked(respond).conversations.list():
+                name = conversation["id"]
+                assert name not in seen, (shortened, seen, name)
+                seen += name
+                if name in shortened:
+                    deleted = conversations[name].pop()
+                    if resends:
+                        conversations[name].append(deleted + 100)
+            assert seen == "cba", (shortened, seen)
+
+
 def mistakes(client: Client, event: psych_client.RunEvent) -> None:
     """Never runs. mypy fails if it does not find the mistake that a comment ignores."""
     event.approve()  # type: ignore[union-attr]
@@ -222,3 +252,4 @@ check_run_text()
 check_reasoning()
 check_datetime()
 check_lists()
+check_shortened_conversations()

@@ -127,3 +127,33 @@ runs = listing.runs.list({ limit: 1000 });
 for (let i = 0; i < 3000; i++) await runs.next();
 listing.ids = new Set([3000]);
 await assert.rejects(runs.next(), APIError);
+
+/** Serves pages of two conversations. @param {Record<string, number[]>} runsOf @param {URLSearchParams} query @returns {Response} */
+function listConversations(runsOf, query) {
+  const before = Number(query.get("before"));
+  const isDeleted = before && !Object.values(runsOf).flat().includes(before);
+  if (isDeleted) return Response.json({ error: { kind: "", code: "run_not_found", message: "m" } }, { status: 404 });
+  const all = Object.entries(runsOf).map(([id, ids]) => ({ id, last: Math.max(...ids) }));
+  const older = all.filter(({ last }) => !before || last < before);
+  const page = older.toSorted((a, b) => b.last - a.last).slice(0, 2);
+  const at = new Date(0);
+  return Response.json({ conversations: page.map(({ id, last }) => ({ id, last_run_id: String(last), started_at: at, changed_at: at })) });
+}
+
+// A conversation outlives its last Run, which is its cursor.
+for (const shortened of ["cba", "b", "c"]) {
+  for (const resends of [false, true]) {
+    /** @type {Record<string, number[]>} */
+    const runsOf = { a: [1, 4], b: [2, 5], c: [3, 6] };
+    const { conversations } = new Client(url, "token", { fetch: async (address) => listConversations(runsOf, new URL(String(address)).searchParams) });
+    let listed = "";
+    for await (const { id, last_run_id } of conversations.list()) {
+      assert.ok(!listed.includes(id), `${id} follows ${listed}`);
+      listed += id;
+      if (!shortened.includes(id)) continue;
+      runsOf[id].pop();
+      if (resends) runsOf[id].push(Number(last_run_id) + 100);
+    }
+    assert.equal(listed, "cba", shortened);
+  }
+}

@@ -10,13 +10,15 @@ _MAX_CURSORS = 2000
 
 class Position:
     """A page starts before a Run that must still exist. If it has been deleted, the listing continues from the latest
-    item that remains, or from its start. No item repeats, because all that followed that one have been deleted."""
+    item that remains, or from its start. No Run repeats, because all that followed that one have been deleted. But a
+    conversation outlives its last Run, so the position remembers the conversations that it has passed."""
 
     def __init__(self, field: str, before: str | None) -> None:
         self._field = field
         self._cursors = deque([before], maxlen=_MAX_CURSORS)
         self._first: dict[str, Any] = {}
         self._has_restarted = False
+        self._conversations: set[str] = set()
 
     @property
     def before(self) -> str | None:
@@ -26,6 +28,9 @@ class Position:
         """Moves past a page that is not empty, and returns the items to yield."""
         self._cursors.extend(item[self._field] for item in page)
         self._first = self._first or dict(page[0])
+        if self._field == "last_run_id":
+            page = [item for item in page if item["id"] not in self._conversations]
+            self._conversations.update(item["id"] for item in page)
         if not self._has_restarted:
             return page
         # The start of the listing may have new items by now. A loop that replaces each item would never finish if it got those.
