@@ -70,7 +70,8 @@ func (e *encoded) hasLongDescription() bool {
 }
 
 // mayHideLongDescription reports whether err looks like an outage or a context overflow, but may be the rejection of a long
-// description. Examples are a gateway's bare 502 and "Input is too long".
+// description. Examples are a gateway's bare 502 and "Input is too long". If an error quotes a description such as "Sets a
+// spending limit", it can also look like an unpaid account.
 func (s *session) mayHideLongDescription(err error) bool {
 	rejection, ok := errors.AsType[*provider.Rejection](err)
 	if !ok || provider.IsRateLimit(err) {
@@ -82,6 +83,8 @@ func (s *session) mayHideLongDescription(err error) bool {
 		isVague = !slices.Contains(timeoutStatuses, rejection.Status())
 	case rejection.Class == provider.Overflow:
 		isVague = !rejection.Matches(windowWording)
+	case rejection.Class == provider.Denied && rejection.Status() == http.StatusBadRequest:
+		isVague = false
 	default:
 		return false
 	}
@@ -114,6 +117,14 @@ func (s *session) tryShortDescriptions(ctx context.Context, failed *encoded, cau
 		next.unproven |= shortDescriptions
 	}
 	return s.encode(ctx, next)
+}
+
+// noteRateLimit is called for a request that has hit a rate limit. If that was the attempt with short descriptions, the next
+// call must start with those. Otherwise the rejected whole form could use up a tight limit on every retry.
+func (s *session) noteRateLimit() {
+	if s.wholeDescriptionsErr != nil {
+		s.fixes.put(s.descriptionsKey(), learnedFixes{descriptions: neitherAccepted})
+	}
 }
 
 func isOutage(err error) bool {

@@ -70,6 +70,7 @@ func TestDescriptions_MoveIntoTheSchemaBeforeAnythingIsLost(t *testing.T) {
 	for message, status := range map[string]int{
 		"Invalid 'tools[0].function.description': string too long": 400,
 		"'Does not support images' is too long":                    400,
+		"'Sets a spending limit' is too long - 'description'":      400,
 		"Invalid schema for function 't2'":                         400,
 		"The request does not match the schema":                    400,
 		"Invalid request parameters":                               400,
@@ -153,6 +154,42 @@ func sentForms(t *testing.T, s *server, request model.Request) string {
 		}
 	}
 	return forms.String()
+}
+
+func TestDescriptions_StayShortIfARateLimitStopsThatAttempt(t *testing.T) {
+	request, _ := describedAtLength()
+	request.Attempts = 1
+	for want, statuses := range map[string][]int{
+		"Ws s W ": {502, 429},
+		"W W W ":  {429, 429},
+	} {
+		received := 0
+		s := serve(t, chat, func(w http.ResponseWriter, _ *http.Request, _ string) bool {
+			if received == len(statuses) {
+				return false
+			}
+			w.WriteHeader(statuses[received])
+			received++
+			return true
+		})
+		var got strings.Builder
+		for range 3 {
+			got.WriteString(sentForms(t, s, request) + " ")
+		}
+		if got.String() != want {
+			t.Errorf("statuses %v: sent %q, want %q", statuses, got.String(), want)
+		}
+	}
+}
+
+func TestDescriptions_AreNotSuspectedOfAnUnpaidAccount(t *testing.T) {
+	request, _ := describedAtLength()
+	for message, status := range map[string]int{"Insufficient credits": 400, "Insufficient credits; see the plan's description": 402} {
+		s := serve(t, chat, failsIf(status, message, hasWholeDescription))
+		if got := sentForms(t, s, request); got != "W" {
+			t.Errorf("%q: sent %q", message, got)
+		}
+	}
 }
 
 func TestDescriptions_AreSuspectedAgainAfterTenMinutes(t *testing.T) {
