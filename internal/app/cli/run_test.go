@@ -111,6 +111,22 @@ func TestRun_NotesOnlyUnusedInput(t *testing.T) {
 	}
 }
 
+func TestRun_DoesNotNoteAFileThatTheShellReads(t *testing.T) {
+	t.Parallel()
+	file, err := os.Open(temporaryFile(t, "tasks.txt", "a\nb\n"))
+	testfail.On(t, err)
+	defer file.Close()
+	for range 2 {
+		line := make([]byte, 2)
+		_, err := file.Read(line)
+		testfail.On(t, err)
+		printed := standardErrorOf(t, file, append(runArguments(t, "memory", ""), "--input", string(line)))
+		if strings.Contains(printed, unusedInputNote) {
+			t.Errorf("after %q, it prints %s", line, printed)
+		}
+	}
+}
+
 func TestRun_WarnsOfAKeyWithoutAStore(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -33,7 +33,7 @@ func (p *program) noteUnusedInput() {
 }
 
 // inputHasContent reports whether file is a pipe or a regular file, and is not empty. It reads nothing, because a pipe may never
-// close, or may belong to a shell's loop.
+// close, or may belong to a shell's loop. If the shell has already read from a file, that file is not meant for the command.
 func inputHasContent(file *os.File) bool {
 	info, err := file.Stat()
 	if err != nil {
@@ -42,5 +42,9 @@ func inputHasContent(file *os.File) bool {
 	if info.Mode()&os.ModeNamedPipe != 0 {
 		return pipeHasContent(file)
 	}
-	return info.Mode().IsRegular() && info.Size() > 0
+	if !info.Mode().IsRegular() || info.Size() == 0 {
+		return false
+	}
+	offset, err := file.Seek(0, io.SeekCurrent)
+	return err == nil && offset == 0
 }
