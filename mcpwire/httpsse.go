@@ -27,11 +27,11 @@ type httpSSE struct {
 	agreed   atomic.Pointer[negotiated]
 	lostCtx  context.Context
 	markLost context.CancelFunc // cancels lostCtx
+	listener notifier
 
 	mu      sync.Mutex
 	pending map[int64]chan outcome // each channel has capacity 1
 	loss    *Fault                 // why the session was lost; set before lostCtx is done
-	notify  func(method string, params []byte) bool
 }
 
 // openHTTPSSE connects to a server with the HTTP+SSE transport. It opens the event stream at target, and waits for the
@@ -300,9 +300,7 @@ func (h *httpSSE) Notify(ctx context.Context, m *Message) *Fault {
 // Listen passes the notifications that arrive on the session's event stream to l, and blocks until ctx is done or the
 // session is lost. It sends no request, because that stream is already open.
 func (h *httpSSE) Listen(ctx context.Context, _ *Message, l Listener) *Fault {
-	h.mu.Lock()
-	h.notify = l.Notified
-	h.mu.Unlock()
+	h.listener.set(ctx, func(method string, params []byte) { l.Notified(method, params) })
 	l.Opened()
 	select {
 	case <-ctx.Done():

@@ -52,12 +52,7 @@ func (h *httpSSE) handleMessage(m *inbound, credential string) {
 	case m.isRequest():
 		h.respondByDefault(m, respond)
 	case m.method != "":
-		h.mu.Lock()
-		notify := h.notify
-		h.mu.Unlock()
-		if notify != nil {
-			notify(m.method, m.params)
-		}
+		h.listener.notify(m.method, m.params)
 	case m.isReply() && m.hasID():
 		f := outcome{reply: &Reply{Result: m.result}}
 		if m.fault != nil {

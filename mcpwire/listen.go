@@ -24,12 +24,11 @@ const (
 // server must open it within WatchHeaderTimeout. After that there is no idle timeout.
 func (s *streamable) Listen(ctx context.Context, m *Message, l Listener) *Fault {
 	agreed := s.agreed.Load()
-	onChange := func(method string) {
+	s.changed.set(ctx, func(method string, _ []byte) {
 		if method == methodListChanged {
 			l.Notified(method, nil)
 		}
-	}
-	s.changed.Store(&onChange)
+	})
 	x := s.beginStream(ctx)
 	defer x.finish()
 	defer s.bind(x, agreed)()

@@ -239,8 +239,8 @@ func (s *streamable) dropSessionState() {
 		stream.ctx.End(errReplaced)
 	}
 	clear(s.renewals.streams)
-	if onChange := s.changed.Load(); onChange != nil {
-		s.spawn(func(context.Context) { (*onChange)(methodListChanged) })
+	if onChange := s.changed.current(); onChange != nil {
+		s.spawn(func(context.Context) { onChange(methodListChanged, nil) })
 	}
 }
 

@@ -43,9 +43,7 @@ func (s *streamable) handleMessage(x *httpExchange, m *inbound, agreed *negotiat
 		return
 	}
 	if !m.isRequest() {
-		if changed := s.changed.Load(); changed != nil {
-			(*changed)(m.method)
-		}
+		s.changed.notify(m.method, nil)
 		return
 	}
 	if agreed == nil || agreed.modern {

@@ -35,7 +35,7 @@ type stdio struct {
 	status           string
 
 	connected, pinging atomic.Bool
-	listener           atomic.Pointer[func(*inbound)]
+	listener           notifier
 
 	mu      sync.Mutex
 	pending map[int64]chan outcome
@@ -204,12 +204,11 @@ func (s *stdio) Notify(ctx context.Context, m *Message) *Fault { return s.send(c
 func (s *stdio) Listen(ctx context.Context, m *Message, l Listener) *Fault {
 	listening, cancel := context.WithCancel(ctx)
 	defer cancel()
-	notify := func(m *inbound) {
-		if !l.Notified(m.method, m.params) {
+	s.listener.set(ctx, func(method string, params []byte) {
+		if !l.Notified(method, params) {
 			cancel()
 		}
-	}
-	s.listener.Store(&notify)
+	})
 	l.Opened()
 	if m.Method == "" {
 		return s.exited(ctx, false)

@@ -60,6 +60,30 @@ func (p stdioPeer) call(sendBy int64) <-chan *Fault {
 	return done
 }
 
+func TestStdio_CancelledWatchKeepsListener(t *testing.T) {
+	withStdioPeer(t, func(t *testing.T, p stdioPeer) {
+		notified := make(chan string, 1)
+		listen := func(ctx context.Context, name string) {
+			_ = p.client.Listen(ctx, &Message{}, Listener{
+				Opened: func() {},
+				Notified: func(string, []byte) bool {
+					notified <- name
+					return true
+				},
+			})
+		}
+		go listen(t.Context(), "live")
+		synctest.Wait()
+		cancelled, cancel := context.WithCancel(t.Context())
+		cancel()
+		listen(cancelled, "cancelled")
+		fmt.Fprintf(p, `{"method":%q}`+"\n", methodListChanged)
+		if got := <-notified; got != "live" {
+			t.Errorf("the %s listener was notified", got)
+		}
+	})
+}
+
 func TestStdio_ChecksLeaseAfterWaitingForPipe(t *testing.T) {
 	withStdioPeer(t, func(t *testing.T, p stdioPeer) {
 		p.call(0)

@@ -75,9 +75,7 @@ func (s *stdio) receive(m *inbound) {
 	case m.isRequest():
 		s.respondByDefault(m, s.post)
 	case m.method != "":
-		if notify := s.listener.Load(); notify != nil {
-			(*notify)(m)
-		}
+		s.listener.notify(m.method, m.params)
 	case m.fault != nil:
 		s.redactor().serverError(m.fault)
 		s.respond(m, outcome{fault: s.rpcFault(m.fault)})

@@ -33,10 +33,10 @@ type streamable struct {
 	renewals   renewals
 	reprobe    reprobe
 
-	// changed is called with the method of each notification that arrives on a call's response stream, and passes a
+	// changed receives the method of each notification that arrives on a call's response stream, and passes a
 	// tool list change on to the listener. Before 2026-07-28, a server may announce such a change there instead of on
-	// the notification stream. It is nil until Listen is called.
-	changed atomic.Pointer[func(method string)]
+	// the notification stream.
+	changed notifier
 	// listened means that a notification stream has opened at least once.
 	listened atomic.Bool
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
@@ -223,4 +225,57 @@ func TestWatch_ReportsChangeSentOnResponseStream(t *testing.T) {
 	if _, err := call(t.Context(), s, "bootstrap"); err != nil || changed.Load() != 1 {
 		t.Errorf("%v, notified %d times", err, changed.Load())
 	}
+}
+
+// watchCancelled acts as the watcher of a previous session whose goroutine starts late.
+func watchCancelled(t testing.TB, s *mcpwire.Session, changed func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, _ = s.Watch(ctx, "", func() {}, changed)
+}
+
+func TestWatch_CancelledWatchKeepsListener(t *testing.T) {
+	t.Run("response stream", func(t *testing.T) {
+		p := newPeer(t, legacy)
+		p.handle("bootstrap", events(changedOnce+"data: $REPLY\n\n"))
+		s := connect(t, p)
+		notified := make(chan string, 1)
+		_, _ = s.Watch(t.Context(), "", func() {}, func() { notified <- "live" })
+		watchCancelled(t, s, func() { notified <- "cancelled" })
+		if _, err := call(t.Context(), s, "bootstrap"); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-notified; got != "live" {
+			t.Errorf("the %s listener was notified", got)
+		}
+	})
+	t.Run("SSE", func(t *testing.T) {
+		p := newSSEPeer(t)
+		s := connectSSE(t, p)
+		notified := make(chan string, 1)
+		opened := make(chan struct{})
+		var watching sync.WaitGroup
+		t.Cleanup(watching.Wait)
+		watching.Go(func() { _, _ = s.Watch(t.Context(), "", func() { close(opened) }, func() { notified <- "live" }) })
+		<-opened
+		watchCancelled(t, s, func() { notified <- "cancelled" })
+		p.send(changedOnce)
+		if got := <-notified; got != "live" {
+			t.Errorf("the %s listener was notified", got)
+		}
+	})
+}
+
+// A server may drop an elicitation request if its stream is not open yet, so the first call waits for a real attempt.
+func TestWatch_CancelledWatchDoesNotReleaseFirstCall(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		s := connect(t, newPeer(t, legacy), elicits)
+		watchCancelled(t, s, func() {})
+		time.AfterFunc(time.Second, func() { _, _ = s.Watch(t.Context(), "", func() {}, func() {}) })
+		began := time.Now()
+		_, err := s.CallTool(t.Context(), &messages.CallTool{RunId: "run", Tool: "echo"})
+		if waited := time.Since(began); err != nil || waited != time.Second {
+			t.Errorf("the call waited %v: %v", waited, err)
+		}
+	})
 }
