@@ -39,12 +39,11 @@ for session in (False, True):
 
 func TestRun_EnforcesWallTime(t *testing.T) {
 	asUsers(t, func(t *testing.T) {
-		in := usable(t, bubblewrap.Options{Limits: sandbox.Limits{Wall: 2 * time.Second}})
 		for name, code := range map[string]string{
 			"that is stopped":          "os.kill(os.getpid(), signal.SIGSTOP)",
 			"whose children are":       "for i in range(9):\n    if os.fork() == 0: os.kill(os.getpid(), signal.SIGSTOP)\ntime.sleep(60)",
 			"that the kernel holds up": "ctypes.CDLL(None).syscall(56, ctypes.c_long(0x4000 | 17), 0, 0, 0, 0) or time.sleep(60)",
-			"that never reads":         "for i in range(60): os.write(3, b'{\"call\":%d,\"name\":\"large\",\"arguments\":{}}\\n' % (i + 1))\ntime.sleep(60)",
+			"that never reads":         "for i in range(60): os.write(3, b'{\"call\":%d,\"name\":\"large\",\"arguments\":{}}\\n' % (i + 2))\ntime.sleep(60)",
 			// Each socket is sent over the other, which forms a cycle that the kernel collects only when some
 			// socket is closed. Until then the descriptors sent with them stay open, including the program's
 			// stdout.
@@ -53,14 +52,39 @@ a, b = socket.socketpair()
 for one in (a, b): socket.send_fds(one, [b"x"], [a.fileno(), b.fileno(), 1, 2])
 time.sleep(60)`,
 		} {
-			began := time.Now()
-			calls := &caller{answer: func(sandbox.Call) sandbox.Answer { return sandbox.Answer{Text: strings.Repeat("x", 1<<20)} }}
-			result := runWith(t, in, "import ctypes, os, signal, socket, time\nprint('hello')\n"+code, calls)
-			if took := time.Since(began); result.OK() || result.Stdout != "hello\n" || took > 20*time.Second {
-				t.Errorf("a program %s: after %v: %+v", name, took, result)
+			result, overrun := runUntilWall(t, code)
+			if result.OK() || result.Stdout != "hello\n" || overrun > maxOverrun {
+				t.Errorf("a program %s: %v after its limit: %+v", name, overrun, result)
 			}
 		}
 	})
+}
+
+const maxOverrun = 18 * time.Second
+
+// runUntilWall runs a program that prints hello and then executes code. overrun is how far it exceeded its wall time.
+//
+// The wall time includes the interpreter's start, which can take seconds on a busy machine. A program that is killed
+// before it reaches code tests nothing. So it announces that point with a call, and without one it runs again for longer.
+func runUntilWall(t *testing.T, code string) (result sandbox.Result, overrun time.Duration) {
+	t.Helper()
+	const preamble = `import ctypes, os, signal, socket, time
+print('hello')
+os.write(3, b'{"call":1,"name":"never","arguments":{}}\n')
+`
+	for _, wall := range []time.Duration{2 * time.Second, 8 * time.Second, 30 * time.Second} {
+		in := usable(t, bubblewrap.Options{Limits: sandbox.Limits{Wall: wall}})
+		calls := &caller{answer: func(sandbox.Call) sandbox.Answer { return sandbox.Answer{Text: strings.Repeat("x", 1<<20)} }}
+		began := time.Now()
+		result = runWith(t, in, preamble+code, calls)
+		overrun = time.Since(began) - wall
+		killedDuringStart := len(calls.names) == 0 && result.Limit == sandbox.LimitWall
+		if !killedDuringStart || overrun > maxOverrun {
+			return result, overrun
+		}
+	}
+	t.Fatalf("the program never started: %+v", result)
+	return result, overrun
 }
 
 // Run waits for a program's output, but not indefinitely for a process that holds the pipe open.
