@@ -52,21 +52,22 @@ a, b = socket.socketpair()
 for one in (a, b): socket.send_fds(one, [b"x"], [a.fileno(), b.fileno(), 1, 2])
 time.sleep(60)`,
 		} {
-			result, overrun := runUntilWall(t, code)
-			if result.OK() || result.Stdout != "hello\n" || overrun > maxOverrun {
-				t.Errorf("a program %s: %v after its limit: %+v", name, overrun, result)
+			result := runUntilWall(t, code)
+			// A program that closes its connection may be killed for that before its time is up.
+			disconnected := strings.Contains(code, "closerange") && result.Died != ""
+			killed := result.Limit == sandbox.LimitWall || disconnected
+			if !killed || result.Stdout != "hello\n" {
+				t.Errorf("a program %s: %+v", name, result)
 			}
 		}
 	})
 }
 
-const maxOverrun = 18 * time.Second
-
-// runUntilWall runs a program that prints hello and then executes code. overrun is how far it exceeded its wall time.
+// runUntilWall runs a program that prints hello and then executes code. It checks that the limit is neither early nor late.
 //
 // The wall time includes the interpreter's start, which can take seconds on a busy machine. A program that is killed
 // before it reaches code tests nothing. So it announces that point with a call, and without one it runs again for longer.
-func runUntilWall(t *testing.T, code string) (result sandbox.Result, overrun time.Duration) {
+func runUntilWall(t *testing.T, code string) (result sandbox.Result) {
 	t.Helper()
 	const preamble = `import ctypes, os, signal, socket, time
 print('hello')
@@ -77,14 +78,18 @@ os.write(3, b'{"call":1,"name":"never","arguments":{}}\n')
 		calls := &caller{answer: func(sandbox.Call) sandbox.Answer { return sandbox.Answer{Text: strings.Repeat("x", 1<<20)} }}
 		began := time.Now()
 		result = runWith(t, in, preamble+code, calls)
-		overrun = time.Since(began) - wall
+		took := time.Since(began)
+		early := result.Limit == sandbox.LimitWall && took < wall
+		if early || took > wall+18*time.Second {
+			t.Fatalf("with a limit of %v, %q took %v: %+v", wall, code, took, result)
+		}
 		killedDuringStart := len(calls.names) == 0 && result.Limit == sandbox.LimitWall
-		if !killedDuringStart || overrun > maxOverrun {
-			return result, overrun
+		if !killedDuringStart {
+			return result
 		}
 	}
 	t.Fatalf("the program never started: %+v", result)
-	return result, overrun
+	return result
 }
 
 // Run waits for a program's output, but not indefinitely for a process that holds the pipe open.
