@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
 )
@@ -123,6 +125,25 @@ func TestRun_DoesNotNoteAFileThatTheShellReads(t *testing.T) {
 		printed := standardErrorOf(t, file, append(runArguments(t, "memory", ""), "--input", string(line)))
 		if strings.Contains(printed, unusedInputNote) {
 			t.Errorf("after %q, it prints %s", line, printed)
+		}
+	}
+}
+
+func TestRun_DoesNotNoteAPipeThatTheShellReads(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux reveals another process's input")
+	}
+	endpoint := mcptest.NewModel(t)
+	endpoint.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.Say("done") })
+	for script, want := range map[string]int{
+		`printf 'a\nb\nc\n' | while read line; do "$@" --input "$line"; done`: 0,
+		`printf 'a diff' | "$@" --input Review`:                               1,
+	} {
+		arguments := append([]string{"-c", script, "sh", testenv.RuntimeBinary(t)}, runArgumentsAt(t, endpoint.URL(), "memory", "")...)
+		printed, err := exec.CommandContext(t.Context(), "sh", arguments...).CombinedOutput()
+		if err != nil || strings.Count(string(printed), unusedInputNote) != want {
+			t.Errorf("%s: got %v and %s", script, err, printed)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 	"os"
 )
@@ -33,18 +34,26 @@ func (p *program) noteUnusedInput() {
 }
 
 // inputHasContent reports whether file is a pipe or a regular file, and is not empty. It reads nothing, because a pipe may never
-// close, or may belong to a shell's loop. If the shell has already read from a file, that file is not meant for the command.
+// close, or may belong to a shell's loop. If the shell has already read from a file, or has a pipe as its own input, that
+// content is not meant for the command.
 func inputHasContent(file *os.File) bool {
 	info, err := file.Stat()
 	if err != nil {
 		return false
 	}
 	if info.Mode()&os.ModeNamedPipe != 0 {
-		return pipeHasContent(file)
+		return pipeHasContent(file) && !isParentsInput(info)
 	}
 	if !info.Mode().IsRegular() || info.Size() == 0 {
 		return false
 	}
 	offset, err := file.Seek(0, io.SeekCurrent)
 	return err == nil && offset == 0
+}
+
+// isParentsInput reports whether the parent process has the same standard input, as the shell does in "ls | while read".
+// Only Linux reveals that, so it returns false elsewhere.
+func isParentsInput(input os.FileInfo) bool {
+	parents, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", os.Getppid()))
+	return err == nil && os.SameFile(input, parents)
 }
