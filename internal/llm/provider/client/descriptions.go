@@ -23,11 +23,13 @@ import (
 const ShortDescription = 1024
 
 var (
-	moveDescriptions = NewRule(shortDescriptions, "move long descriptions into the schemas", `description|too long|\b1,?024\b`).Lossless().First()
+	moveDescriptions = NewRule(shortDescriptions, "move long descriptions into the schemas", lengthWording.String()).Lossless().First()
 
+	lengthWording      = regexp.MustCompile(`description|too long|\b1,?024\b`)
 	descriptionWording = regexp.MustCompile(`description`)
 	windowWording      = regexp.MustCompile(`token|context`)
 
+	invalidStatuses = []int{http.StatusBadRequest, http.StatusUnprocessableEntity}
 	// timeoutStatuses are no rejections, and one more attempt would delay a fallback for long. 524 is Cloudflare's.
 	timeoutStatuses = []int{http.StatusRequestTimeout, http.StatusGatewayTimeout, 524}
 )
@@ -83,8 +85,8 @@ func (s *session) mayHideLongDescription(err error) bool {
 		isVague = !slices.Contains(timeoutStatuses, rejection.Status())
 	case rejection.Class == provider.Overflow:
 		isVague = !rejection.Matches(windowWording)
-	case rejection.Class == provider.Denied && rejection.Status() == http.StatusBadRequest:
-		isVague = false
+	case rejection.Class == provider.Denied && slices.Contains(invalidStatuses, rejection.Status()):
+		return rejection.Matches(lengthWording)
 	default:
 		return false
 	}

@@ -71,6 +71,8 @@ func TestDescriptions_MoveIntoTheSchemaBeforeAnythingIsLost(t *testing.T) {
 		"Invalid 'tools[0].function.description': string too long": 400,
 		"'Does not support images' is too long":                    400,
 		"'Sets a spending limit' is too long - 'description'":      400,
+		"'Sets a spending limit' is too long":                      400,
+		"At most 1024 characters: 'Sets a spending limit'":         422,
 		"Invalid schema for function 't2'":                         400,
 		"The request does not match the schema":                    400,
 		"Invalid request parameters":                               400,
