@@ -11,7 +11,7 @@ import (
 // Decision is a supervisor's response to a failed actor.
 type Decision string
 
-// docs/internals/architecture.md describes when each decision is made and how it affects callers.
+// docs/guides/actors.md describes when each decision is made and how it affects callers.
 const (
 	// Restart schedules a restart after a backoff.
 	Restart Decision = "restart"

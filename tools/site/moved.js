@@ -51,7 +51,7 @@ const movedSections = {
   "guides/embedding#report-a-failure": "docs/reference/go.md#report-a-failure",
   "guides/embedding#send-a-job-back": "docs/guides/embedding.md#work-from-a-queue",
   "guides/embedding#shut-a-worker-down": "docs/guides/embedding.md#work-from-a-queue",
-  "guides/embedding#test-with-faults": "docs/guides/testing-agents.md#inject-faults",
+  "guides/embedding#test-with-faults": "docs/guides/actors.md#inject-faults",
   "guides/embedding#write-a-tool": "docs/guides/go-tools.md#write-a-tool",
   "guides/files#encodings": "docs/reference/files.md#encodings",
   "guides/files#limits": "docs/reference/files.md#limits",
@@ -118,6 +118,7 @@ const movedSections = {
   "guides/servers#sessions-and-cookies": "docs/reference/tools.md#sessions-and-cookies",
   "guides/servers#stdio-servers": "docs/guides/stdio.md",
   "guides/servers#the-stdio-sandbox": "docs/guides/stdio.md#the-stdio-sandbox",
+  "guides/testing-agents#inject-faults": "docs/guides/actors.md#inject-faults",
   "guides/testing-agents#limits": "docs/guides/testing-agents.md#collect-feedback",
   "guides/testing-agents#replay-a-plan": "docs/reference/go.md#replay-a-plan",
   "guides/upgrading#from-010": "docs/guides/upgrading.md#from-an-older-release",
@@ -132,6 +133,7 @@ const movedSections = {
   "guides/upgrading#from-070": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-080": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-090": "docs/guides/upgrading.md#from-an-older-release",
+  "internals/architecture#supervision-tree": "docs/guides/actors.md#the-tree",
   "reference/functions#the-call": "docs/reference/libraries.md#functions",
   "reference/limits#certificates-and-keys-of-nodes": "docs/guides/cluster.md#certificates",
   "reference/limits#client-libraries": "docs/guides/libraries.md#limits",
@@ -155,7 +157,7 @@ const movedSections = {
 };
 
 function followMovedSection() {
-  const page = /((?:guides|reference)\/[\w-]+)(?:\.html)?$/.exec(location.pathname)?.[1];
+  const page = /((?:guides|reference|internals)\/[\w-]+)(?:\.html)?$/.exec(location.pathname)?.[1];
   const target = movedSections[page + location.hash];
   if (target) {
     location.replace(target.replace("docs/", "../").replace(".md", ".html"));

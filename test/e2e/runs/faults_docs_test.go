@@ -24,10 +24,10 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// The example in docs/guides/testing-agents.md must be that of examples/faults, and the reference's plan must parse.
+// The example in docs/guides/actors.md must be that of examples/faults, and the reference's plan must parse.
 func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	t.Parallel()
-	page, source := harness.ReadSection(t, "docs/guides/testing-agents.md", "Inject faults"), harness.ReadFile(t, "examples/faults/supervisors_test.go")
+	page, source := harness.ReadSection(t, "docs/guides/actors.md", "Inject faults"), harness.ReadFile(t, "examples/faults/supervisors_test.go")
 	for _, block := range harness.Fenced(page, "go") {
 		if !strings.Contains(source, block) {
 			t.Errorf("no test contains\n%s", block)
@@ -44,7 +44,7 @@ func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	}
 }
 
-// decisionRow is a row of the supervision table in docs/internals/architecture.md.
+// decisionRow is a row of the supervision table in docs/guides/actors.md.
 type decisionRow struct {
 	actor, plan, call, run string
 	decisions              []supervision.Decision
@@ -55,7 +55,7 @@ var decisionRowPattern = regexp.MustCompile("(?m)^\\| (\\w+) \\| `([^`]+)` \\| (
 func tableOfDecisions(t *testing.T) []decisionRow {
 	t.Helper()
 	var rows []decisionRow
-	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/internals/architecture.md"), -1) {
+	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/guides/actors.md"), -1) {
 		rows = append(rows, decisionRow{actor: cells[1], plan: cells[2], decisions: decisionsOf(cells[3]), call: cells[4], run: cells[5]})
 	}
 	return rows
