@@ -1,4 +1,4 @@
-# docs/guides/cluster.md describes the installation.
+# docs/guides/kubernetes.md describes the installation.
 
 # Required: an image built from deploy/Dockerfile, with its tag or digest.
 image: ""
@@ -30,7 +30,7 @@ cluster:
   # Only pods of this release may connect to the cluster ports.
   networkPolicy: true
 
-# The volume of a single node. docs/guides/cluster.md shows how to enlarge it later.
+# The volume of a single node. docs/guides/kubernetes.md shows how to enlarge it later.
 persistence:
   size: 10Gi
   storageClass: ""
@@ -64,7 +64,7 @@ memory: 1Gi
 resources:
   requests: {cpu: 250m}
 # false gives the pod its own user namespace, which securityContext.procMount: Unmasked requires.
-# docs/guides/cluster.md lists the settings that the sandbox needs.
+# docs/guides/kubernetes.md lists the settings that the sandbox needs.
 hostUsers: true
 # The defaults below meet the restricted Pod Security level. If your values do not, the chart reads
 # the namespace and fails if its level would reject the pods. Set false if the namespace is exempt

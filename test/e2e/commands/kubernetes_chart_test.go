@@ -45,7 +45,7 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 
 func TestChart_RendersDocumentedValuesWithUserCertificates(t *testing.T) {
 	t.Parallel()
-	values := harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "yaml values")[0]
+	values := harness.Fenced(harness.ReadFile(t, "docs/guides/kubernetes.md"), "yaml values")[0]
 	objects := render(t, values+"\ncluster: {enabled: true, tlsSecret: psych-nodes}\ndrainSeconds: 100")
 	for _, want := range []struct{ object, path, value string }{
 		{"Secret/psych-ca", "kind", ""},
@@ -66,7 +66,7 @@ func TestChart_RendersDocumentedValuesWithUserCertificates(t *testing.T) {
 
 func TestChart_FollowsDocumentedUpgrade(t *testing.T) {
 	t.Parallel()
-	guide := harness.ReadFile(t, "docs/guides/cluster.md")
+	guide := harness.ReadFile(t, "docs/guides/kubernetes.md")
 	values := harness.Fenced(guide, "yaml values")[0] + "\ncluster: {enabled: true}"
 	old := render(t, values)["StatefulSet/psych"].Get("spec.template")
 	var steps, templates []string
@@ -152,7 +152,7 @@ func TestChart_KeepsOwnMemorySettings(t *testing.T) {
 
 func TestChart_RendersDocumentedSandboxValues(t *testing.T) {
 	t.Parallel()
-	values := harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "yaml sandbox")[0]
+	values := harness.Fenced(harness.ReadFile(t, "docs/guides/kubernetes.md"), "yaml sandbox")[0]
 	pod := render(t, values+"\nimage: psych")["StatefulSet/psych"].Get("spec.template.spec")
 	for path, want := range map[string]string{
 		"hostUsers":                              "false",

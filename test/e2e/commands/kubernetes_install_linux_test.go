@@ -49,7 +49,7 @@ func TestControlPlane(t *testing.T) {
 }
 
 func documented(t *testing.T, block string) string {
-	return harness.Fenced(harness.ReadFile(t, "docs/guides/cluster.md"), "yaml "+block)[0]
+	return harness.Fenced(harness.ReadFile(t, "docs/guides/kubernetes.md"), "yaml "+block)[0]
 }
 
 // The user may manage the chart's kinds of object, but may not read the namespace.

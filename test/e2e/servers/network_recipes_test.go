@@ -35,23 +35,26 @@ var vendorMetadata = map[string]func(map[string]any){
 
 func TestRecipes_ConnectToLocalServers(t *testing.T) {
 	t.Parallel()
-	var vendors spec.Version
+	var recipes []spec.Server
 	var settings config.Config
-	for _, block := range harness.Fenced(harness.ReadSection(t, "docs/guides/servers.md", "Recipes"), "yaml") {
+	for _, block := range harness.Fenced(harness.ReadFile(t, "docs/guides/vendors.md"), "yaml") {
 		var err error
-		if strings.HasPrefix(block, "name:") {
-			vendors, err = spec.Parse("servers.md", []byte(block))
-		} else {
-			settings, err = config.Parse("servers.md", []byte(block))
+		if !strings.HasPrefix(block, "name:") {
+			if settings, err = config.Parse("vendors.md", []byte(block)); err != nil {
+				t.Fatal(err)
+			}
+			continue
 		}
+		vendors, err := spec.Parse("vendors.md", []byte(block))
 		if err != nil {
 			t.Fatal(err)
 		}
+		recipes = append(recipes, vendors.Spec().MCPServers...)
 	}
-	if len(vendors.Spec().MCPServers) < len(vendorHeaders) {
+	if len(recipes) < len(vendorHeaders) {
 		t.Fatal("recipes are missing")
 	}
-	for _, recipe := range vendors.Spec().MCPServers {
+	for _, recipe := range recipes {
 		t.Run(recipe.Name, func(t *testing.T) {
 			t.Parallel()
 			if recipe.OAuth != nil {
