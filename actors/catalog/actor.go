@@ -41,6 +41,8 @@ type catalog struct {
 	requests map[supervision.Asked]*messages.GetCatalogue
 	// inspected is the ETag of the latest list for which Deps.Inspect returned true.
 	inspected string
+	// watchedLabel is the label that the session had at the latest attempt to open the change stream.
+	watchedLabel string
 	// stopFetch and stopWatch cancel the latest fetch and change stream. They are nil before the first.
 	stopFetch, stopWatch           func()
 	stopFetchTimer, stopSweepTimer func()
@@ -114,6 +116,7 @@ func (c *catalog) receiveOwn(ctx actor.Context, own any) {
 	case watchEnded:
 		c.deps.Logger.Debug("tool change stream closed", zap.Bool("again", message.again), zap.Error(message.err))
 		c.apply(ctx, c.machine.onWatchEnded(message.epoch, message.again, time.Now()))
+		c.checkReplaced(ctx)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -80,6 +81,7 @@ func (c *catalog) watch(epoch uint64) {
 	if epoch != c.machine.epoch || c.machine.state == Detached {
 		return
 	}
+	c.watchedLabel = c.sessionLabel()
 	source := c.deps.Source
 	work := c.work
 	changePending := c.changePending
@@ -100,5 +102,22 @@ func (c *catalog) onWatchChanged(ctx actor.Context, message watchChanged) {
 	c.changePending.Store(false)
 	if message.epoch == c.machine.epoch {
 		c.apply(ctx, c.machine.onChanged(time.Now()))
+		c.checkReplaced(ctx)
 	}
+}
+
+// checkReplaced notifies the machine if the session has been replaced since the latest attempt to open the change
+// stream. A session reports its replacement as a change of the list, which may arrive before or after that attempt ends.
+func (c *catalog) checkReplaced(ctx actor.Context) {
+	if c.sessionLabel() != c.watchedLabel {
+		c.apply(ctx, c.machine.onSessionReplaced())
+	}
+}
+
+// sessionLabel returns the label of the server's current session, or "" if there is none.
+func (c *catalog) sessionLabel() string {
+	if source, ok := c.deps.Source.(toolcall.Labelled); ok {
+		return source.Label()
+	}
+	return ""
 }

@@ -12,6 +12,8 @@ type watcher struct {
 	opened time.Time
 	// breaks counts the times the stream ended since it was last stable.
 	breaks int
+	// refused is true if the server seems to offer no stream, so no attempt to open one is in flight or scheduled.
+	refused bool
 }
 
 // onWatchOpened handles the opening of the change stream. The server could not send list_changed while the stream was
@@ -34,16 +36,35 @@ func (m *machine) onWatchOpened(epoch uint64, now time.Time) []effect {
 }
 
 // onWatchEnded reopens the change stream after a backoff, which grows each time that the stream ends within
-// minStableStream. If again is false, the server offers no list_changed notifications, and only the TTL refreshes the
-// list.
+// minStableStream. If again is false, the server offers no stream, and the catalog makes no further attempt in this
+// session.
 func (m *machine) onWatchEnded(epoch uint64, again bool, now time.Time) []effect {
-	if epoch != m.epoch || m.state == Detached || !again {
+	if epoch != m.epoch || m.state == Detached {
 		return nil
 	}
 	if !m.opened.IsZero() && now.Sub(m.opened) >= minStableStream {
 		m.breaks = 0
 	}
 	m.opened = time.Time{}
+	if !again {
+		m.refused = true
+		return nil
+	}
+	return m.reopenWatch()
+}
+
+// onSessionReplaced handles a session that the server has lost, and that was replaced without a new epoch. A server
+// responds to the request for a stream with 404 both if it offers none and if it has lost the session. So if the stream
+// was refused in the old session, the new one gets an attempt of its own.
+func (m *machine) onSessionReplaced() []effect {
+	if !m.refused || m.state == Detached {
+		return nil
+	}
+	m.refused = false
+	return m.reopenWatch()
+}
+
+func (m *machine) reopenWatch() []effect {
 	m.breaks++
-	return []effect{openWatch{epoch: epoch, breaks: m.breaks}}
+	return []effect{openWatch{epoch: m.epoch, breaks: m.breaks}}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -45,7 +46,10 @@ type epochSession struct {
 // lost reports whether the session is lost, even if the actor has not been notified yet.
 func (h *epochSession) lost() bool { return h.session.Lost().Err() != nil }
 
-var _ Source = (*holder)(nil)
+var (
+	_ Source            = (*holder)(nil)
+	_ toolcall.Labelled = (*holder)(nil)
+)
 
 var (
 	errNotOpen = failure.New(failure.KindMcpServerUnreachable, "the connection is not open", nil)
@@ -119,6 +123,16 @@ func (h *holder) Watch(ctx context.Context, opened, changed func()) (again bool,
 	return authorized(ctx, h.tokens, operation{name: "listen", background: true}, 0, func(ctx context.Context) (bool, error) {
 		return current.session.Watch(ctx, h.target.Load().GetCredential(), opened, changed)
 	})
+}
+
+// Label implements [toolcall.Labelled].
+func (h *holder) Label() string {
+	if current := h.current.Load(); current != nil {
+		if session, ok := current.session.(toolcall.Labelled); ok {
+			return session.Label()
+		}
+	}
+	return ""
 }
 
 // Awaits implements [Source].
