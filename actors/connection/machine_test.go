@@ -2,6 +2,7 @@ package connection
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -102,6 +104,42 @@ func TestMachine_FailedRetryKeepsSentFlag(t *testing.T) {
 		if done := responses(effects)["1"]; done.GetFailure().GetKind() != string(failure.KindOutcomeUnknown) || !done.GetSent() {
 			t.Errorf("with the session lost (%v) got response %v", lost, done)
 		}
+	}
+}
+
+// The first attempt's response is lost, and the repeat fails in a way that would normally mean that nothing was executed.
+func TestMachine_WriteIsUnknownIfItsRepeatFails(t *testing.T) {
+	repeat := func(isRead bool, err error) *messages.CallDone {
+		m := ready(t)
+		m.onCallTool(asked("1"), &messages.CallTool{Tool: "x", Target: &messages.Target{Server: "crm"}, Repeatable: true, ReadOnly: isRead}, begin)
+		m.onCallFinished(asked("1"), 1, nil, errInterrupted, true, begin)
+		return responses(m.onCallFinished(asked("1"), 2, nil, err, false, begin))["1"]
+	}
+	for _, err := range []error{
+		failure.New(failure.KindAuthorizationRequired, "log in", nil),
+		failure.New(failure.KindInsufficientScope, "needs a scope", nil),
+		failure.New(failure.KindMcpInputRequiredError, "needs sampling", nil),
+		&messages.NeedsInput{InputRequired: &messages.InputRequired{}},
+		messages.ErrStaleKey,
+	} {
+		write := repeat(false, err)
+		if write.GetFailure().GetKind() != string(failure.KindOutcomeUnknown) || !strings.Contains(write.GetFailure().GetMessage(), err.Error()) {
+			t.Errorf("%v: the write got %v", err, write)
+		}
+		if !write.GetSent() || write.GetStaleKey() || write.GetFailure().GetStaleKey() || write.GetInputRequired() != nil {
+			t.Errorf("%v: the write's caller would send it again: %v", err, write)
+		}
+		read := repeat(true, err)
+		if !read.GetStaleKey() && read.GetInputRequired() == nil && read.GetFailure().GetKind() != string(failure.KindOf(err)) {
+			t.Errorf("%v: the read got %v", err, read)
+		}
+	}
+	if done := repeat(false, failure.New(failure.KindMcpResponseTooLarge, "big", nil)); done.GetFailure().GetMessage() != "big" {
+		t.Errorf("a write with a large response got %v", done)
+	}
+	replaced := failure.New(failure.KindCancelled, "lost", toolcall.SessionReplacedError{Label: "new"})
+	if done := repeat(false, replaced); done.GetNewSession() != "new" || !done.GetSent() {
+		t.Errorf("a write whose session was replaced got %v", done)
 	}
 }
 

@@ -28,7 +28,7 @@
 // A request is assigned to one node at a time, and each attempt has a new ID. A request is sent again only if
 // the node rejected the previous ID, which means that the ID will never run, or if repeating the request is
 // harmless: a tool listing, or a call marked repeatable. Any other call whose node is lost fails with
-// failure.OutcomeUnknown.
+// failure.OutcomeUnknown, and so does a write whose repeat fails.
 //
 // A node that has lost its lease (a fenced node) still reports results, so it does not count as lost for that
 // reason alone. The router waits for its results until the node has been silent for [Deps.Budget], its link

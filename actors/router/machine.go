@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -362,7 +363,8 @@ func (m *machine) carryOf(one *request, now time.Time) *messages.Carry {
 func (m *machine) fail(one *request, why error) []effect {
 	m.forget(one)
 	if call, isCall := one.message.(*messages.CallTool); isCall && one.lost {
-		return []effect{respond{one.asked, &messages.CallDone{CallId: call.GetCallId(), Sent: true, Failure: messages.FailureOf(why)}}}
+		done := &messages.CallDone{CallId: call.GetCallId(), Sent: true, Failure: messages.FailureOf(why)}
+		return []effect{respond{one.asked, toolcall.AfterRepeat(call, done)}}
 	}
 	return []effect{reject{one.asked, why}}
 }

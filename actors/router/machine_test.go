@@ -365,18 +365,37 @@ func TestMachine_IgnoresRepliesToEarlierAttempt(t *testing.T) {
 }
 
 func TestMachine_LostRepeatableCallIsReportedAsSent(t *testing.T) {
-	d := newFixture(t, nil)
-	d.carryTo(repeatableOf("1"))
-	d.take()
-	d.onMembers([]Peer{selfPeer, peer2}, begin)
-	if answer, _ := d.onEnd(askedAs("1")).(*messages.CallDone); !answer.GetSent() {
-		t.Errorf("on stop the router responds %v", answer)
+	for isRead, want := range map[bool]string{true: "answer 1 McpServerUnreachable sent", false: "answer 1 OutcomeUnknown sent"} {
+		d := newFixture(t, nil)
+		call := repeatableOf("1")
+		call.ReadOnly = isRead
+		d.carryTo(call)
+		d.take()
+		d.onMembers([]Peer{selfPeer, peer2}, begin)
+		if answer, _ := d.onEnd(askedAs("1")).(*messages.CallDone); !answer.GetSent() {
+			t.Errorf("on stop the router responds %v", answer)
+		}
+		effects := d.describe(d.onTick(begin.Add(defaultBudget + time.Second)))
+		if !slices.Contains(effects, want) {
+			t.Errorf("got %q, want %q", effects, want)
+		}
+		d.expectEmpty()
 	}
-	effects := d.describe(d.onTick(begin.Add(defaultBudget + time.Second)))
-	if !slices.Contains(effects, "answer 1 McpServerUnreachable sent") {
-		t.Errorf("got %q", effects)
+}
+
+func TestMachine_LostWriteIsUnknownIfItsRepeatNeedsALogin(t *testing.T) {
+	for isRead, want := range map[bool]string{true: "answer 1 AuthorizationRequired", false: "answer 1 OutcomeUnknown sent"} {
+		d := newFixture(t, nil)
+		call := repeatableOf("1")
+		call.ReadOnly = isRead
+		d.carryTo(call)
+		d.take()
+		d.onMembers([]Peer{selfPeer, peer2}, begin)
+		d.describe(d.onLocated("key", peer2.Address, nil, begin))
+		done := &messages.CallDone{Failure: &messages.Failure{Kind: "AuthorizationRequired"}}
+		answered := &messages.Answered{Id: d.id(), By: peer2.ID, Content: &messages.Answered_CallDone{CallDone: done}}
+		d.expect(d.onAnswered(answered, begin), "*messages.Settled to n2-1", want)
 	}
-	d.expectEmpty()
 }
 
 func TestMachine_LostCallWhoseSessionWasReplacedIsReportedAsSent(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -136,6 +137,9 @@ func (m *machine) onAnswered(from *messages.Answered, now time.Time) []effect {
 			done.CallId = message.GetCallId()
 			if one.lost && done.GetNewSession() != "" {
 				done.Sent = true // the node that was lost may have sent the call in the old session
+			}
+			if one.lost {
+				done = toolcall.AfterRepeat(message, done)
 			}
 			m.forget(one)
 			return append(effects, respond{one.asked, done})

@@ -1,0 +1,39 @@
+package toolcall
+
+import (
+	"fmt"
+
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+// AfterRepeat returns the response to a call that was repeated because its first attempt was lost. done is the response to
+// the repeat.
+//
+// If the repeat of a write fails, the first attempt may still have run. Yet the Run would take a request for a login or for
+// input, or a stale key, to mean that nothing was executed. So the outcome is unknown, and the cause is only quoted.
+// A response about a replaced session stays as it is, because the Run needs the new label, and checks Sent itself.
+func AfterRepeat(call *messages.CallTool, done *messages.CallDone) *messages.CallDone {
+	if call.GetReadOnly() || done.GetResult() != nil || done.GetNewSession() != "" {
+		return done
+	}
+	cause := done.GetFailure().Err()
+	switch kind := failure.KindOf(cause); {
+	case done.GetInputRequired() != nil:
+		cause = &messages.NeedsInput{}
+	case done.GetStaleKey():
+		cause = messages.ErrStaleKey
+	case cause == nil, kind == failure.KindOutcomeUnknown, kind == failure.KindMcpResponseTooLarge:
+		return done
+	}
+	message := fmt.Sprintf(
+		"the call of %q on the server %q was sent but got no response, and its repeat failed (%v); it may have taken effect, verify before repeating it",
+		call.GetTool(), call.GetTarget().GetServer(), cause)
+	return &messages.CallDone{
+		CallId:        done.GetCallId(),
+		Sent:          true,
+		Failure:       messages.FailureOf(failure.New(failure.KindOutcomeUnknown, message, modeltext.Quoting(cause, nil))),
+		FailedRequest: done.GetFailedRequest(),
+	}
+}
