@@ -3,37 +3,19 @@ package mcpwire
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/mcp/formschema"
 	"github.com/psych-systems/psych-go/messages"
 )
-
-const (
-	// maxRounds limits how many times one call is sent to a server that keeps responding with a [retryRequest].
-	maxRounds = 8
-	// The delay before the second round is initialRoundDelay, and it doubles for each further round. It does not reach
-	// maxRoundDelay within maxRounds.
-	initialRoundDelay = 50 * time.Millisecond
-	maxRoundDelay     = 5 * time.Second
-)
-
-// retryRequest is the error for an input_required result that contains a requestState but asks for no input. The server
-// wants the call sent again with that state, which [Session.callWithRetries] does.
-type retryRequest struct{ state []byte }
-
-func (*retryRequest) Error() string { return "the server requested a retry" }
 
 // inputError returns the error that stands for an input_required result (2026-07-28, Multi Round-Trip Requests), given
 // the result's raw inputRequests and requestState members. That is [*messages.NeedsInput] if a user can answer,
@@ -94,24 +76,4 @@ func describeRequests(raw []byte) string {
 		methods[cmp.Or(excerpt(request.Method), "input")] = true
 	}
 	return "an answer to " + excerpt(strings.Join(slices.Sorted(maps.Keys(methods)), ", "))
-}
-
-// callWithRetries makes a tool call and returns its result. The parameter once is a function that sends one round of
-// the call. A server may respond that it needs no input but wants the call repeated with a state that it supplies.
-// callWithRetries then waits briefly and sends another round with that state, up to maxRounds in all.
-func (s *Session) callWithRetries(ctx context.Context, answer *messages.InputResponse, once func(*messages.InputResponse) (*messages.ToolResult, error)) (*messages.ToolResult, error) {
-	for round := 1; ; round++ {
-		result, err := once(answer)
-		again, ok := errors.AsType[*retryRequest](err)
-		if !ok {
-			return result, err
-		}
-		if round == maxRounds {
-			return nil, s.inputUnavailable("further retries")
-		}
-		if backoff.Sleep(ctx, backoff.Exponential(initialRoundDelay, maxRoundDelay, round)) != nil {
-			return nil, s.options.contextFault(context.Cause(ctx), false)
-		}
-		answer = &messages.InputResponse{RequestState: again.state, HasState: true}
-	}
 }

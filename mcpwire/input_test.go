@@ -1,19 +1,15 @@
 package mcpwire_test
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -152,44 +148,4 @@ func TestInput_RejectsUnsupportedRequests(t *testing.T) {
 	if failure.KindOf(err) != failure.KindMcpInputRequiredError || !strings.Contains(err.Error(), "no longer supports") {
 		t.Errorf("an answer to an older server: %v", err)
 	}
-}
-
-// A call is repeated with the server's state, a limited number of times.
-func TestInput_RetriesWithRequestState(t *testing.T) {
-	nettest.Virtual(t, func(t testing.TB) {
-		for _, rounds := range []int{1, 3, 100} {
-			p := newPeer(t, modern)
-			asked := 0
-			p.handle("x", func(w http.ResponseWriter, r *request) {
-				asked++
-				if state := gjson.Get(r.Body, "params.requestState"); asked > 1 && state.Raw != fmt.Sprintf(`"round %d"`, asked-1) {
-					t.Errorf("round %d came with the state %s", asked, state.Raw)
-				}
-				if gjson.Get(r.Body, "params.inputResponses").Exists() {
-					t.Errorf("round %d came with responses", asked)
-				}
-				if asked > rounds {
-					respond(w, r, okResult)
-					return
-				}
-				respond(w, r, fmt.Sprintf(`{"resultType":"input_required","requestState":"round %d"}`, asked))
-			})
-			_, err := call(t.Context(), connect(t, p), "x")
-			if rounds < 8 && (err != nil || asked != rounds+1) {
-				t.Errorf("after %d rounds: %v", asked, err)
-			}
-			if rounds > 8 && (failure.KindOf(err) != failure.KindMcpInputRequiredError || asked != 8) {
-				t.Errorf("after %d endless rounds: %v", asked, err)
-			}
-		}
-		p := newPeer(t, modern)
-		p.handle("x", func(w http.ResponseWriter, r *request) {
-			respond(w, r, `{"resultType":"input_required","requestState":"x"}`)
-		})
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		defer cancel()
-		if _, err := call(ctx, connect(t, p), "x"); failure.KindOf(err) != failure.KindDeadlineExceeded {
-			t.Errorf("within its deadline: %v", err)
-		}
-	})
 }
