@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -42,6 +43,8 @@ type heldCall struct {
 	// inbox.mu. The asked channel is signalled when a question is added.
 	questions []*question
 	asked     chan struct{}
+	// shown is the latest question that was returned to a caller, or nil.
+	shown atomic.Pointer[question]
 	// done is closed when the request has finished. reply and fault hold its result from then on.
 	done  chan struct{}
 	reply Reply
@@ -105,6 +108,7 @@ func (s *Session) awaitHeld(ctx context.Context, held *heldCall) (Reply, *messag
 	}
 	for !held.finished() {
 		if asked := s.wire.inbox.nextQuestion(held); asked != nil {
+			held.shown.Store(asked)
 			return Reply{}, &messages.Task{Id: held.taskID, InputRequests: asked.requests}, nil
 		}
 		select {
@@ -131,6 +135,12 @@ func (h *heldCall) finished() bool {
 	}
 }
 
+// lacksAnswer reports whether the user was asked a question whose answer the server has not received.
+func (h *heldCall) lacksAnswer() bool {
+	shown := h.shown.Load()
+	return shown != nil && !shown.answerSent.Load()
+}
+
 // answerHeld sends the user's answer to the oldest unanswered question of a held request. answers is a JSON object
 // keyed by question key; if it has no answer to that question, answerHeld does nothing. If it returns a fault, the
 // question stays open and the caller can try again.
@@ -144,7 +154,11 @@ func (s *Session) answerHeld(ctx context.Context, held *heldCall, answers []byte
 	if !answer.IsObject() {
 		return nil
 	}
-	if fault := asked.respond(ctx, asked.response(answer.Raw)); fault != nil {
+	fault := asked.respond(ctx, asked.response(answer.Raw))
+	if fault == nil || fault.sent {
+		asked.answerSent.Store(true)
+	}
+	if fault != nil {
 		if !isRejection(fault) {
 			return fault
 		}
