@@ -6,6 +6,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/test/internal/harness"
@@ -35,6 +36,29 @@ func TestCall_WaitsForConsentAfterGrantIsLost(t *testing.T) {
 		}
 		if consents := len(forms(as, "authorization_code")); consents != 2 || !slices.Equal(hasToken, []bool{true}) {
 			t.Errorf("%d consents, and calls with a token: %v; want 2 and [true]", consents, hasToken)
+		}
+	})
+}
+
+// The tokenrefresh child stops while a call is in flight, and the server then rejects the call's token. The stored grant is
+// still valid, so a new child refreshes it.
+func TestCall_NeedsNoLoginAfterTokenRefreshStops(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+		revoke := mcptest.Do("the access token is revoked", func(*mcptest.Exchange) { as.RevokeTokens() })
+		server.On("tools/call", mcptest.Delay(time.Second).Then(revoke).Once(), mcptest.Ordinary())
+		stop := faults.Fault{What: faults.KillChild, Where: "connection", On: "CallTool", When: faults.Nth(1), Child: "tokenrefresh"}
+		runtime := harness.Start(t, psych.Options{
+			Model:  harness.ByInput(),
+			MCP:    &psych.MCP{Redirect: &harness.Consent{Network: nettest.NetworkOf(t)}},
+			Faults: faults.New(t, stop),
+		})
+		checkCall(t, "after the child stopped", runtime, harness.OAuthAgent(t, server, harness.UserGrant), "crm__find")
+		consents := len(forms(as, "authorization_code"))
+		refreshes := len(forms(as, "refresh_token"))
+		if consents != 1 || refreshes != 1 {
+			t.Errorf("%d consents and %d refreshes, want one of each", consents, refreshes)
 		}
 	})
 }
