@@ -133,8 +133,9 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ToolCallStarted{SentFiles: []journal.File{{Path: "/files/a"}}}, journal.ToolCallFinished{SentFiles: []journal.File{{Size: 1}}},
 			journal.Suspended{SentFiles: []journal.File{{Digest: "d"}}}, journal.Resumed{SentFiles: []journal.File{{Attached: true}}},
 		},
-		"@14": {
-			journal.ToolCallStarted{Replay: 2},
+		"@14": {journal.ToolCallStarted{Replay: 2}},
+		"@15": {
+			journal.ToolCallStarted{Replay: 3},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
@@ -175,7 +176,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@14"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@15"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
