@@ -113,7 +113,10 @@ func checkAdministered(current *process, db *database, r release, peers *peers) 
 
 func export(t *testing.T, directory, binary string, r release) (lines string) {
 	// Each format except 10 added a tenant to the fixtures.
-	tenants := []string{"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka", "tyrell", "", "soylent", "cyberdyne", "oscorp"}
+	tenants := []string{
+		"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka", "tyrell", "",
+		"soylent", "cyberdyne", "oscorp", "aperture",
+	}
 	for _, tenant := range tenants[:min(r.format, len(tenants))] {
 		if tenant == "" {
 			continue

@@ -58,6 +58,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 13 {
 		generateOffice(old, db, r, peers)
 	}
+	if r.format >= 14 {
+		generateArchive(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -204,6 +207,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 13 {
 			checkOffice(current, db, r, peers)
+		}
+		if r.format >= 14 {
+			checkArchive(current, db, r)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

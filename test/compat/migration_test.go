@@ -62,6 +62,7 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 		eleventhRelease:   6,
 		twelfthRelease:    6,
 		thirteenthRelease: 6,
+		fourteenthRelease: 6,
 	} {
 		t.Run(r.commit, func(t *testing.T) {
 			t.Parallel()

@@ -57,7 +57,7 @@ const reasonedText = "<think>Let me see.</think>It is decided."
 
 // peers are a model (see respond), an A2A agent, the OAuth-protected MCP server "shop", the open MCP server "tickets",
 // the MCP server "notes", whose login is optional, the MCP server "bank", which loses the responses of "wire", and a receiver of webhooks.
-// The MCP servers "browser" and "mail" have sessions.
+// The MCP servers "browser" and "mail" have sessions, "scanner" returns a large PDF, and "down" is unavailable.
 // The authorization server is stateless, so that it accepts the refresh token in the fixtures.
 type peers struct {
 	model   *mcptest.Model
@@ -105,6 +105,8 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 	mux.Handle("/browser", p.browser)
 	p.mail = newMailServer(t)
 	mux.Handle("/mail", p.mail)
+	mux.Handle("/scanner", newScanner(t))
+	mux.HandleFunc("/down", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
 	p.bank = mcptest.NewServer(t, mcptest.Tools(
 		mcptest.Tool{Name: "pay", Call: p.call},
 		mcptest.Tool{Name: "wire", Call: p.call},

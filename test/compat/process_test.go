@@ -53,14 +53,16 @@ var (
 	tenthRelease      = release{"778700f2", 10, http.StatusServiceUnavailable, "127.0.0.1:23778"}
 	eleventhRelease   = release{"2dcf42c6", 11, http.StatusServiceUnavailable, "127.0.0.1:23426"}
 	twelfthRelease    = release{"d1ac78ab", 12, http.StatusServiceUnavailable, "127.0.0.1:23178"}
-	thirteenthRelease = release{testenv.LastRelease, 13, http.StatusServiceUnavailable, "127.0.0.1:23258"}
-	lastRelease       = thirteenthRelease
+	thirteenthRelease = release{"2258bcce", 13, http.StatusServiceUnavailable, "127.0.0.1:23258"}
+	fourteenthRelease = release{testenv.LastRelease, 14, http.StatusServiceUnavailable, "127.0.0.1:23419"}
+	lastRelease       = fourteenthRelease
 )
 
 // releases lists all releases, oldest first.
 var releases = []release{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease,
-	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease, eleventhRelease, twelfthRelease, thirteenthRelease,
+	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease,
+	eleventhRelease, twelfthRelease, thirteenthRelease, fourteenthRelease,
 }
 
 // releasesSince returns first and all later releases.
