@@ -65,6 +65,7 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 		fourteenthRelease: 6,
 	} {
 		t.Run(r.commit, func(t *testing.T) {
+			r.skipUnlessInTier(t)
 			t.Parallel()
 			eachDatabase(t, func(t *testing.T, db *database) {
 				db.restore(r)

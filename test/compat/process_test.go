@@ -71,9 +71,20 @@ func releasesSince(first release) []release { return releases[slices.Index(relea
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
 	for _, r := range releases {
 		t.Run(r.commit, func(t *testing.T) {
+			r.skipUnlessInTier(t)
 			t.Parallel()
 			test(t, r)
 		})
+	}
+}
+
+// skipUnlessInTier keeps the quick tests from growing with each release. They check the first release and the last two,
+// and "make test-all" checks all.
+func (r release) skipUnlessInTier(t *testing.T) {
+	t.Helper()
+	isRecent := slices.Contains(releases[len(releases)-2:], r)
+	if r != firstRelease && !isRecent {
+		testenv.Heavy(t, "checks an older release")
 	}
 }
 
