@@ -16,9 +16,19 @@ const (
 	lingerTime = time.Second
 )
 
-// answerDeadline returns the end of the wait for answers. It leaves a tenth of [Options.DrainTime] for the handover.
-func (r *Runtime) answerDeadline(start time.Time) time.Time {
-	return start.Add(r.options.DrainTime - r.options.DrainTime/10)
+// drainTime returns how long a drain that began at start may take, which is normally [Options.DrainTime]. If ctx ends
+// sooner, the Runs that are still waiting for a model then would not be released, and the next process would count that
+// as a crash. So an earlier deadline of ctx shortens the time.
+func (r *Runtime) drainTime(ctx context.Context, start time.Time) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(r.options.DrainTime, deadline.Sub(start))
+	}
+	return r.options.DrainTime
+}
+
+// answerDeadline returns the end of the wait for answers. It leaves a tenth of drainTime for the handover.
+func answerDeadline(start time.Time, drainTime time.Duration) time.Time {
+	return start.Add(drainTime - drainTime/10)
 }
 
 // finishAnswers releases each Run once it has no model request in flight, and returns when none is left or the time is over.
@@ -27,10 +37,13 @@ func (r *Runtime) answerDeadline(start time.Time) time.Time {
 // therefore keeps executing here with its sub-agents. It starts no step in the last fifth of the time, so that its last
 // tool calls can finish. It is released after all if it has a long wait for a model's rate limit.
 func (r *Runtime) finishAnswers(ctx context.Context, start time.Time) {
+	drainTime := r.drainTime(ctx, start)
+	ctx, stop := context.WithDeadline(ctx, answerDeadline(start, drainTime))
+	defer stop()
 	stalled := map[string]bool{}
-	for r.store.Durable() && ctx.Err() == nil && time.Now().Before(r.answerDeadline(start)) {
+	for r.store.Durable() && ctx.Err() == nil {
 		var finish run.FinishAnswers
-		if r.cluster == nil && time.Since(start) < r.options.DrainTime/5*4 {
+		if r.cluster == nil && time.Since(start) < drainTime/5*4 {
 			for _, id := range r.budgets.RateLimits.Stalled() {
 				stalled[id] = true
 			}
@@ -51,7 +64,7 @@ func (r *Runtime) awaitWatchers(ctx context.Context, start time.Time) {
 	if r.options.DrainTime <= 0 || !r.store.Durable() || len(r.events.Watched()) == 0 {
 		return
 	}
-	ctx, cancel := context.WithDeadline(ctx, r.answerDeadline(start))
+	ctx, cancel := context.WithDeadline(ctx, answerDeadline(start, r.drainTime(ctx, start)))
 	defer cancel()
 	r.scheduler.Leave(ctx) // other processes can now claim the Runs that were released here
 	stopped := map[string]bool{}

@@ -1,6 +1,7 @@
 package runs_test
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"sync/atomic"
@@ -48,6 +49,8 @@ func TestClose_FinishesAnswersWithinDrainTime(t *testing.T) {
 		takes                       time.Duration
 		turns                       int
 		watched, another, delegates bool
+		// timeout is that of Close's context, if it differs from the 30 seconds.
+		timeout time.Duration
 		// These describe the moment at which Close returns.
 		completed bool
 		requests  int32
@@ -63,6 +66,10 @@ func TestClose_FinishesAnswersWithinDrainTime(t *testing.T) {
 		"another process ends the answer":      {takes: 1200 * time.Millisecond, turns: 22, watched: true, another: true, completed: true, requests: 22, closeTook: 25 * time.Second},
 		"a long answer of a lone process":      {takes: 3 * time.Second, turns: 9, watched: true, completed: true, requests: 9, closeTook: 26 * time.Second},
 		"no process could end a longer one":    {takes: 1800 * time.Millisecond, turns: 17, watched: true, requests: 14, closeTook: 24 * time.Second},
+		"a longer context adds no time":        {takes: 50 * time.Second, turns: 1, watched: true, timeout: time.Minute, requests: 1, closeTook: 27 * time.Second},
+		"an answer within a shorter context":   {takes: 9 * time.Second, turns: 1, timeout: 10 * time.Second, completed: true, requests: 1, closeTook: 8 * time.Second},
+		"no step late in a shorter context":    {takes: 1050 * time.Millisecond, turns: 17, watched: true, timeout: 10 * time.Second, requests: 9, closeTook: 8 * time.Second},
+		"a watcher outlasts a shorter context": {takes: 3 * time.Second, turns: 9, watched: true, another: true, timeout: 10 * time.Second, requests: 4, closeTook: 9 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Virtual(t, func(t testing.TB) {
@@ -101,16 +108,53 @@ func TestClose_FinishesAnswersWithinDrainTime(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				start := time.Now()
-				if err := runtime.Close(harness.Timeout(t, options.DrainTime)); err != nil {
+				timeout := cmp.Or(test.timeout, options.DrainTime)
+				if err := runtime.Close(harness.Timeout(t, timeout)); err != nil {
 					t.Fatal(err)
 				}
 				took := time.Since(start)
+				if took >= timeout {
+					t.Errorf("Close used all of its %v, which leaves none for closing the connections", timeout)
+				}
 				found, err := store.Runs(ctx, journal.Query{RunID: run.ID()})
 				if err != nil || (found[0].Status == journal.Status(journal.StateCompleted)) != test.completed || sawEnd.Load() != (test.completed && test.watched) ||
 					port.requests.Load() != test.requests || took < test.closeTook || took > test.closeTook+2*time.Second {
 					t.Errorf("after %v and %d requests, the Run is %+v (%v); its watcher saw the end: %v", took, port.requests.Load(), found, err, sawEnd.Load())
 				}
 			})
+		})
+	}
+}
+
+// After three takeovers without progress, a Run fails. Deployments must not add up to that, however little time each gives.
+func TestClose_ReleasesASlowRunBeforeAShortContextEnds(t *testing.T) {
+	t.Parallel()
+	for _, timeout := range []time.Duration{5 * time.Second, 250 * time.Millisecond} {
+		harness.Virtual(t, func(t testing.TB) {
+			port := &pacedModel{takes: 20 * time.Second, turns: 1}
+			options := psych.Options{Store: harness.NewStore(t), Model: psych.UseModel(port), DrainTime: 30 * time.Second}
+			last := harness.Start(t, options)
+			id, err := last.As(harness.Acme).Admit(t.Context(), harness.Agent(t, nil), "hi")
+			check(t, err)
+			for deployment := range int32(5) {
+				runtime := harness.Start(t, options)
+				go runtime.Serve(t.Context())
+				for start := time.Now(); port.requests.Load() == deployment; time.Sleep(time.Second) {
+					if time.Since(start) > time.Minute {
+						t.Fatalf("deployment %d did not continue the Run", deployment)
+					}
+				}
+				check(t, runtime.Close(harness.Timeout(t, timeout)))
+			}
+			go last.Serve(t.Context())
+			for event, err := range last.As(harness.Acme).Events(t.Context(), id, 0) {
+				check(t, err)
+				if takeover, _ := event.Record.Entry.(journal.TakeoverStarted); takeover.Attempt > 1 {
+					t.Errorf("a Close within %v counted as a crash", timeout)
+				}
+			}
+			_, err = last.As(harness.Acme).Wait(t.Context(), id)
+			check(t, err)
 		})
 	}
 }
