@@ -81,7 +81,7 @@ func (r *Runtime) Drain(ctx context.Context) error {
 }
 
 // Serve claims and executes the store's unowned Runs until ctx is done or the runtime is closed, and then returns
-// nil. These are Runs that were queued by [Runtime.Admit], have received a decision, have finished waiting, or belonged
+// nil. These are Runs that were queued by [User.Admit], have received a decision, have finished waiting, or belonged
 // to a process that died. Serve requires a model and a durable store. Runs that are executing when ctx is done continue
 // until [Runtime.Close] releases them to other processes. Tenants take turns, each with at most MaxRunsPerTenant slots.
 //
@@ -93,6 +93,9 @@ func (r *Runtime) Serve(ctx context.Context) error {
 	}
 	if !r.store.Durable() {
 		return failure.New(failure.KindInvalidArguments, "Serve needs a durable store; set Options.Store", nil)
+	}
+	if err := r.options.checkCanServe(); err != nil {
+		return err
 	}
 	defer r.deliverWebhooks(ctx)()
 	defer r.background(ctx, r.data.Run)()
@@ -111,7 +114,7 @@ func (r *Runtime) Serve(ctx context.Context) error {
 	}
 }
 
-// Serving reports whether a call of [Runtime.Serve] is in progress. A Run from [Runtime.Admit] does not start until
+// Serving reports whether a call of [Runtime.Serve] is in progress. A Run from [User.Admit] does not start until
 // some process on the same store serves.
 func (r *Runtime) Serving() bool { return r.serving.Load() > 0 }
 

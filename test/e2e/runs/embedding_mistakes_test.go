@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/telemetry"
@@ -160,6 +161,39 @@ func TestClose_EndsServeAndLogsRunningTools(t *testing.T) {
 			t.Errorf("the log has %v", logs.All())
 		}
 	})
+}
+
+func TestServe_RejectsANegativeLimitThatStartIgnores(t *testing.T) {
+	t.Parallel()
+	for want, options := range map[string]psych.Options{
+		"Options.MaxRuns is -1":          {MaxRuns: -1},
+		"Options.MaxRunsPerTenant is -2": {MaxRunsPerTenant: -2},
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			options.Store = harness.NewStore(t)
+			options.Model = psych.UseModel(harness.Play(harness.Say("Hi.")))
+			runtime := harness.Start(t, options)
+			err := runtime.Serve(harness.Timeout(t, time.Second))
+			if failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), want) {
+				t.Errorf("Serve returned %v, want an error with %q", err, want)
+			}
+			run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), "go")
+			testfail.On(t, err)
+			_, err = run.Wait(t.Context())
+			testfail.On(t, err)
+		})
+	}
+}
+
+func TestNew_WarnsOfANegativePatience(t *testing.T) {
+	t.Parallel()
+	for patience, want := range map[time.Duration]int{-1: 1, 0: 0, time.Second: 0} {
+		logger, logs := warningLogger()
+		harness.Start(t, psych.Options{Patience: patience, Logger: logger})
+		if got := logs.FilterMessageSnippet("Options.Patience").Len(); got != want {
+			t.Errorf("a Patience of %v logged %d warnings, want %d", patience, got, want)
+		}
+	}
 }
 
 func TestAdmit_QueuesNothingAfterCancellation(t *testing.T) {
