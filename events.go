@@ -46,7 +46,7 @@ const (
 	EventToolProgress = live.ToolProgress
 )
 
-// Event is a record or a live update of a Run; see [Runtime.Events].
+// Event is a record or a live update of a Run; see [User.Events].
 type Event struct {
 	// Type is [EventTextDelta], [EventReasoningDelta], [EventTextReset], [EventToolProgress] or the type of Record.
 	Type journal.Type
@@ -62,7 +62,7 @@ type Event struct {
 }
 
 // Events yields a Run's records after a sequence number, together with the model's text as it streams and the progress of
-// tool calls. It does not check the owner; pass an ID from a request to [User.Find] first. It continues while the Run is
+// tool calls. It does not check the owner; for an ID from a request, use [User.Events]. It continues while the Run is
 // suspended, and stops when the Run finishes, when ctx is done, or after yielding an error. To continue later, pass the
 // sequence number of the last record received.
 //

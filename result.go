@@ -113,7 +113,8 @@ func (r Runs) ReadFile(ctx context.Context, id, path string) (journal.File, erro
 
 // Wait is like [Run.Wait], for any Run in the store. It does not check the owner; for an ID from a request, use
 // [User.Wait]. It does not execute the Run, so a queued one needs a process that calls [Runtime.Serve] or
-// [Runtime.Resume]. Prefer it to [Runtime.Stream] if you need only the result.
+// [Runtime.Resume]. Prefer it to [Runtime.Stream] if you need only the result. While a Run is queued, each caller that
+// waits for it polls the store about once a second.
 //
 // Wait keeps waiting after [Runtime.Close], because another process may finish the Run. To shut down, cancel ctx first.
 func (r *Runtime) Wait(ctx context.Context, id string) (Result, error) {

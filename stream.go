@@ -46,15 +46,15 @@ func (r *Runtime) Stream(ctx context.Context, id string) iter.Seq2[Update, error
 	return r.StreamWith(ctx, id, StreamOptions{})
 }
 
-// StreamOptions selects the updates that [Runtime.StreamWith] yields in addition to those of [Runtime.Stream].
+// StreamOptions selects the updates that [User.StreamWith] yields in addition to those of [User.Stream].
 type StreamOptions struct {
 	// Retries adds an update with [Update.Retry] whenever the Run starts to wait for an unavailable dependency. Without it,
 	// a model's outage looks like a slow response. A retry whose time has already passed is left out.
 	Retries bool
 }
 
-// StreamWith is like [Runtime.Stream], with further kinds of updates. It does not check the owner; pass an ID from a
-// request to [User.Find] first.
+// StreamWith is like [Runtime.Stream], with further kinds of updates. It does not check the owner; for an ID from a
+// request, use [User.StreamWith].
 func (r *Runtime) StreamWith(ctx context.Context, id string, options StreamOptions) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
 		watching, stop := context.WithCancel(ctx)

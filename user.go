@@ -114,12 +114,51 @@ func (u User) Send(ctx context.Context, conversationID string, version Version, 
 //
 // Leaving the loop does not cancel the Run. See [Runtime.Stream] for the details.
 func (u User) Stream(ctx context.Context, id string) iter.Seq2[Update, error] {
+	return u.StreamWith(ctx, id, StreamOptions{})
+}
+
+// StreamWith is like [User.Stream], with further kinds of updates.
+func (u User) StreamWith(ctx context.Context, id string, options StreamOptions) iter.Seq2[Update, error] {
 	return func(yield func(Update, error) bool) {
 		if _, err := u.Find(ctx, id); err != nil {
 			yield(Update{}, err)
 			return
 		}
-		u.handle.runtime.Stream(ctx, id)(yield)
+		u.handle.runtime.StreamWith(ctx, id, options)(yield)
+	}
+}
+
+// Events yields the records of one of the user's Runs after a sequence number, together with the model's text as it
+// streams and the progress of tool calls. Pass 0 to read from the start. Prefer it to [User.Stream] if you show tool
+// calls, or must continue from a position:
+//
+//	for event, err := range ann.Events(ctx, id, 0) {
+//		if err != nil {
+//			return err
+//		}
+//		if call, ok := event.Record.Entry.(journal.ToolCallStarted); ok {
+//			fmt.Println("calling", call.Name)
+//		}
+//		fmt.Print(event.Text)
+//	}
+//
+// A program may send the records to its user, who may not read the Spec. So, as in the HTTP API, a
+// [journal.ModelCallFinished] lacks the Spec's model settings, and has the provider's reasoning state only if the Spec has
+// show_reasoning. See [Runtime.Events] for the details.
+func (u User) Events(ctx context.Context, id string, after int64) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		if _, err := u.Find(ctx, id); err != nil {
+			yield(Event{}, err)
+			return
+		}
+		service := u.handle.service
+		filter := service.Runs().SpecReader(service.Caller).Filter(ctx, id)
+		for event, err := range u.handle.runtime.Events(ctx, id, after) {
+			event.Record = filter(event.Record)
+			if !yield(event, err) {
+				return
+			}
+		}
 	}
 }
 
@@ -128,7 +167,7 @@ func (u User) Stream(ctx context.Context, id string) iter.Seq2[Update, error] {
 // [Result.State] is empty.
 //
 // Wait does not execute the Run. With a durable [Options.Store], some process must call [Runtime.Serve], or the Run stays
-// queued and Wait blocks.
+// queued and Wait blocks. While a Run is queued, each caller that waits for it polls the store about once a second.
 //
 // Wait keeps waiting after [Runtime.Close], because another process may finish the Run. To shut down, cancel ctx first.
 func (u User) Wait(ctx context.Context, id string) (Result, error) {
@@ -140,7 +179,7 @@ func (u User) Wait(ctx context.Context, id string) (Result, error) {
 
 // Find returns the summary and status of one of the user's Runs. It fails with [failure.InvalidArguments] if the user has
 // no such Run. Call it before you pass an ID from a request to a method that does not check the owner, such as
-// [Runtime.Events].
+// [Runtime.Follow].
 func (u User) Find(ctx context.Context, id string) (journal.Summary, error) {
 	return u.handle.find(ctx, id)
 }

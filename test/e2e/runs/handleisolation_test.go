@@ -35,6 +35,10 @@ func argumentsFor(t testing.TB, method reflect.Type, version psych.Version, id s
 			choices = []any{""} // selects the only waiting call
 		case parameter.Kind() == reflect.Int:
 			choices = []any{1} // a score
+		case parameter.Kind() == reflect.Int64:
+			choices = []any{int64(0), int64(1)} // a sequence number
+		case parameter == reflect.TypeFor[psych.StreamOptions]():
+			choices = []any{psych.StreamOptions{}, psych.StreamOptions{Retries: true}}
 		case parameter == reflect.TypeFor[json.RawMessage]():
 			choices = []any{json.RawMessage(handleAnswer)}
 		case parameter == reflect.TypeFor[[]psych.DecisionOption]():
@@ -85,6 +89,10 @@ func describeCalls(t testing.TB, method reflect.Value, version psych.Version, id
 		for _, result := range results {
 			if err, isError := result.Interface().(error); isError {
 				fmt.Fprintln(&outcomes, failure.KindOf(err), err)
+				continue
+			}
+			if result.IsZero() { // an empty record has no JSON form
+				fmt.Fprintln(&outcomes, "zero")
 				continue
 			}
 			encoded, err := json.Marshal(result.Interface())

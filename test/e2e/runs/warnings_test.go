@@ -318,7 +318,7 @@ func TestStreamWith_ReportsAnOutageOnlyIfAsked(t *testing.T) {
 			id, err := runtime.Admit(t.Context(), acme, harness.Agent(t, nil), "go")
 			check(t, err)
 			var steps []string
-			for update, err := range runtime.StreamWith(t.Context(), id, options) {
+			for update, err := range runtime.As(acme).StreamWith(t.Context(), id, options) {
 				switch check(t, err); {
 				case update.Retry != nil:
 					steps = append(steps, update.Retry.Because)
