@@ -2,7 +2,6 @@ package psych_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -55,7 +54,7 @@ func Example() {
 		// In production: psych.OpenAI("https://api.openai.com/v1", psych.KeyFromEnv("OPENAI_API_KEY")).
 		Model: psych.UseModel(scripted.New(
 			scripted.Turn{ToolCalls: []scripted.Call{{Name: "weather__forecast", Arguments: map[string]any{"city": "Oslo"}}}},
-			scripted.Turn{Text: "Take no umbrella."},
+			scripted.Turn{Expect: "sun over Oslo", Text: "Take no umbrella."},
 		)),
 		MCP: &psych.MCP{},
 		// By default, egress allows only HTTPS to public addresses.
@@ -75,21 +74,15 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	run, err := runtime.Start(ctx, psych.Scope{Tenant: "acme"}, version, "Do I need an umbrella in Oslo?")
+	ann := runtime.As(psych.Scope{Tenant: "acme", Principal: "ann"})
+	id, err := ann.Admit(ctx, version, "Do I need an umbrella in Oslo?")
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	for record := range run.Records() {
-		if call, ok := record.Entry.(journal.ToolCallFinished); ok {
-			fmt.Println(call.Name, call.Outcome+":", call.Result)
-		}
-	}
-	result, err := run.Wait(ctx)
+	result, err := ann.Wait(ctx, id)
 	fmt.Println(result.State+":", result.Text, err)
-	// Output:
-	// weather__forecast ok: sun over Oslo
-	// completed: Take no umbrella. <nil>
+	// Output: completed: Take no umbrella. <nil>
 }
 
 // A host tool is a Go function with typed arguments.
@@ -120,13 +113,18 @@ func ExampleNewTool() {
 		fmt.Println(err)
 		return
 	}
-	run, err := runtime.Start(ctx, psych.Scope{Tenant: "acme"}, version, "Where is order 7?")
+	ann := runtime.As(psych.Scope{Tenant: "acme", Principal: "ann"})
+	id, err := ann.Admit(ctx, version, "Where is order 7?")
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	for record := range run.Records() {
-		if call, ok := record.Entry.(journal.ToolCallFinished); ok {
+	for event, err := range ann.Events(ctx, id, 0) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		if call, ok := event.Record.Entry.(journal.ToolCallFinished); ok {
 			fmt.Println(call.Result)
 		}
 	}
@@ -264,7 +262,25 @@ func ExampleParseSpec() {
 	// support.yaml:3: the document has no field "instruction"; did you mean "instructions"?
 }
 
-// OnText streams a response while the model writes it.
+// Stream yields a response while the model writes it.
+func ExampleUser_Stream() {
+	ctx := context.Background()
+	runtime := orPanic(psych.New(psych.Options{Model: psych.UseModel(scripted.New(scripted.Turn{Text: "Hello, Ann."}))}))
+	defer func() { _ = runtime.Close(ctx) }()
+	version := orPanic(psych.ParseSpec("greeter.yaml", []byte("{name: greeter, model: any}")))
+
+	ann := runtime.As(psych.Scope{Tenant: "acme", Principal: "ann"})
+	id := orPanic(ann.Admit(ctx, version, "Hi!"))
+	for update, err := range ann.Stream(ctx, id) {
+		if err != nil {
+			panic(err)
+		}
+		fmt.Print(update.Text)
+	}
+	// Output: Hello, Ann.
+}
+
+// A callback needs Start, which executes the Run in this process. Most programs use [psych.User.Stream] instead.
 func ExampleOnText() {
 	ctx := context.Background()
 	runtime := orPanic(psych.New(psych.Options{Model: psych.UseModel(scripted.New(scripted.Turn{Text: "Hello, Ann."}))}))
@@ -292,9 +308,10 @@ func ExampleOutputSchema() {
 		Name: "triage", Model: spec.Model{Model: "any"}, OutputSchema: orPanic(psych.ExactOutputSchema[triage]()),
 	}))
 
-	run := orPanic(runtime.Start(ctx, psych.Scope{Tenant: "acme"}, version, "I was charged twice!"))
-	var ticket triage
-	err := json.Unmarshal([]byte(orPanic(run.Wait(ctx)).Output), &ticket)
+	ann := runtime.As(psych.Scope{Tenant: "acme", Principal: "ann"})
+	id := orPanic(ann.Admit(ctx, version, "I was charged twice!"))
+	result := orPanic(ann.Wait(ctx, id))
+	ticket, err := psych.Output[triage](result)
 	fmt.Printf("%+v %v\n", ticket, err)
 	// Output: {Team:billing Urgent:true} <nil>
 }
@@ -358,10 +375,10 @@ func ExampleRuns_Search() {
 	runtime := orPanic(psych.New(psych.Options{Model: psych.UseModel(scripted.New(scripted.Turn{Text: "Done."}))}))
 	defer func() { _ = runtime.Close(ctx) }()
 	version := orPanic(psych.ParseSpec("support.yaml", []byte("{name: support, model: any}")))
+	acme := runtime.As(psych.Scope{Tenant: "acme"})
 	for _, ticket := range []string{"4711", "4712"} {
-		run := orPanic(runtime.Start(ctx, psych.Scope{Tenant: "acme"}, version, "Answer ticket "+ticket+".",
-			psych.Metadata(map[string]string{"ticket": ticket})))
-		orPanic(run.Wait(ctx))
+		id := orPanic(acme.Admit(ctx, version, "Answer ticket "+ticket+".", psych.Metadata(map[string]string{"ticket": ticket})))
+		orPanic(acme.Wait(ctx, id))
 	}
 
 	filter := journal.Filter{Query: journal.Query{Tenant: "acme"}, Metadata: map[string]string{"ticket": "4711"}}
@@ -394,11 +411,15 @@ func Example_policy() {
 	defer func() { _ = runtime.Close(ctx) }()
 	version := orPanic(psych.ParseSpec("stock.yaml", []byte("{name: stock, model: any, tools: [restock], call_order: strict}")))
 
-	for _, user := range []string{"ann", "bob"} {
-		run := orPanic(runtime.Start(ctx, psych.Scope{Tenant: "acme", Principal: user}, version, "Restock teapots."))
-		for record := range run.Records() {
-			if call, ok := record.Entry.(journal.ToolCallFinished); ok {
-				fmt.Println(user+":", call.Outcome)
+	for _, name := range []string{"ann", "bob"} {
+		user := runtime.As(psych.Scope{Tenant: "acme", Principal: name})
+		id := orPanic(user.Admit(ctx, version, "Restock teapots."))
+		for event, err := range user.Events(ctx, id, 0) {
+			if err != nil {
+				panic(err)
+			}
+			if call, ok := event.Record.Entry.(journal.ToolCallFinished); ok {
+				fmt.Println(name+":", call.Outcome)
 			}
 		}
 	}

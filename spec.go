@@ -11,7 +11,14 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// Scope identifies the tenant, and optionally the user, on whose behalf a Run executes.
+// Scope identifies the tenant, and optionally the user, on whose behalf a Run executes. It has two fields:
+//
+//	psych.Scope{
+//		Tenant:    "acme", // a customer of your product; required
+//		Principal: "ann",  // one of the tenant's users or services; "" is the tenant itself
+//	}
+//
+// Pass it to [Runtime.As]. Two Scopes that differ in either field share no Run and no connection.
 type Scope = messages.Scope
 
 // Version is a validated, immutable Spec, identified by the hash of its content.

@@ -44,7 +44,7 @@ func (o *startOptions) hasCallbacks() bool {
 }
 
 // OnText registers a function that receives the model's text as it streams. The function
-// must not block. Use it with [Runtime.Start]; for a Run that can wait for a decision, prefer [Runtime.Stream].
+// must not block. Prefer [User.Stream]: a callback needs [Runtime.Start], and [User.Admit] never calls it.
 func OnText(receive func(delta string)) StartOption {
 	return func(o *startOptions) { o.callbacks.OnText = receive }
 }
