@@ -28,8 +28,17 @@ func TestBinaryPart_NamesAResource(t *testing.T) {
 		{"mail://content/O8RTet", pdf, `null`, "O8RTet.pdf"},
 		{"file:///Rechnung%20M%C3%A4rz.pdf", pdf, `{}`, "Rechnung März.pdf"},
 		{"s3://bucket/..%2Fa%5Cb.pdf", pdf, `{}`, ".._a_b.pdf"},
+		{`file://C:\Users\ann\report.pdf`, pdf, `{}`, "report.pdf"},
+		{`file:///C:/Users/Ann Lee\up 5%25.pdf`, pdf, `{}`, "up 5%25.pdf"},
+		{`file://\\nas\ann.lee\report.pdf`, pdf, `{"filename":"Report"}`, "Report.pdf"},
+		{`file://out\report.pdf`, pdf, `{}`, "report.pdf"},
+		{`C:\Users\ann\report.pdf`, pdf, `{}`, "report.pdf"},
+		{`docs://d:\ann.lee\O8RTet`, pdf, `{}`, "O8RTet.pdf"},
 
 		// These names need no change.
+		{"file:///home/a%5Cb.pdf", pdf, `{}`, "a_b.pdf"},
+		{`badge://users/ACME\ann.pdf`, pdf, `{}`, "ACME_ann.pdf"},
+		{`https://example.com/a.pdf?from=C:\b.pdf`, pdf, `{}`, "a.pdf"},
 		{"https://example.com/a+b.pdf?v=1", pdf, `{"filename":7}`, "a+b.pdf"},
 		{"file:///a.pdf", pdf, `{"filename":".."}`, "a.pdf"},
 		{"file:///old.doc", "application/msword", `{"filename":"Contract"}`, "old.doc"},
