@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -238,6 +239,46 @@ func TestDescriptions_AddAtMostOneRequestToAnOutage(t *testing.T) {
 		_, err := s.Generate(t.Context(), request, nil)
 		if got := len(s.received()); got != test.requests || !strings.HasSuffix(fmt.Sprint(err), "after 2 attempts: down") {
 			t.Errorf("%s, status %d: got %v after %d requests", test.api, test.status, err, got)
+		}
+	}
+}
+
+// withPhoto returns request with a new message that has a photo, which is "cGhvdG8=" in a body.
+func withPhoto(request model.Request) model.Request {
+	photo := model.Message{Role: model.RoleUser, Parts: []model.Part{image("photo")}}
+	request.Messages = append(slices.Clone(request.Messages), photo)
+	return request
+}
+
+// The tools come first in the prompt cache, so a request with short descriptions reads nothing from it.
+func TestDescriptions_StayWholeAfterARejectedPhotoIfJustAccepted(t *testing.T) {
+	request, _ := describedAtLength()
+	for _, message := range []string{"Could not process image", "Invalid base64 data", "You uploaded an unsupported image."} {
+		for _, api := range []string{chat, responses} {
+			s := serve(t, api, rejects("cGhvdG8=", message))
+			s.generate(t, request, 1)
+			if got := sentForms(t, s, withPhoto(request)); got != "WW" {
+				t.Errorf("%s, %q: sent %q", api, message, got)
+			}
+		}
+	}
+}
+
+// A gateway may switch to a provider that enforces the limit.
+func TestDescriptions_AreStillSuspectedOfOtherErrorsIfJustAccepted(t *testing.T) {
+	request, _ := describedAtLength()
+	for _, message := range []string{
+		"Invalid description: 'Reads an image file'",
+		"'Reads an image file' is too long",
+		"The request does not match the schema; see the documentation",
+		"Invalid request parameters",
+	} {
+		var isStrict atomic.Bool
+		s := serve(t, chat, failsIf(400, message, func(body string) bool { return isStrict.Load() && hasWholeDescription(body) }))
+		s.generate(t, request, 1)
+		isStrict.Store(true)
+		if response, body := s.generate(t, withPhoto(request), 2); len(response.WarningDetails) > 0 || !strings.Contains(body, "cGhvdG8=") {
+			t.Errorf("%q: got the warnings %v for %s", message, response.Warnings, body)
 		}
 	}
 }
