@@ -297,6 +297,7 @@ type programFrame struct {
 	Seed              uint64         `json:"seed,omitempty"`
 	PackageDefaults   bool           `json:"package_defaults,omitempty"`
 	GlobalFloatFormat bool           `json:"global_float_format,omitempty"`
+	PackagePrecision  bool           `json:"package_precision,omitempty"`
 	ReportsIdle       bool           `json:"reports_idle,omitempty"`
 	Files             *filesFrame    `json:"files,omitempty"`
 	Limits            map[string]any `json:"limits"`
@@ -315,6 +316,7 @@ func (c *conversation) write(ctx context.Context, program Program) {
 		Seed:              program.Seed,
 		PackageDefaults:   program.PackageDefaults,
 		GlobalFloatFormat: program.GlobalFloatFormat,
+		PackagePrecision:  program.PackagePrecision,
 		ReportsIdle:       program.Idle != nil,
 		Files:             c.filesFrame(),
 		Limits: map[string]any{

@@ -38,6 +38,9 @@ type Program struct {
 	// GlobalFloatFormat makes the format in which pandas prints numbers override the program's own options, such as
 	// display.precision. Set it to replay a program that 0.13.0 started. PackageDefaults takes precedence.
 	GlobalFloatFormat bool
+	// PackagePrecision leaves the format of numbers to pandas if the program sets display.precision, so that 12345678.91 may
+	// print as 1.23e+07. Set it to replay a program that 0.14.0 started. The two fields above take precedence.
+	PackagePrecision bool
 	// Idle, if not nil, is called when the program can do nothing until it gets another [Answer], with the number of answers
 	// that it has received. It is called in order with the program's calls, and must not block. A sandbox may never call it.
 	Idle func(answers int) `json:"-"`

@@ -25,8 +25,8 @@ import (
 
 // replayVersion is the [journal.ToolCallStarted.Replay] of a new program. Before version 1, calls had to be repeated in
 // order, and the sandbox configured neither pandas nor NumPy. In version 1, the sandbox's format for pandas' numbers
-// overrode the program's own options.
-const replayVersion = 2
+// overrode the program's own options. In version 2, pandas chose the format if the program had set display.precision.
+const replayVersion = 3
 
 // programCall is a call as a program has made it.
 type programCall struct {

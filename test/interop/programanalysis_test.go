@@ -50,7 +50,9 @@ except KeyError:
     pass
 print(table.to_html(decimal=",", float_format="%.1f", index=False))
 print(table.to_string(float_format="%.1f", index=False))
-for option in [("display.precision", 2), ("display.chop_threshold", 0.01), ("display.float_format", "{:,.1f}".format)]:
+pd.set_option("display.precision", 2)
+print(table.to_string(float_format="%.1f", index=False))
+for option in [("display.chop_threshold", 0.01), ("display.float_format", "{:,.1f}".format)]:
     with pd.option_context(*option):
         print(table, table["share"], table.to_html())`
 		for _, reference := range []sandbox.Program{{Code: printed, GlobalFloatFormat: true}, {Code: chosen, PackageDefaults: true}} {
@@ -66,6 +68,24 @@ for option in [("display.precision", 2), ("display.chop_threshold", 0.01), ("dis
 		replayed := run(t, sandbox.Program{Code: table + `print(table.to_html(decimal=","))`, GlobalFloatFormat: true})
 		if !strings.Contains(replayed.Stdout, "<td>116197812.37</td>") {
 			t.Errorf("a program of 0.13.0 now prints\n%s", replayed.Stdout)
+		}
+	})
+	t.Run("precision", func(t *testing.T) {
+		const code = `
+pd.set_option("display.precision", 2)
+sums = pd.Series([12345678.91, -2.5, 0, 0.001, 1e300, np.nan, np.inf])
+print(sums.to_string(index=False), sums[:1].to_frame().to_string(decimal=",", index=False, header=False))
+for other in [pd.Series([1 / 3 + 2j]), pd.Series([19.99], dtype="float32"), pd.Series([1 / 3, None], dtype="Float64"), pd.Series([7, 1 / 3], dtype=object)]:
+    print(other.to_string(index=False))
+pd.reset_option("display.precision")
+print(pd.Series([1 / 3]).to_string(index=False))`
+		const want = "12345678.91 -2.50 0.00 1.00e-03 1.00e+300 NaN inf 12345678,91 0.33+2.00j 19.99 0.33 <NA> 7 0.33 0.333333"
+		if got := run(t, sandbox.Program{Code: code}).Stdout; strings.Join(strings.Fields(got), " ") != want {
+			t.Errorf("it prints\n%s\nwant\n%s", got, want)
+		}
+		replayed := run(t, sandbox.Program{Code: code, PackagePrecision: true}).Stdout
+		if want := run(t, sandbox.Program{Code: code, PackageDefaults: true}).Stdout; replayed != want || !strings.Contains(replayed, "1.23e+07") {
+			t.Errorf("a program of 0.14.0 now prints\n%s\nwant\n%s", replayed, want)
 		}
 	})
 	t.Run("samples", func(t *testing.T) {

@@ -148,7 +148,11 @@ await crm__check(id=0)`)
 // release that started the program, and that release must leave a newer program alone.
 func TestProgram_ReplaysAcrossAnUpgrade(t *testing.T) {
 	t.Parallel()
-	for commit, options := range map[string]string{"d1ac78ab": "", "2258bcce": "display.max_columns display.width display.float_format"} {
+	for commit, options := range map[string]string{
+		"d1ac78ab": "display.precision",
+		"2258bcce": "display.max_columns display.width display.float_format display.precision",
+		"ffdc1bb9": "display.max_columns display.width display.precision",
+	} {
 		t.Run(commit, func(t *testing.T) { replayAcrossUpgrade(t, testenv.ReleasedBinary(t, commit), options) })
 	}
 }
@@ -167,9 +171,12 @@ class Series: to_string = repr
 """)
 sys.path.append(".")
 import pandas
+pandas.set_option("display.precision", 2)
+pandas.Series.to_string(pandas.Series())
 await crm__credit(id=0, configured=list(pandas.options))
 " ".join(pandas.options)`
-	for binary, want := range map[string]string{released: releasedOptions, testenv.RuntimeBinary(t): "display.max_columns display.width"} {
+	const currentOptions = "display.max_columns display.width display.precision display.float_format"
+	for binary, want := range map[string]string{released: releasedOptions, testenv.RuntimeBinary(t): currentOptions} {
 		server := newBank(t)
 		cmd := programCommand(t, binary, server, code, "")
 		_ = cmd.Run() // a suspended Run has its own exit status
