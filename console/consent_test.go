@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/psych-systems/psych-go/mcptest"
@@ -35,6 +36,33 @@ func TestAuthorization_ConnectsServerAndResumesRun(t *testing.T) {
 	`, object{"url": s.url, "id": id}, nil)
 	if asked := len(s.authority.Requests(mcptest.AuthorizeEndpoint)); asked != 2 {
 		t.Errorf("the page was opened %d times", asked)
+	}
+}
+
+// A user has pressed Regenerate in another chat UI, so two Runs wait with the same request.
+func TestAuthorization_ResumesAChatsRequestOnlyFromItsLink(t *testing.T) {
+	s := newFixture(t)
+	var statuses []string
+	s.signIn("ann", drive.Look{}).Do(`
+		const headers = { Authorization: "Bearer ann" };
+		const data = { model: "sales", messages: [{ role: "user", content: "crm__contacts {}" }] };
+		const ask = async () => (await page.request.post(given.api + "/v1/chat/completions", { headers, data })).headers()["psych-run"];
+		const statusOf = async (run) => (await (await page.request.get(given.api + "/v1/runs/" + run, { headers })).json()).status;
+		const left = await ask();
+		const linked = await ask();
+		await page.getByRole("link", { name: "Servers" }).click();
+		await page.getByRole("button", { name: "Authorize crm" }).click();
+		await page.getByText("crm is authorized.", { exact: true }).waitFor();
+		const afterLogin = await statusOf(linked);
+		await page.goto(given.url + "#/waiting/" + linked);
+		await page.getByRole("button", { name: "Authorize" }).click();
+		await page.getByText("crm is already authorized.").waitFor();
+		await page.goto(given.url + "#/run/" + linked);
+		await page.getByText("I read: Ann and Bob").waitFor();
+		return [afterLogin, await statusOf(left)];
+	`, object{"url": s.url, "api": s.apiURL}, &statuses)
+	if !slices.Equal(statuses, []string{"suspended", "suspended"}) {
+		t.Errorf("the linked Run after the login, and the other Run in the end, are %q", statuses)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/ondemand"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -30,7 +31,8 @@ type Login struct {
 	//
 	// A user who is asked to connect a server may leave that chat, and repeat their request in a new one. If the login
 	// resumed both Runs, both would carry out the request. So a request to connect stays open, unless its Run is listed
-	// or For is nil. A Run that cannot continue without the server always resumes.
+	// or For is nil. The same applies to a Run that [Service.AwaitUser] has marked. Any other Run that cannot continue
+	// without the server resumes.
 	For []string
 }
 
@@ -131,11 +133,39 @@ func (s Service) ResumeIfLoggedIn(ctx context.Context, id string) {
 	if err != nil || found.Status != journal.StatusSuspended {
 		return
 	}
-	mayHaveGrant := func(wait loginWait) bool {
+	s.newWaker(func(run *journal.State) bool { return s.mayHaveGrant(ctx, run) }).wake(ctx, id)
+}
+
+// mayHaveGrant reports whether a Run is suspended for a login to a server for which its user may have a grant.
+func (s Service) mayHaveGrant(ctx context.Context, run *journal.State) bool {
+	return slices.ContainsFunc(loginWaits(run), func(wait loginWait) bool {
 		wait.server.OnDemand = true // any other server always counts as connected
-		return ondemand.Needs(s.Engine.Targets.Unconnected(ctx, found.Scope, []spec.Server{wait.server})[0]) == ""
+		return ondemand.Needs(s.Engine.Targets.Unconnected(ctx, run.Started.Scope, []spec.Server{wait.server})[0]) == ""
+	})
+}
+
+// AwaitUser is called when a chat's response ends with the notice of a required login. If the Run has not had a turn, the
+// user may well press Regenerate or ask in another chat, and each attempt leaves a waiting Run with the same request.
+// AwaitUser marks such a Run, so that a login for another Run does not resume it; see [Login.For]. It marks no step-up, in
+// which the server demands more scopes of a user who has logged in.
+func (s Service) AwaitUser(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
+	defer cancel()
+	run, err := s.Runs().Summarize(ctx, id)
+	if err != nil || run.Turn > 0 || s.mayHaveGrant(ctx, &run.State) {
+		return err
 	}
-	s.newWaker(func(run *journal.State) bool { return slices.ContainsFunc(loginWaits(run), mayHaveGrant) }).wake(ctx, id)
+	return s.Features().Notes.PutNote(ctx, s.Caller.Scope, inventory.ChatLogin.Name(id), []byte{1}, inventory.ChatLogin.Lifetime)
+}
+
+// awaitsUser reports whether [Service.AwaitUser] has marked a Run, and the Run has had no turn since. It is false after an
+// error, so that the login resumes the Run.
+func (s Service) awaitsUser(ctx context.Context, id string) bool {
+	if mark, _ := s.Features().Notes.Note(ctx, s.Caller.Scope, inventory.ChatLogin.Name(id)); mark == nil {
+		return false
+	}
+	run, err := s.Runs().Summarize(ctx, id)
+	return err == nil && run.Turn == 0
 }
 
 func (s Service) ownRuns(status journal.Status) journal.Query {
@@ -186,12 +216,23 @@ func (w *waker) wakeSuspended(ctx context.Context, login Login) error {
 				return nil
 			}
 			query.Before = run.RunID
-			// The summary has only the reason of the Run's first wait. A listed Run may wait for an approval first, and
-			// for the login second, so it is read in any case.
-			if run.Reason == journal.ReasonAuthorization || login.lists(run.RunID) {
+			if w.mayResume(ctx, login, run) {
 				w.wake(ctx, run.RunID)
 			}
 		}
+	}
+}
+
+// mayResume reports whether a login may concern a suspended Run. The summary has only the reason of the Run's first wait. A
+// listed Run may wait for an approval first, and for the login second, so the result is true for it in any case.
+func (w *waker) mayResume(ctx context.Context, login Login, run journal.Summary) bool {
+	switch {
+	case login.lists(run.RunID):
+		return true
+	case run.Reason != journal.ReasonAuthorization:
+		return false
+	default:
+		return login.For == nil || !w.awaitsUser(ctx, run.RunID)
 	}
 }
 

@@ -42,6 +42,7 @@ var walkActions = []struct {
 	{"connect-card", 1, takenStep.connectOnCard},
 	{"connect-dialog", 1, takenStep.connectInDialog},
 	{"connect-repeat", 1, takenStep.connectAndRepeat},
+	{"login-for-one-chat", 1, takenStep.logInForOneChat},
 	{"leave-login", 1, takenStep.leaveLogin},
 	{"decline", 2, takenStep.decline},
 	{"revoke", 1, takenStep.revoke},

@@ -29,6 +29,7 @@ import (
 //   - reports: a Run that comes near its budget, and reports early.
 //   - retry: an SDK that times out and retries.
 //   - logins: the actions that concern a server with on_demand.
+//   - chatlogin: a login that a chat's request needs before its first turn.
 //   - briefing: what an approver must be shown after any step, and the actions that depend on it.
 
 const (
@@ -110,6 +111,7 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"a login and a denial":                 "send delegatewiki; connect + decline; disconnect; send wiki; queue single; send wiki; steer chat + connect",
 		"a login and a repeated request":       "connect-repeat wiki; disconnect; connect-repeat delegatewiki",
 		"a login for one card":                 "send wiki; connect-dialog; connect-card; disconnect; send delegatewiki; connect-card; disconnect; send wiki; interrupt single",
+		"a login for one chat":                 "login-for-one-chat; restart; login-for-one-chat ag-ui 1; send wiki; login-for-one-chat ai-sdk 2 + connect",
 		"a retry":                              "send single hang; cancel; retry; deny",
 		"an SDK's retries":                     "sdk-retry program respond hang; sdk-retry stream",
 		"an SDK's retry of a delegation":       "send chat; sdk-retry delegate respond hang",

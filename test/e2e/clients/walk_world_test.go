@@ -59,8 +59,10 @@ type walkWorld struct {
 	t       testing.TB
 	store   journal.Store
 	version spec.Version
-	client  *http.Client
-	wiki    *walkWiki
+	// reader is a second agent, which cannot start without a login to the wiki.
+	reader spec.Version
+	client *http.Client
+	wiki   *walkWiki
 	// quiet is how long nothing must happen before the next step is taken.
 	quiet time.Duration
 	// stranded is how long the action strand keeps sub-agents from the store.
@@ -106,6 +108,9 @@ func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration,
 		agent.Limits = limits
 		agent.CodeExecution = &spec.CodeExecution{Approvals: spec.ApprovalsSuspend}
 	}, server, w.wiki.declared)
+	required := w.wiki.declared
+	required.OnDemand = false
+	w.reader = harness.Agent(t, func(agent *spec.Spec) { agent.Name = "reader" }, required)
 	w.start()
 	return w
 }
@@ -187,7 +192,7 @@ func (w *walkWorld) start() {
 		Access:   walkCallers,
 		Consents: w.wiki.consents,
 		Rate:     10_000,
-		Specs:    func() map[string]spec.Version { return map[string]spec.Version{"agent": w.version} },
+		Specs:    func() map[string]spec.Version { return map[string]spec.Version{"agent": w.version, "reader": w.reader} },
 	})
 	server := nettest.NewServer(w.t, api)
 	serving, cancel := context.WithCancel(w.t.Context())
