@@ -54,6 +54,8 @@ type Membership struct {
 	results  chan result
 	hints    chan struct{}
 	notifier *notifier
+	// published is the latest member list. Only publish uses it.
+	published []Member
 	// first is closed when the first member list arrives. over is closed when renewals stop.
 	first, over chan struct{}
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -83,13 +84,35 @@ func (m *Membership) renew(wanted renew) {
 }
 
 func (m *Membership) publish(members []Member) {
-	m.log.Info("the members of the cluster changed", zap.Int("members", len(members)))
+	var draining []string
+	for _, one := range members {
+		if one.Draining {
+			draining = append(draining, one.Node)
+		}
+	}
+	m.log.Info("the members of the cluster changed",
+		zap.Int("members", len(members)),
+		zap.Strings("joined", nodesOnlyIn(members, m.published)),
+		zap.Strings("left", nodesOnlyIn(m.published, members)),
+		zap.Strings("draining", draining))
+	m.published = slices.Clone(members)
 	m.notifier.members(members)
 	select {
 	case <-m.first:
 	default:
 		close(m.first)
 	}
+}
+
+// nodesOnlyIn returns the node names of those members that are not among others. A restarted node is a new member.
+func nodesOnlyIn(members, others []Member) []string {
+	var names []string
+	for _, one := range members {
+		if !slices.ContainsFunc(others, func(other Member) bool { return other.ID == one.ID }) {
+			names = append(names, one.Node)
+		}
+	}
+	return names
 }
 
 // lose ends the membership. It makes Valid return false before it notifies the store or the caller.
