@@ -127,9 +127,24 @@ var _ control.Node = (*Runtime)(nil)
 
 // Cluster lists the cluster's nodes. Only this node's entry includes the connections and Runs that it owns.
 // The list is empty without a cluster.
-func (r *Runtime) Cluster(context.Context) (control.Cluster, error) {
+func (r *Runtime) Cluster(ctx context.Context) (control.Cluster, error) {
 	if r.cluster == nil {
 		return control.Cluster{}, nil
 	}
-	return r.cluster.Status(r.scheduler.Executing()), nil
+	return r.cluster.Status(r.scheduler.Executing(), r.connectionErrors(ctx)), nil
+}
+
+// connectionErrors returns the last errors of this node's connections, by their IDs. An operator needs the list of nodes
+// even while the pool is restarting or closed, so the errors are left out if the pool does not respond promptly.
+func (r *Runtime) connectionErrors(ctx context.Context) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	held, _ := r.Held(ctx)
+	lastErrors := map[string]string{}
+	for _, one := range held {
+		if one.LastError != "" {
+			lastErrors[one.ID] = one.LastError
+		}
+	}
+	return lastErrors
 }

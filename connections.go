@@ -34,10 +34,14 @@ type Connection struct {
 	CatalogueAge, CatalogueTTL time.Duration
 	Etag                       string
 	// Breaker is closed, half-open or open.
-	Breaker                     string
+	Breaker string
+	// LastError is the latest failure to connect, list tools or reach the server; a success clears it. For a minute after
+	// a crash it mentions that crash, without the panic's value.
 	LastError                   string
 	CallsInFlight, CallsWaiting int
-	Restarts                    int
+	// Restarts counts the restarts of the connection's own actor, each of which loses its sessions. Those of its catalog
+	// and tokenrefresh children lose none, and appear only in [Options.OnSupervision] and the log.
+	Restarts int
 	// Grant is the OAuth grant that the connection uses; nil for a server without OAuth.
 	Grant *Grant
 	// Node is the cluster node that holds the connection. It is empty without a cluster, and

@@ -11,26 +11,35 @@ import (
 
 // Delivery returns the middleware that delays, drops or duplicates messages for a kind of actor, or nil if no
 // fault applies. It must be the outermost middleware, so that no other middleware sees a dropped message.
-func (p *Plan) Delivery(kind string) []actor.ReceiverMiddleware {
+// It ignores the faults that select a tenant.
+func (p *Plan) Delivery(kind string) []actor.ReceiverMiddleware { return p.DeliveryFor(kind, "") }
+
+// DeliveryFor is like [Plan.Delivery] for an actor that belongs to a tenant. It also injects the faults that select
+// that tenant.
+func (p *Plan) DeliveryFor(kind, tenant string) []actor.ReceiverMiddleware {
 	if !p.faulty(kind) {
 		return nil
 	}
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			p.deliver(kind, next, ctx, envelope)
+			p.deliver(kind, tenant, next, ctx, envelope)
 		}
 	}}
 }
 
 // Receive returns the innermost middleware for a kind of actor. It is nil if no fault
-// applies.
-func (p *Plan) Receive(kind string) []actor.ReceiverMiddleware {
+// applies. It ignores the faults that select a tenant.
+func (p *Plan) Receive(kind string) []actor.ReceiverMiddleware { return p.ReceiveFor(kind, "") }
+
+// ReceiveFor is like [Plan.Receive] for an actor that belongs to a tenant. It also injects the faults that select
+// that tenant.
+func (p *Plan) ReceiveFor(kind, tenant string) []actor.ReceiverMiddleware {
 	if !p.faulty(kind) {
 		return nil
 	}
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			p.handle(kind, next, ctx.(actor.Context), envelope)
+			p.handle(kind, tenant, next, ctx.(actor.Context), envelope)
 		}
 	}}
 }
@@ -41,14 +50,14 @@ type resentMessage struct {
 	message proto.Message
 }
 
-func (p *Plan) deliver(kind string, next actor.ReceiverFunc, ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
+func (p *Plan) deliver(kind, tenant string, next actor.ReceiverFunc, ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
 	message, ok := asActorMessage(envelope.Message)
 	again := resentMessage{ctx.Self().GetId(), message}
 	if !ok || p.consumeResent(again) {
 		next(ctx, envelope)
 		return
 	}
-	fault, hit := p.happens(delivery, kind, nameOf(message), What.affectsDelivery)
+	fault, hit := p.happensFor(tenant, delivery, kind, nameOf(message), What.affectsDelivery)
 	if !hit {
 		next(ctx, envelope)
 		return
@@ -101,12 +110,12 @@ func (p *Plan) consumeResent(message resentMessage) bool {
 	return true
 }
 
-func (p *Plan) handle(kind string, next actor.ReceiverFunc, ctx actor.Context, envelope *actor.MessageEnvelope) {
+func (p *Plan) handle(kind, tenant string, next actor.ReceiverFunc, ctx actor.Context, envelope *actor.MessageEnvelope) {
 	if isShutdown(envelope.Message) {
 		next(ctx, envelope)
 		return
 	}
-	fault, hit := p.happens(taking, kind, nameOf(envelope.Message), What.affectsHandling)
+	fault, hit := p.happensFor(tenant, taking, kind, nameOf(envelope.Message), What.affectsHandling)
 	if hit && fault.What == PanicBefore {
 		panic(fmt.Sprintf("faults: %s", fault))
 	}

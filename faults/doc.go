@@ -9,7 +9,8 @@
 //
 // Whether a fault triggers depends only on the seed, the location, the message type or
 // operation, and its occurrence number. Scheduling may change which Run sends the third
-// CallTool, but the third one is always affected.
+// CallTool, but the third one is always affected. A fault with a [Fault.Tenant] counts
+// only that tenant's occurrences, so the work of other tenants does not move it.
 //
 // # Limits
 //

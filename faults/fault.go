@@ -84,6 +84,10 @@ type Fault struct {
 	For time.Duration
 	// Child is the kind of child actor that KillChild stops. It is empty for other faults.
 	Child string
+	// Tenant, if not empty, limits the fault to that tenant's actors, and When then counts only their occurrences. It
+	// applies to run, connection, catalog and tokenrefresh. A plan's text has it last, as in
+	// "panic-before connection CallTool #1 tenant=acme".
+	Tenant string
 }
 
 // When selects the occurrences that trigger a fault. The zero value selects none.
@@ -124,6 +128,9 @@ func (f Fault) String() string {
 	if f.Child != "" {
 		line += " " + f.Child
 	}
+	if f.Tenant != "" {
+		line += " " + formatTenant(f.Tenant)
+	}
 	return line
 }
 
@@ -131,7 +138,11 @@ func (f Fault) String() string {
 // location. It does not check the name of the message or operation, so "outage journal Apend #1 1s" is accepted and
 // never happens; see [Plan.Missed].
 func ParseFault(line string) (Fault, error) {
-	words := strings.Fields(line)
+	untargeted, tenant, err := cutTenant(line)
+	if err != nil {
+		return Fault{}, fmt.Errorf("%q: %w", line, err)
+	}
+	words := strings.Fields(untargeted)
 	if len(words) < 4 {
 		return Fault{}, fmt.Errorf("%q must have the form FAULT LOCATION OPERATION TRIGGER", line)
 	}
@@ -139,7 +150,7 @@ func ParseFault(line string) (Fault, error) {
 	if err != nil {
 		return Fault{}, fmt.Errorf("%q: %w", line, err)
 	}
-	parsed := Fault{What: What(words[0]), Where: words[1], On: words[2], When: when}
+	parsed := Fault{What: What(words[0]), Where: words[1], On: words[2], When: when, Tenant: tenant}
 	switch rest := words[4:]; {
 	case len(rest) == 0:
 	case len(rest) == 1 && parsed.What == KillChild:
@@ -190,6 +201,8 @@ func (f Fault) check() error {
 		return fmt.Errorf("%q: invalid duration %s", f, f.For)
 	case (f.What == KillChild) == (f.Child == "") || strings.ContainsAny(f.Child, " \n"):
 		return fmt.Errorf("%q: a child kind is required for %s and not allowed otherwise", f, KillChild)
+	case f.Tenant != "" && !slices.Contains(tenantActors, f.Where):
+		return fmt.Errorf("%q: %s serves all tenants; a tenant can be selected only for %v", f, f.Where, tenantActors)
 	default:
 		return nil
 	}

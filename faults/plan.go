@@ -46,6 +46,8 @@ type Plan struct {
 type counterKey struct {
 	layer     layer
 	where, on string
+	// tenant is "" in the count for all tenants. A tenant that a fault selects also has its own count.
+	tenant string
 }
 
 type layer int
@@ -58,7 +60,7 @@ const (
 // Hit is a fault that was injected.
 type Hit struct {
 	Fault Fault
-	// On is the actual message type or operation, and N is its occurrence number.
+	// On is the actual message type or operation, and N is its occurrence number, within the fault's tenant if it has one.
 	On string
 	N  uint64
 }
@@ -168,13 +170,13 @@ type Happened struct {
 }
 
 // Happened returns the counts at the plan's locations, sorted by location and name. Use it
-// to discover operation names. A message counts when it is handled.
+// to discover operation names. A message counts when it is handled, whichever tenant it belongs to.
 func (p *Plan) Happened() []Happened {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []Happened
 	for kind, n := range p.happened {
-		if kind.layer == taking {
+		if kind.layer == taking && kind.tenant == "" {
 			all = append(all, Happened{kind.where, kind.on, n})
 		}
 	}
@@ -195,17 +197,28 @@ func (p *Plan) faulty(where string) bool {
 // happens counts an occurrence. Of the faults that the occurrence triggers, it records and returns the first
 // one for which the applies function returns true.
 func (p *Plan) happens(at layer, where, on string, applies func(What) bool) (Fault, bool) {
+	return p.happensFor("", at, where, on, applies)
+}
+
+// happensFor is like happens, for an occurrence that belongs to a tenant, or to none if tenant is "".
+func (p *Plan) happensFor(tenant string, at layer, where, on string, applies func(What) bool) (Fault, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.held {
 		return Fault{}, false
 	}
-	kind := counterKey{at, where, on}
+	kind := counterKey{layer: at, where: where, on: on}
 	p.happened[kind]++
 	what := occurrence{where: where, on: on, n: p.happened[kind]}
+	if p.script.selects(tenant) {
+		kind.tenant = tenant
+		p.happened[kind]++
+		what.tenant = tenant
+		what.nOfTenant = p.happened[kind]
+	}
 	for _, fault := range p.script.decide(what) {
 		if applies(fault.What) {
-			p.hits = append(p.hits, Hit{Fault: fault, On: on, N: what.n})
+			p.hits = append(p.hits, Hit{Fault: fault, On: on, N: what.countedFor(fault).n})
 			if until := time.Now().Add(fault.For); fault.What == Outage && until.After(p.downUntil[where]) {
 				p.downUntil[where] = until
 			}
@@ -220,6 +233,17 @@ type occurrence struct {
 	where, on string
 	// n counts from 1.
 	n uint64
+	// tenant is the occurrence's tenant if a fault selects it, and nOfTenant is then its number within that tenant.
+	tenant    string
+	nOfTenant uint64
+}
+
+// countedFor returns the occurrence with the number that the fault's trigger refers to.
+func (o occurrence) countedFor(fault Fault) occurrence {
+	if fault.Tenant != "" {
+		o.n = o.nOfTenant
+	}
+	return o
 }
 
 // decide returns the faults that an occurrence triggers, in script order. It is deterministic.
@@ -227,7 +251,8 @@ func (s script) decide(what occurrence) []Fault {
 	var hit []Fault
 	for i, fault := range s.faults {
 		applies := fault.Where == what.where && (fault.On == what.on || fault.On == Any)
-		if applies && fault.When.hits(s.seed, i, what) {
+		tenantMatches := fault.Tenant == "" || fault.Tenant == what.tenant
+		if applies && tenantMatches && fault.When.hits(s.seed, i, what.countedFor(fault)) {
 			hit = append(hit, fault)
 		}
 	}

@@ -65,7 +65,10 @@ func drawFault(t *rapid.T) faults.Fault {
 	}).Draw(t, "when")
 	wait := time.Duration(rapid.IntRange(1, 1e9).Draw(t, "for"))
 	on := rapid.SampledFrom([]string{"CallTool", "GetCatalogue", faults.Any}).Draw(t, "on")
+	tenant := rapid.OneOf(rapid.SampledFrom([]string{"acme", "Acme Corp", `"a" tenant=b\`, "a\u00a0b"}), rapid.String()).Draw(t, "tenant")
 	return rapid.SampledFrom([]faults.Fault{
+		{What: faults.Delay, Where: "run", On: on, When: when, For: wait, Tenant: tenant},
+		{What: faults.KillChild, Where: "connection", On: on, When: when, Child: "catalog", Tenant: tenant},
 		{What: faults.PanicBefore, Where: "pool", On: on, When: when},
 		{What: faults.PanicAfter, Where: "connection", On: on, When: when},
 		{What: faults.Drop, Where: "run", On: on, When: when},
@@ -98,19 +101,25 @@ func TestReplay_RoundTripsPrintedPlan(t *testing.T) {
 
 func TestNew_FailsTestOnInvalidFault(t *testing.T) {
 	for want, option := range map[string]faults.Option{
-		"this fault applies only to": faults.Fault{What: faults.Drop, Where: "runs", On: "Drive", When: faults.Nth(1)},
-		"unknown fault":              faults.Fault{What: "flood", Where: "pool", On: "CallTool", When: faults.Nth(1)},
-		"has no trigger":             faults.Fault{What: faults.Drop, Where: "pool", On: "CallTool"},
-		"has no message type":        faults.Fault{What: faults.Drop, Where: "pool", When: faults.Nth(1)},
-		"invalid duration 0s":        faults.Fault{What: faults.Delay, Where: "pool", On: "CallTool", When: faults.Nth(1)},
-		"invalid duration 1s":        faults.Fault{What: faults.Drop, Where: "pool", On: "CallTool", When: faults.Nth(1), For: time.Second},
-		"a child kind is required":   faults.Fault{What: faults.KillChild, Where: "pool", On: "CallTool", When: faults.Nth(1)},
-		"is not a trigger":           faults.Replay("seed 1\ndrop pool CallTool 3"),
-		"the plan is empty":          faults.Replay("\n"),
-		"invalid or duplicate seed":  faults.Replay("seed x"),
-		"must have the form":         faults.Replay("seed 1\ndrop pool"),
-		"has too many fields":        faults.Replay("seed 1\ndelay pool CallTool #3 1s 2s"),
-		"invalid duration":           faults.Replay("seed 1\ndelay pool CallTool #3 soon"),
+		"this fault applies only to":  faults.Fault{What: faults.Drop, Where: "runs", On: "Drive", When: faults.Nth(1)},
+		"unknown fault":               faults.Fault{What: "flood", Where: "pool", On: "CallTool", When: faults.Nth(1)},
+		"has no trigger":              faults.Fault{What: faults.Drop, Where: "pool", On: "CallTool"},
+		"has no message type":         faults.Fault{What: faults.Drop, Where: "pool", When: faults.Nth(1)},
+		"invalid duration 0s":         faults.Fault{What: faults.Delay, Where: "pool", On: "CallTool", When: faults.Nth(1)},
+		"invalid duration 1s":         faults.Fault{What: faults.Drop, Where: "pool", On: "CallTool", When: faults.Nth(1), For: time.Second},
+		"a child kind is required":    faults.Fault{What: faults.KillChild, Where: "pool", On: "CallTool", When: faults.Nth(1)},
+		"pool serves all tenants":     faults.Fault{What: faults.Drop, Where: "pool", On: "CallTool", When: faults.Nth(1), Tenant: "acme"},
+		"runs serves all tenants":     faults.Replay("kill-child runs Drive #1 run tenant=acme"),
+		"network serves all tenants":  faults.Replay("reset-after network tools/call #1 tenant=acme"),
+		"only one tenant":             faults.Replay("drop run CallDone #1 tenant=acme tenant=globex"),
+		"a tenant must have the form": faults.Replay("drop run CallDone #1 tenant="),
+		`or tenant="Acme Corp"`:       faults.Replay(`drop run CallDone #1 tenant="Acme Corp`),
+		"is not a trigger":            faults.Replay("seed 1\ndrop pool CallTool 3"),
+		"the plan is empty":           faults.Replay("\n"),
+		"invalid or duplicate seed":   faults.Replay("seed x"),
+		"must have the form":          faults.Replay("seed 1\ndrop pool"),
+		"has too many fields":         faults.Replay("seed 1\ndelay pool CallTool #3 1s 2s"),
+		"invalid duration":            faults.Replay("seed 1\ndelay pool CallTool #3 soon"),
 	} {
 		ended := &fakeTB{}
 		faults.New(ended, option)

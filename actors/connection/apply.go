@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
-	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -127,8 +126,7 @@ func (c *connection) connect(wanted connect) {
 			})
 			if err != nil {
 				level := failedDialLevel(previous, connectFailure(wanted.target, err))
-				logger.Log(level, "could not connect", zap.String("connection", id), zap.String("server", wanted.target.GetServer()),
-					zap.String("url", secretname.URL(wanted.target.GetKey().GetUrl())), zap.Error(err))
+				logger.Log(level, "could not connect", zap.String("connection", id), zap.String("server", wanted.target.GetServer()), zap.Error(err))
 				return struct{}{}, err
 			}
 			kept.add(wanted.epoch, session)

@@ -241,20 +241,20 @@ func TestMachine_ListsFailedConnectionUntilKeyIsReused(t *testing.T) {
 	d.route("a1", request("1"), begin)
 	d.onRestarted(d.id("a1"))
 	d.onStatus(&messages.ConnectionStatus{Id: d.id("a1"), Key: d.keys["a1"].Message(), State: "ready", Server: "crm"})
-	if list := d.list("a"); len(list) != 1 || list[0].GetRestarts() != 1 {
+	if list := d.list("a", begin); len(list) != 1 || list[0].GetRestarts() != 1 {
 		t.Errorf("connections = %v", list)
 	}
-	d.onGaveUp(d.id("a1"))
+	d.onGaveUp(d.id("a1"), begin)
 	d.onEnded(d.id("a1"), begin)
-	list := d.list("a")
+	list := d.list("a", begin)
 	if len(list) != 1 || list[0].GetState() != "closed" || list[0].GetLastError() == "" || list[0].GetServer() != "crm" || list[0].GetRestarts() != 1 {
 		t.Errorf("connections = %v", list)
 	}
-	if len(d.list("b")) != 0 || len(d.list("")) != 1 {
+	if len(d.list("b", begin)) != 0 || len(d.list("", begin)) != 1 {
 		t.Error("the list is not filtered by tenant")
 	}
 	d.route("a1", request("2"), begin)
-	if list := d.list("a"); len(list) != 1 || list[0].GetState() != "idle" {
+	if list := d.list("a", begin); len(list) != 1 || list[0].GetState() != "idle" {
 		t.Errorf("connections = %v", list)
 	}
 }
@@ -310,7 +310,7 @@ func TestMachine_LimitsHoldUnderRandomEvents(t *testing.T) {
 					d.reportUnused(name)
 				}
 			case 4:
-				d.onGaveUp(d.id(name))
+				d.onGaveUp(d.id(name), begin)
 			case 5:
 				take(d.onDisconnect(supervision.Asked{ID: "d"}, &messages.Disconnect{Tenant: name[:1]}))
 			}

@@ -226,7 +226,7 @@ func TestConnection_PanicFailsCallsAndRepeatedPanicsStopIt(t *testing.T) {
 			time.Sleep(6 * time.Second)
 		}
 		list := h.connections(t)
-		if len(list) != 1 || list[0].GetState() != "closed" || list[0].GetLastError() != "the connection was closed after repeated failures" {
+		if len(list) != 1 || list[0].GetState() != "closed" || list[0].GetLastError() != "the connection crashed repeatedly and was closed; the runtime's log has the cause" {
 			t.Errorf("connections = %v", list)
 		}
 		if got := outcome(await(t, h.start(call(t, "3")))); got != "acme" {

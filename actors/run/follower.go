@@ -127,7 +127,7 @@ func (l *safeFollower) protect(notify func()) {
 // actor calls some of the embedding program's callbacks, such as the one for progress.
 func (r *run) logPanic() {
 	if reason := recover(); reason != nil {
-		panics.Log(r.deps.Logger, "actor panicked", reason, zap.String("run", r.drive.RunID))
+		panics.Log(r.deps.Logger, "actor panicked", reason, zap.String("tenant", r.drive.Scope.Tenant), zap.String("run", r.drive.RunID))
 		panic(reason)
 	}
 }

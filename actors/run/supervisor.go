@@ -86,7 +86,9 @@ func (r *runs) Receive(ctx actor.Context) {
 		r.work = async.NewGroup(ctx, maxWorkers)
 		r.running = map[string]*supervisedRun{}
 		r.names = map[*actor.PID]string{}
-		r.Supervise(r.deps.watch(), r.work.After, r.onRestartLimit)
+		watch := r.deps.watch()
+		watch.Describe = r.describe
+		r.Supervise(watch, r.work.After, r.onRestartLimit)
 	case *actor.Restarting:
 		r.end(errSupervisorCrashed)
 	case *actor.Stopping:
@@ -159,7 +161,8 @@ func (r *runs) drive(ctx actor.Context, drive Drive) {
 	entry := &supervisedRun{Drive: drive, follower: follower, sessions: &sessions{}, store: store}
 	pid, err := ctx.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newRunActor(&r.deps, &entry.Drive, entry.sessions, store) },
 		actor.WithDispatcher(async.Dispatcher(ctx.ActorSystem())),
-		actor.WithReceiverMiddleware(supervision.ConfirmsRestarts), actor.WithReceiverMiddleware(r.deps.Middleware...)), "run/"+drive.RunID)
+		actor.WithReceiverMiddleware(supervision.ConfirmsRestarts),
+		actor.WithReceiverMiddleware(r.deps.middlewareOf(drive.Scope.Tenant)...)), "run/"+drive.RunID)
 	if err != nil {
 		drive.Follower.Ended(failure.New(failure.KindBusy, fmt.Sprintf("run %s is already executing in this process", drive.RunID), err))
 		return
@@ -201,10 +204,20 @@ var (
 		"the run supervisor crashed before the run finished; a durable run can be resumed", nil)
 )
 
+// describe returns the owner of a Run's actor, and the log fields that identify the Run.
+func (r *runs) describe(child *actor.PID) (messages.Scope, []zap.Field) {
+	found, running := r.running[r.names[child]]
+	if !running {
+		return messages.Scope{}, nil
+	}
+	return found.Scope, []zap.Field{zap.String("tenant", found.Scope.Tenant), zap.String("run", found.RunID)}
+}
+
 func (r *runs) onRestartLimit(child *actor.PID, reason any) {
 	if found, running := r.running[r.names[child]]; running {
 		found.crashLooped = true
-		r.deps.Logger.Error("run actor exceeded its restart limit", zap.String("run", found.RunID), zap.Any("reason", reason))
+		r.deps.Logger.Error("run actor exceeded its restart limit",
+			zap.String("tenant", found.Scope.Tenant), zap.String("run", found.RunID), zap.Any("reason", reason))
 	}
 }
 
@@ -213,7 +226,7 @@ func (r *runs) onRestartLimit(child *actor.PID, reason any) {
 // it forgets the Run, and starts the Drive that arrived in the meantime, if any.
 func (r *runs) onTerminated(ctx actor.Context, who *actor.PID) {
 	id := r.names[who]
-	delete(r.names, who)
+	defer delete(r.names, who)
 	defer r.Ended(who)
 	found, running := r.running[id]
 	if !running {

@@ -5,7 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
+
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // Decision is a supervisor's response to a failed actor.
@@ -43,6 +46,9 @@ type Event struct {
 	Wait time.Duration
 	// Reason is the panic value as text; "" for Restarted and Stopped.
 	Reason string
+	// Scope is the owner of a Run, or of a connection and its children. It is zero for a top-level actor, which serves all
+	// tenants.
+	Scope messages.Scope
 }
 
 // String describes the event.
@@ -63,6 +69,9 @@ type Watch struct {
 	// Observe, if set, is called on the goroutine of the supervisor or of the restarted actor, so calls may be
 	// concurrent. It must not block. A panic in it is recovered and logged.
 	Observe func(Event)
+	// Describe, if set, returns the owner of a supervised child for [Event.Scope], and fields for the log entries about
+	// that child. It is called on the supervisor's goroutine.
+	Describe func(child *actor.PID) (owner messages.Scope, fields []zap.Field)
 }
 
 func (w Watch) notify(event Event) {

@@ -62,19 +62,29 @@ func (r *Restarts) ReportIfUnexpected(child *actor.PID) {
 	if _, expected := r.stopping[child]; expected {
 		return
 	}
-	r.watch.Logger.Warn("actor stopped unexpectedly", zap.String("actor", child.GetId()))
+	event, fields := r.describe(child, Stopped)
+	r.watch.Logger.Warn("actor stopped unexpectedly", fields...)
+	r.watch.notify(event)
+}
+
+// describe returns the event for a decision about a child, and the fields that identify the child in the log.
+func (r *Restarts) describe(child *actor.PID, decision Decision) (Event, []zap.Field) {
 	kind, id := parseName(child.GetId())
-	r.watch.notify(Event{Actor: kind, ID: id, Decision: Stopped})
+	event := Event{Actor: kind, ID: id, Decision: decision}
+	var fields []zap.Field
+	if r.watch.Describe != nil {
+		event.Scope, fields = r.watch.Describe(child)
+	}
+	return event, append(fields, zap.String("actor", child.GetId()))
 }
 
 // HandleFailure implements [actor.SupervisorStrategy].
 func (r *Restarts) HandleFailure(_ *actor.ActorSystem, supervisor actor.Supervisor, child *actor.PID, stats *actor.RestartStatistics, reason, _ any) {
 	failures := recordFailure(stats)
-	failed := []zap.Field{
-		zap.String("actor", child.GetId()), zap.Int("failures", failures), zap.String("reason", fmt.Sprint(reason)),
-	}
-	kind, id := parseName(child.GetId())
-	event := Event{Actor: kind, ID: id, Decision: Restart, Failures: failures, Reason: fmt.Sprint(reason)}
+	event, failed := r.describe(child, Restart)
+	event.Failures = failures
+	event.Reason = fmt.Sprint(reason)
+	failed = append(failed, zap.Int("failures", failures), zap.String("reason", event.Reason))
 	if failures > maxFailures {
 		r.watch.Logger.Error("actor stopped after repeated failures", failed...)
 		r.stopping[child] = struct{}{}
@@ -107,11 +117,9 @@ func (r *Restarts) Restart(ctx actor.Context, due RestartDue) {
 	}
 	for _, child := range ctx.Children() {
 		if child == due.Child {
-			kind, id := parseName(child.GetId())
+			event, _ := r.describe(child, Restarted)
 			watch := r.watch // the report runs on the child's goroutine, which must not read r
-			restartChild(ctx.ActorSystem(), ctx.(actor.Supervisor), child, func() {
-				watch.notify(Event{Actor: kind, ID: id, Decision: Restarted})
-			})
+			restartChild(ctx.ActorSystem(), ctx.(actor.Supervisor), child, func() { watch.notify(event) })
 			return
 		}
 	}

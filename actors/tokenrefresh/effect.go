@@ -37,6 +37,8 @@ type (
 		asked supervision.Asked
 		why   error
 	}
+	// reportFailure passes an error to Deps.OnFailure.
+	reportFailure struct{ why error }
 )
 
 func (startFlight) isEffect()    {}
@@ -45,6 +47,7 @@ func (backOff) isEffect()        {}
 func (refreshAt) isEffect()      {}
 func (respondReady) isEffect()   {}
 func (respondFailure) isEffect() {}
+func (reportFailure) isEffect()  {}
 
 // wait returns the jittered time from now until the refresh. random(n) must return a number in [0, n).
 func (r refreshAt) wait(now time.Time, random func(below int64) int64) time.Duration {

@@ -85,4 +85,6 @@ type Owned struct {
 	Since time.Time `json:"since"`
 	// About is a readable description without secrets.
 	About string `json:"about,omitempty"`
+	// Error is a connection's last error, such as a recent crash, or "".
+	Error string `json:"error,omitempty"`
 }

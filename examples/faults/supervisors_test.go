@@ -108,7 +108,13 @@ func (b *bank) options() psych.Options {
 }
 
 // pay executes one Run for the tenant, and returns every outcome that it has recorded.
-func (b *bank) pay(runtime *psych.Runtime, tenant string) (outcomes []journal.Outcome) {
+func (b *bank) pay(runtime *psych.Runtime, tenant string) []journal.Outcome {
+	b.t.Helper()
+	return b.outcomes(b.start(runtime, tenant))
+}
+
+// start starts a Run in which the tenant makes one payment.
+func (b *bank) start(runtime *psych.Runtime, tenant string) *psych.Run {
 	b.t.Helper()
 	login := &spec.OAuth{Issuer: b.issuer.Issuer(), PreregisteredClientID: tenant, ClientSecretCredential: "bank"}
 	version, err := spec.New(spec.Spec{
@@ -123,13 +129,19 @@ func (b *bank) pay(runtime *psych.Runtime, tenant string) (outcomes []journal.Ou
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	return run
+}
+
+// outcomes waits for a Run, and returns every outcome that it has recorded.
+func (b *bank) outcomes(run *psych.Run) (outcomes []journal.Outcome) {
+	b.t.Helper()
 	for record := range run.Records() {
 		if call, ok := record.Entry.(journal.ToolCallFinished); ok {
 			outcomes = append(outcomes, call.Outcome)
 		}
 	}
 	if _, err := run.Wait(b.t.Context()); err != nil {
-		b.t.Fatalf("the Run of %s failed: %v", tenant, err)
+		b.t.Fatalf("the Run failed: %v", err)
 	}
 	return outcomes
 }

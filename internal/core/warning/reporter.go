@@ -32,6 +32,8 @@ type Reporter struct {
 	lines  map[string]line
 	// lasting holds when each lasting property last warned. Its keys are digests, so an erasure need not clear it.
 	lasting map[[sha256.Size]byte]time.Time
+	// tenantLines throttles [Reporter.LogForTenant].
+	tenantLines tenantLines
 }
 
 // line is the state of one kind of log line.

@@ -35,8 +35,9 @@ func (c *Node) MarkRun(id string) { c.node.Own(cluster.KindRun, runIdentity(id),
 // UnmarkRun undoes [Node.MarkRun].
 func (c *Node) UnmarkRun(id string) { c.node.Disown(cluster.KindRun, runIdentity(id)) }
 
-// Status lists the members, with what this node owns and how many Runs it is executing.
-func (c *Node) Status(executing int) control.Cluster {
+// Status lists the members, with what this node owns and how many Runs it is executing. lastErrors has the
+// errors of its connections, by their digests.
+func (c *Node) Status(executing int, lastErrors map[string]string) control.Cluster {
 	var status control.Cluster
 	self := c.node.Self()
 	for _, one := range c.node.Members() {
@@ -54,14 +55,14 @@ func (c *Node) Status(executing int) control.Cluster {
 		}
 		if one.ID == self.ID {
 			node.Runs = executing
-			c.addOwned(&node)
+			c.addOwned(&node, lastErrors)
 		}
 		status.Nodes = append(status.Nodes, node)
 	}
 	return status
 }
 
-func (c *Node) addOwned(node *control.Member) {
+func (c *Node) addOwned(node *control.Member, lastErrors map[string]string) {
 	for _, owned := range c.node.Owned() {
 		if owned.Kind == cluster.KindConnection {
 			node.Connections++
@@ -72,6 +73,7 @@ func (c *Node) addOwned(node *control.Member) {
 			Epoch:    owned.Epoch,
 			Since:    owned.Since.UTC(),
 			About:    owned.About,
+			Error:    lastErrors[owned.Identity],
 		})
 	}
 }

@@ -160,7 +160,7 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 
 // grantProps returns a function that builds the props of the tokenrefresh actor, which obtains and renews the tokens of
 // the key's OAuth grant. That function takes the grant's configuration and the server's alias.
-func (k *keyDialer) grantProps(middleware, delivery []actor.ReceiverMiddleware) func(*messages.Grant, string) *actor.Props {
+func (k *keyDialer) grantProps(logger *zap.Logger, middleware, delivery []actor.ReceiverMiddleware) func(*messages.Grant, string) *actor.Props {
 	return func(config *messages.Grant, server string) *actor.Props {
 		return tokenrefresh.Props(tokenrefresh.Deps{
 			Keeper:      keeperAdapter{k.keeperFor(config, server)},
@@ -168,7 +168,8 @@ func (k *keyDialer) grantProps(middleware, delivery []actor.ReceiverMiddleware) 
 			Interactive: config.GetType() == spec.GrantAuthorizationCode,
 			Reachable:   k.grants.redirect != nil,
 			Server:      server,
-			Logger:      k.Logger,
+			Logger:      logger,
+			OnFailure:   func(err error) { k.warnOfTokenFailure(config, server, err) },
 			Middleware:  middleware,
 			Delivery:    delivery,
 		})

@@ -77,22 +77,25 @@ func With[O any, P pointer[O]](options O, settings Settings) O {
 // Get returns the settings of options, a psych.Options.
 func Get[O any, P pointer[O]](options O) Settings { return *P(&options).ref() }
 
-// Combine returns the settings of hooks, with the middleware of a fault plan, which may be nil.
+// Combine returns the settings of hooks, with the middleware of a fault plan, which may be nil, for the actors that
+// serve all tenants. The other actors get theirs when their tenant is known.
 func Combine(hooks Hooks, plan *faults.Plan) Settings {
 	m := hooks.settings
 	for kind, own := range map[string]*[]actor.ReceiverMiddleware{
 		"pool":                &m.Pool,
-		"connection":          &m.Connection,
-		"catalog":             &m.Catalog,
-		"tokenrefresh":        &m.TokenRefresh,
 		"runs":                &m.Runs,
-		"run":                 &m.Run,
 		supervision.Scheduler: &m.Scheduler,
 	} {
 		*own = append(slices.Clip(*own), plan.Receive(kind)...)
 	}
+	return m
+}
+
+// OfRuns returns the function that gives the middleware of a tenant's Run, including that of plan, which may be nil.
+func (m Middleware) OfRuns(plan *faults.Plan) func(tenant string) []actor.ReceiverMiddleware {
 	// The Run actor has no pending-request table, so its message delivery faults are injected as ordinary
 	// receiver middleware.
-	m.Run = append(plan.Delivery("run"), m.Run...)
-	return m
+	return func(tenant string) []actor.ReceiverMiddleware {
+		return slices.Concat(plan.DeliveryFor("run", tenant), m.Run, plan.ReceiveFor("run", tenant))
+	}
 }

@@ -1,0 +1,106 @@
+package pool
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/psych-systems/psych-go/messages"
+)
+
+const (
+	// crashShownFor is how long a connection's status mentions a crash.
+	crashShownFor = time.Minute
+	// closedShownFor is how long the pool lists a connection that it has stopped for crashing too often, and maxClosed
+	// is how many of those it lists at most.
+	closedShownFor = time.Hour
+	maxClosed      = 256
+)
+
+// A tenant can read the status of its connections, and a panic's value may contain anything, so these errors omit it.
+const (
+	recentCrash     = "the connection crashed within the last minute; the runtime's log has the cause"
+	repeatedCrashes = "the connection crashed repeatedly and was closed; the runtime's log has the cause"
+)
+
+// closedConnection is the final status of a connection that was stopped because it crashed too often.
+type closedConnection struct {
+	key       messages.PoolKey
+	status    *messages.ConnectionStatus
+	crashedAt time.Time
+}
+
+func (m *machine) onCrashed(id string, now time.Time) {
+	if one, known := m.byID[id]; known {
+		one.crashedAt = now
+		one.awaitsRestart = true
+	}
+}
+
+func (m *machine) onRestarted(id string) {
+	if one, known := m.byID[id]; known {
+		one.restarts++
+		one.awaitsRestart = false
+	}
+}
+
+// onGaveUp records the final status of a connection that the supervisor is stopping because it crashed too often. If
+// the pool was already stopping the connection, as for an erasure, it records nothing.
+func (m *machine) onGaveUp(id string, now time.Time) {
+	one, known := m.byID[id]
+	if !known || one.state == Stopping {
+		return
+	}
+	m.becomeStopping(one)
+	status := &messages.ConnectionStatus{
+		Id:        id,
+		Key:       one.key.Message(),
+		State:     "closed",
+		Server:    one.status.GetServer(),
+		Breaker:   one.status.GetBreaker(),
+		Restarts:  one.restarts,
+		LastError: repeatedCrashes,
+	}
+	m.expireClosed(now)
+	m.closed = append(m.closed, closedConnection{key: one.key, status: status, crashedAt: now})
+	if len(m.closed) > maxClosed {
+		m.closed = slices.Delete(m.closed, 0, 1)
+	}
+}
+
+// replaceClosed lets a new connection take the place of a closed one with the same key, if there is one. A Run retries
+// immediately, so the new connection keeps the time of the last crash. Otherwise the key would look healthy just after its
+// worst failure.
+func (m *machine) replaceClosed(made *entry) {
+	i := slices.IndexFunc(m.closed, func(one closedConnection) bool { return one.key == made.key })
+	if i >= 0 {
+		made.crashedAt = m.closed[i].crashedAt
+		m.closed = slices.Delete(m.closed, i, i+1)
+	}
+}
+
+func (m *machine) expireClosed(now time.Time) {
+	m.closed = slices.DeleteFunc(m.closed, func(one closedConnection) bool { return now.Sub(one.crashedAt) >= closedShownFor })
+}
+
+// shownStatus returns the connection's status for a listing. A crashed actor reports nothing, and its replacement
+// knows nothing of the crash, so the pool adds a recent crash to a copy of the latest report.
+func (e *entry) shownStatus(now time.Time) *messages.ConnectionStatus {
+	if now.Sub(e.crashedAt) >= crashShownFor {
+		return e.status
+	}
+	shown := proto.CloneOf(e.status)
+	shown.Restarts = e.restarts
+	shown.LastError = recentCrash
+	if other := e.status.GetLastError(); other != "" {
+		shown.LastError += "; its last error: " + other
+	}
+	if e.awaitsRestart {
+		// The report is from before the crash, which has ended the connection's sessions and calls.
+		shown.State = "backing-off"
+		shown.CallsInFlight = 0
+		shown.CallsWaiting = 0
+	}
+	return shown
+}
