@@ -60,8 +60,10 @@ export const nextAttempt = ({ retry_at: at, waits_for, dependency: name = waits_
   Date.parse(at) > Date.now() && ["next attempt ", h(RelativeTime, { at })];
 
 /** @param {Connection} connection */
-export function isFailing({ state, breaker, last_error, grant }) {
+export function isFailing({ state, breaker, last_error, restarts, grant }) {
   if (grant?.state === "needs-authorization") return false;
+  // A connection whose calls make it crash is ready again after each restart, but its error still mentions the crash.
+  if (restarts > 0 && last_error !== "") return true;
   return breaker !== "closed" || state === "backing-off" || grant?.state === "backing-off" || (state !== "ready" && last_error !== "");
 }
 

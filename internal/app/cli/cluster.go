@@ -156,8 +156,12 @@ func printNodes(out io.Writer, nodes []control.Member) error {
 	}
 	for _, node := range nodes {
 		for _, owned := range node.Owned {
+			about := owned.About
+			if owned.Error != "" {
+				about += " (" + owned.Error + ")"
+			}
 			fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\n", terminal.Printable(node.Name), owned.Epoch, terminal.Printable(owned.Kind),
-				terminal.Printable(owned.Identity), owned.Since.UTC().Format(time.RFC3339), terminal.Printable(owned.About))
+				terminal.Printable(owned.Identity), owned.Since.UTC().Format(time.RFC3339), terminal.Printable(about))
 		}
 	}
 	return table.Flush()
