@@ -15,7 +15,8 @@ import (
 // input, or a stale key, to mean that nothing was executed. So the outcome is unknown, and the cause is only quoted.
 // A response about a replaced session stays as it is, because the Run needs the new label, and checks Sent itself.
 func AfterRepeat(call *messages.CallTool, done *messages.CallDone) *messages.CallDone {
-	if call.GetReadOnly() || done.GetResult() != nil || done.GetNewSession() != "" {
+	isWrite := !call.GetReadOnly() && call.GetTask() == nil // a request with a task only polls it
+	if !isWrite || done.GetResult() != nil || done.GetNewSession() != "" {
 		return done
 	}
 	cause := done.GetFailure().Err()

@@ -112,6 +112,33 @@ func TestSchedules_PauseIfServerRejectsNewTokens(t *testing.T) {
 	})
 }
 
+func TestSchedules_CountARejectedClientEveryTime(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		time.Sleep(59 * time.Second) // before the runtime starts, so that it polls less
+		issuer, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+		grant := &spec.OAuth{Issuer: issuer.Issuer(), PreregisteredClientID: "service", ClientSecretCredential: "client"}
+		agent := harness.OAuthAgent(t, server, grant)
+		runtime := harness.Start(t, psych.Options{
+			Store: harness.NewStore(t),
+			Model: harness.ByInput(),
+			MCP:   &psych.MCP{Secrets: harness.Secrets{"acme": {"client": "unknown-to-the-issuer"}}},
+		})
+		runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
+		go runtime.Serve(t.Context())
+
+		schedules := runtime.Schedules(psych.Scope{Tenant: "acme", Principal: "ann"})
+		created, err := schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: "hello", Cron: "* * * * *"})
+		testfail.On(t, err)
+		time.Sleep(75 * time.Second) // two Runs
+		read, err := schedules.Get(t.Context(), created.ID)
+		testfail.On(t, err)
+		if read.Failures != 2 {
+			t.Errorf("got %+v, want 2 failures", read)
+		}
+	})
+}
+
 // A schedule counts rejected tokens like a rejected key. But unlike that, they do not fail the call of a Run in progress.
 func TestRun_WaitsWhileServerRejectsNewTokens(t *testing.T) {
 	t.Parallel()
