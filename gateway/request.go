@@ -66,7 +66,7 @@ func (v *clientRequest) serveHTTP(ctx context.Context) error {
 		return v.methodNotAllowed()
 	}
 	reading, done := v.Runtime.Meter(ctx, v.caller.Scope.Tenant)
-	received, batch, err := mcpserver.Read(reading, v.writer, v.request)
+	received, batch, err := mcpserver.Read(reading, v.writer, v.request, func() bool { return v.listening.Err() != nil })
 	done() // a call's arguments count as its Run's history
 	if err != nil {
 		return err

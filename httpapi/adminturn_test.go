@@ -21,6 +21,7 @@ func TestInTurn_ValidatesOneDocumentPerTenant(t *testing.T) {
 		})
 		put := func(tenant string) {
 			r := request{Request: httptest.NewRequest(http.MethodPut, "/", nil), caller: access.Caller{Scope: messages.Scope{Tenant: tenant}}}
+			r.controller = http.NewResponseController(httptest.NewRecorder())
 			if _, err := validate(a, r); err != nil {
 				t.Error(err)
 			}

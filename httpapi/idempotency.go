@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -60,11 +61,12 @@ func once(pattern string, do operation) operation {
 		}
 		hash := sha256.New()
 		hash.Write(stable.Format("%q %q %q\n", r.URL.Query().Encode(), r.etag(), r.Header.Get("If-None-Match")))
-		body := io.TeeReader(r.Body, hash)
+		r.Request = r.WithContext(r.Context())
+		r.Body = io.NopCloser(io.TeeReader(r.Body, hash))
 		var unread []byte // the start of a repeat's body
+		var readErr error
 		digest := func() []byte {
-			unread, _ = io.ReadAll(io.LimitReader(body, maxBody))
-			_, _ = io.CopyN(io.Discard, body, maxInputBody) // an incomplete body has another digest
+			unread, readErr = r.readRest() // an incomplete body has another digest
 			return hash.Sum(nil)
 		}
 		// Detach the operation from the client's connection. If a disconnect interrupted it halfway, no response would
@@ -73,12 +75,14 @@ func once(pattern string, do operation) operation {
 		first, err := a.key(r).Do(detached, digest, func(ctx context.Context) (_ idempotency.Receipt, err error) {
 			r := r
 			r.Request = r.WithContext(ctx)
-			r.Body = io.NopCloser(body)
 			if result, err = do(a, r); err != nil {
 				return idempotency.Receipt{}, err
 			}
 			return result.receipt(), nil
 		})
+		if errors.Is(err, errcode.KeyReused) && readErr != nil {
+			return response{}, bodyFailure(readErr) // the digests differ because the repeat's body did not arrive
+		}
 		if first == nil || err != nil {
 			return result, err
 		}
@@ -87,6 +91,17 @@ func once(pattern string, do operation) operation {
 		}
 		return replayOf(first), err
 	}
+}
+
+// readRest reads what is left of the body, and returns its first maxBody bytes.
+func (r request) readRest() (start []byte, err error) {
+	upload := r.startUpload(nil, maxBody+maxInputBody)
+	defer upload.Finish()
+	if start, err = upload.Fill(nil, maxBody); err != nil {
+		return nil, err
+	}
+	_, err = io.Copy(io.Discard, upload)
+	return start, err
 }
 
 func (r response) receipt() idempotency.Receipt {

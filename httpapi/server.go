@@ -25,6 +25,10 @@ const (
 	// longer, and a stream has a separate timeout for each event.
 	writeTimeout     = probeTimeout + 30*time.Second
 	keepAliveTimeout = 2 * time.Minute
+	// connectionWindow is how much unread data the requests of one HTTP/2 connection may have together. An upload that
+	// waits for memory leaves 1 MiB unread, which is the whole of net/http's default. Behind a proxy, it would thus stop
+	// the other uploads, including the one whose memory it waits for.
+	connectionWindow = 64 << 20
 )
 
 var readTimeout = 30 * time.Second
@@ -79,6 +83,7 @@ func (a *API) Listen(ctx context.Context, at Listening) (*Server, error) {
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
 		IdleTimeout:       keepAliveTimeout,
+		HTTP2:             &http.HTTP2Config{MaxReceiveBufferPerConnection: connectionWindow},
 		TLSConfig:         tlsConfig,
 		ErrorLog:          errorLog,
 	}

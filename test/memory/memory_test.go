@@ -40,6 +40,7 @@ func TestMemory(t *testing.T) {
 		"StatusIndependentOfResultSize": testStatus,
 		"StatusOfSteeredRun":            testSteeredStatus,
 		"ImagesInConversation":          testImages,
+		"SlowAndFastUploads":            testUploads,
 		"EndlessModelStream":            testEndlessStream,
 		"ParallelResults":               testParallelResults,
 		"RecoversAndCancelsLargeRun":    func(t *testing.T, binary string) { testRecovery(t, binary, binary, smallCap) },
@@ -148,13 +149,18 @@ func testSteeredStatus(t *testing.T, binary string) {
 	p.peak("16 GETs of a Run with 32 steering messages of 1 MB")
 }
 
-// attachment returns a unique PNG image of 5 MB as an attachment in JSON.
-func attachment(t *testing.T) string {
+// encodedPhoto returns a unique PNG image of 5 MB in base64.
+func encodedPhoto(t *testing.T) string {
 	pixels := image.NewGray(image.Rect(0, 0, 2500, 2000))
 	_, _ = rand.Read(pixels.Pix)
 	var encoded bytes.Buffer
 	check(t, (&png.Encoder{CompressionLevel: png.NoCompression}).Encode(&encoded, pixels))
-	return `{"media_type": "image/png", "data": "` + base64.StdEncoding.EncodeToString(encoded.Bytes()) + `"}`
+	return base64.StdEncoding.EncodeToString(encoded.Bytes())
+}
+
+// attachment returns a new photo as an attachment in JSON.
+func attachment(t *testing.T) string {
+	return `{"media_type": "image/png", "data": "` + encodedPhoto(t) + `"}`
 }
 
 func testImages(t *testing.T, binary string) {

@@ -139,14 +139,22 @@ func (p *process) peak(label string) int {
 	return peak
 }
 
-// send makes a request as a tenant. Any goroutine may call it.
-func (p *process) send(tenant, method, path, body string) (gjson.Result, error) {
-	request, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.address+"/v1/"+path, strings.NewReader(body))
+func (p *process) newRequest(tenant, method, path string, body io.Reader) (*http.Request, error) {
+	request, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.address+"/v1/"+path, body)
 	if err != nil {
-		return gjson.Result{}, err
+		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+tenant)
 	request.Header.Set("Content-Type", "application/json")
+	return request, nil
+}
+
+// send makes a request as a tenant. Any goroutine may call it.
+func (p *process) send(tenant, method, path, body string) (gjson.Result, error) {
+	request, err := p.newRequest(tenant, method, path, strings.NewReader(body))
+	if err != nil {
+		return gjson.Result{}, err
+	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return gjson.Result{}, err

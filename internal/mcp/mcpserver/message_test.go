@@ -67,7 +67,7 @@ func TestRead_RejectsInvalidRequests(t *testing.T) {
 		`{"jsonrpc":"2.0","id":[],"method":"ping"}`:            "id must be",
 		`{"jsonrpc":"2.0","id":1,"method":"ping","params":[]}`: "params must be",
 	} {
-		if _, _, err := Read(t.Context(), httptest.NewRecorder(), post("2025-11-25", body)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := Read(t.Context(), httptest.NewRecorder(), post("2025-11-25", body), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Read(%.60q) = %v, want %q", body, err, want)
 		}
 	}
