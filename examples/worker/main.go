@@ -57,7 +57,7 @@ func work(ctx context.Context, out io.Writer, shopURL string) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	store, err := sqlite.Open(ctx, filepath.Join(dir, "psych.db"))
+	store, err := sqlite.Open(context.WithoutCancel(ctx), filepath.Join(dir, "psych.db"))
 	if err != nil {
 		return err
 	}

@@ -69,6 +69,15 @@ func TestWorker_ShutsDownDuringARun(t *testing.T) {
 	}
 }
 
+func TestWorker_ShutsDownDuringItsSetup(t *testing.T) {
+	t.Setenv("OPENAI_API_KEY", "")
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if out := runWorker(ctx, t); out != "shutting down\n" {
+		t.Errorf("printed %q", out)
+	}
+}
+
 func TestShop_RejectsUnknownTokensAndClients(t *testing.T) {
 	shop := startShop()
 	defer shop.Close()
