@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -64,6 +65,7 @@ type (
 	fetchDue     struct{}
 	sweepDue     struct{ number uint64 }
 	askerOverdue struct{ asked supervision.Asked }
+	releaseDue   struct{ asked supervision.Asked }
 	watchDue     struct{ epoch uint64 }
 	watchOpened  struct{ epoch uint64 }
 	watchChanged struct{ epoch uint64 }
@@ -106,7 +108,9 @@ func (c *catalog) receiveOwn(ctx actor.Context, own any) {
 	case sweepDue:
 		c.apply(ctx, c.machine.onSweep(message.number, time.Now()))
 	case askerOverdue:
-		c.apply(ctx, c.machine.onOverdue(message.asked, cmp.Or(c.deps.Source.Awaits(), errOverdue)))
+		c.apply(ctx, c.machine.onOverdue(message.asked, cmp.Or(c.deps.Source.Awaits(), errOverdue), time.Now()))
+	case releaseDue:
+		c.apply(ctx, c.machine.release(message.asked, time.Now()))
 	case watchDue:
 		c.watch(message.epoch)
 	case watchOpened:
@@ -151,7 +155,11 @@ func (c *catalog) onRequest(ctx actor.Context, request *messages.GetCatalogue) {
 		return
 	}
 	c.requests[asked] = request
-	c.apply(ctx, c.machine.onRequest(asked, request.GetFresh(), time.Now()))
+	var resultAt time.Time
+	if source, ok := c.deps.Source.(toolcall.Settling); ok {
+		resultAt = source.UnsettledSince(request.GetRunId())
+	}
+	c.apply(ctx, c.machine.onRequestAfterCall(asked, request.GetFresh(), resultAt, time.Now()))
 	if deadline := request.GetDeadlineUnixMs(); deadline > 0 && c.machine.waits(asked) {
 		c.deadlineTimers[asked] = c.work.After(time.Until(time.UnixMilli(deadline)), askerOverdue{asked})
 	}
@@ -168,6 +176,8 @@ func (c *catalog) apply(ctx actor.Context, effects []effect) {
 		case respondFailure:
 			c.finish(e.asked)
 			c.ledger.Fail(ctx, e.asked, e.why)
+		case releaseAfter:
+			c.work.After(e.wait, releaseDue{e.asked})
 		case fetch:
 			c.fetch(e)
 		case abandon:

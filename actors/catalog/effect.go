@@ -19,6 +19,11 @@ type (
 		asked supervision.Asked
 		why   error
 	}
+	// releaseAfter schedules the release of a held request.
+	releaseAfter struct {
+		asked supervision.Asked
+		wait  time.Duration
+	}
 	// fetch starts a fetch. etag identifies the cached list, and wanted is true if a caller is waiting.
 	fetch struct {
 		number uint64
@@ -48,6 +53,7 @@ type (
 
 func (respondSnapshot) isEffect() {}
 func (respondFailure) isEffect()  {}
+func (releaseAfter) isEffect()    {}
 func (fetch) isEffect()           {}
 func (abandon) isEffect()         {}
 func (fetchAfter) isEffect()      {}

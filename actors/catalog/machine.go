@@ -68,6 +68,8 @@ type machine struct {
 	due bool
 	// waiting maps each waiting request to the number of the fetch that it needs: the current one or the next.
 	waiting map[supervision.Asked]uint64
+	// held is the set of requests that wait for a late list_changed; see onRequestAfterCall.
+	held map[supervision.Asked]bool
 	// needFresh marks the waiting requests that have Fresh set. If the server sends a malformed list, they fail instead
 	// of getting the previous one. Entries of completed requests are removed when the next such request arrives.
 	needFresh map[supervision.Asked]bool
@@ -100,6 +102,7 @@ func newMachine(ttl time.Duration, versions *versionCounter) *machine {
 		ttl:       ttl,
 		versions:  versions,
 		waiting:   map[supervision.Asked]uint64{},
+		held:      map[supervision.Asked]bool{},
 		needFresh: map[supervision.Asked]bool{},
 	}
 }
@@ -148,33 +151,37 @@ func (m *machine) expire(now time.Time) {
 	}
 }
 
+// waits reports whether a request is held or waits for a fetch.
 func (m *machine) waits(asked supervision.Asked) bool {
 	_, waits := m.waiting[asked]
-	return waits
+	return waits || m.held[asked]
 }
 
-func (m *machine) onOverdue(asked supervision.Asked, why error) []effect {
+// onOverdue handles the deadline of a request. One that is only held gets the cached list instead of the error.
+func (m *machine) onOverdue(asked supervision.Asked, why error, now time.Time) []effect {
+	effects := m.release(asked, now)
 	if !m.waits(asked) {
-		return nil
+		return effects
 	}
 	delete(m.waiting, asked)
-	return []effect{respondFailure{asked, why}}
+	return append(effects, respondFailure{asked, why})
 }
 
 // onChanged handles a list_changed notification. The cached list is no longer served, even if its TTL has not
-// expired. If a fetch is in flight, another follows it; otherwise one is scheduled.
+// expired. If a fetch is in flight, another follows it; otherwise one is scheduled. Held requests wait for the new list.
 func (m *machine) onChanged(now time.Time) []effect {
 	m.announced = true
 	switch m.state {
 	case Refreshing, Fetching:
 		m.state = Fetching
 		m.changed = true
-		return nil
+		return m.releaseAll(now)
 	case Fresh, Stale:
 		m.state = Stale
-		return m.scheduleFetch(now)
+		effects := m.scheduleFetch(now)
+		return append(effects, m.releaseAll(now)...)
 	default:
-		return nil
+		return m.releaseAll(now)
 	}
 }
 
@@ -402,6 +409,10 @@ func (m *machine) onSessionClosed(epoch uint64, why error) []effect {
 	m.due = false
 	for asked := range m.waiting {
 		delete(m.waiting, asked)
+		effects = append(effects, respondFailure{asked, why})
+	}
+	for asked := range m.held {
+		delete(m.held, asked)
 		effects = append(effects, respondFailure{asked, why})
 	}
 	return effects

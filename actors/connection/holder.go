@@ -49,6 +49,7 @@ func (h *epochSession) lost() bool { return h.session.Lost().Err() != nil }
 var (
 	_ Source            = (*holder)(nil)
 	_ toolcall.Labelled = (*holder)(nil)
+	_ toolcall.Settling = (*holder)(nil)
 )
 
 var (
@@ -133,6 +134,16 @@ func (h *holder) Label() string {
 		}
 	}
 	return ""
+}
+
+// UnsettledSince implements [toolcall.Settling].
+func (h *holder) UnsettledSince(runID string) time.Time {
+	if current := h.current.Load(); current != nil {
+		if session, ok := current.session.(toolcall.Settling); ok {
+			return session.UnsettledSince(runID)
+		}
+	}
+	return time.Time{}
 }
 
 // Awaits implements [Source].

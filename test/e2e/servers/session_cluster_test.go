@@ -56,11 +56,19 @@ func startTwoNodes(t *testing.T, server spec.Server, optionsFor func(journal.Sto
 	return nodes
 }
 
-// startHere starts a Run on the user's node, whichever node owns the connection.
-func (u chatUser) startHere(input string, options ...psych.StartOption) string {
-	run, err := u.runtime.Start(u.t.Context(), u.scope, u.version, input, options...)
-	testfail.On(u.t, err)
-	return run.ID()
+// One of the two nodes owns the connection, so the other's calls and requests for the list pass through the cluster. A pause
+// of the machine can outlast the hold, so a few Runs may miss their tool.
+func TestEnabledTool_OnTwoNodes(t *testing.T) {
+	t.Parallel()
+	server := spec.Server{Name: "s", URL: growingServer(t, false), Preload: new(true)}
+	for i, u := range startTwoNodes(t, server, func(store journal.Store) psych.Options { return sessionOptions(store) }) {
+		u.version = harness.Agent(t, nil, server)
+		usable := u.countEnabled(fmt.Sprint("node", i, "_"), 20, false)
+		t.Logf("node %d: %d of 20 Runs could use the new tool", i, usable)
+		if usable < 15 {
+			t.Fail()
+		}
+	}
 }
 
 func TestConversationSession_LastsOnTwoNodes(t *testing.T) {

@@ -1,0 +1,54 @@
+package catalog
+
+import (
+	"time"
+
+	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
+)
+
+// onRequestAfterCall handles a request whose sender got the result of a call at resultAt. That call may have changed the
+// list, and list_changed may still be in flight. So the request is held until the notification arrives, or for
+// [toolcall.SettleTime] after the result. resultAt is zero if there was no such call.
+func (m *machine) onRequestAfterCall(asked supervision.Asked, fresh bool, resultAt, now time.Time) []effect {
+	m.expire(now)
+	wait := resultAt.Add(toolcall.SettleTime).Sub(now)
+	mayBeAnnounced := wait > 0 && !m.refused
+	if !mayBeAnnounced || fresh || !m.servesListFromBefore(resultAt) || len(m.held) >= maxWaiting {
+		return m.onRequest(asked, fresh, now)
+	}
+	m.held[asked] = true
+	return []effect{releaseAfter{asked, wait}}
+}
+
+// servesListFromBefore reports whether a request would now get a list whose fetch may have started before the given time.
+func (m *machine) servesListFromBefore(at time.Time) bool {
+	switch m.state {
+	case Fresh:
+		return !m.startedAt.After(at)
+	case Refreshing: // startedAt belongs to the fetch in flight, and the list that is served is older
+		return true
+	case Fetching:
+		return !m.changed && !m.startedAt.After(at)
+	default:
+		return false
+	}
+}
+
+// release handles a request like one that has just arrived, if it is still held.
+func (m *machine) release(asked supervision.Asked, now time.Time) []effect {
+	if !m.held[asked] {
+		return nil
+	}
+	delete(m.held, asked)
+	return m.onRequest(asked, false, now)
+}
+
+// releaseAll releases every held request. The cached list must be stale, so that they wait for a new one.
+func (m *machine) releaseAll(now time.Time) []effect {
+	var effects []effect
+	for asked := range m.held {
+		effects = append(effects, m.release(asked, now)...)
+	}
+	return effects
+}
