@@ -56,6 +56,10 @@ func newPostOffice(t testing.TB, options psych.Options) *postOffice {
 		}),
 		harness.Tool("send", func(mcptest.Call) mcptest.Result { return mcptest.Text("sent") }),
 		harness.Tool("all", func(mcptest.Call) mcptest.Result { return mcptest.Text(bobsAddress + "\n" + evesAddress) }),
+		harness.Tool("all_later", func(mcptest.Call) mcptest.Result {
+			time.Sleep(time.Second)
+			return mcptest.Text(bobsAddress + "\n" + evesAddress)
+		}),
 		harness.Tool("find", func(call mcptest.Call) mcptest.Result {
 			return mcptest.Text(fmt.Sprintf(`{"query":%q,"found":[%q]}`, strings.ToLower(gjson.GetBytes(call.Arguments, "q").Str), bobsAddress))
 		}),
@@ -144,7 +148,7 @@ func TestTrusted_Sources(t *testing.T) {
 			"planted":                {"", turns{fetchPage, toEve, toEve}, "the rule known (eve@evil.example came from web__fetch)", nil},
 			"echoed":                 {"", turns{fetchPage, findEve, toEve}, "came from web__fetch", nil},
 			"stored by a sub-agent":  {"", turns{p.helper("", findEve), {"contacts__all {}"}, toEve}, "denied", nil},
-			"stored in parallel":     {"", turns{append(p.helper("", fetchPage, findEve), "contacts__all {}"), toEve}, "denied", nil},
+			"stored in parallel":     {"", turns{append(p.helper("", fetchPage, findEve), "contacts__all_later {}"), toEve}, "denied", nil},
 			"attached file":          {"", turns{{harness.OnPath("read_file", "/files/a.txt")}, toBob}, "came from read_file", with(attached)},
 			"metadata":               {"", turns{toBob}, unknown, with(psych.Metadata(map[string]string{"to": bobsAddress}))},
 			"imported history":       {"", turns{toBob}, unknown, with(psych.Import(model.Message{Role: model.RoleUser, Text: bobsAddress}, model.Message{Role: model.RoleAssistant, Text: "ok"}))},
