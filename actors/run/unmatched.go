@@ -58,15 +58,16 @@ func (t *turnRunner) missingTools() (warnings []model.Warning) {
 	return warnings
 }
 
-// withUnmatched adds the warnings about rules and allow lists that match no tool to the model's response in entries, if it
-// is the response of the Run's first turn.
+// withUnmatched adds the warnings about rules and allow lists that match no tool, and about sessions that a server lacks,
+// to the model's response in entries, if it is the response of the Run's first turn.
 func (t *turnRunner) withUnmatched(entries []journal.Entry) []journal.Entry {
 	for i, entry := range entries {
 		if response, ok := entry.(journal.ModelCallFinished); ok && response.Turn == 1 {
 			for _, text := range t.rules.unmatched(t.offer) {
 				response = journal.WithWarnings(response, warning.RuleUnmatched.New(text, "%s", text))
 			}
-			entries[i] = journal.WithWarnings(response, t.missingTools()...)
+			response = journal.WithWarnings(response, t.missingTools()...)
+			entries[i] = journal.WithWarnings(response, t.missingSessions()...)
 		}
 	}
 	return entries

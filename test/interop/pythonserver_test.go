@@ -160,6 +160,24 @@ func TestFastMCP_RegistersAuthorizesAndRefreshes(t *testing.T) {
 	}
 }
 
+// FastMCP speaks both generations of the protocol, but keeps the values of ctx.set_state only in a session.
+func TestFastMCP_KeepsStateOnlyWithLegacyProtocol(t *testing.T) {
+	t.Parallel()
+	url := servePython(t, "mcp2", "fastmcp_server.py", "features", "http").Origin() + "/mcp"
+	for legacy, want := range map[bool]string{false: "call 1\ncall 1", true: "call 1\ncall 2"} {
+		server := spec.Server{URL: url, Session: spec.SessionConversation, LegacyProtocol: legacy}
+		agent := newScriptedAgent(t, server, nil, psych.MCP{})
+		run, err := agent.Start(t.Context(), harness.Acme, agent.version, harness.Steps("s__count {}", "s__count {}"))
+		must(t, err)
+		result, err := agent.Wait(harness.Timeout(t, 3*time.Minute), run.ID())
+		must(t, err)
+		warned := strings.Contains(strings.Join(result.Warnings, " "), "legacy_protocol")
+		if result.Text != want || warned == legacy {
+			t.Errorf("legacy_protocol %t: got %q with the warnings %q", legacy, result.Text, result.Warnings)
+		}
+	}
+}
+
 // mcp-server-git and mcp-server-time each get calls that succeed or fail.
 func TestPythonReferenceServers_RunInSandbox(t *testing.T) {
 	t.Parallel()

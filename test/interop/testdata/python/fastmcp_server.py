@@ -65,6 +65,13 @@ async def book_inline(ctx: Context) -> str:
     return f"{answer.data.name} for {answer.data.seats}" if answer.action == "accept" else answer.action
 
 
+async def count(ctx: Context) -> str:
+    """Count the calls in the session."""
+    calls = (await ctx.get_state("calls") or 0) + 1
+    await ctx.set_state("calls", calls)
+    return f"call {calls}"
+
+
 def expire() -> str:
     """Make the caller's access token expire, and keep its refresh token."""
     token = get_access_token()
@@ -77,7 +84,7 @@ if toolset == "suite":
     for tool in [tools.echo, tools.add, tools.slow, tools.constant("gone"), tools.constant("counter"), fail, whoami, grow]:
         server.add_tool(tool)
 else:
-    for tool in [*tools.FEATURES, picture, book, book_inline, expire]:
+    for tool in [*tools.FEATURES, picture, book, book_inline, count, expire]:
         server.add_tool(tool)
     for uri, mime_type, read in tools.RESOURCES:
         server.resource(uri, mime_type=mime_type)(read)
