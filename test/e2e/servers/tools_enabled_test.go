@@ -69,6 +69,8 @@ func (u chatUser) countEnabled(prefix string, runs int, deferred bool) (usable i
 		name := fmt.Sprint(prefix, i)
 		if u.answer(u.startHere(growAndUse(name, deferred))) == "grown\n"+name {
 			usable++
+		} else {
+			u.t.Logf("the Run that enabled %s could not call it", name)
 		}
 	}
 	return usable
