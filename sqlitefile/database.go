@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/synchook"
 )
 
 const (
@@ -105,8 +106,7 @@ func connect(path string, options Options) (*File, error) {
 			"journal_mode(WAL)",
 			// The log would otherwise keep the size, and the content, of its largest transaction.
 			"journal_size_limit(67108864)",
-			// In WAL mode, only FULL makes a commit survive a power loss.
-			"synchronous(FULL)",
+			synchook.Pragma,
 			// On systems where fsync leaves data in the disk's cache, these flush it.
 			"fullfsync(1)", "checkpoint_fullfsync(1)",
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/net/dialhook"
+	_ "github.com/psych-systems/psych-go/internal/testutil/lightweight" // tests start many runtimes
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
