@@ -227,6 +227,9 @@ func sampleOf(row inventory.Row) (sample, bool) {
 		name := row.Note.Name("sample")
 		return sample{func(s *stores, scope psych.Scope) {
 			check(s.t, storeext.Resolve(s.journal).Notes.PutNote(s.t.Context(), scope, name, []byte("{}"), row.Note.Lifetime))
+			// Some notes expire within a minute, and on a busy machine the test can take longer than that.
+			tomorrow := time.Now().Add(24 * time.Hour).UnixNano()
+			s.must(s.db.ExecContext(s.t.Context(), `UPDATE notes SET expires_at = $1 WHERE expires_at < $1 AND name = $2`, tomorrow, name))
 		}, rowsOf("notes", fmt.Sprintf("name = '%s'", name)), name}, true
 	}
 	found, ok := samples[row.Name]
