@@ -1,12 +1,12 @@
 package config
 
 import (
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -77,7 +77,7 @@ func validateTrustedTools(patterns []string, found *document.Problems) {
 // maxPattern is the length of the longest alias, "__" and the longest tool name that MCP recommends.
 const maxPattern = 64 + 2 + 128
 
-var publicStem = regexp.MustCompile(`^[A-Za-z0-9_-]*$`)
+var publicStem = lazyregexp.New(`^[A-Za-z0-9_-]*$`)
 
 // validatePublicPatterns rejects patterns that cannot match any public tool name, because the operator would
 // rely on a rule that has no effect. A name without a server's prefix, such as researcher, may be that of a sub-agent

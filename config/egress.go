@@ -2,11 +2,11 @@ package config
 
 import (
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // writtenEgress is the file form of [Egress].
@@ -88,7 +88,7 @@ func (e writtenEgress) read(found *document.Problems) Egress {
 }
 
 // hostPattern matches a host name with an optional "*." prefix. Letters may be of any script (RFC 5890).
-var hostPattern = regexp.MustCompile(`^(\*\.)?[\pL\pN_]([\pL\pM\pN_-]*)(\.[\pL\pN_][\pL\pM\pN_-]*)*\.?$`)
+var hostPattern = lazyregexp.New(`^(\*\.)?[\pL\pN_]([\pL\pM\pN_-]*)(\.[\pL\pN_][\pL\pM\pN_-]*)*\.?$`)
 
 func validateHosts(path string, hosts []string, found *document.Problems) {
 	for i, written := range hosts {

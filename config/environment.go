@@ -3,21 +3,21 @@ package config
 import (
 	"errors"
 	"os"
-	"regexp"
 
 	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // secretNamePath matches the fields that hold the name of a secret. Names appear in errors
 // and logs, so expanding "credential: ${API_KEY}" would disclose the key.
-var secretNamePath = regexp.MustCompile(`[._]credential$|\.client_(key|certificate)$|\.model_credentials[.\[]|^\$\.secrets\.\w+_key`)
+var secretNamePath = lazyregexp.New(`[._]credential$|\.client_(key|certificate)$|\.model_credentials[.\[]|^\$\.secrets\.\w+_key`)
 
 // homeRelative matches a path or a SQLite store that starts with the shell's "~".
-var homeRelative = regexp.MustCompile(`^(?i:sqlite3?:/*)?~[/\\]`)
+var homeRelative = lazyregexp.New(`^(?i:sqlite3?:/*)?~[/\\]`)
 
 // passedThroughPath matches the fields whose values are passed on to a server or a model. A leading "~" is
 // allowed in them.
-var passedThroughPath = regexp.MustCompile(`\.command\[[1-9]|\.(env|describe|headers|extra_body)[.\[]`)
+var passedThroughPath = lazyregexp.New(`\.command\[[1-9]|\.(env|describe|headers|extra_body)[.\[]`)
 
 // expandEnvironment expands the environment references in the value at a document path.
 func expandEnvironment(path, value string) (string, error) {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/launcher"
 )
@@ -60,7 +60,7 @@ func (w written) validateHidden(file string, launchers map[string]launcher.Confi
 }
 
 // launcherValuePath matches the fields in which an optional launcher may refer to an unset variable.
-var launcherValuePath = regexp.MustCompile(`^\$\.launchers\b.+(\.command\[\d+\]|\.dir|\.env[.\[].+)$`)
+var launcherValuePath = lazyregexp.New(`^\$\.launchers\b.+(\.command\[\d+\]|\.dir|\.env[.\[].+)$`)
 
 // unsetVariables holds the references to unset variables in launchers. Whether they are errors is known only once the
 // launchers have been decoded.

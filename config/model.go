@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/url"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -139,7 +139,7 @@ func (m *Model) fillDefaults() {
 }
 
 // endpointName matches the names that a Spec can select.
-var endpointName = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_.-]{0,127}$`)
+var endpointName = lazyregexp.New(`^[a-zA-Z_][a-zA-Z0-9_.-]{0,127}$`)
 
 func validateModels(models map[string]Model, found *document.Problems) {
 	for name, m := range models {
@@ -239,7 +239,7 @@ func (m Model) validateHTTP(path string, found *document.Problems) {
 	}
 }
 
-var awsRegion = regexp.MustCompile(`^[a-z]+(-[a-z]+)+-\d+$`)
+var awsRegion = lazyregexp.New(`^[a-z]+(-[a-z]+)+-\d+$`)
 
 func (m Model) validateAuth(report func(field, problem string)) {
 	switch {

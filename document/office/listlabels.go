@@ -2,10 +2,11 @@ package office
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // This file writes the number of a list's item in one of Word's formats, which ECMA-376 part 1 lists in 17.18.59. Text
@@ -85,7 +86,7 @@ var digitFormats = []string{
 }
 
 // paddedFormat matches a custom format such as "001, 002, 003, ...".
-var paddedFormat = regexp.MustCompile(`^(0{1,9}1), `)
+var paddedFormat = lazyregexp.New(`^(0{1,9}1), `)
 
 // itemNumber writes n in a format. If the label is not known, it writes digits and a placeholder.
 func (r *reader) itemNumber(format string, n int) string {

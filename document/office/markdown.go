@@ -2,9 +2,9 @@ package office
 
 import (
 	"bytes"
-	"regexp"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
@@ -36,7 +36,7 @@ func blockOf(text string) []block {
 }
 
 // blockSyntax matches the start of a line that Markdown would take for a heading, a quotation, a table's row or code.
-var blockSyntax = regexp.MustCompile(`(?m)^(?:#{1,6} |>|\||` + "```)")
+var blockSyntax = lazyregexp.New(`(?m)^(?:#{1,6} |>|\||` + "```)")
 
 // paragraph returns the block for ordinary text.
 func paragraph(text string) []block {

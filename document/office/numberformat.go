@@ -1,11 +1,12 @@
 package office
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // A number format, such as `#,##0.00 "kg";[Red]-#,##0.00 "kg"`, tells Excel how to display a cell. The display may round
@@ -83,10 +84,10 @@ func builtInFormat(id int) *numberFormat {
 // generalNames matches "General", and the translations of it that some editions of Office store, above all in charts.
 const generalNames = `generale?|geral|standardowy|standaard|standard|estándar|allmänt|yleinen|základní|обычный|основной|g/標準|g/通用格式|g/표준`
 
-var generalToken = regexp.MustCompile(`(?i)^(?:` + generalNames + `)$`)
+var generalToken = lazyregexp.New(`(?i)^(?:` + generalNames + `)$`)
 
 // formatToken matches the next token of a format.
-var formatToken = regexp.MustCompile(`(?is)^(?:` + strings.Join([]string{
+var formatToken = lazyregexp.New(`(?is)^(?:` + strings.Join([]string{
 	`"[^"]*"?`,            // quoted text
 	`[\\_*!].`,            // an escaped character, a space of its width, or a fill
 	`\[s+\](?:[.,]0+)?`,   // elapsed seconds
@@ -126,11 +127,11 @@ func parseNumberFormat(code string) *numberFormat {
 }
 
 var (
-	conditionToken = regexp.MustCompile(`^\[(<=|>=|<>|<|>|=)\s*([^\]]+)\]$`)
-	elapsedToken   = regexp.MustCompile(`(?i)^\[(?:h+|m+|s+)\]`)
-	currencyToken  = regexp.MustCompile(`^\[\$([^\]-]*)`)
-	dateLetters    = regexp.MustCompile(`yy|dd|hh|ss|mmm`)
-	fractionToken  = regexp.MustCompile(`(?i)^(?:[0#?]+ ?/|e[+-])`)
+	conditionToken = lazyregexp.New(`^\[(<=|>=|<>|<|>|=)\s*([^\]]+)\]$`)
+	elapsedToken   = lazyregexp.New(`(?i)^\[(?:h+|m+|s+)\]`)
+	currencyToken  = lazyregexp.New(`^\[\$([^\]-]*)`)
+	dateLetters    = lazyregexp.New(`yy|dd|hh|ss|mmm`)
+	fractionToken  = lazyregexp.New(`(?i)^(?:[0#?]+ ?/|e[+-])`)
 )
 
 // sectionParser builds a section from its tokens.

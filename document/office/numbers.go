@@ -3,13 +3,14 @@ package office
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
 	"golang.org/x/text/currency"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // text returns the text of a cell with the literals that its format adds.
@@ -123,11 +124,11 @@ func (s section) withLeadingZeros(digits string) string {
 }
 
 var (
-	placeholders    = regexp.MustCompile(`[0#?]+`)
-	endsInDigit     = regexp.MustCompile(`(?:\d[.,]?|^\.)$`)
-	startsWithDigit = regexp.MustCompile(`^[., ]?\d`)
+	placeholders    = lazyregexp.New(`[0#?]+`)
+	endsInDigit     = lazyregexp.New(`(?:\d[.,]?|^\.)$`)
+	startsWithDigit = lazyregexp.New(`^[., ]?\d`)
 	// currencyWord matches a currency's symbol, its usual abbreviation, or what may be its ISO code.
-	currencyWord = regexp.MustCompile(`(?:\b(?:US|HK|NZ|NT|AU|CA|MX|[ACRS]))?\p{Sc}|zł|Kč|\bkr\b|\bFt\b|円|元|원|[A-Z]{3}\b`)
+	currencyWord = lazyregexp.New(`(?:\b(?:US|HK|NZ|NT|AU|CA|MX|[ACRS]))?\p{Sc}|zł|Kč|\bkr\b|\bFt\b|円|元|원|[A-Z]{3}\b`)
 )
 
 // currencyIn returns the currency within the literal of a scaled number, such as "€" for " Mio. €". The rest, such as
@@ -166,7 +167,7 @@ func withoutSigns(prefix, suffix string, isNegative bool) (string, string) {
 	return prefix, strings.TrimRight(strings.TrimPrefix(suffix, "-"), "-−– ")
 }
 
-var endsInHyphenatedWord = regexp.MustCompile(`[\pL\d]-$`)
+var endsInHyphenatedWord = lazyregexp.New(`[\pL\d]-$`)
 
 // fillPattern writes digits into the pattern of a postal code or a phone number, such as "00000-0000", from the right.
 func fillPattern(pattern, digits string) string {
@@ -194,7 +195,7 @@ const (
 )
 
 // timeZone matches a zone at the end of a format, as in `hh:mm "UTC"`.
-var timeZone = regexp.MustCompile(` (?:UTC|GMT|[A-Z]{1,3}[SDE]T)$`)
+var timeZone = lazyregexp.New(` (?:UTC|GMT|[A-Z]{1,3}[SDE]T)$`)
 
 // moment returns a date, a time of day or both, in ISO 8601. It includes what the value has and the format hides.
 func (s section) moment(value float64, uses1904 bool) string {

@@ -2,10 +2,11 @@ package office
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 const (
@@ -124,7 +125,7 @@ func (s *sheetReader) cellScale(element *node) scale {
 }
 
 // linkFormula matches a formula that makes its cell a link to a fixed URL.
-var linkFormula = regexp.MustCompile(`(?i)^HYPERLINK\("([^"]+)"\s*,`)
+var linkFormula = lazyregexp.New(`(?i)^HYPERLINK\("([^"]+)"\s*,`)
 
 func (s *sheetReader) cellText(element *node, at address) string {
 	text := s.cellValue(element, at)
@@ -269,7 +270,7 @@ func (s *sheetReader) addLink(link *node) {
 }
 
 // marginCodes matches the codes in a header or footer: a font, a colour, a size, or a letter such as L for the left part.
-var marginCodes = regexp.MustCompile(`&(?:"[^"]*"|K[0-9A-Fa-f+-]{6}|\d+|.)`)
+var marginCodes = lazyregexp.New(`&(?:"[^"]*"|K[0-9A-Fa-f+-]{6}|\d+|.)`)
 
 // readMargins reads the headers and footers of a sheet's printed pages.
 func (s *sheetReader) readMargins(element *node) {

@@ -1,10 +1,11 @@
 package office
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // field is text that Word computes, such as a page number, a link or a form's check box. A file stores its code, as in
@@ -88,9 +89,9 @@ func (p *wordParagraph) addFieldCode(code string, m marks) {
 }
 
 var (
-	linkURL    = regexp.MustCompile(`(?i)^\s*HYPERLINK\s+(?:\\[a-z]\s+"[^"]*"\s+|\\[hmn]\s+)*(?:"([^"]*)"|([^\s"\\]\S*))`)
-	linkAnchor = regexp.MustCompile(`\\l\s+"([^"]*)"`)
-	symbolCode = regexp.MustCompile(`(?i)^\s*SYMBOL\s+(\w+).*?\\f\s+"?([^"\\]+)`)
+	linkURL    = lazyregexp.New(`(?i)^\s*HYPERLINK\s+(?:\\[a-z]\s+"[^"]*"\s+|\\[hmn]\s+)*(?:"([^"]*)"|([^\s"\\]\S*))`)
+	linkAnchor = lazyregexp.New(`\\l\s+"([^"]*)"`)
+	symbolCode = lazyregexp.New(`(?i)^\s*SYMBOL\s+(\w+).*?\\f\s+"?([^"\\]+)`)
 )
 
 func (p *wordParagraph) startResult() {

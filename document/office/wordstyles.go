@@ -2,9 +2,9 @@ package office
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
@@ -144,8 +144,8 @@ func readWordStyles(main *part) wordStyles {
 
 // A built-in style has an ID in the user's language, such as "berschrift1", but its stored name is always English.
 var (
-	headingName = regexp.MustCompile(`(?i)^(?:title|heading ?([1-9]))$`)
-	listName    = regexp.MustCompile(`(?i)^list ?(?:bullet|number) ?([2-5])$`)
+	headingName = lazyregexp.New(`(?i)^(?:title|heading ?([1-9]))$`)
+	listName    = lazyregexp.New(`(?i)^list ?(?:bullet|number) ?([2-5])$`)
 )
 
 // impliedFormat returns the properties that a built-in style has because of its name.

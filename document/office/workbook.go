@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // workbookReader holds what the sheets of an Excel file share.
@@ -185,7 +186,7 @@ func (b *workbookReader) render(text richText, font cellFont) string {
 	return l.finish()
 }
 
-var escapedCharacters = regexp.MustCompile(`(?:_x[0-9A-Fa-f]{4}_)+`)
+var escapedCharacters = lazyregexp.New(`(?:_x[0-9A-Fa-f]{4}_)+`)
 
 // unescape decodes the characters that XML cannot hold, which are stored as in "_x000D_".
 func unescape(text string) string {

@@ -2,8 +2,8 @@ package anthropic
 
 import (
 	"cmp"
-	"regexp"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
@@ -62,11 +62,11 @@ var rules = []client.Rule{
 // otherwise learn the same.
 var (
 	// budgetModel matches models up to Claude 4.5, which lack adaptive thinking.
-	budgetModel = regexp.MustCompile(`claude-(3|[a-z]+-4([-.][0-5]\b|[-@]\d{8}|$))`)
+	budgetModel = lazyregexp.New(`claude-(3|[a-z]+-4([-.][0-5]\b|[-@]\d{8}|$))`)
 	// thinkingModel matches Claude 5 and later, which think even if the request has no thinking setting.
-	thinkingModel = regexp.MustCompile(`claude-[a-z]+-[5-9]`)
+	thinkingModel = lazyregexp.New(`claude-[a-z]+-[5-9]`)
 	// bindingModel matches Claude 5.1 and later, which need the quirk boundThinking.
-	bindingModel = regexp.MustCompile(`claude-[a-z]+-(5[-.][1-9]\b|[6-9])`)
+	bindingModel = lazyregexp.New(`claude-[a-z]+-(5[-.][1-9]\b|[6-9])`)
 )
 
 // budgets maps a reasoning effort to a number of thinking tokens, for models that lack adaptive thinking.

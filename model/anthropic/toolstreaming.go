@@ -3,9 +3,9 @@ package anthropic
 import (
 	"bytes"
 	"net/http"
-	"regexp"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
@@ -18,7 +18,7 @@ const (
 )
 
 // bedrockModel matches Bedrock's IDs of Claude, and the ARNs of inference profiles, which name no model.
-var bedrockModel = regexp.MustCompile(`anthropic\.claude|^arn:aws[a-z-]*:bedrock:`)
+var bedrockModel = lazyregexp.New(`anthropic\.claude|^arn:aws[a-z-]*:bedrock:`)
 
 // toolStreaming reports whether a request asks for fine-grained tool streaming with a field in each tool, or with the
 // beta header. At most one result is true.

@@ -2,11 +2,11 @@ package openai
 
 import (
 	"encoding/json"
-	"regexp"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
@@ -15,14 +15,14 @@ import (
 
 // googleURL matches the base URLs of the Gemini API and of Vertex AI. The model's ID would not do, because a gateway
 // that serves Gemini under the same ID may drop Google's fields, and with them the reasoning effort.
-var googleURL = regexp.MustCompile(`(/v1beta/openai|/endpoints/openapi)/?(\?|$)`)
+var googleURL = lazyregexp.New(`(/v1beta/openai|/endpoints/openapi)/?(\?|$)`)
 
 // thinkingBudgets holds the number of thinking tokens that Google gives Gemini 2.5 for each reasoning effort.
 var thinkingBudgets = map[string]int{"minimal": 1024, "low": 1024, "medium": 8192, "high": 24_576}
 
 var (
 	// gemini4 matches the IDs of Gemini 4 and later. Their thinking levels are low, medium, high and xhigh.
-	gemini4 = regexp.MustCompile(`gemini-[4-9]`)
+	gemini4 = lazyregexp.New(`gemini-[4-9]`)
 	// gemini4Levels holds the nearest of those levels for each reasoning effort.
 	gemini4Levels = map[string]string{"minimal": "low", "low": "low", "medium": "medium", "high": "high", "xhigh": "xhigh", "max": "xhigh"}
 )

@@ -1,8 +1,7 @@
 package openai
 
 import (
-	"regexp"
-
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
@@ -68,11 +67,11 @@ var (
 
 var (
 	// mistralModel matches models that need short call IDs and alternating roles.
-	mistralModel = regexp.MustCompile(`(?i)(mi[sx]|magis|minis|codes|devs|pix)tral`)
+	mistralModel = lazyregexp.New(`(?i)(mi[sx]|magis|minis|codes|devs|pix)tral`)
 	// signingModel matches models that reject a call in the history unless it has a thought signature.
-	signingModel = regexp.MustCompile(`^(models/)?gemini-[3-9]`)
+	signingModel = lazyregexp.New(`^(models/)?gemini-[3-9]`)
 	// completionLimitModel matches OpenAI's models, which take max_completion_tokens instead of max_tokens.
-	completionLimitModel = regexp.MustCompile(`^(ft:)?(gpt-[4-9]|o\d)`)
+	completionLimitModel = lazyregexp.New(`^(ft:)?(gpt-[4-9]|o\d)`)
 )
 
 // knownQuirks returns the quirks that a well-known model is sure to need. This saves the rejected request from which the

@@ -1,9 +1,9 @@
 package openai
 
 import (
-	"regexp"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/model"
@@ -20,10 +20,10 @@ const (
 
 // gptID finds the version in IDs such as "openai/gpt-6.2-sol" and "prod-gpt-6-2". The major version has one digit, because
 // Azure writes GPT-3.5 as "gpt-35".
-var gptID = regexp.MustCompile(`(?i)(?:^|[^a-z])gpt-?(\d)(?:[._-](0|[1-9]\d?))?(?:$|[^a-z\d.])`)
+var gptID = lazyregexp.New(`(?i)(?:^|[^a-z])gpt-?(\d)(?:[._-](0|[1-9]\d?))?(?:$|[^a-z\d.])`)
 
 // anyGPTVersion also matches the old versions that gptID does not parse, such as "gpt-4o" and "gpt-35-turbo".
-var anyGPTVersion = regexp.MustCompile(`(?i)(?:^|[^a-z])gpt-?\d`)
+var anyGPTVersion = lazyregexp.New(`(?i)(?:^|[^a-z])gpt-?\d`)
 
 // gptVersion returns 602 for an ID that names GPT-6.2, and 0 for one that names no version of GPT.
 func gptVersion(id string) int {

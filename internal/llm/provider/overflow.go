@@ -2,14 +2,14 @@ package provider
 
 import (
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/model"
 )
 
-var overflowWording = regexp.MustCompile(strings.Join([]string{
+var overflowWording = lazyregexp.New(strings.Join([]string{
 	`(prompt|input|conversation) (is |was )?too (long|large)`,
 	`(exceed|longer than|greater than|larger than|too large for|overflow).{0,60}(context[_ ](window|length|size|limit)|model length|max_model_len)`,
 	`context[_ ]?(window|length|size|limit).{0,20}(exceed|overflow|only \d)`,
@@ -44,17 +44,17 @@ var (
 	affordableSize = numberPatterns(`afford (?:only |up to )?N`)
 	// vLLM ends its message with a sum such as "(900 > 4096 - 3500)". The patterns above would read that like Anthropic's
 	// "5000 > 4096" and take the wrong numbers, so it is removed first.
-	subtraction = regexp.MustCompile(`\(\d+ > \d+ - \d+\)`)
+	subtraction = lazyregexp.New(`\(\d+ > \d+ - \d+\)`)
 )
 
-func numberPatterns(patterns ...string) (compiled []*regexp.Regexp) {
+func numberPatterns(patterns ...string) (compiled []*lazyregexp.Regexp) {
 	for _, pattern := range patterns {
-		compiled = append(compiled, regexp.MustCompile(strings.Replace(pattern, "N", `(\d+(?:,\d{3})*)`, 1)))
+		compiled = append(compiled, lazyregexp.New(strings.Replace(pattern, "N", `(\d+(?:,\d{3})*)`, 1)))
 	}
 	return compiled
 }
 
-func findNumber(patterns []*regexp.Regexp, text string) int64 {
+func findNumber(patterns []*lazyregexp.Regexp, text string) int64 {
 	for _, pattern := range patterns {
 		if match := pattern.FindStringSubmatch(text); match != nil {
 			if number, err := strconv.ParseInt(strings.ReplaceAll(match[1], ",", ""), 10, 32); err == nil {

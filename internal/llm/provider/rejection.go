@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -127,31 +127,31 @@ func (r *Rejection) NeedsWorkspace() bool { return r.Matches(noWorkspace) }
 func (r *Rejection) CountsBytes() bool { return r.status == http.StatusRequestEntityTooLarge }
 
 // Matches reports whether pattern occurs in the lower-case message or parameter name.
-func (r *Rejection) Matches(pattern *regexp.Regexp) bool {
+func (r *Rejection) Matches(pattern *lazyregexp.Regexp) bool {
 	return pattern.MatchString(strings.ToLower(r.Message + " " + r.Param))
 }
 
 var (
 	// unpaid matches the errors of an account without credit, which no retry overcomes. It leaves out "exceeded your
 	// current quota": OpenAI sends that text for such an account, but Gemini sends it for a per-minute limit.
-	unpaid = regexp.MustCompile(`insufficient[_ ](quota|balance|credits|funds)|billing_(error|not_active|hard_limit)|` +
+	unpaid = lazyregexp.New(`insufficient[_ ](quota|balance|credits|funds)|billing_(error|not_active|hard_limit)|` +
 		`exceeded_current_quota|credit balance is too low|credit_balance|spend(ing)?[_ ](limit|cap)|budget_exceeded|` +
 		`arrearage|credits are depleted|specified api usage limits`)
-	unauthorized = regexp.MustCompile(`authentication|unauthenticated|permission|invalid_api_key|access_?denied|account_deactivated`)
-	noWorkspace  = regexp.MustCompile(`anthropic-workspace-id (is required|header)`)
-	rateLimited  = regexp.MustCompile(`rate[_ ]?limit|throttl|too_many_requests`)
-	throttled    = regexp.MustCompile(rateLimited.String() + `|overloaded`)
-	malformed    = regexp.MustCompile(`tool_use_failed|output_parse_failed|json_validate_failed|malformed_function_call|error parsing tool call`)
-	invalid      = regexp.MustCompile(`invalid|not_?found|bad_?request|validation|unsupported|content_(filter|policy)|_policy|image_`)
+	unauthorized = lazyregexp.New(`authentication|unauthenticated|permission|invalid_api_key|access_?denied|account_deactivated`)
+	noWorkspace  = lazyregexp.New(`anthropic-workspace-id (is required|header)`)
+	rateLimited  = lazyregexp.New(`rate[_ ]?limit|throttl|too_many_requests`)
+	throttled    = lazyregexp.New(rateLimited.String() + `|overloaded`)
+	malformed    = lazyregexp.New(`tool_use_failed|output_parse_failed|json_validate_failed|malformed_function_call|error parsing tool call`)
+	invalid      = lazyregexp.New(`invalid|not_?found|bad_?request|validation|unsupported|content_(filter|policy)|_policy|image_`)
 	// Local servers report these request errors with status 500.
-	misreported = regexp.MustCompile(`image input|roles must alternate|requires --jinja|failed to (load|decode|process).{0,20}image|` +
+	misreported = lazyregexp.New(`image input|roles must alternate|requires --jinja|failed to (load|decode|process).{0,20}image|` +
 		`schema conversion failed|unrecognized schema|failed to parse grammar`)
 	// filtered matches the errors of Azure, OpenAI, Anthropic, Google, OpenRouter, LiteLLM, xAI, DeepSeek and Alibaba.
-	filtered = regexp.MustCompile(`\bcontent_filter\b|content_?policy_?violation|responsibleaipolicyviolation|content (management|filtering) policy|` +
+	filtered = lazyregexp.New(`\bcontent_filter\b|content_?policy_?violation|responsibleaipolicyviolation|content (management|filtering) policy|` +
 		`\b(bio|cyber)_policy\b|flagged as potentially violating|prohibited_content|input was flagged|violated guardrail policy|` +
 		`content violates usage guidelines|content exists risk|data_?inspection_?failed`)
 	// statedDelay matches "retry after 40 seconds" and "try again in 1m12.5s".
-	statedDelay = regexp.MustCompile(`(?:retry|try again) (?:after|in) ((?:[\d.]+(?:ms|[hms]))+\b|[\d.]+ (?:s|m)(?:econd|inute))`)
+	statedDelay = lazyregexp.New(`(?:retry|try again) (?:after|in) ((?:[\d.]+(?:ms|[hms]))+\b|[\d.]+ (?:s|m)(?:econd|inute))`)
 )
 
 // TransientStatus reports whether an HTTP status indicates an outage or a rate limit.

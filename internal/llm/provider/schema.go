@@ -1,8 +1,9 @@
 package provider
 
 import (
-	"regexp"
 	"slices"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // The keywords whose value is an object of subschemas, and those whose value is a subschema or a list of them.
@@ -53,9 +54,9 @@ func UpgradeSchema(schema any) (changed bool) {
 }
 
 var (
-	tupleReference = regexp.MustCompile(`/items/(\d+)\b`)
-	anchorID       = regexp.MustCompile(`^#[A-Za-z_][-\w.]*$`)
-	fragmentID     = regexp.MustCompile(`#.`)
+	tupleReference = lazyregexp.New(`/items/(\d+)\b`)
+	anchorID       = lazyregexp.New(`^#[A-Za-z_][-\w.]*$`)
+	fragmentID     = lazyregexp.New(`#.`)
 )
 
 func upgradeValues(node map[string]any) (changed bool) {

@@ -1,15 +1,16 @@
 package evalcase
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // argumentName holds the words of a path's last name, in lower case: customer and id for details.customerId.
 type argumentName []string
 
-var namePattern = regexp.MustCompile(`\p{Lu}+[\p{Ll}\pN]*|[\pL\pN]\p{Ll}*`)
+var namePattern = lazyregexp.New(`\p{Lu}+[\p{Ll}\pN]*|[\pL\pN]\p{Ll}*`)
 
 func nameOf(path string) (name argumentName) {
 	for _, word := range namePattern.FindAllString(path[strings.LastIndex(path, ".")+1:], -1) {

@@ -3,13 +3,13 @@ package evalcase
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
@@ -58,8 +58,8 @@ func (c Call) differences(arguments []byte) []difference {
 }
 
 var (
-	everyElement = regexp.MustCompile(`\[\*?\]|\.\*`)
-	oneElement   = regexp.MustCompile(`\[(\d+)\]`)
+	everyElement = lazyregexp.New(`\[\*?\]|\.\*`)
+	oneElement   = lazyregexp.New(`\[(\d+)\]`)
 )
 
 // dotted converts the other spellings of a path: items[].note and items.*.note to items.note, and items[0] to items.0.
@@ -198,4 +198,4 @@ func listLine(key string, paths []string) string {
 	return key + ": [" + strings.Join(paths, ", ") + "]"
 }
 
-var plainPath = regexp.MustCompile(`^[A-Za-z_][\w.-]*$`)
+var plainPath = lazyregexp.New(`^[A-Za-z_][\w.-]*$`)

@@ -1,12 +1,13 @@
 package evalcase
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // text holds what a comparison needs to know about the strings and numbers in a JSON value.
@@ -23,7 +24,7 @@ func (t text) has(word string) bool { return slices.Contains(t.words, word) }
 
 var (
 	// tokenPattern matches a word, which may have a negating prefix as in -label:bug, or else an operator.
-	tokenPattern = regexp.MustCompile(`(?:\B[-!])?[\pL\pN][\pL\pN\pM]*(?:(?:[-_.@/+:'’]|://)[\pL\pN\pM]+)*|[<>=]+|!=+|[≤≥≠]|&&|\|\|`)
+	tokenPattern = lazyregexp.New(`(?:\B[-!])?[\pL\pN][\pL\pN\pM]*(?:(?:[-_.@/+:'’]|://)[\pL\pN\pM]+)*|[<>=]+|!=+|[≤≥≠]|&&|\|\|`)
 	fillers      = strings.Fields("a an the this that these those my our your their its i we you me of for on in at with about and is are was were be " +
 		"do does did has have can could would what which who how all any anything else show list find get search look tell give result " +
 		"please hello hi sure thanks briefly voilà")

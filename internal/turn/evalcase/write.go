@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 )
@@ -96,10 +96,10 @@ func readsAsMapping(object JSON) bool {
 }
 
 var (
-	plain    = regexp.MustCompile(`^[A-Za-z/][A-Za-z0-9_ .,()=<>"'?!/-]*$`)
+	plain    = lazyregexp.New(`^[A-Za-z/][A-Za-z0-9_ .,()=<>"'?!/-]*$`)
 	keywords = []string{"true", "false", "null", "yes", "no", "on", "off", "y", "n"}
 	// blockLine matches a line that a block scalar keeps unchanged.
-	blockLine = regexp.MustCompile(`^$|[^ ]$`)
+	blockLine = lazyregexp.New(`^$|[^ ]$`)
 )
 
 // scalar returns the most readable form of a string. A block scalar's lines start with indent.

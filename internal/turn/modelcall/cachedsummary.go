@@ -3,13 +3,13 @@ package modelcall
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
@@ -27,7 +27,7 @@ const summaryRequest = "[Message from the runtime: pause the task, and call no t
 
 // taggedSummary matches a response with a summary. A model that declines may quote the tags, so the first must start a line,
 // and the second must end the response.
-var taggedSummary = regexp.MustCompile(`(?s)(?:^|\n)\s*<summary>(.*)</summary>\s*$`)
+var taggedSummary = lazyregexp.New(`(?s)(?:^|\n)\s*<summary>(.*)</summary>\s*$`)
 
 // cacheLifetime is a little less than the shortest time for which providers keep a prompt.
 const cacheLifetime = 270 * time.Second

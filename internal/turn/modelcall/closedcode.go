@@ -1,9 +1,10 @@
 package modelcall
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // A [codeTracker] follows a stream, so it must treat everything after a stray backtick as code. In a complete text, the
@@ -11,7 +12,7 @@ import (
 
 // codeDelimiter matches a run of backticks, a fence of tildes, and a tag of the HTML elements pre and code. It also matches
 // a line break, and a blank line as a whole.
-var codeDelimiter = regexp.MustCompile("(?m)`+|^[ \\t>]*~{3,}|</?(?:pre|code)(?:\\s[^<>]*)?>|\\n(?:[ \\t\\r]*\\n)?")
+var codeDelimiter = lazyregexp.New("(?m)`+|^[ \\t>]*~{3,}|</?(?:pre|code)(?:\\s[^<>]*)?>|\\n(?:[ \\t\\r]*\\n)?")
 
 // maxDelimiters limits how far the search for the end of one span or block looks, so that it takes linear time.
 const maxDelimiters = 1000

@@ -1,8 +1,9 @@
 package modelcall
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 )
 
 // marker is a pair of strings between which a chat template puts the model's reasoning.
@@ -29,11 +30,11 @@ var fixedMarkers = []marker{
 var (
 	// thinkTag matches the most common opening tag at the start of a text, and captures its name. It may have a vendor's
 	// prefix or attributes, as in <seed:think> and <think effort="high">, but is not an empty element such as <think />.
-	thinkTag = regexp.MustCompile(`^<((?:\w+:)?think)(?:\s[^<>]*[^<>/])?>`)
+	thinkTag = lazyregexp.New(`^<((?:\w+:)?think)(?:\s[^<>]*[^<>/])?>`)
 	// thinkClosing matches the closing tag of any thinkTag, and captures its name.
-	thinkClosing = regexp.MustCompile(`</((?:\w+:)?think)>`)
+	thinkClosing = lazyregexp.New(`</((?:\w+:)?think)>`)
 	// partialMarker matches a text that more bytes could turn into a marker, or into the markup of a tool call.
-	partialMarker = regexp.MustCompile(`^(?:<[^>]*|<\|[\w|<>]{0,24}|\[[A-Z_]*|◁[a-z]*)$`)
+	partialMarker = lazyregexp.New(`^(?:<[^>]*|<\|[\w|<>]{0,24}|\[[A-Z_]*|◁[a-z]*)$`)
 )
 
 func elementMarker(name string) marker { return marker{"<" + name + ">", "</" + name + ">"} }

@@ -3,13 +3,13 @@ package modelcall
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
@@ -37,15 +37,15 @@ const (
 )
 
 var (
-	leadingCall = regexp.MustCompile(`(?i)^(` + callMarker + `)`)
+	leadingCall = lazyregexp.New(`(?i)^(` + callMarker + `)`)
 	// laterCall matches callMarker within a text, at the start of a line or after the end of a sentence.
-	laterCall = regexp.MustCompile(`(?i)(\n|[.:!] ?)(` + callMarker + `)`)
+	laterCall = lazyregexp.New(`(?i)(\n|[.:!] ?)(` + callMarker + `)`)
 	// proseAfterCall matches the end of a call, and the first letter of a paragraph after it.
-	proseAfterCall = regexp.MustCompile(`(</[^<>]*>|[\]}]|` + "```" + `)[ \t\r]*\n\s*\n\pL`)
+	proseAfterCall = lazyregexp.New(`(</[^<>]*>|[\]}]|` + "```" + `)[ \t\r]*\n\s*\n\pL`)
 	// leadingTag matches a whole text that is one element, and captures the name and attributes of its first tag.
-	leadingTag = regexp.MustCompile(`(?s)^<(?:[\w-]+:)?([\w-]+)([^<>]*)(?:/>|>.*</[\w:-]+>)$`)
+	leadingTag = lazyregexp.New(`(?s)^<(?:[\w-]+:)?([\w-]+)([^<>]*)(?:/>|>.*</[\w:-]+>)$`)
 	// functionCall matches a whole text such as [lookup(id=7)], and captures the name.
-	functionCall = regexp.MustCompile(`(?s)^\[([\w-]+)\(.*\)\]$`)
+	functionCall = lazyregexp.New(`(?s)^\[([\w-]+)\(.*\)\]$`)
 )
 
 // wroteCallAsText reports whether a.response has no real tool calls, but its text appears to be one. The Run would

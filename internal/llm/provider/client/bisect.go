@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -21,8 +21,8 @@ var (
 	// definitionWording matches an error message that mentions tool definitions. otherWording matches one that mentions
 	// another part of the request. If a message matches otherWording but not definitionWording, the client does not
 	// search for a rejected tool.
-	definitionWording = regexp.MustCompile(`schema|grammar|pattern|properties|\$ref|\btools\b|function.?decl`)
-	otherWording      = regexp.MustCompile(`message|\brole|content|prompt|template|token|temperature|top_p|policy|\bkey\b|` +
+	definitionWording = lazyregexp.New(`schema|grammar|pattern|properties|\$ref|\btools\b|function.?decl`)
+	otherWording      = lazyregexp.New(`message|\brole|content|prompt|template|token|temperature|top_p|policy|\bkey\b|` +
 		`model\b.{0,80}(found|exist|valid|available)|(no such|unknown|invalid) model`)
 
 	// plainTool is a definition that any endpoint with tool calling accepts.

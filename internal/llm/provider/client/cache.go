@@ -1,22 +1,22 @@
 package client
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/model"
 )
 
 // claudeModel matches the model IDs under which gateways offer Claude. Claude caches a prompt only if the request has
 // cache markers.
-var claudeModel = regexp.MustCompile(`(?i)claude|\banthropic[./]`)
+var claudeModel = lazyregexp.New(`(?i)claude|\banthropic[./]`)
 
 // googleRoute matches OpenRouter's IDs for Google's models, also behind LiteLLM. Gemini caches a prompt without markers,
 // and pydantic-ai reports that a marker on the last message makes OpenRouter bill the prompt twice at Vertex AI. One
 // endpoint serves all vendors, so its option cannot make this exception. The host is not checked, because a company's
 // gateway may stand in front of OpenRouter.
-var googleRoute = regexp.MustCompile(`(?i)^(openrouter/)?~?google/`)
+var googleRoute = lazyregexp.New(`(?i)^(openrouter/)?~?google/`)
 
 // IsClaude reports whether a model ID names Claude.
 func IsClaude(id string) bool { return claudeModel.MatchString(id) }

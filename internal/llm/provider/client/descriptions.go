@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
@@ -25,9 +25,9 @@ const ShortDescription = 1024
 var (
 	moveDescriptions = NewRule(shortDescriptions, "move long descriptions into the schemas", lengthWording.String()).Lossless().First()
 
-	lengthWording      = regexp.MustCompile(`description|too long|\b1,?024\b`)
-	descriptionWording = regexp.MustCompile(`description`)
-	windowWording      = regexp.MustCompile(`token|context`)
+	lengthWording      = lazyregexp.New(`description|too long|\b1,?024\b`)
+	descriptionWording = lazyregexp.New(`description`)
+	windowWording      = lazyregexp.New(`token|context`)
 
 	invalidStatuses = []int{http.StatusBadRequest, http.StatusUnprocessableEntity}
 	// timeoutStatuses are no rejections, and one more attempt would delay a fallback for long. 524 is Cloudflare's.

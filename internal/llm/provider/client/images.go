@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"regexp"
 	"strconv"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/llm/imagescale"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
@@ -27,8 +27,8 @@ const (
 )
 
 var (
-	imageSizeWording = regexp.MustCompile(`image.{0,80}(dimension|pixels|patches|resolution|too (large|big)|exceeds|size)`)
-	statedEdge       = regexp.MustCompile(`(?:^|[^\dx])(\d{3,4}) ?(?:pixels|px)`)
+	imageSizeWording = lazyregexp.New(`image.{0,80}(dimension|pixels|patches|resolution|too (large|big)|exceeds|size)`)
+	statedEdge       = lazyregexp.New(`(?:^|[^\dx])(\d{3,4}) ?(?:pixels|px)`)
 )
 
 // scaledImage is the result of scaling an image down. data is nil if the image is damaged or too large to decode.

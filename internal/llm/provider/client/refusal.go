@@ -3,10 +3,10 @@ package client
 import (
 	"bytes"
 	"errors"
-	"regexp"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/endpoint"
@@ -61,8 +61,8 @@ type guardrailDecoder struct {
 }
 
 var (
-	maskAction  = regexp.MustCompile(`"action"\s*:\s*"ANONYMIZED"`)
-	blockAction = regexp.MustCompile(`"action"\s*:\s*"BLOCKED"`)
+	maskAction  = lazyregexp.New(`"action"\s*:\s*"ANONYMIZED"`)
+	blockAction = lazyregexp.New(`"action"\s*:\s*"BLOCKED"`)
 )
 
 // Take implements [endpoint.Answer].

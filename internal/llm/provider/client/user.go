@@ -1,9 +1,9 @@
 package client
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/core/userhash"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
@@ -15,8 +15,8 @@ var (
 		`safety_identifier|\buser_id\b|\bmetadata\b|\buser\b`, Unsupported+`|extra|unexpected`).Warns(warning.SettingDropped)
 	// An error about a message mentions its role, which may be "user". A provider that has blocked a user names the field
 	// too, and sending the request without it would evade the block.
-	roleWording  = regexp.MustCompile(`\brole\b|\bmessages\b|user message`)
-	blockWording = regexp.MustCompile(`block|suspend|suspicious|banned|abuse|policy|violat|(is|been)( \w+)? (limited|restricted|disabled)|this user|user is`)
+	roleWording  = lazyregexp.New(`\brole\b|\bmessages\b|user message`)
+	blockWording = lazyregexp.New(`block|suspend|suspicious|banned|abuse|policy|violat|(is|been)( \w+)? (limited|restricted|disabled)|this user|user is`)
 )
 
 // userHash returns the value for [API.UserField], or "" to send none.
