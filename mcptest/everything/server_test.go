@@ -1,3 +1,5 @@
+//go:build !quick
+
 package everything_test
 
 import (

@@ -61,7 +61,14 @@ var buildSelf = sync.OnceValues(func() (string, error) {
 	return build(packageDir, "test"+name, "test", "-c", "-vet=off")
 })
 
+// checksumVariable holds the checksum of the shared binary, if make has just built it. The cache of results tracks the variables
+// that a test reads, so a result then depends on the binary's content, and no package needs to check the sources again.
+const checksumVariable = "PSYCH_RUNTIME_CHECKSUM"
+
 var buildRuntime = sync.OnceValues(func() (string, error) {
+	if os.Getenv(checksumVariable) != "" {
+		return Path(".cache", "bin", "runtime"), nil
+	}
 	DependOnSources()
 	return build(Path("cmd", "runtime"), "runtime", "build")
 })
