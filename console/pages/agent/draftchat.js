@@ -16,10 +16,10 @@ export function DraftChat({ route, definition, caller, conversation, setConversa
   const post = usePost();
   // An operator confirms each URL at which a tenant's draft may use the operator's own grant or identity.
   const [consent, setConsent] = useState({ urls: /** @type {string[]} */ ([]), given: false });
-  /** @param {import("../chat/composer.js").Message} message */
-  async function send(message) {
+  /** @param {import("../chat/composer.js").Message} message @param {import("../api.js").Transfer} transfer */
+  async function send(message, transfer) {
     try {
-      const run = await post(route, { ...message, definition, conversation, grants: consent.given ? consent.urls : undefined });
+      const run = await post(route, { ...message, definition, conversation, grants: consent.given ? consent.urls : undefined }, transfer);
       setConversation(conversation ?? run.run_id);
     } catch (failure) {
       const listed = /^this draft would act with your own OAuth grants.*?"grants": (\[.*\])$/.exec(messageOf(failure));

@@ -1,5 +1,5 @@
 // The box in which the user writes a message and attaches files.
-import { messageOf, post, statusOf } from "../api.js";
+import { isUnreachable, messageOf, post, statusOf } from "../api.js";
 import { sum } from "../format.js";
 import { useAction, useEvent } from "../hooks.js";
 import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
@@ -8,6 +8,9 @@ import { useContentHeight } from "../ui/fallbacks.js";
 import { errorBox, icon } from "../ui/layout.js";
 import { plain, text } from "../ui/text.js";
 import { expectNews } from "./announcer.js";
+import { SendingMessages } from "./sending.js";
+
+/** @import { Transfer } from "../api.js" */
 
 /** @typedef {{name?: string, media_type?: string, data: string}} Upload */
 /** @typedef {{input: string, attachments: Upload[], mode?: string, replaces?: string}} Message */
@@ -50,19 +53,35 @@ export function encode(file, name) {
 }
 
 /**
+ * Returns the reason why a message was not sent in the user's terms, or "" if the error's own text will do.
+ * @param {unknown} error @param {Message} message
+ */
+function explain(error, { attachments }) {
+  const status = statusOf(error);
+  // A proxy may have a lower limit, and an edit may combine several messages.
+  if (status === 413) return "The message is too large. Send less text, or fewer or smaller files.";
+  if (status === 408) return "Your connection is too slow for this message. Send it again on a better one, or with fewer or smaller files.";
+  if (attachments.length === 0) return "";
+  if (status === 503) return "The runtime cannot receive your files right now. Wait a moment, and send the message again.";
+  // If the runtime gives up on a slow upload, the browser may see only a closed connection. The banner about that soon disappears.
+  if (isUnreachable(error)) return "The upload was interrupted. Your connection may be down or too slow. Check it, and send the message again.";
+  return "";
+}
+
+/**
  * Returns a function that posts a message. Repeating a failed request reuses its idempotency key, so a lost response
  * cannot deliver the message twice.
- * @returns {(route: string, body: Message & Record<string, unknown>) => Promise<Run>}
+ * @returns {(route: string, body: Message & Record<string, unknown>, transfer: Transfer) => Promise<Run>}
  */
 export function usePost() {
   const last = useRef({ request: "", key: "" });
-  return async (route, body) => {
+  return async (route, body, transfer) => {
     const request = route + JSON.stringify({ ...body, mode: undefined });
     if (request !== last.current.request) last.current = { request, key: "console-" + crypto.getRandomValues(new Uint32Array(4)).join("-") };
     /** @type {Run} */
-    const run = await post(route, body, { "Idempotency-Key": last.current.key }).catch((error) => {
-      // A proxy may have a lower limit, and an edit may combine several messages.
-      throw statusOf(error) === 413 ? new Error("The message is too large. Send less text, or fewer or smaller files.", { cause: error }) : error;
+    const run = await post(route, body, { "Idempotency-Key": last.current.key }, transfer).catch((error) => {
+      const reason = explain(error, body);
+      throw reason ? new Error(reason, { cause: error }) : error;
     });
     expectNews(run.run_id);
     last.current = { request: "", key: "" };
@@ -162,6 +181,7 @@ export function Composer({ send, stop, focusKey, unsent, children }) {
   }
 
   return h("form", { class: "composer", onSubmit }, errorBox(error), children,
+    h(SendingMessages, { place: unsent, onCancel: () => box.current?.focus() }),
     h("div", { class: "composer-box" },
       fileChips("Attachments", unsent.files.map((file) => file.name), (position) => unsent.change({ files: unsent.files.toSpliced(position, 1) })),
       h("textarea", {

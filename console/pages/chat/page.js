@@ -13,6 +13,7 @@ import { connectionsButton } from "./connections.js";
 import { ConversationList } from "./list.js";
 import { Thread, useConversation } from "./thread.js";
 
+/** @import { Transfer } from "../api.js" */
 /** @import { Message } from "./composer.js" */
 
 /** @param {ViewProps} props */
@@ -33,13 +34,13 @@ export function Chat({ id, caller, params, menu }) {
     if (!id && agentName) unsent.prepend(unsentIn(caller, "").take()); // the user may have typed before the agents had loaded
   }, [agentName]);
   const post = usePost();
-  /** @param {Message} message @param {Run} [after] */
-  async function send(message, after) {
-    if (after) return post(path`/runs/${after.run_id}/follow-up`, { ...message, mode: undefined });
-    if (id) return post(path`/conversations/${found?.id ?? id}/messages`, message);
+  /** @param {Message} message @param {Transfer} transfer @param {Run} [after] */
+  async function send(message, transfer, after) {
+    if (after) return post(path`/runs/${after.run_id}/follow-up`, { ...message, mode: undefined }, transfer);
+    if (id) return post(path`/conversations/${found?.id ?? id}/messages`, message, transfer);
     if (!agentName) throw new Error(agents.data?.length === 0 ? "No agent is available to you." : "The agents have not been loaded yet. Try again.");
     const from = location.hash;
-    const run = await post("/runs", { ...message, spec: agentName });
+    const run = await post("/runs", { ...message, spec: agentName }, transfer);
     if (location.hash !== from) return run; // the user has left during an upload
     // The user may be typing the next message, so it moves only once the page shows the new conversation.
     addEventListener("hashchange", () => unsentIn(caller, run.run_id).prepend(unsent.take()), { once: true });

@@ -1,0 +1,135 @@
+// Scenarios for uploads_test.go: a phone on a slow link. Each continues from the one before.
+import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
+import { geometryProblems } from "./geometry.js";
+import { capture, eventually, follow, messageBox, press, say, see, visit } from "./helpers.js";
+
+/** @import { CDPSession, Page } from "playwright-core" */
+/** @import { Scenario } from "./helpers.js" */
+
+const question = "What does this receipt say?";
+
+/** @param {Page} page */
+const sending = (page) => page.getByRole("group", { name: "Message being sent" });
+
+/** @param {Page} page */
+const progress = (page) => sending(page).getByRole("progressbar").evaluate((/** @type {HTMLProgressElement} */ bar) => bar.value);
+
+/** @type {CDPSession} */
+let network;
+
+/** @param {number} uploadThroughput In bytes per second, or -1 for no limit. */
+const throttle = (uploadThroughput) => network.send("Network.emulateNetworkConditions", { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput });
+
+/** @param {Page} page */
+async function expectBackInComposer(page) {
+  await sending(page).waitFor({ state: "detached" });
+  await page.getByRole("button", { name: "Remove receipt.txt" }).waitFor();
+  assert.equal(await messageBox(page).inputValue(), question);
+}
+
+/** @type {Scenario} */
+export async function showProgress(page, given) {
+  await page.setViewportSize({ width: 375, height: 667 });
+  await visit(page, "chat?agent=writer");
+  await say(page, "hello");
+  await see(page, "Regenerate");
+  network = await page.context().newCDPSession(page);
+  await network.send("Network.enable");
+  await throttle(20_000); // the upload would take over a minute
+  await page.locator(".composer [type=file]").setInputFiles({ name: "receipt.txt", mimeType: "text/plain", buffer: Buffer.from("tea 4.50\n".repeat(120_000)) });
+  await say(page, question);
+  await sending(page).getByText(question).waitFor();
+  await sending(page).getByText("receipt.txt").waitFor();
+  await eventually(async () => assert.ok(await progress(page) > 0.02));
+  assert.deepEqual(await page.evaluate(geometryProblems), []);
+  await capture(page, given, "upload-progress");
+
+  // The message stays with its own conversation.
+  await follow(page, "New chat");
+  await see(page, "Write a message, or drop");
+  assert.equal(await sending(page).count(), 0);
+  await page.goBack();
+  assert.ok(await progress(page) < 1);
+}
+
+/** @type {Scenario} */
+export async function cancelUpload(page, given) {
+  await press(page, "Cancel sending");
+  await expectBackInComposer(page);
+  await say(page, question);
+  await press(page, "Cancel sending");
+  await expectBackInComposer(page);
+  assert.equal(await page.locator(".composer .error, .offline").count(), 0);
+  assert.ok(await messageBox(page).evaluate((box) => box === document.activeElement));
+  await capture(page, given, "upload-cancelled");
+}
+
+/** @type {Scenario} */
+export async function explainFailures(page, given) {
+  await throttle(-1);
+  /** @type {[number, string][]} The status 0 is a closed connection. */
+  const cases = [[408, "Your connection is too slow"], [503, "cannot receive your files right now"], [0, "The upload was interrupted"]];
+  for (const [status, explanation] of cases) {
+    const json = { error: { message: "a message for programmers" } };
+    await page.route("**/messages", (route) => (status ? route.fulfill({ status, json }) : route.abort()), { times: 1 });
+    await say(page, question);
+    await page.getByRole("alert").getByText(explanation).waitFor();
+    await expectBackInComposer(page);
+    await page.locator(".offline").waitFor({ state: "detached" });
+    await capture(page, given, "upload-failed-" + status);
+  }
+}
+
+/** @type {Scenario} */
+export async function finishUpload(page) {
+  await say(page, question);
+  await page.locator(".exchange", { hasText: question }).getByRole("button", { name: "Regenerate" }).waitFor();
+  assert.equal(await page.locator(".exchange").count(), 2, "a cancelled upload must deliver nothing");
+  assert.equal(await page.locator(".sending, .composer .error").count(), 0);
+}
+
+/** @type {Scenario} */
+export async function cancelTooLate(page, given) {
+  // The runtime gets the whole message, but its response is slow to arrive.
+  await network.send("Fetch.enable", { patterns: [{ urlPattern: "*/messages", requestStage: "Response" }] });
+  const responses = new EventEmitter();
+  network.once("Fetch.requestPaused", () => responses.emit("held"));
+  await Promise.all([once(responses, "held"), say(page, "thanks")]);
+  await sending(page).getByText("Finishing").waitFor();
+  await press(page, "Cancel sending");
+  await page.getByRole("alert").getByText("it may have arrived").waitFor();
+  await network.send("Fetch.disable");
+  await see(page, "I read: thanks");
+  await capture(page, given, "upload-cancelled-late");
+
+  await say(page, "thanks"); // it has the same idempotency key
+  await page.locator(".composer .error").waitFor({ state: "detached" });
+  await say(page, "bye");
+  await see(page, "I read: bye");
+  assert.equal(await page.locator(".exchange").count(), 4);
+}
+
+/** @type {Scenario} */
+export async function readWideTable(page, given) {
+  const sentence = "It is the best choice if you travel a lot and need a long battery life";
+  await say(page, [
+    "two tables\n",
+    "| Model | Price | Weight | Battery | Released | Verdict |", "| --- | --- | --- | --- | --- | --- |",
+    `| Featherbook | 1,299.00 | 1.1 kg | 18 hours | September | ${sentence} |\n`,
+    "| For | Against |", "| --- | --- |", `| ${sentence} | ${sentence} |`,
+  ].join("\n"));
+  const tables = page.locator(".markdown .scroll");
+  await tables.nth(1).waitFor();
+  await page.locator(".exchange", { has: tables }).getByRole("button", { name: "Regenerate" }).waitFor();
+  const lines = await tables.first().getByRole("cell", { name: sentence }).evaluate((cell) => {
+    cell.scrollIntoView();
+    const range = new Range();
+    range.selectNodeContents(cell);
+    return range.getClientRects().length;
+  });
+  await capture(page, given, "wide-table");
+  assert.ok(lines <= 4, `16 words take ${lines} lines`);
+  assert.ok(await tables.nth(1).evaluate((box) => box.scrollWidth <= box.clientWidth), "a table of two columns must still fit");
+  assert.deepEqual(await page.evaluate(geometryProblems), []);
+}
