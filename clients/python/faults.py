@@ -63,6 +63,16 @@ def check_user_leaves_connections_open() -> None:
     raised(RuntimeError, backend.runs.get("r").cancel)
 
 
+def check_slow_upload() -> None:
+    """A 408 executes nothing, and the link may have stalled only once, so the request is repeated."""
+    too_slow = httpx.Response(408, json={"error": {"kind": "DeadlineExceeded", "code": "too_slow", "message": "m"}})
+    responses = [too_slow, httpx.Response(200, json={"run_id": "r"})]
+    mocked(lambda _: responses.pop(0), retry_for=60).runs.get("r").cancel()
+    assert not responses
+    error = raised(psych_client.InvalidRequestError, mocked(lambda _: too_slow, retry_for=0).runs.get("r").cancel)
+    assert (error.status, error.code) == (408, "too_slow"), error
+
+
 def check_pickling() -> None:
     run = cast(psych_client.types.Run, {"run_id": "r", "status": "failed", "error": {"kind": "Internal", "message": "m"}})
     for error in (psych_client.ConflictError(409, "m", "code", "kind"), psych_client.RunFailed(run), ConnectionFailed("m", "key")):
@@ -245,6 +255,7 @@ def mistakes(client: Client, event: psych_client.RunEvent) -> None:
 
 check_unexpected_responses()
 check_user_leaves_connections_open()
+check_slow_upload()
 check_pickling()
 check_unreached_server()
 check_timeout()

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { APIError, Client, ConnectionFailed } from "psych-client";
+import { APIError, Client, ConnectionFailed, InvalidRequestError } from "psych-client";
 
 let response = { status: 200, headers: {}, body: "" };
 const json = { "Content-Type": "application/json" };
@@ -26,6 +26,12 @@ for (response of [
 }
 response = { status: 200, headers: { "Content-Type": "text/plain" }, body: "<html>" };
 assert.equal((await client.memory("m").read("a.md")).text, "<html>");
+
+// A 408 executes nothing, and the link may have stalled only once, so the request is repeated.
+response = { status: 408, headers: json, body: '{"error":{"kind":"DeadlineExceeded","code":"too_slow","message":"m"}}' };
+await assert.rejects(new Client(url, "token", { retryForMs: 0 }).runs.get("r").cancel(), (error) => error instanceof InvalidRequestError && error.code === "too_slow");
+const recover = () => (response = { status: 200, headers: json, body: '{"run_id":"r"}' });
+await new Client(url, "token", { retryForMs: 60_000, onRetry: recover }).runs.get("r").cancel();
 
 const steps = [
   ["text_delta", "Looking.", "Looking."],

@@ -19,7 +19,7 @@ export class APIError extends PsychError {
   }
 }
 
-/** 400, 413 or 415. */
+/** 400, 413 or 415, or 408 after all retries. */
 export class InvalidRequestError extends APIError {}
 /** 401. */
 export class AuthenticationError extends APIError {}

@@ -4,7 +4,7 @@ import type { components, paths } from "./schema.js";
 export type Schemas = components["schemas"];
 
 export interface ClientOptions {
-  /** Limits each attempt of a request. The default is one minute. */
+  /** Limits each attempt of a request, including its upload. The default is one minute. */
   timeoutMs?: number;
   /** Limits the silence of a stream, whose server sends a heartbeat every 15 seconds. The default is 45 seconds. */
   idleTimeoutMs?: number;
@@ -53,7 +53,7 @@ export interface RawInput {
 const healthyMs = 10_000;
 
 const errorClasses: Record<number, typeof errors.APIError> = {
-  400: errors.InvalidRequestError, 413: errors.InvalidRequestError, 415: errors.InvalidRequestError,
+  400: errors.InvalidRequestError, 408: errors.InvalidRequestError, 413: errors.InvalidRequestError, 415: errors.InvalidRequestError,
   401: errors.AuthenticationError, 403: errors.PermissionDeniedError, 404: errors.NotFoundError,
   409: errors.ConflictError, 412: errors.ConflictError, 428: errors.ConflictError,
   429: errors.UnavailableError, 503: errors.UnavailableError,
@@ -105,7 +105,7 @@ async function errorOf(response: Response): Promise<errors.APIError> {
 
 /** A 502 or 504 with a code reports that a tool's server failed, and one without that a proxy did. */
 function isTemporary(error: Error): boolean {
-  return !(error instanceof errors.APIError) || [429, 503].includes(error.status) || ([502, 504].includes(error.status) && !error.code);
+  return !(error instanceof errors.APIError) || [408, 429, 503].includes(error.status) || ([502, 504].includes(error.status) && !error.code);
 }
 
 function warn(error: Error, delayMs: number): void {

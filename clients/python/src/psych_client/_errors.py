@@ -31,7 +31,7 @@ class APIError(PsychError):
 
 
 class InvalidRequestError(APIError):
-    """400, 413 or 415."""
+    """400, 413 or 415, or 408 after all retries."""
 
 
 class AuthenticationError(APIError):
@@ -71,7 +71,7 @@ class WebhookError(PsychError):
 
 
 _CLASSES: dict[int, type[APIError]] = {
-    **dict.fromkeys((400, 413, 415), InvalidRequestError),
+    **dict.fromkeys((400, 408, 413, 415), InvalidRequestError),
     401: AuthenticationError,
     403: PermissionDeniedError,
     404: NotFoundError,

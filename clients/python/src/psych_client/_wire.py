@@ -104,7 +104,7 @@ def needs_decision(run: types.Run) -> bool:
 
 def is_temporary(error: Exception) -> bool:
     """A 502 or 504 with a code reports that a tool's server failed, and one without that a proxy did."""
-    return not isinstance(error, APIError) or error.status in (429, 503) or (error.status in (502, 504) and not error.code)
+    return not isinstance(error, APIError) or error.status in (408, 429, 503) or (error.status in (502, 504) and not error.code)
 
 
 def is_expected(method: str, template: str, response: httpx.Response) -> bool:
