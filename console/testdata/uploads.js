@@ -60,7 +60,7 @@ export async function cancelUpload(page, given) {
   await say(page, question);
   await press(page, "Cancel sending");
   await expectBackInComposer(page);
-  assert.equal(await page.locator(".composer .error, .offline").count(), 0);
+  assert.equal(await page.locator(".composer .error, .offline, .notification").count(), 0);
   assert.ok(await messageBox(page).evaluate((box) => box === document.activeElement));
   await capture(page, given, "upload-cancelled");
 }

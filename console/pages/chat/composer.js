@@ -164,7 +164,8 @@ export function Composer({ send, stop, focusKey, unsent, children }) {
       await send({ input, attachments: await Promise.all(taken.files.map((file) => encode(file, file.name))), mode });
     } catch (failure) {
       unsent.prepend(taken); // the user may have started the next message
-      if (!box.current) notify(`Your message was not sent, and is back in its conversation. ${messageOf(failure)}`);
+      const reason = messageOf(failure); // it is empty if the user has cancelled
+      if (!box.current && reason) notify(`Your message was not sent, and is back in its conversation. ${reason}`);
       throw failure;
     }
   }
