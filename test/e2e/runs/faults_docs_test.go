@@ -184,9 +184,16 @@ func (row decisionRow) check(t testing.TB) {
 	if outcome != row.call || ended != row.run {
 		t.Errorf("the call ended %s, and the run %s (%v, %+v)", outcome, ended, err, end.Error)
 	}
+	owner := harness.Acme
+	if row.decisions[0] == supervision.RestartTop {
+		owner = psych.Scope{}
+	}
 	for i, want := range row.decisions {
 		select {
 		case event := <-events:
+			if event.Scope != owner {
+				t.Errorf("decision %d has the scope %q, want %q", i, event.Scope, owner)
+			}
 			backsOff := want == supervision.Restart || want == supervision.RestartTop
 			countsFailures := backsOff || want == supervision.GiveUp
 			if event.Actor != row.actor || event.Decision != want || backsOff != (event.Wait > 0) ||
