@@ -1,8 +1,8 @@
 // Package lightweight makes actor systems and SQLite databases cheaper, for tests that create hundreds of them. A test
 // package imports it for that side effect. Tests of durability must not import it.
 //
-// Some tests start their own binary again, and kill that process. Such a child keeps the product's settings, provided that
-// it inherits the test's environment. So does a binary that runs benchmarks.
+// Some tests start their own binary again, and kill that process. Such a child keeps the product's settings, as does any
+// other binary that "go test" has not started, and one that runs benchmarks.
 package lightweight
 
 import (
@@ -15,16 +15,10 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/synchook"
 )
 
-// childVariable is set in the processes that a test starts.
-const childVariable = "PSYCH_TEST_CHILD"
-
 // Both settings are plain variables. They change before any test runs, so no goroutine reads them yet.
 func init() {
-	isChild := os.Getenv(childVariable) != ""
-	if err := os.Setenv(childVariable, "1"); err != nil {
-		panic(err)
-	}
-	if isChild || slices.ContainsFunc(os.Args, selectsBenchmarks) {
+	startedByGoTest := hasFlag("-test.paniconexit0") // the go command always passes this flag
+	if !startedByGoTest || hasFlag("-test.bench") {
 		return
 	}
 	// Proto.Actor's registry has 1,024 maps in each actor system, and by default each of them has 32 shards.
@@ -32,8 +26,9 @@ func init() {
 	synchook.Pragma = "synchronous(OFF)"
 }
 
-// selectsBenchmarks examines one argument of the command line, whose flags are not parsed yet.
-func selectsBenchmarks(argument string) bool {
-	name, _, _ := strings.Cut(argument, "=")
-	return name == "-test.bench"
+// hasFlag searches the command line, whose flags are not parsed yet.
+func hasFlag(name string) bool {
+	return slices.ContainsFunc(os.Args, func(argument string) bool {
+		return argument == name || strings.HasPrefix(argument, name+"=")
+	})
 }

@@ -16,26 +16,24 @@ import (
 const reportVariable = "PSYCH_REPORT_SETTINGS"
 
 func TestSettings_ApplyOnlyToTheTestsOwnProcess(t *testing.T) {
+	own := fmt.Sprint(cmap.SHARD_COUNT, " ", synchook.Pragma)
 	if os.Getenv(reportVariable) != "" {
-		fmt.Println(cmap.SHARD_COUNT, synchook.Pragma)
+		fmt.Println(own)
 		return
 	}
-	const light, product = "1 synchronous(OFF)", "32 synchronous(FULL)"
-	for _, c := range []struct {
-		name, argument string
-		environment    []string
-		want           string
-	}{
-		{"a test", "-test.count=1", []string{childVariable + "="}, light},
-		{"a test's child", "-test.count=1", nil, product},
-		{"a benchmark", "-test.bench=.", []string{childVariable + "="}, product},
+	if want := "1 synchronous(OFF)"; own != want {
+		t.Errorf("under go test, the settings are %q, want %q", own, want)
+	}
+	const want = "32 synchronous(FULL)"
+	for name, flags := range map[string][]string{
+		"a test's child": nil,
+		"a benchmark":    {"-test.paniconexit0", "-test.bench=."},
 	} {
-		process := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", c.argument)
+		process := exec.CommandContext(t.Context(), os.Args[0], append(flags, "-test.run=^"+t.Name()+"$")...)
 		process.Env = append(os.Environ(), reportVariable+"=1")
-		process.Env = append(process.Env, c.environment...)
 		output, err := process.Output()
-		if got, _, _ := strings.Cut(string(output), "\n"); err != nil || got != c.want {
-			t.Errorf("%s has %q (%v), want %q", c.name, got, err, c.want)
+		if got, _, _ := strings.Cut(string(output), "\n"); err != nil || got != want {
+			t.Errorf("%s has %q (%v), want %q", name, got, err, want)
 		}
 	}
 }
