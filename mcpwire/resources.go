@@ -26,6 +26,7 @@ func (s *Session) callResources(ctx context.Context, call *messages.CallTool, ar
 	m := s.resourceMessage(ctx, call, resourcetools.MethodRead, resourcetools.ReadParams(uri))
 	m.Name = uri
 	m.Call.answer = answer
+	m.Call.sendBy = roundSendBy(call, answer)
 	reply, held, fault := s.request(ctx, call, m)
 	switch {
 	case held != nil:

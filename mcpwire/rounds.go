@@ -31,6 +31,19 @@ func (*retryRequest) Error() string { return "the server requested a retry" }
 // sendRound sends one round of a call, with the input and the state that the previous round has requested.
 type sendRound func(*messages.InputResponse) (*messages.ToolResult, error)
 
+// roundSendBy returns the time by which the round that carries answer must be sent, or 0 if there is no limit.
+//
+// A call names the expiry that its Run's lease had when the call was made, which is a few seconds ahead. The Run keeps
+// renewing the lease, so that time says nothing about a later round. Such a round only continues a call that the server has
+// already received, like a slow call that is still in flight. So the limit applies only to the first round.
+func roundSendBy(call *messages.CallTool, answer *messages.InputResponse) int64 {
+	isFirstRound := answer == call.GetInputResponse()
+	if !isFirstRound {
+		return 0
+	}
+	return call.GetSendByUnixMs()
+}
+
 // callWithRetries makes a tool call and returns its result. A server may respond that it needs no input but wants the
 // call repeated with a state that it supplies. callWithRetries then waits briefly and sends another round with that
 // state, up to maxRounds times.

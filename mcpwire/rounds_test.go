@@ -77,6 +77,26 @@ func TestRounds_TenContinueWithTheirState(t *testing.T) {
 	})
 }
 
+// A durable Run's call must be sent within the Run's current lease, which ends long before the last round.
+func TestRounds_LeaseLimitsOnlyTheFirst(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		responses := append(slices.Repeat([]behaviour{withState("s")}, 10), withResult(okResult))
+		for _, isRead := range []bool{false, true} {
+			call := &messages.CallTool{ReadOnly: isRead, SendByUnixMs: time.Now().Add(10 * time.Second).UnixMilli()}
+			states, err := callInRounds(t, call, time.Minute, responses...)
+			if err != nil || len(states) != len(responses) {
+				t.Errorf("read-only %t: got %v after the states %q", isRead, err, states)
+			}
+		}
+		answer := &messages.InputResponse{RequestState: []byte(`"t"`), HasState: true}
+		late := &messages.CallTool{InputResponse: answer, SendByUnixMs: time.Now().UnixMilli()}
+		states, err := callInRounds(t, late, time.Minute, responses...)
+		if !messages.FailureOf(err).GetLeaseExpired() || len(states) != 0 {
+			t.Errorf("a first round after the lease: got %v after the states %q", err, states)
+		}
+	})
+}
+
 func TestRounds_WriteContinuesOrIsUnknown(t *testing.T) {
 	const unknown = failure.KindOutcomeUnknown
 	ok := withResult(okResult)
