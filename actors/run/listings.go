@@ -14,7 +14,7 @@ import (
 // index is a server's position in the Spec. The [turnRunner] decides what to request and when to retry.
 type listings struct {
 	entries []listing
-	// loginErrors holds the reasons why logins that the last turn's results demanded have failed, by server; see login.go.
+	// loginErrors holds the reasons why logins that the last turn's results demanded have failed, by server; see calllogin.go.
 	loginErrors map[string]error
 }
 

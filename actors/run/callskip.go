@@ -21,7 +21,7 @@ import (
 //   - On a server with "session: conversation", each write builds on the earlier calls, as Submit does on filling a form and
 //     on waiting for its total. After a call that did not succeed, the writes are skipped.
 //   - If a tool keeps losing its responses, each further write would be one more for the user to verify.
-//   - A write's session may have been replaced; see lostsession.go.
+//   - A write's session may have been replaced; see callsession.go.
 
 // maxUnknownWrites is the number of consecutive unknown outcomes of a tool after which its other writes in the response are
 // skipped.

@@ -39,7 +39,7 @@ type orderEntry struct {
 	queued, previewed bool
 	// tool is the public name of the call's tool.
 	tool string
-	// sequence is the alias of the call's server if each write there builds on the previous one, or else ""; see skip.go.
+	// sequence is the alias of the call's server if each write there builds on the previous one, or else ""; see callskip.go.
 	sequence string
 	// sendsFiles means that the call sends files to a server, and usesFiles that it uses /files in another way. Such calls
 	// keep their order under every [spec.CallOrder], so that a response can write a file and then send it.
