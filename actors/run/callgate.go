@@ -12,7 +12,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/callcheck"
-	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/offer"
@@ -262,19 +261,4 @@ func (c *callRunner) cannotWaitForApproval(tool offer.Tool, decision gate.Decisi
 	err := failure.New(failure.KindApprovalDenied, fmt.Sprintf(
 		"%s is %s and %s requires approval, %s", tool.Public, tool.Class, decision.Because, reason), nil)
 	return modeltext.With(err, tool.Public+" requires approval, "+plain+decision.ExplainToModel())
-}
-
-// checkGuards returns an error if the Run blocks this call because the same call, or its tool, has failed repeatedly;
-// see [history.Guards].
-func (t *turnRunner) checkGuards(route offer.Route, logged journal.Call, files []journal.File) error {
-	// The guards count failures by the arguments that the model wrote, before any repair.
-	arguments := logged.Arguments
-	if logged.CallID == "" || logged.ParentCallID != "" {
-		arguments = string(route.Arguments)
-	}
-	why, withheld := t.guards.Ledger.WithheldCall(route.Tool.Public, history.WithDigests(arguments, files))
-	if !withheld {
-		return nil
-	}
-	return failure.New(failure.KindAccessDenied, why, nil)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
@@ -28,25 +27,6 @@ func (c *callRunner) hasPrivateSession(alias string) bool {
 	return server != nil && (server.Session == spec.SessionRun || server.Session == spec.SessionConversation)
 }
 
-// firstSessionlessRevision is the first revision of MCP without sessions. Revisions are dates, so they compare as text.
-const firstSessionlessRevision = "2026-07-28"
-
-// missingSessions returns a warning for each HTTP server that should have a private session, but whose revision has none.
-// A stdio server's process is private in any revision. If legacy_protocol is set already, the server has no older
-// revision, so its tools cannot rely on a session.
-func (t *turnRunner) missingSessions() (warnings []model.Warning) {
-	for _, found := range t.listings.results {
-		server := found.server
-		isSessionless := !found.isStdio() && found.snapshot.GetProtocolVersion() >= firstSessionlessRevision
-		if isSessionless && t.calls.hasPrivateSession(server.Name) && !server.LegacyProtocol {
-			warnings = append(warnings, warning.SessionMissing.New(server.Name,
-				"the server %s speaks a revision of MCP without sessions, so session: %s neither keeps nor separates its state; "+
-					"if its tools need that, set legacy_protocol: true", server.Name, server.Session))
-		}
-	}
-	return warnings
-}
-
 // requiredSession returns the label of the only session in which a tool may be called now, or "" if any will do.
 func (c *callRunner) requiredSession(tool offer.Tool) string {
 	if !c.hasPrivateSession(tool.Server) || tool.Class == narrow.ReadOnly {
@@ -58,14 +38,6 @@ func (c *callRunner) requiredSession(tool offer.Tool) string {
 // hasLostSession reports whether the session that a tool requires is known to have been replaced.
 func (c *callRunner) hasLostSession(tool offer.Tool) bool {
 	return c.requiredSession(tool) != "" && c.sessions.Replacement(tool.Server) != ""
-}
-
-// onSessionListed receives the label of the session that has returned a tool list. It ignores a response that the turn no
-// longer waits for.
-func (t *turnRunner) onSessionListed(requestID, label string) {
-	if index, isAwaited := t.listings.awaiting(requestID); isAwaited && t.state == Resolving {
-		t.calls.sessions.ObserveListing(t.spec.MCPServers[index].Name, label)
-	}
 }
 
 func lostSessionError(server string) error {

@@ -9,7 +9,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -44,22 +43,6 @@ func awaitsRepair(logged *journal.Call) bool {
 	}
 	isAnswered := logged.Decision != nil && logged.Decision.Reason == journal.ReasonInput
 	return hasApproval(logged) || isAnswered || logged.Task != nil
-}
-
-// withRejectedClient returns the pool's response to a call, with its failure converted if that is a rejected client. A
-// program's call never waits for a login, so it keeps its error.
-func (c *callRunner) withRejectedClient(call *toolCall, done *messages.CallDone) *messages.CallDone {
-	server := c.server(call.route.Tool.Server)
-	err := done.GetFailure().Err()
-	if c.parentOf(call.id) != "" || !c.waits.isRejectedClient(server, err) {
-		return done
-	}
-	return &messages.CallDone{
-		CallId:        done.GetCallId(),
-		Sent:          done.GetSent(),
-		FailedRequest: done.GetFailedRequest(),
-		Failure:       messages.FailureOf(rejectedClientError(server, err, awaitsRepair(c.log.Call(call.id)))),
-	}
 }
 
 // finishRejectedListing ends the listing of the Spec's server at index, whose client the issuer has rejected with err.

@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // A program may have made calls with side effects, so it is never simply run again. After a wait it is replayed with
@@ -35,24 +34,6 @@ func (c *callRunner) startProgram(call *toolCall) {
 	c.emit(checkSandbox{call.id})
 }
 
-// onSandboxChecked records the start of a run_code call once the sandbox check has succeeded, and refuses the call if
-// err is not nil. The start is deferred while an earlier file call is active, and left to the next owner during a
-// handover.
-func (r *programRunner) onSandboxChecked(callID string, err error) {
-	switch call, preparing := r.table.find(callID, phasePreparing); {
-	case !preparing:
-	case r.isHandingOver():
-		r.table.drop(call)
-	case err != nil:
-		r.calls.refuse(call, call.route.Tool.Public, err)
-	case r.spec.Files && r.files.followsFileCall(callID):
-		// The model requested a file call before this program. Wait for it, so that the program sees the change.
-		r.files.enqueueProgram(callID)
-	default:
-		r.recordStart(call)
-	}
-}
-
 func (c *callRunner) runProgram(call *toolCall, _ time.Time) {
 	bound := c.turn.offer.Bind(*call.route.Program, c.rules.tenant)
 	call.program.unavailable = bound.Unavailable
@@ -70,11 +51,6 @@ func (c *callRunner) runProgram(call *toolCall, _ time.Time) {
 		program.Seed = binary.BigEndian.Uint64(sum[:])
 	}
 	c.emit(runProgram{call.id, program, c.programs.mountsFor(call.id)})
-}
-
-// mayReplay reports whether the Run's programs can be stopped for a wait.
-func (r *programRunner) mayReplay() bool {
-	return len(r.spec.Agents) > 0 || r.spec.CodeExecution.Approvals == spec.ApprovalsSuspend
 }
 
 func (c *callRunner) resumeProgram(call *toolCall, logged journal.Call, routeErr error) {

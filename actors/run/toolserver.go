@@ -211,3 +211,19 @@ func isForServer(call journal.Call, alias string) bool {
 	startedForServer := call.Started != nil && call.Started.Server == alias
 	return waitedForServer || startedForServer
 }
+
+// withRejectedClient returns the pool's response to a call, with its failure converted if that is a rejected client. A
+// program's call never waits for a login, so it keeps its error. See rejectedclient.go.
+func (c *callRunner) withRejectedClient(call *toolCall, done *messages.CallDone) *messages.CallDone {
+	server := c.server(call.route.Tool.Server)
+	err := done.GetFailure().Err()
+	if c.parentOf(call.id) != "" || !c.waits.isRejectedClient(server, err) {
+		return done
+	}
+	return &messages.CallDone{
+		CallId:        done.GetCallId(),
+		Sent:          done.GetSent(),
+		FailedRequest: done.GetFailedRequest(),
+		Failure:       messages.FailureOf(rejectedClientError(server, err, awaitsRepair(c.log.Call(call.id)))),
+	}
+}
