@@ -4,9 +4,6 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/turn/budget"
-	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -61,56 +58,4 @@ func (m *machine) pass() (again bool) {
 	m.proceed()
 	m.files.next()
 	return m.journal.flush() || m.state != before
-}
-
-// proceed determines the Run's next step from the journal and starts it, unless that step is already in
-// progress. No other method chooses the next step, so a resumed Run behaves like one that never stopped.
-func (m *machine) proceed() {
-	if m.ending != nil || m.hasStopped() || !m.journal.isCurrent() {
-		return
-	}
-	answered := m.log.Answered
-	settled := m.log.Settled()
-	overrun := budget.Overrun(m.spec.Limits, budget.SpentByTree(m.log))
-	switch {
-	case answered && m.log.WrapUp != "": // even during a handover; see journalWriter.hasQueuedReport
-		m.fail(m.turn.limitError())
-	case m.waits.handingOver:
-		m.waits.handOver()
-	case m.waits.awaitsRetry && !m.isOverdue(): // the Run waits in this actor, unless its queue was full
-		m.waits.suspendIfIdle()
-	case overrun != nil:
-		m.failOverBudget(overrun)
-	case m.client != nil && answered && settled:
-		m.end(journal.StateCompleted, nil)
-	case answered && modelcall.WrapsUp(&m.spec, m.log.Turn):
-		m.fail(m.turn.limitError())
-	case answered && len(m.log.Calls) == 0 && m.log.Cut != "":
-		m.fail(failure.New(failure.KindModelError, "the model's final response is incomplete: "+m.log.Cut, nil))
-	case answered && len(m.log.Calls) == 0 && !m.log.OutputRejected && len(m.log.Unread) == 0:
-		m.end(journal.StateCompleted, nil)
-	case m.isOverdue():
-		m.onDeadline()
-	case m.calls.hasWaitedTooLong():
-		m.calls.abandonUnsent()
-	case m.waits.awaitsResponse && (answered || m.state != Thinking):
-		m.waits.onHandOver()
-		m.waits.handOver()
-	case m.rules.hasRoom != nil && m.journal.bytes > m.rules.maxBytes:
-		m.fail(runlog.TooLarge(m.rules.maxBytes))
-	case m.turn.mustWait():
-		m.waits.suspendIfIdle()
-	case m.log.Turn == 0 || (answered && settled):
-		m.turn.next()
-	case m.turn.offerTurn != m.log.Turn:
-		m.turn.becomeResolving()
-	case !answered:
-		m.turn.becomeThinking()
-	case m.waits.mustYield(Thinking):
-		m.waits.yield()
-	default:
-		m.calls.becomeActing()
-		m.calls.advanceOrder()
-		m.waits.suspendIfIdle()
-	}
 }
