@@ -43,7 +43,7 @@ func (c *connection) onTokenObtained(ctx actor.Context, result tokenObtained) {
 		// A new consent changes the pool key, so the caller will continue on another connection and this one is no
 		// longer needed.
 		if errors.Is(result.err, messages.ErrStaleKey) {
-			c.machine.staleKey = true
+			c.machine.onStaleKey()
 			c.offerClose(ctx)
 		}
 		return
@@ -53,17 +53,13 @@ func (c *connection) onTokenObtained(ctx actor.Context, result tokenObtained) {
 }
 
 // onLoginStatus handles news of a login for which no request waits. Closing the connection would cancel that login, so it
-// counts as a request until it ends. If it has succeeded, the pool key is stale. A caller whose process has not noticed
-// that yet must be told so, and not get the error of a dial from before the login.
+// counts as a request until it ends.
 func (c *connection) onLoginStatus(ctx actor.Context, status webconsent.Status) {
 	c.setLoginOpen(status.Open)
 	if !status.Consented {
 		return
 	}
-	for _, s := range c.machine.slots {
-		c.machine.onRetry(s.name, s.epoch)
-	}
-	c.machine.staleKey = true
+	c.machine.onConsented()
 	c.offerClose(ctx)
 }
 

@@ -138,7 +138,7 @@ func (w *world) finishCall(t *rapid.T) {
 	w.apply(w.machine.onCallFinished(started.asked, started.attempt, &messages.ToolResult{}, err, sent, w.now))
 }
 
-func (w *world) fireTimer(t *rapid.T) { w.apply(w.machine.onOverdue(take(t, &w.timers).asked)) }
+func (w *world) fireTimer(t *rapid.T) { w.apply(w.machine.onOverdue(take(t, &w.timers).asked, false)) }
 
 // check compares the machine's counters and queues with its requests.
 func (w *world) check(*rapid.T) {

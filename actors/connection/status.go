@@ -51,7 +51,7 @@ type statusSnapshot struct {
 // The status describes only one list, and prefers that of the shared session. If there is a shared session, a private
 // session's list is recorded only when the status has no list yet.
 func (c *connection) onPublished(ctx actor.Context, snapshot *messages.Snapshot) {
-	c.machine.lastError = nil
+	c.machine.onListed()
 	c.listings.stall = stall{}
 	if shared, known := c.slots[""]; !known || ctx.Sender().GetId() == shared.catalog.GetId() || c.status.catalogue == nil {
 		c.status.tools = len(snapshot.GetTools())
@@ -71,10 +71,10 @@ func (c *connection) onPublished(ctx actor.Context, snapshot *messages.Snapshot)
 }
 
 func (c *connection) onFailed(ctx actor.Context, why error) {
-	c.machine.lastError = why
+	c.machine.onListingFailed(why)
 	for _, s := range c.slots {
 		if s.holder.staleKey.CompareAndSwap(true, false) {
-			c.machine.staleKey = true
+			c.machine.onStaleKey()
 		}
 	}
 	if failure.KindOf(why) == failure.KindMcpServerUnreachable {
