@@ -1,0 +1,61 @@
+package tokenrefresh
+
+import (
+	"fmt"
+	"slices"
+)
+
+// State is the status of a grant.
+type State int
+
+// The states of a grant; see the package's documentation.
+const (
+	None State = iota
+	Acquiring
+	Valid
+	Refreshing
+	BackingOff
+	NeedsAuthorization
+)
+
+func (s State) String() string {
+	return [...]string{"none", "acquiring", "valid", "refreshing", "backing-off", "needs-authorization"}[s]
+}
+
+// stateTransitions maps each state to the other states that may follow it.
+//
+// A grant usually goes from None through Acquiring to Valid, and then alternates between Valid and Refreshing. A consent
+// flow runs beside the other flights, and can end in any state. If it succeeds, the grant has a new pool key, and the state
+// becomes None. If it fails and the token is missing or has expired, the state may become NeedsAuthorization.
+var stateTransitions = map[State][]State{
+	None: {Acquiring, NeedsAuthorization},
+	// Acquiring also covers loading the stored grant. It returns to None if the store has none.
+	Acquiring: {None, Valid, BackingOff, NeedsAuthorization},
+	// A grant goes from Valid to Acquiring to get additional scopes, to replace a token that cannot be refreshed, or to
+	// reload the store. It backs off if the server keeps rejecting new tokens; see [machine.rejectedAgain].
+	Valid: {None, Acquiring, Refreshing, BackingOff, NeedsAuthorization},
+	// A refresh leads to Acquiring if another process has taken over the grant; see [machine.becomeSuperseded].
+	Refreshing: {None, Acquiring, Valid, BackingOff, NeedsAuthorization},
+	// No token request starts during a backoff. Afterwards the state is Valid if there is a token, and otherwise None.
+	BackingOff: {None, Valid, NeedsAuthorization},
+	// The grant may still be stored, or have an expired token, so a later request may reload or refresh it. A flight that was
+	// running when a consent flow failed also ends in this state.
+	NeedsAuthorization: {None, Acquiring, Valid, Refreshing, BackingOff},
+}
+
+// become changes the grant's state, unless it is next already. If stateTransitions does not allow the change, become still
+// makes it, and sets m.illegal.
+func (m *machine) become(next State) {
+	if next != m.state && !slices.Contains(stateTransitions[m.state], next) {
+		m.illegal = fmt.Errorf("the grant moved from state %s to %s", m.state, next)
+	}
+	m.state = next
+}
+
+// takeIllegal returns the latest illegal change of state since it was last called, or nil. Such a change is a bug. The
+// actor logs it, and the property tests fail.
+func (m *machine) takeIllegal() error {
+	err := m.illegal
+	m.illegal = nil
+	return err
+}
