@@ -177,6 +177,55 @@ func TestRunComponents_WriteOnlyTheirOwnFields(t *testing.T) {
 	}
 }
 
+// The actor of a connection or a grant may read its machine, but changes it only through a method.
+func TestActors_DoNotAssignFieldsOfTheirMachines(t *testing.T) {
+	for name, owned := range map[string][]string{"connection": {"machine", "slot", "call"}, "tokenrefresh": {"machine", "flight"}} {
+		positions, files := parseFiles(t, "actors/"+name)
+		info := &types.Info{Selections: map[*ast.SelectorExpr]*types.Selection{}}
+		pkg, _ := (&types.Config{Error: func(error) {}}).Check(name, positions, slices.Collect(maps.Values(files)), info)
+		owners := map[types.Object]string{}
+		for _, owner := range owned {
+			for field := range pkg.Scope().Lookup(owner).Type().Underlying().(*types.Struct).Fields() {
+				owners[field] = owner
+			}
+		}
+		for _, method := range methodsOf(t, name, files) {
+			for _, target := range assignedIn(method) {
+				if ownerOf(target, info, owners) != "" {
+					t.Errorf("%s: the actor assigns %s; call a method of the machine", positions.Position(target.Pos()), types.ExprString(target))
+				}
+			}
+		}
+	}
+}
+
+func TestCallRunner_FileNamesShowTheComponent(t *testing.T) {
+	positions, files := parseFiles(t, "actors/run")
+	for _, method := range methodsOf(t, "callRunner", files) {
+		name := filepath.Base(positions.Position(method.Pos()).Filename)
+		if !strings.HasPrefix(name, "call") && !strings.HasPrefix(name, "tool") {
+			t.Errorf("callRunner.%s is in %s; move it to call*.go or tool*.go", method.Name, name)
+		}
+	}
+}
+
+// methodsOf returns the methods of the named type. It fails if there are none.
+func methodsOf(t *testing.T, receiver string, files map[string]*ast.File) (methods []*ast.FuncDecl) {
+	t.Helper()
+	for _, file := range files {
+		for _, declaration := range file.Decls {
+			function, ok := declaration.(*ast.FuncDecl)
+			if ok && function.Recv != nil && strings.TrimPrefix(types.ExprString(function.Recv.List[0].Type), "*") == receiver {
+				methods = append(methods, function)
+			}
+		}
+	}
+	if len(methods) == 0 {
+		t.Fatalf("found no method of %s", receiver)
+	}
+	return methods
+}
+
 // assignedIn returns the expressions that a function assigns to, increments or decrements.
 func assignedIn(function *ast.FuncDecl) (targets []ast.Expr) {
 	ast.Inspect(function, func(node ast.Node) bool {
