@@ -38,8 +38,8 @@ var stateTransitions = map[State][]State{
 	Refreshing: {None, Acquiring, Valid, BackingOff, NeedsAuthorization},
 	// No token request starts during a backoff. Afterwards the state is Valid if there is a token, and otherwise None.
 	BackingOff: {None, Valid, NeedsAuthorization},
-	// The grant may still be stored, or have an expired token, so a later request may reload or refresh it. A flight that was
-	// running when a consent flow failed also ends in this state.
+	// The grant may still be stored, or have an expired token, so a later request may reload or refresh it. And if a consent flow
+	// has failed while another flight was running, that flight's result determines the next state.
 	NeedsAuthorization: {None, Acquiring, Valid, Refreshing, BackingOff},
 }
 

@@ -1,6 +1,13 @@
 package tokenrefresh
 
-import "testing"
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/messages"
+)
 
 // A transition that is missing from the table is reported once, and must not keep the grant from working.
 func TestMachine_MakesAndReportsUnlistedTransition(t *testing.T) {
@@ -12,5 +19,43 @@ func TestMachine_MakesAndReportsUnlistedTransition(t *testing.T) {
 	m.become(Valid)
 	if err := m.takeIllegal(); err != nil {
 		t.Errorf("after a listed transition: %v", err)
+	}
+}
+
+// The token expires while the user is prompted for more scopes, and the user then declines. Random events rarely reach
+// these transitions.
+func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
+	start := time.Unix(1_000_000, 0)
+	expiry := start.Add(time.Hour)
+	decline := func(m *machine) { m.onFlightDone(m.consent.number, Token{}, errRevoked, expiry) }
+	request := func(m *machine) { m.onNeed(supervision.Asked{ID: "call"}, tokenRequest{have: 1}, expiry) }
+	succeed := func(m *machine) { m.onFlightDone(m.flight.number, Token{Version: 2}, nil, expiry) }
+	failWith := func(err error) func(*machine) {
+		return func(m *machine) { m.onFlightDone(m.flight.number, Token{}, err, expiry) }
+	}
+	for _, test := range []struct {
+		events []func(*machine)
+		want   []State
+	}{
+		{[]func(*machine){decline, request}, []State{NeedsAuthorization, Refreshing}},
+		{[]func(*machine){request, decline, succeed}, []State{Refreshing, NeedsAuthorization, Valid}},
+		{
+			[]func(*machine){request, failWith(&messages.SupersededError{}), failWith(errDenied), decline},
+			[]State{Refreshing, Acquiring, BackingOff, NeedsAuthorization},
+		},
+	} {
+		m := newMachine(rules{interactive: true, reachable: true, scopes: func(challenge []string) []string { return challenge }})
+		m.onStart()
+		m.onFlightDone(1, Token{Version: 1, Obtained: start, Expires: expiry, Renewable: true}, nil, start)
+		stepUp := tokenRequest{have: 1, refusal: Refusal{Status: forbidden, Challenge: []string{"write"}}}
+		m.onNeed(supervision.Asked{ID: "step-up"}, stepUp, start)
+		var got []State
+		for _, event := range test.events {
+			event(m)
+			got = append(got, m.state)
+		}
+		if err := m.takeIllegal(); err != nil || !slices.Equal(got, test.want) {
+			t.Errorf("the states are %v and the error is %v, want %v and no error", got, err, test.want)
+		}
 	}
 }
