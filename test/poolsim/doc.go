@@ -1,0 +1,23 @@
+// Package poolsim simulates the real pool, connection, catalog and tokenrefresh actors together, in one or two runtimes that
+// share their stores, on a virtual clock and an in-memory network. It checks them against what a stateful issuer and stateful
+// MCP servers have received.
+//
+// A seed determines a case's settings and faults, but not the order of goroutines or the runtime's jitter. A failure may
+// therefore not repeat, so it prints its trace, and "make test" leaves the simulation out. Run it with "make simulate-pool".
+//
+//	sim_test.go         the test and its summary
+//	case_test.go        the faults and the settings of a case
+//	play_test.go        the workload, and the faults that occur between requests
+//	caller_test.go      the requests of a Run
+//	process_test.go     a runtime, and the faults of its actors
+//	stores_test.go      the token store, the secrets and the journal
+//	issuer_test.go      the authorization server
+//	login_test.go       the users' logins
+//	server_test.go      an MCP server's authentication and routing
+//	sessions_test.go    its sessions and streams
+//	tools_test.go       its methods and tools
+//	trace_test.go       the trace
+//	invariants_test.go  the invariants, and their checks during a case
+//	ending_test.go      the checks after the last fault
+//	excuses_test.go     every exception to the invariants
+package poolsim

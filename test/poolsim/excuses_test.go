@@ -1,0 +1,177 @@
+//go:build !quick
+
+package poolsim
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// finding holds what an excuse may look at. Only the user and the server are always set.
+type finding struct {
+	user     *user
+	server   *server
+	process  *process
+	request  *request
+	grant    *grant
+	exchange *exchange
+}
+
+func (f finding) grants() []*grant { return f.server.issuer.grantsOf(f.user, f.server) }
+
+// rejections returns the server's HTTP errors for the user since the request was sent.
+func (f finding) rejections() []rejection { return f.server.rejectionsSince(f.user, f.request.sentAt) }
+
+// hasNewCredential reports whether the user has got a new key or a new login, of which the request's process may have learnt
+// after the request was sent.
+func (f finding) hasNewCredential() bool {
+	since := f.request.sentAt.Add(-f.server.maxDelay() - consentCacheTime)
+	isNewLogin := func(g *grant) bool { return g.key == nil && g.issuedAt.After(since) }
+	return f.user.key.createdAt.After(since) || slices.ContainsFunc(f.grants(), isNewLogin)
+}
+
+type excuse struct {
+	name    string
+	applies func(f finding) bool
+}
+
+// violateUnlessExcused reports a finding. The caller holds the lock.
+func (w *world) violateUnlessExcused(broken invariant, f finding, format string, args ...any) {
+	for _, one := range excuses[broken] {
+		if one.applies(f) {
+			w.noteExcuse(one.name)
+			return
+		}
+	}
+	w.violate(broken, format, args...)
+}
+
+// These faults cost a request in flight its response, so its outcome is unknown.
+var lostResponseExcuses = []excuse{
+	{"short deadline", func(f finding) bool { return f.request.timeout == shortDeadline }},
+	// The erasure closes the tenant's connections, and denies its requests.
+	erasedTenant,
+	{"server fails", hasAnyOf(slowServer, hangingServer, serverErrors, serverDown, lostResponse, repeatNeedsLogin)},
+	{"connection ends", hasAnyOf(poolPanics, connectionPanics, disconnections, reconnections, restarts)},
+	{"cancellation", hasAnyOf(cancellations)},
+	// The HTTP+SSE transport sends all responses on one stream.
+	{"stream ends", func(f finding) bool {
+		return f.server.revision == revisionSSE && (f.server.endsStreams || f.server.hasAny(cutStreams, lostSessions))
+	}},
+	// A write has started, and the server has rejected a later round.
+	{"rejected round", func(f finding) bool {
+		return slices.ContainsFunc(f.rejections(), func(r rejection) bool {
+			return r.message.Params.Arguments.ID == f.request.id && r.message.Params.RequestState != ""
+		})
+	}},
+	// A write has started, and a later round cannot be sent with the same credential.
+	{"credential ends between rounds", func(f finding) bool {
+		if f.request.tool != toolTransfer || f.request.executions == 0 {
+			return false
+		}
+		return f.hasNewCredential() || f.server.hasAny(revocations, rejectedClients) || f.server.hasAny(delayingFaults...)
+	}},
+	// The request has waited so long for a token or a connection that its deadline passed while it was in flight.
+	{"sent too late", func(f finding) bool {
+		return time.Until(f.request.deadline) < time.Millisecond && f.server.hasAny(delayingFaults...)
+	}},
+}
+
+var (
+	tokenFaults = []fault{slowIssuer, issuerDown, lostTokenResponse, absentUser}
+	storeFaults = []fault{storeErrors, storeDown, lostStoreResponse, secretsDown}
+	childFaults = []fault{catalogPanics, tokenRefreshPanics, stoppedCatalog, stoppedTokenRefresh}
+	// delayingFaults can keep a request from being sent.
+	delayingFaults = slices.Concat(tokenFaults, storeFaults, childFaults, []fault{fullPool})
+)
+
+// These faults fail a request before it is sent.
+var unsentExcuses = []excuse{
+	{"child actor fails", hasAnyOf(childFaults...)},
+	{"no token in time", hasAnyOf(tokenFaults...)},
+	{"store fails", hasAnyOf(storeFaults...)},
+	{"full pool", hasAnyOf(fullPool)},
+	{"rejected client", func(f finding) bool {
+		return f.user.clientWasRejected && (f.server.grantType == spec.GrantClientCredentials || f.server.grantType == spec.GrantJWTBearer)
+	}},
+	// A request gets one attempt to replace a lost session. It fails with its 404 if its credential ends just then, or if the
+	// new session is lost too.
+	{"session cannot be replaced", func(f finding) bool {
+		rejections := f.rejections()
+		first := slices.IndexFunc(rejections, func(r rejection) bool { return r.status == http.StatusNotFound })
+		if first < 0 {
+			return false
+		}
+		return f.hasNewCredential() || slices.ContainsFunc(rejections[first:], func(r rejection) bool {
+			return r.status == http.StatusUnauthorized || r.sessionID != rejections[first].sessionID
+		})
+	}},
+	// A connection requests the same additional scopes at most once a minute.
+	{"step-up is limited", func(f finding) bool { return f.request.tool == toolAdmin }},
+	// If the server rejects a new token, another refresh would not help, so the connection backs off.
+	{"backoff after a rejected new token", func(f finding) bool {
+		return slices.ContainsFunc(f.grants(), func(g *grant) bool { return g.newTokenExpired })
+	}},
+}
+
+var (
+	erasedTenant = excuse{"erasure", func(f finding) bool { return f.user.isBeingErased }}
+	// The issuer has rotated the refresh token, and the runtime has only the old one.
+	lostRotation = excuse{"lost token response", func(f finding) bool { return f.grant.responseWasLost }}
+	// An HTTP+SSE session has its stream from the start, but the catalog subscribes only after it has checked the grant. It
+	// then fetches the list again.
+	lateSubscription = excuse{"late subscription", func(f finding) bool {
+		isDelayed := f.server.has[slowStore] || f.server.hasAny(delayingFaults...)
+		return f.server.revision == revisionSSE && isDelayed
+	}}
+	// The store stayed down for longer than the runtime tries to store a new token.
+	unstoredToken = excuse{"token cannot be stored", func(f finding) bool { return f.grant.tokenWriteFailed }}
+)
+
+var excuses = map[invariant][]excuse{
+	outcomeUnknown:     lostResponseExcuses,
+	needlessFailure:    slices.Concat(lostResponseExcuses, unsentExcuses),
+	refreshTokenReused: {lostRotation},
+	needlessLogin: {
+		erasedTenant,
+		{"revocation", func(f finding) bool { return f.grant.wasRevoked }},
+		{"disconnection", func(f finding) bool { return f.grant.wasDisconnected }},
+		lostRotation,
+		unstoredToken,
+		// The server has rejected a token that it had never accepted. A login is the documented remedy for that.
+		{"rejected new token", func(f finding) bool { return f.grant.newTokenExpired }},
+		// While the user is asked for an additional scope, a request that needs a token fails with that login's error.
+		{"step-up is pending", func(f finding) bool { return f.request != nil && f.server.has[stepUps] }},
+		// A known gap: a claim for a refresh stays in the store, because the response to its write was lost or its release
+		// failed. It looks like the claim of a process that died during a refresh, so no other owner uses the refresh token.
+		{"claim stays in the store", func(f finding) bool { return f.grant.claimWriteFailed }},
+	},
+	disconnectedGrantUsed: {
+		// A known gap: a request got 404 and has waited for a new session. It is then sent again without a look at the store,
+		// so it misses a disconnection that another process has made meanwhile.
+		{"resent in a new session", func(f finding) bool {
+			if f.exchange == nil || !f.grant.disconnectedAt[f.process].IsZero() {
+				return false
+			}
+			return slices.ContainsFunc(f.server.rejectionsSince(f.user, time.Now().Add(-time.Minute)), func(r rejection) bool {
+				return r.status == http.StatusNotFound && r.from == f.process && r.message.Params == f.exchange.message.Params
+			})
+		}},
+	},
+	notificationIgnored: {lateSubscription},
+	enabledToolsMissing: {
+		lateSubscription,
+		// The list is no longer held after a tool's calls once three of them have seemed to change nothing.
+		{"tool seems quiet", func(f finding) bool {
+			const firstCalls = 3
+			return f.server.unannounced[tenantInProcess{f.user.Tenant, f.process}] > firstCalls
+		}},
+	},
+}
+
+func hasAnyOf(wanted ...fault) func(finding) bool {
+	return func(f finding) bool { return f.server.hasAny(wanted...) }
+}

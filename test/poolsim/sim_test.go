@@ -1,0 +1,96 @@
+//go:build !quick
+
+package poolsim
+
+import (
+	"flag"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+var (
+	caseCount  = flag.Int("cases", 100, "the number of simulated cases; a single case prints its trace")
+	onlyFaults = flag.String("only", "", "the names of the faults that every case has, separated by commas, instead of a random subset")
+)
+
+func TestSimulation(t *testing.T) {
+	testenv.Heavy(t, "depends on the order of goroutines")
+	first := testenv.Seed(t)
+	total := &summary{counts: map[string]int{}, excused: map[string]int{}, failed: map[invariant][]*trace{}}
+	defer total.report(t)
+	t.Run("cases", func(t *testing.T) {
+		workers := runtime.GOMAXPROCS(0)
+		for worker := range workers {
+			t.Run("", func(t *testing.T) {
+				t.Parallel()
+				for i := worker; i < *caseCount; i += workers {
+					total.add(simulate(t, first+uint64(i)))
+				}
+			})
+		}
+	})
+}
+
+// simulate plays one case.
+func simulate(t *testing.T, seed uint64) (played *trace) {
+	// The bubble panics if a goroutine remains at its end, and no summary follows.
+	defer onPanic(func(any) { t.Log(played) })
+	harness.Virtual(t, func(t testing.TB) {
+		w := newWorld(t, seed)
+		played = w.trace
+		w.play()
+	})
+	if *caseCount == 1 && played.broken == "" {
+		t.Log(played)
+	}
+	return played
+}
+
+// summary collects the results of concurrent cases.
+type summary struct {
+	mu    sync.Mutex
+	cases int
+	// counts holds the totals of the cases' counters, and excused the number of cases that have needed each excuse.
+	counts, excused map[string]int
+	// failed holds the cases that have broken each invariant.
+	failed map[invariant][]*trace
+}
+
+func (s *summary) add(played *trace) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cases++
+	for name, count := range played.counts {
+		s.counts[name] += count
+	}
+	for name := range played.excused {
+		s.excused[name]++
+	}
+	if played.broken != "" {
+		s.failed[played.broken] = append(s.failed[played.broken], played)
+	}
+}
+
+// report prints the totals, each violation, and the shortest trace of each broken invariant.
+func (s *summary) report(t *testing.T) {
+	t.Logf("%d cases", s.cases)
+	for _, name := range slices.Sorted(maps.Keys(s.counts)) {
+		t.Logf("%d %s", s.counts[name], name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.excused)) {
+		t.Logf("%d cases needed the excuse %q", s.excused[name], name)
+	}
+	for _, broken := range slices.Sorted(maps.Keys(s.failed)) {
+		for _, failed := range s.failed[broken] {
+			t.Logf("seed %d: %s", failed.seed, failed.lines[len(failed.lines)-1])
+		}
+		shortest := slices.MinFunc(s.failed[broken], func(a, b *trace) int { return len(a.lines) - len(b.lines) })
+		t.Errorf("%d cases failed: %s\n%s\nmake simulate-pool CASES=1 SEED=%d", len(s.failed[broken]), broken, shortest, shortest.seed)
+	}
+}
