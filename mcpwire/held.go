@@ -43,8 +43,8 @@ type heldCall struct {
 	// inbox.mu. The asked channel is signalled when a question is added.
 	questions []*question
 	asked     chan struct{}
-	// shown is the latest question that was returned to a caller, or nil.
-	shown atomic.Pointer[question]
+	// shown is true once a question has been returned to a caller, and answered once the server may have received an answer.
+	shown, answered atomic.Bool
 	// done is closed when the request has finished. reply and fault hold its result from then on.
 	done  chan struct{}
 	reply Reply
@@ -108,7 +108,7 @@ func (s *Session) awaitHeld(ctx context.Context, held *heldCall) (Reply, *messag
 	}
 	for !held.finished() {
 		if asked := s.wire.inbox.nextQuestion(held); asked != nil {
-			held.shown.Store(asked)
+			held.shown.Store(true)
 			return Reply{}, &messages.Task{Id: held.taskID, InputRequests: asked.requests}, nil
 		}
 		select {
@@ -135,11 +135,9 @@ func (h *heldCall) finished() bool {
 	}
 }
 
-// lacksAnswer reports whether the user was asked a question whose answer the server has not received.
-func (h *heldCall) lacksAnswer() bool {
-	shown := h.shown.Load()
-	return shown != nil && !shown.answerSent.Load()
-}
+// lacksAnswer reports whether the user was asked a question, and the server has received no answer during the call. After
+// one answer, such as a confirmation, the server may have written before it asked again.
+func (h *heldCall) lacksAnswer() bool { return h.shown.Load() && !h.answered.Load() }
 
 // answerHeld sends the user's answer to the oldest unanswered question of a held request. answers is a JSON object
 // keyed by question key; if it has no answer to that question, answerHeld does nothing. If it returns a fault, the
@@ -156,7 +154,7 @@ func (s *Session) answerHeld(ctx context.Context, held *heldCall, answers []byte
 	}
 	fault := asked.respond(ctx, asked.response(answer.Raw))
 	if fault == nil || fault.sent {
-		asked.answerSent.Store(true)
+		held.answered.Store(true)
 	}
 	if fault != nil {
 		if !isRejection(fault) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"sync"
-	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
@@ -66,8 +65,6 @@ type question struct {
 	respond      responder
 	// taskID is the ID of the task that asked the question, or "" if an ordinary call did.
 	taskID string
-	// answerSent is true once the server may have received an answer.
-	answerSent atomic.Bool
 }
 
 // base returns w. Every transport embeds a wire, so negotiate can use this method to get the wire of an [Exchanger].
