@@ -165,6 +165,17 @@ func TestChatLogin_ResumesAJobWithAKey(t *testing.T) {
 	})
 }
 
+// A request without a key joins the job's Run, as when its user opens the thread in a chat UI.
+func TestChatLogin_ResumesAJobThatAChatHasJoined(t *testing.T) {
+	forEachChat(t, func(t *testing.T, a *assistant, send chatSender) {
+		contains(t, send(a, "t", "Idempotency-Key", "job"), loginNotice)
+		job := a.run
+		contains(t, send(a, "t"), loginNotice)
+		equal(t, "the Run that responds", a.run, job)
+		a.expectResumed(a.logInFor([]string{}), job)
+	})
+}
+
 func TestChatLogin_ResumesARunThatHasHadATurn(t *testing.T) {
 	forEachChat(t, func(t *testing.T, a *assistant, send chatSender) {
 		a.thinking = func() {
