@@ -9,6 +9,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
@@ -110,9 +111,10 @@ func TestWrapUp_LeavesAParentRoomToAnswer(t *testing.T) {
 	quick := study{Turns: 2}
 	hanging := study{Turns: 3, Hang: 2}
 	reader := study{Turns: 99, Page: 20_000, Pace: time.Second}
-	// Because its reads take time, this one sees all responses of the same moment before it decides.
+	// The hold of the tool list can delay one sibling's turn. These reads take longer than that, so each sibling sees all
+	// responses of the same turn before it decides.
 	inStep := reader
-	inStep.Wait = time.Millisecond
+	inStep.Wait = 2 * toolcall.SettleTime
 	for name, test := range map[string]struct {
 		limits spec.Limits
 		study  study
