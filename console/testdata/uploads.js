@@ -57,7 +57,11 @@ export async function showProgress(page, given) {
 export async function cancelUpload(page, given) {
   await press(page, "Cancel sending");
   await expectBackInComposer(page);
+
+  await page.route("**/messages", () => undefined, { times: 1 }); // the request is never sent
   await say(page, question);
+  await sending(page).getByText("The upload is not moving").waitFor();
+  await capture(page, given, "upload-stalled");
   await press(page, "Cancel sending");
   await expectBackInComposer(page);
   assert.equal(await page.locator(".composer .error, .offline, .notification").count(), 0);

@@ -1,5 +1,5 @@
 // The messages that are being sent, each with its progress and a button to cancel it.
-import { refresh, useEvent } from "../hooks.js";
+import { refresh, useEvent, useNow } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { text } from "../ui/text.js";
 
@@ -11,7 +11,7 @@ import { text } from "../ui/text.js";
  * @typedef {object} Sending
  * @property {Unsent} place The composer that shows it. The user may leave its conversation and return.
  * @property {Message} message @property {AbortController} controller @property {boolean} isShown
- * @property {number} fraction The part that has left the browser, from 0 to 1.
+ * @property {number} fraction The part that has left the browser, from 0 to 1. @property {number} movedAt When it last grew.
  */
 
 /** @type {Set<Sending>} */
@@ -19,6 +19,9 @@ const inFlight = new Set();
 
 // A message without files usually arrives at once, and showing it for a moment would only flicker.
 const textDelayMS = 1000;
+
+// After a 408, Chromium silently repeats the upload on each idle connection. That can take minutes, and reports no progress.
+const stallMS = 10_000;
 
 const announce = () => dispatchEvent(new Event("sending"));
 
@@ -29,7 +32,7 @@ const announce = () => dispatchEvent(new Event("sending"));
 export async function showWhileSending(place, message, send) {
   const controller = new AbortController();
   /** @type {Sending} */
-  const sending = { place, message, controller, isShown: message.attachments.length > 0, fraction: 0 };
+  const sending = { place, message, controller, isShown: message.attachments.length > 0, fraction: 0, movedAt: Date.now() };
   /** @param {Partial<Sending>} changes */
   function update(changes) {
     Object.assign(sending, changes);
@@ -39,7 +42,7 @@ export async function showWhileSending(place, message, send) {
   inFlight.add(sending);
   announce();
   try {
-    await send({ signal: controller.signal, onProgress: (fraction) => update({ fraction }) });
+    await send({ signal: controller.signal, onProgress: (fraction) => update({ fraction, movedAt: Date.now() }) });
   } catch (error) {
     if (!controller.signal.aborted) throw error;
     refresh();
@@ -57,11 +60,14 @@ export async function showWhileSending(place, message, send) {
 export function SendingMessages({ place, onCancel }) {
   const [, setVersion] = useState(0);
   useEvent("sending", () => setVersion((n) => n + 1));
-  return [...inFlight].filter((one) => one.place === place && one.isShown).map((one) => card(one, onCancel));
+  const shown = [...inFlight].filter((one) => one.place === place && one.isShown);
+  const now = useNow(shown.length > 0 ? 1000 : 0);
+  return shown.map((one) => card(one, now, onCancel));
 }
 
-/** @param {Sending} sending @param {() => void} onCancel */
-function card({ message, fraction, controller }, onCancel) {
+/** @param {Sending} sending @param {number} now @param {() => void} onCancel */
+function card({ message, fraction, movedAt, controller }, now, onCancel) {
+  const isStalled = fraction < 1 && now - movedAt > stallMS;
   const names = message.attachments.map(({ name }) => name || "A file");
   function cancel() {
     controller.abort();
@@ -70,6 +76,7 @@ function card({ message, fraction, controller }, onCancel) {
   return h("div", { class: "sending", role: "group", "aria-label": "Message being sent" },
     h("p", { class: "verbatim" }, text(message.input.slice(0, 500))),
     names.length > 0 && h("p", { class: "truncate muted" }, text(names.join(", "))),
+    isStalled && h("p", { role: "status" }, "The upload is not moving. Your connection may be down or too slow."),
     h("div", { class: "row" },
       h("progress", { value: fraction, "aria-label": "Upload" }),
       h("span", { class: "muted" }, fraction < 1 ? `Sending, ${Math.floor(fraction * 100)}%` : "Finishing"),
