@@ -49,7 +49,9 @@ func awaitsRepair(logged *journal.Call) bool {
 func (t *turnRunner) finishRejectedListing(index int, err error, now time.Time) {
 	server := &t.spec.MCPServers[index]
 	isAwaited := slices.ContainsFunc(t.log.All(), func(logged journal.Call) bool {
-		return isForServer(logged, server.Name) && awaitsRepair(&logged)
+		// A required server's failure ends the Run, and so would also lose the calls of its other servers.
+		isAffected := !server.Optional || isForServer(logged, server.Name)
+		return isAffected && awaitsRepair(&logged)
 	})
 	mayRetry := isAwaited && !t.wrapsUp() && !t.mustSettleNow()
 	err = rejectedClientError(server, err, mayRetry)

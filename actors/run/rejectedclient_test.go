@@ -87,6 +87,27 @@ func TestRejectedClient_KeepsAnApprovalAnAnswerOrATask(t *testing.T) {
 	}
 }
 
+// The call is for the server "b", and the rejected client is that of "a".
+func TestRejectedClient_KeepsAnAnswerForAnotherServer(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := requestedCall(t, "b__set")
+		w.restart()
+		w.answerCall(await[sendCall](w), inputRequired())
+		w.play()
+		w.appendExternal(journal.Resumed{Reason: journal.ReasonInput, CallID: "c", Answer: []byte(`{}`)})
+		w.useClientGrant()
+		isOptional := rapid.Bool().Draw(t, "optional")
+		w.definition.MCPServers[0].Optional = isOptional
+		w.restart()
+		w.rejectClient(true)
+		if !isOptional {
+			w.requireRetry()
+		}
+		w.play()
+		w.requireOutcome("c", journal.OutcomeOK)
+	})
+}
+
 func TestRejectedClient_FailsOtherCallsWithoutARetry(t *testing.T) {
 	for name, test := range map[string]struct {
 		tool string
