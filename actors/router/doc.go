@@ -3,7 +3,7 @@
 //
 // Each cluster node has one router, to which callers send the requests that a single process would send to its
 // pool. A request for a local connection is forwarded to the pool. Any other is sent to the carrier on the
-// owning node.
+// owning node, and so is the repeat of a write whose node was lost.
 //
 // # States of a request
 //

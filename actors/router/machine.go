@@ -108,6 +108,12 @@ func (q *request) repeatable() bool {
 	return !isCall || (call.GetRepeatable() && !q.cancelled)
 }
 
+// isRepeatedWrite reports whether the request is a write that may already have run on a node that was lost.
+func (q *request) isRepeatedWrite() bool {
+	call, isCall := q.message.(*messages.CallTool)
+	return isCall && q.lost && !call.GetReadOnly()
+}
+
 func newMachine(deps Deps) *machine {
 	return &machine{
 		deps:    deps,
@@ -215,7 +221,7 @@ func (m *machine) advance(to *route, now time.Time) []effect {
 		return m.rejectWaiting(to)
 	}
 	if to.owner == m.deps.Self.Address && to.owner != "" {
-		return m.toPool(to)
+		return m.toPool(to, now)
 	}
 	found := m.at(to.owner)
 	switch {
@@ -250,15 +256,24 @@ func (m *machine) rejectWaiting(to *route) []effect {
 }
 
 // toPool forwards a route's queued requests to the local pool.
-func (m *machine) toPool(to *route) []effect {
+//
+// The pool responds directly to the caller, and does not know that a write may already have run on a node that was lost.
+// Such a repeat therefore goes through this node's carrier, so that its response passes [machine.onAnswered].
+func (m *machine) toPool(to *route, now time.Time) []effect {
 	var effects []effect
+	self := m.peers[m.deps.Self.ID]
 	for _, one := range to.waiting {
-		if one.notice {
+		switch {
+		case one.notice:
 			effects = append(effects, notify{notice{one.asked, one.message}})
-			continue
+		case !one.isRepeatedWrite():
+			m.forget(one)
+			effects = append(effects, forward{one.asked})
+		case self == nil || self.departed:
+			effects = append(effects, m.fail(one, errFenced)...)
+		default:
+			effects = append(effects, m.send(one, self, now)...)
 		}
-		m.forget(one)
-		effects = append(effects, forward{one.asked})
 	}
 	to.waiting = nil
 	return effects

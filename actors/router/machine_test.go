@@ -398,6 +398,29 @@ func TestMachine_LostWriteIsUnknownIfItsRepeatNeedsALogin(t *testing.T) {
 	}
 }
 
+// In a cluster of two, the caller's own node always takes over the connection.
+func TestMachine_LostWriteIsUnknownIfItsLocalRepeatNeedsALogin(t *testing.T) {
+	moveHere := func(call *messages.CallTool) (*fixture, []effect) {
+		d := newFixture(t, nil)
+		d.carryTo(call)
+		d.take()
+		d.onMembers([]Peer{selfPeer}, begin)
+		return d, d.onLocated("key", selfPeer.Address, nil, begin)
+	}
+	d, effects := moveHere(repeatableOf("1"))
+	d.expect(effects, "carry to n0-1")
+	done := &messages.CallDone{Failure: &messages.Failure{Kind: "AuthorizationRequired"}}
+	answered := &messages.Answered{Id: d.id(), By: selfPeer.ID, Content: &messages.Answered_CallDone{CallDone: done}}
+	d.expect(d.onAnswered(answered, begin), "*messages.Settled to n0-1", "answer 1 OutcomeUnknown sent")
+	d.expectEmpty()
+
+	read := repeatableOf("1")
+	read.ReadOnly = true
+	d, effects = moveHere(read)
+	d.expect(effects, "forward 1")
+	d.expectEmpty()
+}
+
 func TestMachine_LostCallWhoseSessionWasReplacedIsReportedAsSent(t *testing.T) {
 	d := newFixture(t, nil)
 	d.carryTo(repeatableOf("1"))
