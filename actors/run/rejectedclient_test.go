@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -149,6 +150,24 @@ func TestRejectedClient_FailsOtherCallsWithoutARetry(t *testing.T) {
 			}
 		}))
 	}
+}
+
+// The router repeats a write whose node was lost, but by then the lease that the call names has expired.
+func TestRejectedClient_LateRepeatIsSentAgainOrUnknown(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := requestedCall(t, "a__set")
+		w.useClientGrant()
+		w.trustAnnotations = true
+		w.restart()
+		w.answerCall(await[sendCall](w), toolcall.AfterRepeat(&messages.CallTool{}, notSentBecause(errLease)))
+		want := journal.OutcomeOK
+		if rapid.Bool().Draw(t, "rejected") {
+			w.rejectClient(false)
+			want = journal.OutcomeUnknown
+		}
+		w.play()
+		w.requireOutcome("c", want)
+	})
 }
 
 func TestRejectedClient_ResultThatDemandsATokenFailsOnlyItsCall(t *testing.T) {

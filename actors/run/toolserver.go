@@ -118,6 +118,10 @@ func (c *callRunner) onCallDone(done *messages.CallDone) {
 		call.rekeys++
 		c.resend(call, 0)
 		return
+	case toolcall.IsLateRepeat(done):
+		call.interrupted = true
+		c.resend(call, leaseRetryDelay)
+		return
 	case unsent && done.GetFailure().GetLeaseExpired():
 		c.resend(call, leaseRetryDelay)
 		return

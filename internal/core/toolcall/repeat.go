@@ -14,6 +14,9 @@ import (
 // If the repeat of a write fails, the first attempt may still have run. Yet the Run would take a request for a login or for
 // input, or a stale key, to mean that nothing was executed. So the outcome is unknown, and the cause is only quoted.
 // A response about a replaced session stays as it is, because the Run needs the new label, and checks Sent itself.
+//
+// It takes a cluster about as long to replace a node as a Run's lease lasts, so the repeat is often too late to be sent.
+// The Run can then repeat the call itself; see [IsLateRepeat].
 func AfterRepeat(call *messages.CallTool, done *messages.CallDone) *messages.CallDone {
 	isWrite := !call.GetReadOnly() && call.GetTask() == nil // a request with a task only polls it
 	if !isWrite || done.GetResult() != nil || done.GetNewSession() != "" {
@@ -27,6 +30,8 @@ func AfterRepeat(call *messages.CallTool, done *messages.CallDone) *messages.Cal
 		cause = messages.ErrStaleKey
 	case cause == nil, kind == failure.KindOutcomeUnknown, kind == failure.KindMcpResponseTooLarge:
 		return done
+	case done.GetFailure().GetLeaseExpired():
+		return &messages.CallDone{CallId: done.GetCallId(), Sent: true, Failure: done.GetFailure()}
 	}
 	message := fmt.Sprintf(
 		"the call of %q on the server %q was sent but got no response, and its repeat failed (%v); it may have taken effect, verify before repeating it",
@@ -37,4 +42,11 @@ func AfterRepeat(call *messages.CallTool, done *messages.CallDone) *messages.Cal
 		Failure:       messages.FailureOf(failure.New(failure.KindOutcomeUnknown, message, modeltext.Quoting(cause, nil))),
 		FailedRequest: done.GetFailedRequest(),
 	}
+}
+
+// IsLateRepeat reports whether a response means that the first attempt of a write may have run, and that its repeat was
+// not sent, because the lease that the call names had expired.
+func IsLateRepeat(done *messages.CallDone) bool {
+	why := done.GetFailure()
+	return done.GetSent() && why.GetLeaseExpired() && failure.KindOf(why.Err()) != failure.KindOutcomeUnknown
 }
