@@ -31,6 +31,18 @@ func answerDeadline(start time.Time, drainTime time.Duration) time.Time {
 	return start.Add(drainTime - drainTime/10)
 }
 
+// announceDrain notifies the other nodes of the drain, and waits up to two seconds for them to notice. If that wait used all
+// of a short ctx, no time would be left to release the Runs. So it leaves a fifth of the time.
+func (r *Runtime) announceDrain(ctx context.Context, start time.Time) error {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return r.cluster.Drain(ctx)
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline.Add(-deadline.Sub(start)/5))
+	defer cancel()
+	return r.cluster.Drain(ctx)
+}
+
 // finishAnswers releases each Run once it has no model request in flight, and returns when none is left or the time is over.
 //
 // Outside a cluster, there may be no other process to continue an answer after its next tool call. A watched Run

@@ -66,7 +66,7 @@ func (r *Runtime) Drain(ctx context.Context) error {
 	start := time.Now()
 	var err error
 	if r.cluster != nil {
-		err = r.cluster.Drain(ctx)
+		err = r.announceDrain(ctx, start)
 	}
 	r.finishAnswers(ctx, start)
 	if waited := r.scheduler.Drain(ctx); waited != nil {
