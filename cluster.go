@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
 	"github.com/psych-systems/psych-go/messages"
@@ -134,6 +135,10 @@ func (r *Runtime) Cluster(ctx context.Context) (control.Cluster, error) {
 	return r.cluster.Status(r.scheduler.Executing(), r.connectionErrors(ctx)), nil
 }
 
+// maxListedError limits the bytes of a connection's error in [Runtime.Cluster]. During an outage, every connection of a node
+// may have an error, and the node's status must still fit in one response.
+const maxListedError = 200
+
 // connectionErrors returns the last errors of this node's connections, by their IDs. An operator needs the list of nodes
 // even while the pool is restarting or closed, so the errors are left out if the pool does not respond promptly.
 func (r *Runtime) connectionErrors(ctx context.Context) map[string]string {
@@ -143,7 +148,7 @@ func (r *Runtime) connectionErrors(ctx context.Context) map[string]string {
 	lastErrors := map[string]string{}
 	for _, one := range held {
 		if one.LastError != "" {
-			lastErrors[one.ID] = one.LastError
+			lastErrors[one.ID] = truncate.MarkedBytes(one.LastError, maxListedError)
 		}
 	}
 	return lastErrors

@@ -36,11 +36,11 @@ type Connection struct {
 	// Breaker is closed, half-open or open.
 	Breaker string
 	// LastError is the latest failure to connect, list tools or reach the server; a success clears it. For a minute after
-	// a crash it mentions that crash, without the panic's value.
+	// a crash of the connection, or repeated crashes of a child, it mentions that, without the panic's value.
 	LastError                   string
 	CallsInFlight, CallsWaiting int
 	// Restarts counts the restarts of the connection's own actor, each of which loses its sessions. Those of its catalog
-	// and tokenrefresh children lose none, and appear only in [Options.OnSupervision] and the log.
+	// and tokenrefresh children lose none, and are reported to [Options.OnSupervision] and the log.
 	Restarts int
 	// Grant is the OAuth grant that the connection uses; nil for a server without OAuth.
 	Grant *Grant

@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"strings"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -34,6 +35,8 @@ type status struct {
 	// loggedOpen is true if the latest log entry about the breaker says that it is open. loggedOpenAt is when that was last logged.
 	loggedOpen   bool
 	loggedOpenAt time.Time
+	// childGaveUpAt is when a child was last stopped for crashing too often, or zero.
+	childGaveUpAt time.Time
 }
 
 // statusSnapshot holds the parts of a status report that can change. It is comparable, so that reportStatus can skip a
@@ -91,6 +94,29 @@ func (c *connection) scheduleStatus() {
 	}
 }
 
+// crashesShownFor is how long the status mentions that a child has crashed too often.
+const crashesShownFor = time.Minute
+
+// showChildCrashes makes the status mention that a child has crashed too often. The sessions stay ready meanwhile, and the
+// child's replacement may even list the tools, so the connection would otherwise look healthy while its requests fail.
+func (c *connection) showChildCrashes() {
+	c.status.childGaveUpAt = time.Now()
+	c.scheduleStatus()
+	c.work.After(crashesShownFor, statusDue{})
+}
+
+// shownError returns the error for the status, or "". A tenant can read it, so it omits the value of a child's panic.
+func (c *connection) shownError() string {
+	var parts []string
+	if time.Since(c.status.childGaveUpAt) < crashesShownFor {
+		parts = append(parts, "the connection's catalog or token refresh crashed repeatedly; the runtime's log has the cause")
+	}
+	if c.machine.lastError != nil {
+		parts = append(parts, c.machine.lastError.Error())
+	}
+	return strings.Join(parts, "; its last error: ")
+}
+
 // openLogInterval is the least time between two log entries about an open breaker.
 const openLogInterval = time.Minute
 
@@ -120,6 +146,7 @@ func (c *connection) reportStatus(ctx actor.Context) {
 		state:      c.machine.state().String(),
 		breaker:    c.breaker.state(),
 		server:     c.status.server,
+		lastError:  c.shownError(),
 		version:    catalogue.GetProtocolVersion(),
 		catalogue:  catalogue,
 		grant:      c.status.grant,
@@ -128,9 +155,6 @@ func (c *connection) reportStatus(ctx actor.Context) {
 		listing:    c.listing(),
 		ownSession: c.retains(),
 		received:   c.received.Load(),
-	}
-	if c.machine.lastError != nil {
-		now.lastError = c.machine.lastError.Error()
 	}
 	for _, s := range c.slots {
 		if version := s.holder.ProtocolVersion(); version != "" {

@@ -1,6 +1,7 @@
 package runs_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
@@ -141,6 +143,33 @@ func TestCrash_StatusMentionsItForAMinute(t *testing.T) {
 	})
 }
 
+// The connection's session stays ready, so without an error it would look healthy while every Run fails.
+func TestCrash_StatusMentionsAChildThatKeepsCrashing(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		plan := faults.New(t, faults.Replay("panic-before catalog GetCatalogue 1/1"))
+		runtime := harness.Start(t, psych.Options{Faults: plan, MCP: &psych.MCP{}, Model: harness.ByInput()})
+		version := harness.Agent(t, nil, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))))
+		status := func() psych.Connection {
+			t.Helper()
+			time.Sleep(time.Second) // until the connection has reported
+			connections, err := runtime.Connections(t.Context(), "acme")
+			if err != nil || len(connections) != 1 {
+				t.Fatalf("the connections are %+v, %v", connections, err)
+			}
+			return connections[0]
+		}
+		findAs(t, runtime, harness.Acme, version)
+		if got := status(); got.Restarts != 0 || !strings.Contains(got.LastError, "crashed") || strings.Contains(got.LastError, "faults:") {
+			t.Errorf("after repeated crashes of the catalog, the status is %+v", got)
+		}
+		time.Sleep(time.Minute)
+		if got := status(); got.LastError != "" {
+			t.Errorf("a minute later, the status is %+v", got)
+		}
+	})
+}
+
 func TestCrash_ErasureRemovesTheClosedConnection(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
@@ -195,5 +224,19 @@ func TestCrash_AppearsInTheStatusOfItsClusterNode(t *testing.T) {
 			}
 		}
 		return len(failing) == 1 && strings.HasPrefix(failing[0], "acme/ann ")
+	})
+
+	// A server's long error is cut, because a node may list thousands of them.
+	verbose := mcptest.NewServer(t)
+	verbose.On("tools/list", mcptest.Status(404, "text/plain", strings.Repeat("no such page; ", 100)))
+	if _, err := runtime.Probe(t.Context(), bystander, psych.ProbeTarget{URL: verbose.URL()}); err == nil {
+		t.Fatal("the probe succeeded")
+	}
+	harness.WaitUntil(t, "the long error is listed and cut", func() bool {
+		cluster, err := runtime.Cluster(t.Context())
+		check(t, err)
+		return slices.ContainsFunc(cluster.Nodes[0].Owned, func(owned control.Owned) bool {
+			return strings.HasSuffix(owned.Error, "…") && len(owned.Error) <= 200+len("…")
+		})
 	})
 }
