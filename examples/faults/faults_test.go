@@ -43,18 +43,22 @@ func TestPaymentIsNeverSentTwice(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			run, err := runtime.Start(t.Context(), psych.Scope{Tenant: "acme"}, version, "Pay the invoice.")
+			acme := runtime.As(psych.Scope{Tenant: "acme"})
+			id, err := acme.Admit(t.Context(), version, "Pay the invoice.")
 			if err != nil {
 				t.Fatal(err)
 			}
 
 			var outcomes []journal.Outcome
-			for record := range run.Records() {
-				if call, ok := record.Entry.(journal.ToolCallFinished); ok {
+			for event, err := range acme.Events(t.Context(), id, 0) {
+				if err != nil {
+					t.Fatal(err)
+				}
+				if call, ok := event.Record.Entry.(journal.ToolCallFinished); ok {
 					outcomes = append(outcomes, call.Outcome)
 				}
 			}
-			if _, err := run.Wait(t.Context()); err != nil {
+			if _, err := acme.Wait(t.Context(), id); err != nil {
 				t.Errorf("run failed: %v", err)
 			}
 			if sent := len(bank.Requests("tools/call")); sent != 1 || !slices.Equal(outcomes, []journal.Outcome{journal.OutcomeUnknown}) {

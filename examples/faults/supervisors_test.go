@@ -113,8 +113,14 @@ func (b *bank) pay(runtime *psych.Runtime, tenant string) []journal.Outcome {
 	return b.outcomes(b.start(runtime, tenant))
 }
 
+// payment is a Run, with the handle of its owner.
+type payment struct {
+	owner psych.User
+	id    string
+}
+
 // start starts a Run in which the tenant makes one payment.
-func (b *bank) start(runtime *psych.Runtime, tenant string) *psych.Run {
+func (b *bank) start(runtime *psych.Runtime, tenant string) payment {
 	b.t.Helper()
 	login := &spec.OAuth{Issuer: b.issuer.Issuer(), PreregisteredClientID: tenant, ClientSecretCredential: "bank"}
 	version, err := spec.New(spec.Spec{
@@ -125,22 +131,26 @@ func (b *bank) start(runtime *psych.Runtime, tenant string) *psych.Run {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	run, err := runtime.Start(b.t.Context(), psych.Scope{Tenant: tenant}, version, "Pay the invoice.")
+	owner := runtime.As(psych.Scope{Tenant: tenant})
+	id, err := owner.Admit(b.t.Context(), version, "Pay the invoice.")
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return run
+	return payment{owner: owner, id: id}
 }
 
 // outcomes waits for a Run, and returns every outcome that it has recorded.
-func (b *bank) outcomes(run *psych.Run) (outcomes []journal.Outcome) {
+func (b *bank) outcomes(run payment) (outcomes []journal.Outcome) {
 	b.t.Helper()
-	for record := range run.Records() {
-		if call, ok := record.Entry.(journal.ToolCallFinished); ok {
+	for event, err := range run.owner.Events(b.t.Context(), run.id, 0) {
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		if call, ok := event.Record.Entry.(journal.ToolCallFinished); ok {
 			outcomes = append(outcomes, call.Outcome)
 		}
 	}
-	if _, err := run.Wait(b.t.Context()); err != nil {
+	if _, err := run.owner.Wait(b.t.Context(), run.id); err != nil {
 		b.t.Fatalf("the Run failed: %v", err)
 	}
 	return outcomes
