@@ -132,6 +132,33 @@ func TestTokenWarning_OnlyWhenTheOperatorMayHaveToAct(t *testing.T) {
 	}
 }
 
+func TestTokenWarning_OfATokenExchange(t *testing.T) {
+	t.Parallel()
+	// The identity provider responds with invalid_grant once the user's session there has ended.
+	for code, warns := range map[string]bool{"invalid_grant": false, "invalid_client": true} {
+		harness.Virtual(t, func(t testing.TB) {
+			provider := mcptest.NewAuthorizationServer(t, mcptest.Authority{})
+			provider.On(mcptest.TokenEndpoint, mcptest.Status(400, "application/json", fmt.Sprintf(`{"error":%q}`, code)))
+			issuer, server := harness.Protected(t, mcptest.Authority{Clients: []mcptest.Client{{ID: "app"}}}, mcptest.Protection{})
+			core, logs := observer.New(zap.WarnLevel)
+			runtime := harness.Start(t, psych.Options{Logger: zap.New(core), MCP: &psych.MCP{Secrets: harness.Secrets{"acme": {"id": "id-token"}}}})
+			_, err := harness.Probe(t, runtime, server, &spec.OAuth{
+				Grant:                 spec.GrantTokenExchange,
+				Issuer:                issuer.Issuer(),
+				PreregisteredClientID: "app",
+				IdentityProvider:      &spec.IdentityProvider{Issuer: provider.Issuer(), ClientID: "sso", IDTokenCredential: "id"},
+			})
+			if err == nil || !strings.Contains(err.Error(), code) {
+				t.Fatalf("got %v, want %s", err, code)
+			}
+			time.Sleep(time.Second) // the caller gets the error before it is logged
+			if warnings := logs.FilterMessage(tokenWarning).All(); (len(warnings) > 0) != warns {
+				t.Errorf("after %s, the warnings are %v", code, warnings)
+			}
+		})
+	}
+}
+
 func TestTokenWarning_IsThrottled(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
