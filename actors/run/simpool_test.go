@@ -67,11 +67,11 @@ func (a *simActor) arrive(attempt *simAttempt, e sendCall) {
 }
 
 // afterRejectedRepeat returns the connection's response if it cannot send a request for the second time. Only the need for
-// a token or a new key is passed on, because the caller can act on that.
+// a token, a new key or a new lease is passed on, because the caller can act on that. A lease expires while a router replaces a node.
 func afterRejectedRepeat(rejection *messages.CallDone) *messages.CallDone {
 	rejection.Sent = true
 	needsToken := rejection.GetFailure().GetKind() == string(failure.KindAuthorizationRequired)
-	if !needsToken && !rejection.GetStaleKey() {
+	if !needsToken && !rejection.GetStaleKey() && !rejection.GetFailure().GetLeaseExpired() {
 		rejection.Failure = messages.FailureOf(errCallTimeout)
 	}
 	return rejection
