@@ -113,6 +113,10 @@ func TestIsolation_DeletionsChangeNothingThatBystandersRead(t *testing.T) {
 		f.want(200, token, "PUT /v1/memory/private/MEMORY.md", token)
 		f.want(201, token, "POST /v1/schedules", strings.Replace(newSchedule, "{spec}", "plain", 1))
 		f.want(200, token, "GET /v1/specs/oauth/tools", "") // opens a connection, and stores a grant
+		// A connection reports its status a moment after it has responded.
+		harness.WaitUntil(t, "the connection's status", func() bool {
+			return f.want(200, token, "GET /v1/connections", "").Get(`connections.#(server=="protected").tools`).Int() > 0
+		})
 	}
 	// The other tenant has the same names as those that are deleted.
 	f.want(201, "root", "PUT /v1/tenants/globex", "{}")
