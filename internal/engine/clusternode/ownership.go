@@ -7,12 +7,14 @@ import (
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// MarkConnection adds a connection to what this node reports as owned.
+// MarkConnection adds a connection to what this node reports as owned. A server's URL may have a key in its query or path,
+// so the report has only its masked address.
 func (c *Node) MarkConnection(key messages.PoolKey) {
-	c.node.Own(cluster.KindConnection, key.Digest(), key.Scope().String()+" "+key.URL())
+	c.node.Own(cluster.KindConnection, key.Digest(), key.Scope().String()+" "+secretname.Address(key.URL()))
 }
 
 // UnmarkConnection undoes [Node.MarkConnection].

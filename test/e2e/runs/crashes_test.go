@@ -229,7 +229,8 @@ func TestCrash_AppearsInTheStatusOfItsClusterNode(t *testing.T) {
 	// A server's long error is cut, because a node may list thousands of them.
 	verbose := mcptest.NewServer(t)
 	verbose.On("tools/list", mcptest.Status(404, "text/plain", strings.Repeat("no such page; ", 100)))
-	if _, err := runtime.Probe(t.Context(), bystander, psych.ProbeTarget{URL: verbose.URL()}); err == nil {
+	const urlKey = "sk-live-4f9Qx7Lm2Zp8Rt6V"
+	if _, err := runtime.Probe(t.Context(), bystander, psych.ProbeTarget{URL: verbose.URL() + "?key=" + urlKey}); err == nil {
 		t.Fatal("the probe succeeded")
 	}
 	harness.WaitUntil(t, "the long error is listed and cut", func() bool {
@@ -239,4 +240,11 @@ func TestCrash_AppearsInTheStatusOfItsClusterNode(t *testing.T) {
 			return strings.HasSuffix(owned.Error, "…") && len(owned.Error) <= 200+len("…")
 		})
 	})
+	cluster, err := runtime.Cluster(t.Context())
+	check(t, err)
+	for _, owned := range cluster.Nodes[0].Owned {
+		if strings.Contains(owned.About+owned.Error, urlKey) {
+			t.Errorf("the status shows the key in a server's URL: %+v", owned)
+		}
+	}
 }
