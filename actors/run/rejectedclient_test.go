@@ -170,6 +170,21 @@ func TestRejectedClient_LateRepeatIsSentAgainOrUnknown(t *testing.T) {
 	})
 }
 
+// A node of release 0.14 passes on the failure of a repeat, and marks it as sent.
+func TestRejectedClient_WriteThatAnEarlierReleaseSentIsUnknown(t *testing.T) {
+	for tool, want := range map[string]journal.Outcome{"a__set": journal.OutcomeUnknown, "a__find": journal.OutcomeError} {
+		t.Run(tool, rapid.MakeCheck(func(t *rapid.T) {
+			w := requestedCall(t, tool)
+			w.useClientGrant()
+			w.trustAnnotations = true
+			w.restart()
+			w.answerCall(await[sendCall](w), &messages.CallDone{Sent: true, Failure: messages.FailureOf(errRejectedClient)})
+			w.play()
+			w.requireOutcome("c", want)
+		}))
+	}
+}
+
 func TestRejectedClient_ResultThatDemandsATokenFailsOnlyItsCall(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := requestedCall(t, "a__set")

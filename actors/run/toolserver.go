@@ -224,6 +224,12 @@ func (c *callRunner) withRejectedClient(call *toolCall, done *messages.CallDone)
 	if c.parentOf(call.id) != "" || !c.waits.isRejectedClient(server, err) {
 		return done
 	}
+	// During a rolling upgrade, a node of release 0.14 may own the connection. If the repeat of a write fails there, it
+	// reports only that failure, although the first attempt may have run.
+	tool := call.route.Tool
+	if done.GetSent() && call.task == nil && tool.Class != narrow.ReadOnly {
+		return toolcall.AfterRepeat(&messages.CallTool{Tool: tool.Name, Target: call.target}, done)
+	}
 	return &messages.CallDone{
 		CallId:        done.GetCallId(),
 		Sent:          done.GetSent(),
