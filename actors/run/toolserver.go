@@ -187,8 +187,8 @@ func (c *callRunner) postpone(call *toolCall, err error, now time.Time) bool {
 	return true
 }
 
-// resend retries a call that did not reach its server. After delay, it resolves the server's credential again and sends
-// the call, without recording the retry.
+// resend retries a call whose latest attempt did not reach its server. After delay, it resolves the server's credential
+// again and sends the call, without recording the retry.
 func (c *callRunner) resend(call *toolCall, delay time.Duration) {
 	c.table.move(call, retryPhase(call))
 	c.emit(findTarget{
