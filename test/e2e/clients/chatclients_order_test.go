@@ -112,5 +112,5 @@ func TestAGUI_ResumeWithoutMessagesAnnouncesEachQueuedCallOnce(t *testing.T) {
 		}
 	}
 	equal(t, "the announced calls", strings.Join(started, " "), first.run+"-1-c4")
-	contains(t, got, "Reported.")
+	contains(t, got, stepsReport)
 }

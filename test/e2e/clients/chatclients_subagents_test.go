@@ -22,6 +22,10 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
+// stepsReport is the model's answer after its last step. A live stream carries the mock's text in deltas of eight characters,
+// and a stream that joins later carries it whole. This text fits one delta, so a test finds it in both.
+const stepsReport = "Reported"
+
 // respondInSteps is the model for a sub-agent whose task lists its turns, as in "steps shop__find,shop__find shop__drop".
 // A root that reads such a message delegates it. ok is false for any other request.
 func respondInSteps(request mcptest.ModelRequest) (_ mcptest.ModelAnswer, ok bool) {
@@ -38,7 +42,7 @@ func respondInSteps(request mcptest.ModelRequest) (_ mcptest.ModelAnswer, ok boo
 		}
 	}
 	if len(steps) == 0 {
-		return mcptest.Say("Reported."), ok
+		return mcptest.Say(stepsReport), ok
 	}
 	var calls []mcptest.ModelCall
 	for i, name := range strings.Split(steps[0], ",") {
@@ -92,7 +96,7 @@ func TestSubAgentProgress_HasOnlyTheLastNamesAndOutcomes(t *testing.T) {
 		}
 		quiet := strings.NewReplacer("support", "quiet").Replace
 		got = f.do("ann", quiet(route), quiet(body)).body
-		if len(progressIn(got)) > 0 || !strings.Contains(got, "Reported.") {
+		if len(progressIn(got)) > 0 || !strings.Contains(got, stepsReport) {
 			t.Errorf("%s without show_tools: got %s", route, got)
 		}
 	}

@@ -65,7 +65,7 @@ test("announces a queued call only once it starts or needs approval", async () =
   assert.deepEqual(agent.lines.slice(2), ["shop__drop", "shop__drop"]);
   assert.deepEqual(agent.pendingInterrupts.map(({ toolCallId }) => toolCallId), agent.of("TOOL_CALL_START").map(({ toolCallId }) => toolCallId));
   await agent.resolve({ approved: true });
-  assert.deepEqual(agent.lines.slice(2), ["shop__drop", "shop__drop", "shop__find", "dropped", "a teapot", "dropped", "Reported."]);
+  assert.deepEqual(agent.lines.slice(2), ["shop__drop", "shop__drop", "shop__find", "dropped", "a teapot", "dropped", "Reported"]);
 });
 
 test("requires the approver role to approve, but not to deny", async () => {
@@ -96,7 +96,7 @@ test("shows a sub-agent's progress, also after a reconnection, and never sends i
   await agent.resolve({ approved: false });
   assert.deepEqual(progress(), [[working[0], { name: "shop__slow", outcome: "ok" }, { name: "shop__drop", outcome: "refused" }]]);
   await agent.say("history");
-  assert.equal(agent.lines.at(-1), "delegate steps shop__find shop__slow shop__drop|null|Reported.|I read: Reported.|history");
+  assert.equal(agent.lines.at(-1), "delegate steps shop__find shop__slow shop__drop|null|Reported|I read: Reported|history");
   assert.deepEqual([progress().length, await runsWith(agent.runID)], [1, 2]);
   const { messages } = await read(`${path}/${agent.threadId}/messages`);
   assert.deepEqual(messages.map(({ role }) => role), ["user", "assistant", "tool", "assistant", "user", "assistant"]);

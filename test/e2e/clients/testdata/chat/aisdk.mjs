@@ -106,7 +106,7 @@ test("shows a sub-agent's progress, also after a reconnection, and never stores 
   assert.deepEqual(calls.map(({ outcome }) => outcome), ["ok", "ok"]);
   await chat.sendMessage({ text: "history" });
   assert.doesNotMatch(JSON.stringify(chat.messages), /subagent|"calls"/);
-  assert.equal(chat.lines.at(-1), "delegate steps shop__find shop__slow|null|Reported.|I read: Reported.|history");
+  assert.equal(chat.lines.at(-1), "delegate steps shop__find shop__slow|null|Reported|I read: Reported|history");
   assert.equal(await runsWith(chat.lastMessage.id), 2);
 });
 
