@@ -133,6 +133,21 @@ func (jobFinisher) Generate(_ context.Context, request model.Request, _ func(str
 	return harness.Ask(runCodeCall(fmt.Sprint("rest", len(request.Messages)), remainingJob(results.String()))), nil
 }
 
+// heldFinisher is a [jobFinisher] that responds to no result until release is closed. A hanging call times out before the
+// Run's deadline, so a fast machine could otherwise finish the job in the time that is left.
+type heldFinisher struct{ release <-chan struct{} }
+
+func (h heldFinisher) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	if len(request.Messages) > 1 {
+		select {
+		case <-h.release:
+		case <-ctx.Done():
+			return model.Response{}, ctx.Err()
+		}
+	}
+	return jobFinisher{}.Generate(ctx, request, onText)
+}
+
 // remainingJob returns the program that credits the records which the given lists of writes lack.
 func remainingJob(lists string) string {
 	var done, unknown []string
@@ -181,7 +196,12 @@ func TestProgram_StoppedJobIsFinished(t *testing.T) {
 			t.Parallel()
 			box := newSandbox(t, sandbox.Limits{Wall: test.wall})
 			server := newBank(t)
-			runtime := newJobRuntime(t, harness.NewStore(t), jobFinisher{}, box)
+			stopped := make(chan struct{})
+			var finisher model.Port = jobFinisher{}
+			if test.deadline > 0 {
+				finisher = heldFinisher{stopped}
+			}
+			runtime := newJobRuntime(t, harness.NewStore(t), finisher, box)
 			version := harness.Agent(t, func(s *spec.Spec) {
 				harness.WithPrograms(nil)(s)
 				s.Limits.Deadline = test.deadline
@@ -195,6 +215,7 @@ func TestProgram_StoppedJobIsFinished(t *testing.T) {
 			if result, err := run.Wait(t.Context()); result.State != test.state {
 				t.Fatalf("the Run is %+v: %v", result, err)
 			}
+			close(stopped)
 			if test.state != journal.StateCompleted {
 				version = harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server))
 				textOfRun(t, runtime, version, "continue", psych.Following(run.ID()))
