@@ -67,9 +67,19 @@ type flakyTokenStore struct {
 
 var errStoreDown = fmt.Errorf("the simulated store is down: %w", tokenstore.ErrAway)
 
+// pause delays an operation if the store is slow.
+//
+// A session holds a mutex while it saves or deletes its record, and virtual time stands still while any goroutine waits for
+// a mutex. A delay would then never end, so the records of sessions get none.
+func (s flakyTokenStore) pause(name string) {
+	if !strings.Contains(name, " session/") {
+		s.w.pause(slowStore)
+	}
+}
+
 // read performs an operation, unless a fault prevents it.
 func (s flakyTokenStore) read(ctx context.Context, name string, operation func() error) error {
-	s.w.pause(slowStore)
+	s.pause(name)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -78,7 +88,7 @@ func (s flakyTokenStore) read(ctx context.Context, name string, operation func()
 		return errStoreDown
 	}
 	err := operation()
-	s.w.pause(slowStore)
+	s.pause(name)
 	return err
 }
 
