@@ -195,7 +195,8 @@ func (c *caller) checkFailure(r *request, err error) {
 		c.violateUnlessExcused(outcomeUnknown, found, "%s: %v", r.id, err)
 		return
 	case failure.KindAuthorizationRequired:
-		if found.grant = c.establishedGrant(c.user, c.server, r.sentAt); found.grant != nil {
+		found.grant = c.establishedGrant(c.user, c.server, r.sentAt)
+		if found.grant != nil {
 			c.violateUnlessExcused(needlessLogin, found, "%s has %s: %v", r.id, found.grant, err)
 		}
 	}
