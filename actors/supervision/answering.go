@@ -3,6 +3,7 @@ package supervision
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -25,8 +26,9 @@ type Answerer interface {
 
 // Answering returns props for an actor that responds to every request, even if it fails. The producer gets a
 // [Ledger] that survives restarts, and each request is added to it before Receive runs. A failure is sent for
-// each request that is pending when the actor panics or stops, is still in its mailbox when it stops, or
-// arrives later. Proto.Actor would drop these silently. A request without a sender is dropped.
+// each request that is pending when the actor panics or stops, or is still in its mailbox when it stops. If the
+// actor has a parent and its system is from [NewSystem], later requests fail too. Proto.Actor would drop all of
+// these. A request without a sender is dropped.
 //
 // logger receives the stack of a panic. The delivery middleware runs before a request is added to the ledger,
 // so a request that it drops gets no response. Receiver middleware in options runs afterwards. The props must
@@ -211,4 +213,22 @@ func (d *requestTracker) close(root *actor.RootContext) {
 		fail(root, envelope, request)
 	}
 	clear(d.waiting)
+}
+
+// failIfChildStopped handles an event of the actor system. Proto.Actor unregisters a stopped child before it notifies the
+// parent, so the parent may still pass on a request, which then reaches no mailbox. That request fails here, like those that
+// were in the mailbox.
+//
+// Requests to a top-level actor are left alone. Another node may be resending one that has already been executed.
+func failIfChildStopped(system *actor.ActorSystem, event any) {
+	letter, ok := event.(*actor.DeadLetterEvent)
+	if !ok {
+		return
+	}
+	envelope := &actor.MessageEnvelope{Message: letter.Message, Sender: letter.Sender}
+	request := requestIn(envelope)
+	isChild := strings.Contains(letter.PID.GetId(), "/")
+	if request != nil && isChild {
+		fail(system.Root, envelope, request)
+	}
 }

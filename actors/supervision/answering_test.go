@@ -176,11 +176,36 @@ func TestAnswering_StopRespondsToAllPendingRequests(t *testing.T) {
 				o.expect(t, "owed", "settled")
 				o.expect(t, "forgotten", closed)
 				o.expect(t, "in the mailbox", closed)
-				// Proto.Actor has removed the actor, and sends a dead-letter response instead.
+				// Proto.Actor has removed the top-level actor, and sends a dead-letter response instead.
 				o.expect(t, "too late")
 			})
 		})
 	}
+}
+
+// A parent learns of its child's end only after Proto.Actor has unregistered the child, so it may still forward a request.
+func TestAnswering_StoppedChildFailsLaterRequests(t *testing.T) {
+	withAnswerer(t, false, func(o *harness) {
+		child := make(chan *actor.PID, 1)
+		props := supervision.Answering(zap.NewNop(), nil, func(ledger *supervision.Ledger) supervision.Answerer {
+			return &answerer{ledger: ledger, received: &o.received}
+		})
+		parent := o.root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
+			if _, started := ctx.Message().(*actor.Started); started {
+				child <- ctx.Spawn(props)
+			}
+		}))
+		o.stop()
+		o.answerer = <-child
+		o.ask("in time", "answer")
+		synctest.Wait()
+		o.stop()
+		o.ask("too late", "answer")
+		synctest.Wait()
+		o.expect(t, "in time", "answered")
+		o.expect(t, "too late", closed)
+		_ = o.root.StopFuture(parent).Wait()
+	})
 }
 
 func TestAnswering_DuplicateAndSenderlessRequests(t *testing.T) {

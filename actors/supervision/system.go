@@ -28,6 +28,7 @@ func NewSystem(logger *zap.Logger) *actor.ActorSystem {
 	shrinkRegistry(system.ProcessRegistry.LocalPIDs)
 	system.Extensions.Register(async.NewLanes())
 	system.Extensions.Register(newConfirmations())
+	system.EventStream.Subscribe(func(event any) { failIfChildStopped(system, event) })
 	panics.Register(system.Extensions, logger)
 	return system
 }
