@@ -2,6 +2,7 @@ package mcpwire_test
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"testing"
 
@@ -173,6 +174,19 @@ func TestCallTool_MirrorsArgumentsInHeaders(t *testing.T) {
 	check(do(s), "Mcp-Param-Place")
 	if n := len(p.seen("sql")) - before; n != 2 {
 		t.Errorf("sent %d times", n)
+	}
+}
+
+func TestCallTool_RechecksAfterHeaderRefresh(t *testing.T) {
+	p := newPeer(t, modern)
+	s := connect(t, p, func(o *mcpwire.Options) {
+		o.Recheck = func(context.Context, *messages.CallTool) error { return messages.ErrStaleKey }
+	})
+	p.handle("tools/list", lists("", `[{"name":"sql","inputSchema":{"type":"object","properties":{"a":{"type":"string","x-mcp-header":"A"}}}}]`))
+	p.handle("sql", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`))
+	_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "sql", Arguments: []byte(`{"a":"x"}`)})
+	if sent := len(p.seen("sql")); sent != 1 || !errors.Is(err, messages.ErrStaleKey) || maybeRan(err) {
+		t.Errorf("the call was sent %d times, and its error is %v", sent, err)
 	}
 }
 

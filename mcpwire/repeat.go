@@ -45,6 +45,26 @@ func (w *wire) repeatIfBroken(ctx context.Context, m *Message, send func() (Repl
 		if repeats > 0 && backoff.Sleep(ctx, repeatDelay) != nil {
 			return reply, fault
 		}
+		if denied := w.recheck(ctx, m); denied != nil {
+			return Reply{}, denied
+		}
 		w.Logger.Debug("repeating a request whose response broke off", zap.String("server", w.Server), zap.String("method", m.Method))
+	}
+}
+
+// recheck calls Options.Recheck for a request that is about to be sent again. It skips the requests that negotiate a session,
+// because the caller has not checked those either.
+func (o *Options) recheck(ctx context.Context, m *Message) *Fault {
+	if o.Recheck == nil || m.Method == methodDiscover || m.Method == methodInitialize {
+		return nil
+	}
+	err := o.Recheck(ctx, m.Call.call)
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return o.contextFault(context.Cause(ctx), false)
+	default:
+		return o.credentialFault(err)
 	}
 }

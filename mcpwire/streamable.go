@@ -75,6 +75,9 @@ func (s *streamable) sendInSession(ctx context.Context, m *Message) (Reply, *Fau
 	if renewed == nil || ctx.Err() != nil {
 		return reply, fault
 	}
+	if denied := s.recheck(ctx, m); denied != nil {
+		return Reply{}, denied
+	}
 	if reply, fault = s.sendOnce(ctx, m, renewed); fault == nil {
 		s.renewals.noteSuccess()
 	}

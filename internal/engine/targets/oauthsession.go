@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync/atomic"
-	"time"
 
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -20,9 +17,9 @@ import (
 // handles the servers whose login is optional, which do not respond with 401 to a call without a token.
 type oauthSession struct {
 	connection.Session
-	keeper *grant.Keeper
-	// confirmed is shared by all sessions of keeper; see [keyDialer.confirmed].
-	confirmed *atomic.Pointer[time.Time]
+	grantCheck
+	// hasOwnStream means that the session's notifications arrive on a stream that is already open, as with HTTP+SSE.
+	hasOwnStream bool
 	// forgetful means that the token store is lost when the process exits.
 	forgetful bool
 }
@@ -30,38 +27,20 @@ type oauthSession struct {
 // ListTools implements [connection.Session].
 func (s oauthSession) ListTools(ctx context.Context, credential, previousEtag string) (*messages.Listing, error) {
 	if err := s.confirmRead(ctx); err != nil {
-		return nil, err
+		return nil, asRefusal(err)
 	}
 	return s.Session.ListTools(ctx, credential, previousEtag)
 }
 
-// Watch implements [connection.Session].
+// Watch implements [connection.Session]. If the stream is already open, Watch sends no request, and a notification would be
+// missed while it waited for the token store. So it checks the grant only if it has to open a stream.
 func (s oauthSession) Watch(ctx context.Context, credential string, opened, changed func()) (again bool, err error) {
-	if err := s.confirmRead(ctx); err != nil {
-		return true, err
+	if !s.hasOwnStream {
+		if err := s.confirmRead(ctx); err != nil {
+			return true, asRefusal(err)
+		}
 	}
 	return s.Session.Watch(ctx, credential, opened, changed)
-}
-
-// confirmInterval is how long reads may keep using a grant that another process has replaced or deleted.
-const confirmInterval = 2 * time.Second
-
-// confirmRead checks the grant against the token store, unless that was done within confirmInterval.
-func (s oauthSession) confirmRead(ctx context.Context) error {
-	if last := s.confirmed.Load(); last != nil && time.Since(*last) < confirmInterval {
-		return nil
-	}
-	return s.confirm(ctx)
-}
-
-// confirm checks the grant against the token store.
-func (s oauthSession) confirm(ctx context.Context) error {
-	start := time.Now()
-	if err := s.keeper.Confirm(ctx); err != nil {
-		return asRefusal(err)
-	}
-	s.confirmed.Store(&start)
-	return nil
 }
 
 // asRefusal converts the error for a token that is no longer current, so that the connection requests another one.
@@ -72,29 +51,11 @@ func asRefusal(err error) error {
 	return err
 }
 
-// CallTool implements [connection.Session]. Before a write, and before any call without a token, it checks the grant
-// against the token store. If the user's grant has ended, the server would execute a write as an anonymous user, so
-// CallTool demands a token instead of sending it.
+// CallTool implements [connection.Session].
 func (s oauthSession) CallTool(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
-	_, version, err := s.keeper.Value(ctx)
-	if errors.Is(err, messages.ErrStaleKey) {
-		return nil, err
-	}
-	isWrite := !call.GetReadOnly() && call.GetTask() == nil
-	anonymous := version == 0 && err == nil
-	switch {
-	case call.GetCancelTask():
-		err = nil // a disconnection deletes the grant first, and then cancels its tasks
-	case isWrite, anonymous:
-		err = s.confirm(ctx)
-	default:
-		err = s.confirmRead(ctx)
-	}
+	version, anonymous, err := s.confirmCall(ctx, call)
 	if err != nil {
-		return nil, err
-	}
-	if isWrite && version == 0 && s.keeper.HasLoggedIn() {
-		return nil, needsTokenError{}
+		return nil, asRefusal(err)
 	}
 	wasAccepted := s.keeper.Accepted(version)
 	result, err := s.Session.CallTool(ctx, call)
@@ -108,7 +69,7 @@ func (s oauthSession) CallTool(ctx context.Context, call *messages.CallTool) (*m
 			s.keeper.UndoAccept(version) // otherwise every rejection would cause another refresh, and never a login
 		}
 	} else {
-		result.AnonymousWrite = isWrite && anonymous && s.forgetful
+		result.AnonymousWrite = isWrite(call) && anonymous && s.forgetful
 	}
 	return result, err
 }
