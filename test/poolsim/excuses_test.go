@@ -121,12 +121,6 @@ var (
 	erasedTenant = excuse{"erasure", func(f finding) bool { return f.user.isBeingErased }}
 	// The issuer has rotated the refresh token, and the runtime has only the old one.
 	lostRotation = excuse{"lost token response", func(f finding) bool { return f.grant.responseWasLost }}
-	// An HTTP+SSE session has its stream from the start, but the catalog subscribes only after it has checked the grant. It
-	// then fetches the list again.
-	lateSubscription = excuse{"late subscription", func(f finding) bool {
-		isDelayed := f.server.has[slowStore] || f.server.hasAny(delayingFaults...)
-		return f.server.revision == revisionSSE && isDelayed
-	}}
 	// The store stayed down for longer than the runtime tries to store a new token.
 	unstoredToken = excuse{"token cannot be stored", func(f finding) bool { return f.grant.tokenWriteFailed }}
 )
@@ -150,20 +144,15 @@ var excuses = map[invariant][]excuse{
 		{"claim stays in the store", func(f finding) bool { return f.grant.claimWriteFailed }},
 	},
 	disconnectedGrantUsed: {
-		// A known gap: a request got 404 and has waited for a new session. It is then sent again without a look at the store,
-		// so it misses a disconnection that another process has made meanwhile.
-		{"resent in a new session", func(f finding) bool {
-			if f.exchange == nil || !f.grant.disconnectedAt[f.process].IsZero() {
-				return false
-			}
-			return slices.ContainsFunc(f.server.rejectionsSince(f.user, time.Now().Add(-time.Minute)), func(r rejection) bool {
-				return r.status == http.StatusNotFound && r.from == f.process && r.message.Params == f.exchange.message.Params
-			})
+		// A call has started, so only an ended consent stops its later rounds. A client's grant has no consent, and a store that
+		// fails cannot show its end.
+		{"call has started", func(f finding) bool {
+			isLaterRound := f.exchange != nil && f.exchange.message.Params.RequestState != ""
+			isOtherProcess := f.grant.disconnectedAt[f.process].IsZero()
+			return isLaterRound && isOtherProcess && (f.grant.key != nil || f.server.hasAny(storeErrors, storeDown))
 		}},
 	},
-	notificationIgnored: {lateSubscription},
 	enabledToolsMissing: {
-		lateSubscription,
 		// The list is no longer held after a tool's calls once three of them have seemed to change nothing.
 		{"tool seems quiet", func(f finding) bool {
 			const firstCalls = 3

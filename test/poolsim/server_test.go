@@ -155,6 +155,7 @@ func (s *server) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 	s.log("%s: %s is admitted", s, x)
 	http.SetCookie(out, &http.Cookie{Name: "owner", Value: x.owner.String()})
 	s.route(x)
+	s.noteResponse(x)
 }
 
 // receive reads a request, and checks its credential. That check does not depend on what the server then does.
@@ -201,10 +202,15 @@ func (s *server) admit(x *exchange) int {
 	if status := s.authenticate(x); status != http.StatusOK {
 		return status
 	}
-	if x.token != nil { // the runtime learns from the response that the token works
+	return s.joinSession(x)
+}
+
+// noteResponse records that the server has started its response to an admitted request. The runtime learns from that response
+// that its token works, unless it has already abandoned the request.
+func (s *server) noteResponse(x *exchange) {
+	if x.token != nil && x.request.Context().Err() == nil {
 		time.AfterFunc(s.maxDelay(), func() { s.locked(func() { x.token.wasAccepted = true }) })
 	}
-	return s.joinSession(x)
 }
 
 // rejection is a request that has got an HTTP error.

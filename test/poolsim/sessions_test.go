@@ -119,6 +119,7 @@ func (s *server) serveStream(x *exchange, opened *stream, first string) {
 
 	x.out.Header().Set("Content-Type", "text/event-stream")
 	x.sendEvent(first)
+	s.noteResponse(x)
 	for {
 		select {
 		case next := <-opened.events:
