@@ -177,16 +177,28 @@ func TestCallTool_MirrorsArgumentsInHeaders(t *testing.T) {
 	}
 }
 
+// The credential ends while the session refreshes its headers. That stops a call unless the server has started it.
 func TestCallTool_RechecksAfterHeaderRefresh(t *testing.T) {
-	p := newPeer(t, modern)
-	s := connect(t, p, func(o *mcpwire.Options) {
-		o.Recheck = func(context.Context, *messages.CallTool) error { return messages.ErrStaleKey }
-	})
-	p.handle("tools/list", lists("", `[{"name":"sql","inputSchema":{"type":"object","properties":{"a":{"type":"string","x-mcp-header":"A"}}}}]`))
-	p.handle("sql", raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`))
-	_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "sql", Arguments: []byte(`{"a":"x"}`)})
-	if sent := len(p.seen("sql")); sent != 1 || !errors.Is(err, messages.ErrStaleKey) || maybeRan(err) {
-		t.Errorf("the call was sent %d times, and its error is %v", sent, err)
+	mismatch := raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`)
+	for name, test := range map[string]struct {
+		responses []behaviour
+		wantSent  int
+		want      error
+	}{
+		"first round": {[]behaviour{mismatch, withResult(okResult)}, 1, messages.ErrStaleKey},
+		"later round": {[]behaviour{withState("s"), mismatch, withResult(okResult)}, 3, nil},
+	} {
+		p := newPeer(t, modern)
+		s := connect(t, p, func(o *mcpwire.Options) {
+			o.Recheck = func(context.Context, *messages.CallTool) error { return messages.ErrStaleKey }
+		})
+		p.handle("tools/list", lists("", `[{"name":"sql","inputSchema":{"type":"object","properties":{"a":{"type":"string","x-mcp-header":"A"}}}}]`))
+		p.handle("sql", func(w http.ResponseWriter, r *request) { test.responses[len(p.seen("sql"))-1](w, r) })
+		_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "sql", Arguments: []byte(`{"a":"x"}`)})
+		sent := len(p.seen("sql"))
+		if sent != test.wantSent || !errors.Is(err, test.want) || (err != nil && maybeRan(err)) {
+			t.Errorf("%s: the call was sent %d times, and its error is %v", name, sent, err)
+		}
 	}
 }
 

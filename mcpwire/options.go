@@ -45,7 +45,8 @@ type Options struct {
 	Accepted func(version uint64)
 	// Recheck, if not nil, is called before the session sends a request again by itself, as in a new session. That may be
 	// much later, so it repeats the checks that the caller has made before the first attempt. call is nil for a request
-	// that needs only the checks of a read, such as a tool listing. An error is treated like one of Authorize.
+	// that needs only the checks of a read, such as a tool listing. An error is treated like one of Authorize. Recheck is not
+	// called for the rounds that continue a call with its requestState.
 	Recheck func(ctx context.Context, call *messages.CallTool) error
 	// MaxResponseBytes returns the maximum size of a response after decompression. It is called for each
 	// response. If it is nil or returns 0 or less, the limit is 16 MiB.

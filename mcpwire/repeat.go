@@ -53,9 +53,11 @@ func (w *wire) repeatIfBroken(ctx context.Context, m *Message, send func() (Repl
 }
 
 // recheck calls Options.Recheck for a request that is about to be sent again. It skips the requests that negotiate a session,
-// because the caller has not checked those either.
+// because the caller has not checked those either. It also skips a call's later rounds, because the outcome of a write that is
+// abandoned there would be unknown.
 func (o *Options) recheck(ctx context.Context, m *Message) *Fault {
-	if o.Recheck == nil || m.Method == methodDiscover || m.Method == methodInitialize {
+	negotiates := m.Method == methodDiscover || m.Method == methodInitialize
+	if o.Recheck == nil || negotiates || isLaterRound(m.Call.call, m.Call.answer) {
 		return nil
 	}
 	err := o.Recheck(ctx, m.Call.call)

@@ -37,11 +37,15 @@ type sendRound func(*messages.InputResponse) (*messages.ToolResult, error)
 // renewing the lease, so that time says nothing about a later round. Such a round only continues a call that the server has
 // already received, like a slow call that is still in flight. So the limit applies only to the first round.
 func roundSendBy(call *messages.CallTool, answer *messages.InputResponse) int64 {
-	isFirstRound := answer == call.GetInputResponse()
-	if !isFirstRound {
+	if isLaterRound(call, answer) {
 		return 0
 	}
 	return call.GetSendByUnixMs()
+}
+
+// isLaterRound reports whether the round that carries answer only continues a call that the session has already sent.
+func isLaterRound(call *messages.CallTool, answer *messages.InputResponse) bool {
+	return answer != call.GetInputResponse()
 }
 
 // callWithRetries makes a tool call and returns its result. A server may respond that it needs no input but wants the
@@ -73,9 +77,6 @@ func (s *Session) callWithRetries(ctx context.Context, call *messages.CallTool, 
 // limit or a failure to connect, and otherwise reports an unknown outcome. It cannot get a new token.
 func (s *Session) continueCall(ctx context.Context, call *messages.CallTool, send sendRound, state *messages.InputResponse) (*messages.ToolResult, error) {
 	for resend := 1; ; resend++ {
-		if ended := s.checkCredentialEnded(ctx); ended != nil {
-			return nil, s.unfinished(call, ended)
-		}
 		result, err := send(state)
 		fault, ok := errors.AsType[*Fault](err)
 		if !ok || call.GetReadOnly() || !fault.leavesCallOpen() {
@@ -91,19 +92,6 @@ func (s *Session) continueCall(ctx context.Context, call *messages.CallTool, sen
 			return nil, s.unfinished(call, fault)
 		}
 	}
-}
-
-// checkCredentialEnded returns a fault if the call's credential has ended since the previous round, as when the user has
-// disconnected their grant in another process. Abandoning a write makes its outcome unknown, so other errors of
-// Options.Recheck, such as an outage of the token store, do not stop a call that has started.
-func (s *Session) checkCredentialEnded(ctx context.Context) *Fault {
-	if s.options.Recheck == nil {
-		return nil
-	}
-	if err := s.options.Recheck(ctx, nil); errors.Is(err, messages.ErrStaleKey) {
-		return s.options.credentialFault(err)
-	}
-	return nil
 }
 
 // leavesCallOpen reports whether the server has not processed a round. It is false if the server has ended the call with a

@@ -225,7 +225,7 @@ func (c *callRunner) withRejectedClient(call *toolCall, done *messages.CallDone)
 		return done
 	}
 	// During a rolling upgrade, a node of release 0.14 may own the connection. If the repeat of a write fails there, it
-	// reports only that failure, although the first attempt may have run.
+	// reports that failure with Sent set, instead of an unknown outcome. The first attempt may have run.
 	tool := call.route.Tool
 	if done.GetSent() && call.task == nil && tool.Class != narrow.ReadOnly {
 		return toolcall.AfterRepeat(&messages.CallTool{Tool: tool.Name, Target: call.target}, done)

@@ -27,8 +27,8 @@ type Answerer interface {
 // Answering returns props for an actor that responds to every request, even if it fails. The producer gets a
 // [Ledger] that survives restarts, and each request is added to it before Receive runs. A failure is sent for
 // each request that is pending when the actor panics or stops, or is still in its mailbox when it stops. If the
-// actor has a parent and its system is from [NewSystem], later requests fail too. Proto.Actor would drop all of
-// these. A request without a sender is dropped.
+// actor has a parent and its system is from [NewSystem], a later request gets that failure too, after Proto.Actor's
+// DeadLetterResponse. A request without a sender is dropped.
 //
 // logger receives the stack of a panic. The delivery middleware runs before a request is added to the ledger,
 // so a request that it drops gets no response. Receiver middleware in options runs afterwards. The props must
@@ -219,7 +219,7 @@ func (d *requestTracker) close(root *actor.RootContext) {
 // parent, so the parent may still pass on a request, which then reaches no mailbox. That request fails here, like those that
 // were in the mailbox.
 //
-// Requests to a top-level actor are left alone. Another node may be resending one that has already been executed.
+// A request to a top-level actor gets only Proto.Actor's DeadLetterResponse, which its sender handles.
 func failIfChildStopped(system *actor.ActorSystem, event any) {
 	letter, ok := event.(*actor.DeadLetterEvent)
 	if !ok {

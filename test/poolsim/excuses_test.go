@@ -144,12 +144,12 @@ var excuses = map[invariant][]excuse{
 		{"claim stays in the store", func(f finding) bool { return f.grant.claimWriteFailed }},
 	},
 	disconnectedGrantUsed: {
-		// A call has started, so only an ended consent stops its later rounds. A client's grant has no consent, and a store that
-		// fails cannot show its end.
+		// A call has started, and another process disconnects its grant. Its later rounds are sent without a look at the store,
+		// because an abandoned write would be unknown.
 		{"call has started", func(f finding) bool {
 			isLaterRound := f.exchange != nil && f.exchange.message.Params.RequestState != ""
 			isOtherProcess := f.grant.disconnectedAt[f.process].IsZero()
-			return isLaterRound && isOtherProcess && (f.grant.key != nil || f.server.hasAny(storeErrors, storeDown))
+			return isLaterRound && isOtherProcess
 		}},
 	},
 	enabledToolsMissing: {

@@ -81,6 +81,7 @@ func TestResend_ChecksTheGrantAgain(t *testing.T) {
 		"a listing whose response broke off": {mcptest.Modern(), "tools/list", func(g *sharedGrant, event mcptest.Behaviour) {
 			g.server.On("tools/list", event.Then(pause, mcptest.Reset()).Once())
 		}},
+		// The server has started this write, so it continues like a slow call.
 		"a later round": {mcptest.Modern(), "tools/call", func(g *sharedGrant, event mcptest.Behaviour) {
 			onlyState := mcptest.Answer(`{"resultType":"input_required","requestState":"s"}`)
 			g.server.On("tools/call", event.Then(pause, onlyState).Once())
@@ -102,7 +103,7 @@ func TestResend_ChecksTheGrantAgain(t *testing.T) {
 		"a listing whose response broke off/nothing":       {2, journal.OutcomeOK},
 		"a listing whose response broke off/disconnection": {1, ""},
 		"a later round/nothing":                            {2, journal.OutcomeOK},
-		"a later round/disconnection":                      {1, journal.OutcomeUnknown},
+		"a later round/disconnection":                      {2, journal.OutcomeOK},
 		"a later round/store outage":                       {2, journal.OutcomeOK},
 	} {
 		resendName, eventName, _ := strings.Cut(name, "/")
