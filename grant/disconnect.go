@@ -31,7 +31,7 @@ func Forget(ctx context.Context, store tokenstore.Store, consents *Consents, own
 	}
 	var all []Forgotten
 	var errs error
-	for _, key := range keys {
+	for _, key := range ownershipLast(keys) {
 		switch {
 		case isGrant(key):
 			stored, err := store.Load(ctx, key)
@@ -54,6 +54,20 @@ func Forget(ctx context.Context, store tokenstore.Store, consents *Consents, own
 		errs = errors.Join(errs, store.Delete(ctx, key, 0))
 	}
 	return all, errs
+}
+
+// ownershipLast moves the ownership records to the end of keys. Such a record may hold the claim of a refresh in flight. If it
+// were deleted before its grant, another process could send the same refresh token again.
+func ownershipLast(keys []tokenstore.Key) []tokenstore.Key {
+	var others, ownerships []tokenstore.Key
+	for _, key := range keys {
+		if isOwnership(key) {
+			ownerships = append(ownerships, key)
+		} else {
+			others = append(others, key)
+		}
+	}
+	return append(others, ownerships...)
 }
 
 // Tenant returns the grant's tenant.
