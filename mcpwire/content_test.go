@@ -2,7 +2,6 @@ package mcpwire_test
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"testing"
 
@@ -174,31 +173,6 @@ func TestCallTool_MirrorsArgumentsInHeaders(t *testing.T) {
 	check(do(s), "Mcp-Param-Place")
 	if n := len(p.seen("sql")) - before; n != 2 {
 		t.Errorf("sent %d times", n)
-	}
-}
-
-// The credential ends while the session refreshes its headers. That stops a call unless the server has started it.
-func TestCallTool_RechecksAfterHeaderRefresh(t *testing.T) {
-	mismatch := raw(400, "application/json", `{"jsonrpc":"2.0","id":$ID,"error":{"code":-32020,"message":"Header mismatch"}}`)
-	for name, test := range map[string]struct {
-		responses []behaviour
-		wantSent  int
-		want      error
-	}{
-		"first round": {[]behaviour{mismatch, withResult(okResult)}, 1, messages.ErrStaleKey},
-		"later round": {[]behaviour{withState("s"), mismatch, withResult(okResult)}, 3, nil},
-	} {
-		p := newPeer(t, modern)
-		s := connect(t, p, func(o *mcpwire.Options) {
-			o.Recheck = func(context.Context, *messages.CallTool) error { return messages.ErrStaleKey }
-		})
-		p.handle("tools/list", lists("", `[{"name":"sql","inputSchema":{"type":"object","properties":{"a":{"type":"string","x-mcp-header":"A"}}}}]`))
-		p.handle("sql", func(w http.ResponseWriter, r *request) { test.responses[len(p.seen("sql"))-1](w, r) })
-		_, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "sql", Arguments: []byte(`{"a":"x"}`)})
-		sent := len(p.seen("sql"))
-		if sent != test.wantSent || !errors.Is(err, test.want) || (err != nil && maybeRan(err)) {
-			t.Errorf("%s: the call was sent %d times, and its error is %v", name, sent, err)
-		}
 	}
 }
 

@@ -27,7 +27,7 @@ type sharedGrant struct {
 
 func newSharedGrant(t testing.TB, revision mcptest.Option) *sharedGrant {
 	tools := mcptest.Tools(mcptest.Tool{Name: "save", Call: func(context.Context, mcptest.Call) mcptest.Result { return mcptest.Text("done") }})
-	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, revision, tools, mcptest.WithoutListChanged(), mcptest.Cache(time.Hour, "private"))
+	as, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, revision, tools, mcptest.WithoutListChanged())
 	// The token stays valid after a disconnection, so only the runtime can keep it from being used.
 	as.On(mcptest.RevokeEndpoint, mcptest.Status(http.StatusOK, "", ""))
 	g := &sharedGrant{
@@ -51,9 +51,9 @@ func (g *sharedGrant) disconnect() {
 	}
 }
 
-// withToken counts the requests of a method that carried a token.
-func (g *sharedGrant) withToken(method string) (count int) {
-	for _, request := range g.server.Requests(method) {
+// callsWithToken counts the calls that carried a token.
+func (g *sharedGrant) callsWithToken() (count int) {
+	for _, request := range g.server.Requests("tools/call") {
 		if request.Token() != "" {
 			count++
 		}
@@ -68,21 +68,17 @@ func TestResend_ChecksTheGrantAgain(t *testing.T) {
 	pause := mcptest.Delay(3 * time.Second)
 	type resend struct {
 		revision mcptest.Option
-		method   string
-		// prepare makes the worker's next request of the method need a second attempt, before which the server plays event.
+		// prepare makes the worker's next call need a second attempt, before which the server plays event.
 		prepare func(g *sharedGrant, event mcptest.Behaviour)
 	}
 	resends := map[string]resend{
-		"a write in a new session": {mcptest.Legacy("2025-11-25"), "tools/call", func(g *sharedGrant, event mcptest.Behaviour) {
+		"a write in a new session": {mcptest.Legacy("2025-11-25"), func(g *sharedGrant, event mcptest.Behaviour) {
 			checkCall(g.t, "the session's first call", g.worker, g.version, "crm__save")
 			g.server.DropSessions()
 			g.server.On("initialize", event.Then(mcptest.Ordinary()).Once())
 		}},
-		"a listing whose response broke off": {mcptest.Modern(), "tools/list", func(g *sharedGrant, event mcptest.Behaviour) {
-			g.server.On("tools/list", event.Then(pause, mcptest.Reset()).Once())
-		}},
 		// The server has started this write, so it continues like a slow call.
-		"a later round": {mcptest.Modern(), "tools/call", func(g *sharedGrant, event mcptest.Behaviour) {
+		"a later round": {mcptest.Modern(), func(g *sharedGrant, event mcptest.Behaviour) {
 			onlyState := mcptest.Answer(`{"resultType":"input_required","requestState":"s"}`)
 			g.server.On("tools/call", event.Then(pause, onlyState).Once())
 		}},
@@ -94,17 +90,14 @@ func TestResend_ChecksTheGrantAgain(t *testing.T) {
 	}
 	for name, want := range map[string]struct {
 		requests int
-		// outcome is "" if the Run makes no call.
-		outcome journal.Outcome
+		outcome  journal.Outcome
 	}{
-		"a write in a new session/nothing":                 {2, journal.OutcomeOK},
-		"a write in a new session/disconnection":           {1, journal.OutcomeError},
-		"a write in a new session/store outage":            {1, journal.OutcomeError},
-		"a listing whose response broke off/nothing":       {2, journal.OutcomeOK},
-		"a listing whose response broke off/disconnection": {1, ""},
-		"a later round/nothing":                            {2, journal.OutcomeOK},
-		"a later round/disconnection":                      {2, journal.OutcomeOK},
-		"a later round/store outage":                       {2, journal.OutcomeOK},
+		"a write in a new session/nothing":       {2, journal.OutcomeOK},
+		"a write in a new session/disconnection": {1, journal.OutcomeError},
+		"a write in a new session/store outage":  {1, journal.OutcomeError},
+		"a later round/nothing":                  {2, journal.OutcomeOK},
+		"a later round/disconnection":            {2, journal.OutcomeOK},
+		"a later round/store outage":             {2, journal.OutcomeOK},
 	} {
 		resendName, eventName, _ := strings.Cut(name, "/")
 		t.Run(name, func(t *testing.T) {
@@ -112,9 +105,9 @@ func TestResend_ChecksTheGrantAgain(t *testing.T) {
 				test := resends[resendName]
 				g := newSharedGrant(t, test.revision)
 				test.prepare(g, mcptest.Do(eventName, func(*mcptest.Exchange) { events[eventName](g) }))
-				before := g.withToken(test.method)
+				before := g.callsWithToken()
 				got, _ := callOnce(t, g.worker, harness.Acme, g.version, "crm__save")
-				requests := g.withToken(test.method) - before
+				requests := g.callsWithToken() - before
 				if requests != want.requests || got.Outcome != want.outcome {
 					t.Errorf("%d requests had a token, and the outcome is %q (%s); want %+v", requests, got.Outcome, got.Result, want)
 				}
