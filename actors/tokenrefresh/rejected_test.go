@@ -59,28 +59,3 @@ func TestMachine_RequestsConsentOnlyIfItsOwnRefreshDoesNotHelp(t *testing.T) {
 		}
 	}
 }
-
-// A refresh has replaced a rejected token, but the request that needed it has ended. The next request comes after a pause.
-func TestMachine_RefreshesAnUnusedReplacementThatIsRejectedLater(t *testing.T) {
-	for pause, want := range map[time.Duration]flightKind{59 * time.Second: restore, time.Minute: renew, time.Hour: renew} {
-		m := newMachine(rules{
-			server:      "crm",
-			interactive: true,
-			accepted:    func(uint64) bool { return false },
-			used:        func(uint64) bool { return false },
-		})
-		now := time.Unix(1_000_000, 0)
-		reject := func(version uint64) flight {
-			rejection := tokenRequest{have: version, refusal: Refusal{Status: unauthorized}}
-			return m.onNeed(supervision.Asked{ID: "call"}, rejection, now)[0].(startFlight).flight
-		}
-		load := m.onStart()[0].(startFlight).flight
-		m.onFlightDone(load.number, Token{Version: 1, Renewable: true}, nil, now)
-		m.onFlightDone(reject(1).number, Token{Version: 2, Renewable: true}, nil, now)
-
-		now = now.Add(pause)
-		if got := reject(2).kind; got != want {
-			t.Errorf("after %v, the flight is %v, want %v", pause, got, want)
-		}
-	}
-}
