@@ -34,26 +34,37 @@ func Forget(ctx context.Context, store tokenstore.Store, consents *Consents, own
 	for _, key := range ownershipLast(keys) {
 		switch {
 		case isGrant(key):
-			stored, err := store.Load(ctx, key)
-			if err == nil && stored.Version != 0 {
-				if held, err := decode(stored); err == nil {
-					all = append(all, Forgotten{key.Owner, held})
-					if len(held.redirectURIs) > 0 { // only a user's grant has them
-						errs = errors.Join(errs, saveEnded(ctx, store, key, held))
-					}
-				}
-			}
+			deleted, err := forgetGrant(ctx, store, key)
+			all = append(all, deleted...)
+			errs = errors.Join(errs, err)
 		case isConsent(key):
 			errs = errors.Join(errs, endConsent(ctx, store, key))
 			consents.forget(key)
-			continue
-		case isOwnership(key): // deleting it prevents an exchange in flight from storing its result
-		default:
-			continue
+		case isOwnership(key): // deleting it prevents a first token request in flight from storing its result
+			errs = errors.Join(errs, store.Delete(ctx, key, 0))
 		}
-		errs = errors.Join(errs, store.Delete(ctx, key, 0))
 	}
 	return all, errs
+}
+
+// forgetGrant deletes a grant's record, even if it is unreadable. Another process may store a refreshed token just then, which
+// must be revoked too. So forgetGrant deletes only the version that it has read, and returns every version that it has seen.
+func forgetGrant(ctx context.Context, store tokenstore.Store, key tokenstore.Key) (seen []Forgotten, errs error) {
+	for {
+		stored, err := store.Load(ctx, key)
+		if err != nil || stored.Version == 0 {
+			return seen, errors.Join(errs, store.Delete(ctx, key, 0))
+		}
+		if held, err := decode(stored); err == nil {
+			seen = append(seen, Forgotten{key.Owner, held})
+			if len(held.redirectURIs) > 0 { // only a user's grant has them
+				errs = errors.Join(errs, saveEnded(ctx, store, key, held))
+			}
+		}
+		if err := store.Delete(ctx, key, stored.Version); asConflict(err) == nil {
+			return seen, errors.Join(errs, err)
+		}
+	}
 }
 
 // ownershipLast moves the ownership records to the end of keys. Such a record may hold the claim of a refresh in flight. If it
