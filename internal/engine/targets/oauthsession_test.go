@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
 // openStream is a session whose Watch succeeds immediately.
@@ -21,7 +21,7 @@ func (openStream) Watch(_ context.Context, _ string, opened, _ func()) (bool, er
 
 func TestWatch_WaitsForTheGrantOnlyToOpenAStream(t *testing.T) {
 	for _, hasOwnStream := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		testenv.Bubble(t, func(t *testing.T) {
 			// The keeper never loads its grant, as if the token store hung.
 			check := grantCheck{keeper: grant.NewKeeper(grant.Options{}), confirmed: &atomic.Pointer[time.Time]{}}
 			session := oauthSession{Session: openStream{}, grantCheck: check, hasOwnStream: hasOwnStream}
