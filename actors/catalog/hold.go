@@ -24,10 +24,8 @@ func (m *machine) onRequestAfterCall(asked supervision.Asked, fresh bool, result
 // servesListFromBefore reports whether a request would now get a list whose fetch may have started before the given time.
 func (m *machine) servesListFromBefore(at time.Time) bool {
 	switch m.state {
-	case Fresh:
-		return !m.startedAt.After(at)
-	case Refreshing: // startedAt belongs to the fetch in flight, and the list that is served is older
-		return true
+	case Fresh, Refreshing:
+		return !m.listedAt.After(at)
 	case Fetching:
 		return !m.changed && !m.startedAt.After(at)
 	default:

@@ -52,8 +52,9 @@ type machine struct {
 	// closed is the error that requests get while there is no session.
 	closed error
 
-	// snapshot is the most recently fetched list, or nil. expires is the end of its TTL.
+	// snapshot is the most recently fetched list, or nil. listedAt is the start of its fetch, and expires the end of its TTL.
 	snapshot *messages.Snapshot
+	listedAt time.Time
 	expires  time.Time
 	versions *versionCounter
 
@@ -302,6 +303,7 @@ func (m *machine) store(snapshot *messages.Snapshot, ttl *time.Duration, now tim
 	snapshot.TtlMs = lifetime.Milliseconds()
 	snapshot.FetchedUnixMs = now.UnixMilli()
 	m.snapshot = snapshot
+	m.listedAt = m.startedAt
 	m.expires = now.Add(lifetime)
 	var effects []effect
 	for asked, wanted := range m.waiting {
