@@ -52,7 +52,7 @@ func TestApproval_RepeatsTheCallAfterALongText(t *testing.T) {
 // Every row has a margin, fits the terminal and has no control character, and the rows hold the whole text.
 func TestApproval_TextCannotLeaveItsMargin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		character := rapid.OneOf(rapid.Rune(), rapid.SampledFrom([]rune("\n\r\t \x1b\u009b\u2028\u202e値")))
+		character := rapid.OneOf(rapid.Rune(), rapid.SampledFrom([]rune("\n\r\t \x1b\u009b\u2028\u202e\u3000値")))
 		text := rapid.StringOfN(character, 0, 300, -1).Draw(t, "text")
 		var shown string
 		for _, row := range NewTranscript(false, approvalWidth).textBlocks([]string{text})[1:] {
@@ -61,7 +61,8 @@ func TestApproval_TextCannotLeaveItsMargin(t *testing.T) {
 				content = strings.TrimPrefix(row, indent+lineMargin)
 				shown += "\n"
 			}
-			hasControl := strings.ContainsFunc(row, func(r rune) bool { return r != '\t' && !unicode.IsPrint(r) })
+			// A wide space is kept between Japanese letters, and the comparison below checks where.
+			hasControl := strings.ContainsFunc(row, func(r rune) bool { return r != '\t' && r != '\u3000' && !unicode.IsPrint(r) })
 			if content == row || hasControl || fitColumns(row, approvalWidth) < len(row) {
 				t.Fatalf("unsafe row %q", row)
 			}
