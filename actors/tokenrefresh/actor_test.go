@@ -30,6 +30,8 @@ type keeper struct {
 	overlapped      atomic.Bool
 	// err, if not nil, fails every request.
 	err error
+	// idle means that no token is ever sent.
+	idle bool
 }
 
 func (k *keeper) get(ctx context.Context) (tokenrefresh.Token, error) {
@@ -60,8 +62,8 @@ func (k *keeper) Renew(ctx context.Context, _ uint64, _ tokenrefresh.Refusal) (t
 func (k *keeper) Obtain(ctx context.Context, _ []string, _ tokenrefresh.Refusal, _ bool) (tokenrefresh.Token, error) {
 	return k.get(ctx)
 }
-func (*keeper) Used(uint64) bool     { return true }
-func (*keeper) Accepted(uint64) bool { return true }
+func (k *keeper) Used(uint64) bool     { return !k.idle }
+func (k *keeper) Accepted(uint64) bool { return !k.idle }
 
 // parent stands in for the connection actor.
 type parent struct {
@@ -138,6 +140,25 @@ func TestActor_EachCallerHasItsOwnDeadline(t *testing.T) {
 		})
 		callers.Wait()
 	})
+}
+
+// Token 2 replaces a rejected one, and is itself rejected after a pause.
+func TestActor_RefreshesAReplacementThatLayUnused(t *testing.T) {
+	for pause, want := range map[time.Duration]uint64{999 * time.Millisecond: 0, 1001 * time.Millisecond: 3} {
+		k := &keeper{lifetime: time.Hour, idle: true}
+		withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
+			for _, request := range []*messages.NeedToken{{}, {Have: 1, Status: 401}} {
+				if _, err := ask(request); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(pause)
+			ready, err := ask(&messages.NeedToken{Have: 2, Status: 401})
+			if ready.GetVersion() != want {
+				t.Errorf("after %v, got version %d (%v), want %d", pause, ready.GetVersion(), err, want)
+			}
+		})
+	}
 }
 
 // A used token is refreshed at a random time in the last fifth of its lifetime. The first token may be

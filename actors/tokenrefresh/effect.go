@@ -29,6 +29,8 @@ type (
 		at      time.Time
 		spread  time.Duration
 	}
+	// checkUse schedules onUseDue after useWindow.
+	checkUse     struct{ version uint64 }
 	respondReady struct {
 		asked   supervision.Asked
 		version uint64
@@ -45,6 +47,7 @@ func (startFlight) isEffect()    {}
 func (retryAfter) isEffect()     {}
 func (backOff) isEffect()        {}
 func (refreshAt) isEffect()      {}
+func (checkUse) isEffect()       {}
 func (respondReady) isEffect()   {}
 func (respondFailure) isEffect() {}
 func (reportFailure) isEffect()  {}
