@@ -82,9 +82,12 @@ func (r *walkRun) continues(earlier *walkRun) bool {
 	return r.previous != nil && (r.previous == earlier || r.previous.continues(earlier))
 }
 
-// sameConversation returns the refunds of the user who owns a Run.
+// sameConversation returns the refunds of a Run's conversation. A user has only one with the agent that makes refunds, and
+// the chats with the reader are separate from it.
 func (l *walkLog) sameConversation(run *walkRun) []*walkCall {
-	return slices.DeleteFunc(slices.Clone(l.calls), func(call *walkCall) bool { return call.run.start.Scope != run.start.Scope })
+	return slices.DeleteFunc(slices.Clone(l.calls), func(call *walkCall) bool {
+		return call.run.start.Scope != run.start.Scope || call.run.root.start.Spec != run.root.start.Spec
+	})
 }
 
 // missingWrite returns a write that a request must show or list, and does not.

@@ -111,6 +111,7 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"a login and a denial":                 "send delegatewiki; connect + decline; disconnect; send wiki; queue single; send wiki; steer chat + connect",
 		"a login and a repeated request":       "connect-repeat wiki; disconnect; connect-repeat delegatewiki",
 		"a login for one card":                 "send wiki; connect-dialog; connect-card; disconnect; send delegatewiki; connect-card; disconnect; send wiki; interrupt single",
+		"a login beside another conversation":  "stranger report; login-for-one-chat",
 		"a login for one chat":                 "login-for-one-chat; restart; login-for-one-chat ag-ui 1; send wiki; login-for-one-chat ai-sdk 2 + connect",
 		"a retry":                              "send single hang; cancel; retry; deny",
 		"an SDK's retries":                     "sdk-retry program respond hang; sdk-retry stream",
