@@ -30,8 +30,11 @@ type keeper struct {
 	overlapped      atomic.Bool
 	// err, if not nil, fails every request.
 	err error
-	// idle means that no token is ever sent.
-	idle bool
+	// needsUser means that the grant is a user's, who can be prompted. unused means that no token is ever sent.
+	needsUser, unused bool
+	// refreshesFail makes every further refresh fail like an outage.
+	refreshesFail atomic.Bool
+	consents      atomic.Int64
 }
 
 func (k *keeper) get(ctx context.Context) (tokenrefresh.Token, error) {
@@ -56,14 +59,20 @@ func (k *keeper) get(ctx context.Context) (tokenrefresh.Token, error) {
 func (*keeper) Restore(context.Context) (tokenrefresh.Token, error) { return tokenrefresh.Token{}, nil }
 
 func (k *keeper) Renew(ctx context.Context, _ uint64, _ tokenrefresh.Refusal) (tokenrefresh.Token, error) {
+	if k.refreshesFail.Load() {
+		return tokenrefresh.Token{}, failure.New(failure.KindMcpServerUnreachable, "the token endpoint returned 502", nil)
+	}
 	return k.get(ctx)
 }
 
-func (k *keeper) Obtain(ctx context.Context, _ []string, _ tokenrefresh.Refusal, _ bool) (tokenrefresh.Token, error) {
+func (k *keeper) Obtain(ctx context.Context, _ []string, _ tokenrefresh.Refusal, person bool) (tokenrefresh.Token, error) {
+	if person {
+		k.consents.Add(1)
+	}
 	return k.get(ctx)
 }
-func (k *keeper) Used(uint64) bool     { return !k.idle }
-func (k *keeper) Accepted(uint64) bool { return !k.idle }
+func (k *keeper) Used(uint64) bool     { return !k.unused }
+func (k *keeper) Accepted(uint64) bool { return !k.unused }
 
 // parent stands in for the connection actor.
 type parent struct {
@@ -89,6 +98,7 @@ func withOwner(t *testing.T, k *keeper, test func(t *testing.T, ask func(*messag
 		defer supervision.Shutdown(system)
 		connection := &parent{states: make(chan string, 10_000), props: tokenrefresh.Props(tokenrefresh.Deps{
 			Keeper: k, Scopes: func(challenge []string) []string { return challenge }, Server: "crm", Logger: zap.NewNop(),
+			Interactive: k.needsUser, Reachable: k.needsUser,
 		})}
 		self := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return connection }))
 		test(t, func(request *messages.NeedToken) (*messages.TokenReady, error) {
@@ -142,23 +152,22 @@ func TestActor_EachCallerHasItsOwnDeadline(t *testing.T) {
 	})
 }
 
-// Token 2 replaces a rejected one, and is itself rejected after a pause.
-func TestActor_RefreshesAReplacementThatLayUnused(t *testing.T) {
-	for pause, want := range map[time.Duration]uint64{999 * time.Millisecond: 0, 1001 * time.Millisecond: 3} {
-		k := &keeper{lifetime: time.Hour, idle: true}
-		withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
-			for _, request := range []*messages.NeedToken{{}, {Have: 1, Status: 401}} {
-				if _, err := ask(request); err != nil {
-					t.Fatal(err)
-				}
+// The server rejects a token and, much later, its replacement. Refreshes fail by then, so only a login can help.
+func TestActor_PromptsForARejectedReplacementWhileRefreshesFail(t *testing.T) {
+	k := &keeper{lifetime: time.Hour, needsUser: true, unused: true}
+	withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
+		for _, request := range []*messages.NeedToken{{}, {Have: 1, Status: 401}} {
+			if _, err := ask(request); err != nil {
+				t.Fatal(err)
 			}
-			time.Sleep(pause)
-			ready, err := ask(&messages.NeedToken{Have: 2, Status: 401})
-			if ready.GetVersion() != want {
-				t.Errorf("after %v, got version %d (%v), want %d", pause, ready.GetVersion(), err, want)
-			}
-		})
-	}
+		}
+		time.Sleep(2 * time.Minute)
+		k.refreshesFail.Store(true)
+		_, err := ask(&messages.NeedToken{Have: 2, Status: 401})
+		if err != nil || k.consents.Load() != 2 {
+			t.Errorf("the user has logged in %d times, want 2 (%v)", k.consents.Load(), err)
+		}
+	})
 }
 
 // A used token is refreshed at a random time in the last fifth of its lifetime. The first token may be

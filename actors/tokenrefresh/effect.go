@@ -29,8 +29,6 @@ type (
 		at      time.Time
 		spread  time.Duration
 	}
-	// checkUse schedules onUseDue after useWindow.
-	checkUse     struct{ version uint64 }
 	respondReady struct {
 		asked   supervision.Asked
 		version uint64
@@ -47,7 +45,6 @@ func (startFlight) isEffect()    {}
 func (retryAfter) isEffect()     {}
 func (backOff) isEffect()        {}
 func (refreshAt) isEffect()      {}
-func (checkUse) isEffect()       {}
 func (respondReady) isEffect()   {}
 func (respondFailure) isEffect() {}
 func (reportFailure) isEffect()  {}

@@ -53,47 +53,6 @@ func TestMachine_RequestsConsentOnlyIfItsOwnRefreshDoesNotHelp(t *testing.T) {
 			default:
 				t.Fatalf("%s: unexpected effect %+v after %v", name, e, got)
 			}
-			effects = slices.DeleteFunc(effects, func(e effect) bool { return e == checkUse{m.token.Version} })
-		}
-		if !slices.Equal(got, test.want) {
-			t.Errorf("%s: flights %v, want %v", name, got, test.want)
-		}
-	}
-}
-
-// The server rejects each token in turn. A replacement is not sent in time if the request that needed it has ended.
-func TestMachine_RefreshesAnUnusedReplacementOnce(t *testing.T) {
-	for name, test := range map[string]struct {
-		sent, accepted []uint64
-		want           []flightKind
-	}{
-		"the replacement is sent in time": {sent: []uint64{2}, want: []flightKind{renew, restore, requestConsent}},
-		"only the second one is":          {sent: []uint64{3}, want: []flightKind{renew, renew, restore, requestConsent}},
-		"none is":                         {want: []flightKind{renew, renew, restore, requestConsent}},
-		"none is, but the second works":   {accepted: []uint64{3}, want: []flightKind{renew, renew, renew, renew, restore}},
-	} {
-		m := newMachine(rules{
-			server:      "crm",
-			interactive: true,
-			reachable:   true,
-			scopes:      func([]string) []string { return nil },
-			accepted:    func(version uint64) bool { return slices.Contains(test.accepted, version) },
-			used:        func(version uint64) bool { return slices.Contains(test.sent, version) },
-		})
-		now := time.Unix(1_000_000, 0)
-		next := m.onStart()[0].(startFlight).flight
-
-		var got []flightKind
-		for version := range uint64(len(test.want)) {
-			token := Token{Version: version + 1, Renewable: true}
-			effects := m.onFlightDone(next.number, token, nil, now)
-			m.onUseDue(token.Version + 100) // the timer of another token
-			if slices.Contains(effects, effect(checkUse{token.Version})) {
-				m.onUseDue(token.Version)
-			}
-			rejection := tokenRequest{have: token.Version, refusal: Refusal{Status: unauthorized}}
-			next = m.onNeed(supervision.Asked{ID: "call"}, rejection, now)[0].(startFlight).flight
-			got = append(got, next.kind)
 		}
 		if !slices.Equal(got, test.want) {
 			t.Errorf("%s: flights %v, want %v", name, got, test.want)
