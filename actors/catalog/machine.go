@@ -267,6 +267,7 @@ func (m *machine) onFetched(number uint64, snapshot *messages.Snapshot, ttl *tim
 		}
 		effects = append(m.failWaiting(err), reportFailed{err})
 	} else {
+		m.listedAt = m.startedAt
 		effects = m.store(snapshot, ttl, now)
 		m.becomeFetched()
 	}
@@ -303,7 +304,6 @@ func (m *machine) store(snapshot *messages.Snapshot, ttl *time.Duration, now tim
 	snapshot.TtlMs = lifetime.Milliseconds()
 	snapshot.FetchedUnixMs = now.UnixMilli()
 	m.snapshot = snapshot
-	m.listedAt = m.startedAt
 	m.expires = now.Add(lifetime)
 	var effects []effect
 	for asked, wanted := range m.waiting {
