@@ -82,8 +82,8 @@ func (r *walkRun) continues(earlier *walkRun) bool {
 	return r.previous != nil && (r.previous == earlier || r.previous.continues(earlier))
 }
 
-// sameConversation returns the refunds of a Run's conversation. A user has only one with the agent that makes refunds, and
-// the chats with the reader are separate from it.
+// sameConversation returns the refunds of a Run's conversation. Each user has one conversation with the agent that makes
+// refunds. Chats with the agent "reader" are other conversations, and have no refunds.
 func (l *walkLog) sameConversation(run *walkRun) []*walkCall {
 	return slices.DeleteFunc(slices.Clone(l.calls), func(call *walkCall) bool {
 		return call.run.start.Scope != run.start.Scope || call.run.root.start.Spec != run.root.start.Spec
