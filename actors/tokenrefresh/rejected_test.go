@@ -59,3 +59,53 @@ func TestMachine_RequestsConsentOnlyIfItsOwnRefreshDoesNotHelp(t *testing.T) {
 		}
 	}
 }
+
+// The server rejects each token in turn, and an operation may end before it has tried its replacement.
+func TestMachine_GivesANewOperationOneExtraRefresh(t *testing.T) {
+	const first, repeated = true, false
+	for name, test := range map[string]struct {
+		rejections []bool
+		// accepted is a token that the server accepts before it rejects it, and last is one that cannot be refreshed.
+		accepted, last uint64
+		want           []flightKind
+	}{
+		"the same operation reports the replacement": {
+			rejections: []bool{first, repeated, first}, want: []flightKind{renew, restore, requestConsent},
+		},
+		"another operation reports it": {
+			rejections: []bool{first, first, repeated, first}, want: []flightKind{renew, renew, restore, requestConsent},
+		},
+		"every operation ends during its refresh": {
+			rejections: []bool{first, first, first, first}, want: []flightKind{renew, renew, restore, requestConsent},
+		},
+		"an accepted token allows another extra refresh": {
+			rejections: []bool{first, first, first, first, first}, accepted: 3, want: []flightKind{renew, renew, renew, renew, restore},
+		},
+		"there is no refresh token": {
+			rejections: []bool{first, first}, last: 2, want: []flightKind{renew, restore},
+		},
+	} {
+		m := newMachine(rules{
+			server:      "crm",
+			interactive: true,
+			reachable:   true,
+			scopes:      func([]string) []string { return nil },
+			accepted:    func(version uint64) bool { return version == test.accepted },
+		})
+		now := time.Unix(1_000_000, 0)
+		next := m.onStart()[0].(startFlight).flight
+
+		var got []flightKind
+		var version uint64
+		for _, isFirst := range test.rejections {
+			version++
+			m.onFlightDone(next.number, Token{Version: version, Renewable: version != test.last}, nil, now)
+			rejection := tokenRequest{have: version, refusal: Refusal{Status: unauthorized}, firstRejection: isFirst}
+			next = m.onNeed(supervision.Asked{ID: "call"}, rejection, now)[0].(startFlight).flight
+			got = append(got, next.kind)
+		}
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: flights %v, want %v", name, got, test.want)
+		}
+	}
+}
