@@ -65,9 +65,9 @@ func TestMachine_GivesANewOperationOneExtraRefresh(t *testing.T) {
 	const first, repeated = true, false
 	for name, test := range map[string]struct {
 		rejections []bool
-		// accepted is a token that the server accepts before it rejects it, and last is one that cannot be refreshed.
-		accepted, last uint64
-		want           []flightKind
+		// accepted is a token that the server accepts before it rejects it, adopted is another process's, and last cannot be refreshed.
+		accepted, adopted, last uint64
+		want                    []flightKind
 	}{
 		"the same operation reports the replacement": {
 			rejections: []bool{first, repeated, first}, want: []flightKind{renew, restore, requestConsent},
@@ -80,6 +80,9 @@ func TestMachine_GivesANewOperationOneExtraRefresh(t *testing.T) {
 		},
 		"an accepted token allows another extra refresh": {
 			rejections: []bool{first, first, first, first, first}, accepted: 3, want: []flightKind{renew, renew, renew, renew, restore},
+		},
+		"another process's token allows none": {
+			rejections: []bool{first, first, first, first}, adopted: 3, want: []flightKind{renew, renew, renew, restore},
 		},
 		"there is no refresh token": {
 			rejections: []bool{first, first}, last: 2, want: []flightKind{renew, restore},
@@ -99,7 +102,8 @@ func TestMachine_GivesANewOperationOneExtraRefresh(t *testing.T) {
 		var version uint64
 		for _, isFirst := range test.rejections {
 			version++
-			m.onFlightDone(next.number, Token{Version: version, Renewable: version != test.last}, nil, now)
+			token := Token{Version: version, Renewable: version != test.last, Adopted: version == test.adopted}
+			m.onFlightDone(next.number, token, nil, now)
 			rejection := tokenRequest{have: version, refusal: Refusal{Status: unauthorized}, firstRejection: isFirst}
 			next = m.onNeed(supervision.Asked{ID: "call"}, rejection, now)[0].(startFlight).flight
 			got = append(got, next.kind)
