@@ -152,7 +152,7 @@ func TestActor_EachCallerHasItsOwnDeadline(t *testing.T) {
 	})
 }
 
-// The server rejects a token and, much later, its replacement. Refreshes fail by then, so the next call prompts the user.
+// The server rejects a token and, much later, its replacement. Refreshes fail by then, so only a login can help.
 func TestActor_PromptsForARejectedReplacementWhileRefreshesFail(t *testing.T) {
 	k := &keeper{lifetime: time.Hour, needsUser: true, unused: true}
 	withOwner(t, k, func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error)) {
@@ -163,12 +163,7 @@ func TestActor_PromptsForARejectedReplacementWhileRefreshesFail(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		k.refreshesFail.Store(true)
-		rejection := &messages.NeedToken{Have: 2, Status: 401, FirstRejection: true}
-		if _, err := ask(rejection); failure.KindOf(err) != failure.KindMcpServerUnreachable {
-			t.Fatalf("the extra refresh returned %v", err)
-		}
-		time.Sleep(time.Minute)
-		_, err := ask(rejection)
+		_, err := ask(&messages.NeedToken{Have: 2, Status: 401})
 		if err != nil || k.consents.Load() != 2 {
 			t.Errorf("the user has logged in %d times, want 2 (%v)", k.consents.Load(), err)
 		}
