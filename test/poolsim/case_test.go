@@ -147,6 +147,8 @@ type user struct {
 	// isBeingErased is set when the erasure of the user's tenant starts, and erasedAt when it has finished.
 	isBeingErased bool
 	erasedAt      time.Time
+	// disconnecting counts the user's calls of Disconnect that have not returned yet, by server.
+	disconnecting map[*server]int
 }
 
 func (u *user) String() string { return u.Tenant + "/" + u.Principal }
@@ -185,7 +187,7 @@ func newWorld(t testing.TB, seed uint64) *world {
 		w.journal = harness.NewStore(t) // an erasure needs a durable store
 	}
 	for _, scope := range scopes {
-		u := &user{Scope: scope}
+		u := &user{Scope: scope, disconnecting: map[*server]int{}}
 		w.rotateKey(u)
 		w.users = append(w.users, u)
 	}

@@ -132,7 +132,7 @@ var excuses = map[invariant][]excuse{
 	needlessLogin: {
 		erasedTenant,
 		{"revocation", func(f finding) bool { return f.grant.wasRevoked }},
-		{"disconnection", func(f finding) bool { return f.grant.wasDisconnected }},
+		{"disconnection", func(f finding) bool { return f.grant.wasDisconnected || f.user.disconnecting[f.server] > 0 }},
 		lostRotation,
 		unstoredToken,
 		// The server has rejected a token that it had never accepted. A login is the documented remedy for that.

@@ -139,12 +139,12 @@ func (w *world) rejectClient(u *user, repairAt time.Time, work *sync.WaitGroup) 
 }
 
 // disconnect disconnects a user from a server. The grants that were in use before it started must not be used after it has
-// returned. A login that was in progress may or may not survive.
+// returned. A login that finishes in between may or may not survive.
 func (p *process) disconnect(u *user, s *server) {
 	var inUse []*grant
 	p.locked(func() {
+		u.disconnecting[s]++
 		for _, g := range p.issuer.grantsOf(u, s) {
-			g.wasDisconnected = true
 			if !g.usedAt.IsZero() {
 				inUse = append(inUse, g)
 			}
@@ -155,6 +155,7 @@ func (p *process) disconnect(u *user, s *server) {
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	u.disconnecting[s]--
 	for _, g := range p.issuer.grantsOf(u, s) {
 		g.wasDisconnected = true
 	}
