@@ -108,3 +108,19 @@ func TestWrapUp_ListingFailsJustAfterTheTimeForTheReport(t *testing.T) {
 		w.requireReport(false)
 	})
 }
+
+func TestWrapUp_PoolIsFullAtTheTimeForTheReport(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := reportingWorld(t, model.ToolCall{ID: "c", Name: "a__find"})
+		w.durable = rapid.Bool().Draw(t, "durable")
+		w.restart()
+		w.answerCall(await[sendCall](w), notSentBecause(errFull))
+
+		retry := await[sendCall](w)
+		w.setTime(w.machine.timePlan().ReportAt())
+		w.answerCall(retry, notSentBecause(errFull))
+		w.play()
+		w.requireOutcome("c", journal.OutcomeError)
+		w.requireReport(false)
+	})
+}
