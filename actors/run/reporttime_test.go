@@ -109,18 +109,16 @@ func TestWrapUp_ListingFailsJustAfterTheTimeForTheReport(t *testing.T) {
 	})
 }
 
-func TestWrapUp_PoolIsFullAtTheTimeForTheReport(t *testing.T) {
+// The pool is full at the time for the report, and then has room. If the Run gave up on the first write, the second would
+// run without it.
+func TestWrapUp_WritesOutlastABrieflyFullPool(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := reportingWorld(t, model.ToolCall{ID: "c", Name: "a__find"})
-		w.durable = rapid.Bool().Draw(t, "durable")
-		w.restart()
-		w.answerCall(await[sendCall](w), notSentBecause(errFull))
-
-		retry := await[sendCall](w)
+		w := reportingWorld(t, model.ToolCall{ID: "write", Name: "a__set"}, model.ToolCall{ID: "commit", Name: "a__set"})
 		w.setTime(w.machine.timePlan().ReportAt())
-		w.answerCall(retry, notSentBecause(errFull))
+		w.answerCall(await[sendCall](w), notSentBecause(errFull))
 		w.play()
-		w.requireOutcome("c", journal.OutcomeError)
-		w.requireReport(false)
+		w.requireOutcome("write", journal.OutcomeOK)
+		w.requireOutcome("commit", journal.OutcomeOK)
+		w.requireReport(true)
 	})
 }

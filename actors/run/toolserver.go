@@ -130,8 +130,8 @@ func (c *callRunner) onCallDone(done *messages.CallDone) {
 			return
 		}
 		// postpone scheduled no retry, for example because the Run is in-memory. If the call only lacked capacity,
-		// resend it after a backoff. A gateway client gets the error instead, and so does a Run whose report is due.
-		if lacksCapacity(done.GetFailure().Err()) && c.client == nil && !c.mustSettleNow() {
+		// resend it after a backoff. A gateway client gets the error instead.
+		if lacksCapacity(done.GetFailure().Err()) && c.client == nil {
 			call.retries++
 			c.resend(call, backoff.Delay(call.retries, 0, c.rules.jitter()))
 			return
