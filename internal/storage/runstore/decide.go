@@ -34,8 +34,8 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 		decision.Seen = cmp.Or(decision.Seen, state.Seq)
 		resumed, err := approval.Decide(state, decision, now)
 		if expired, late := errors.AsType[*approval.Expired](err); late {
-			if state.Owner != "" || state.HasTasks() {
-				return nil, err // calls are in flight; the Run's actor abandons it
+			if state.Owner != "" || state.HasTasks() || hasAnswers(state) {
+				return nil, err // calls are in flight or have answers; the Run's actor abandons it
 			}
 			return approval.Abandon(state, expired.Wait), err
 		}
