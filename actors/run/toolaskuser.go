@@ -6,18 +6,13 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/offer"
 )
 
 func init() {
-	register(toolkind.AskUser, inputTool{
-		key:      "question",
-		required: "answer",
-		form:     questionForm,
-		outcome:  questionOutcome,
-	}.executor())
+	register(toolkind.AskUser, inputTool{Form: inputtool.Forms[toolkind.AskUser], describe: questionForm}.executor())
 }
 
 func questionForm(route offer.Route) (string, object) {
@@ -33,12 +28,4 @@ func questionForm(route offer.Route) (string, object) {
 		field["description"] = "Answer " + strings.Join(quoted, ", ") + ", or in your own words."
 	}
 	return gjson.GetBytes(route.Arguments, "question").Str, object{"answer": field}
-}
-
-func questionOutcome(content gjson.Result) journal.ToolCallFinished {
-	result := "The user declined to answer."
-	if answer := content.Get("answer"); answer.Exists() {
-		result = answer.Str
-	}
-	return journal.ToolCallFinished{Outcome: journal.OutcomeOK, Result: result}
 }

@@ -5,24 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidwall/gjson"
-
-	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
 )
 
 func init() {
-	e := inputTool{
-		key:      "result",
-		required: "text",
-		form:     clientToolForm,
-		outcome:  clientToolOutcome,
-	}.executor()
+	e := inputTool{Form: inputtool.Forms[toolkind.Client], describe: clientToolForm}.executor()
 	e.resume = resumeClientCall
 	register(toolkind.Client, e)
 }
@@ -32,7 +24,7 @@ func init() {
 // that result becomes the outcome directly. Otherwise a changed policy could make a completed write look as if it had
 // failed. The same holds if the gate has denied a claim.
 func resumeClientCall(c *callRunner, call *toolCall, logged journal.Call, routeErr error) {
-	finished, answered := c.answeredOutcome(&logged)
+	finished, answered := inputtool.RecordedOutcome(&logged)
 	if answered && (logged.Decision.Claimant != "" || logged.Decision.Unknown || logged.Decision.Rule != "") {
 		c.settle(call, call.startedAt, finished)
 		return
@@ -88,37 +80,6 @@ func (j *journalWriter) onResultPollDue() {
 	}
 }
 
-// deniedClientOutcome returns the outcome "refused" for a call that the gate denied when a client process tried to claim
-// it.
-func deniedClientOutcome(decision journal.Resumed) journal.ToolCallFinished {
-	finished := failed(failure.New(failure.KindApprovalDenied, decision.Why, nil))
-	finished.Outcome = journal.OutcomeRefused
-	finished.Verdict = journal.VerdictDeny
-	finished.Rule = decision.Rule
-	return finished
-}
-
-// unknownClientOutcome returns the outcome "unknown" for a call that a client process has claimed, and that may or may
-// not have taken effect. responses is the JSON of the recorded answer, whose text field holds the reason.
-func unknownClientOutcome(responses []byte) journal.ToolCallFinished {
-	why := gjson.GetBytes(responses, "result.content.text").Str
-	return journal.ToolCallFinished{
-		Outcome: journal.OutcomeUnknown,
-		Result:  journal.UnknownResult,
-		Error:   journalError(failure.New(failure.KindOutcomeUnknown, "the outcome of the client's tool is unknown: "+why, nil)),
-	}
-}
-
-// withOmissionWarning adds a warning to the outcome of a claimed call if the client process has reported that it could not
-// send all of the function's result.
-func withOmissionWarning(finished journal.ToolCallFinished, result journal.Resumed) journal.ToolCallFinished {
-	if result.Claimant == "" || !gjson.GetBytes(result.Answer, "result.content.omitted").Bool() {
-		return finished
-	}
-	return journal.WithWarnings(finished, warning.ResultOmitted.New(finished.Name,
-		"the model did not get all of the result of %s, because the client could not send it; the client's log has the reason", finished.Name))
-}
-
 // withClientTools returns a copy of r whose host tools include the given client tools, in place of any earlier ones. A
 // client tool is one that the Run's caller executes itself, for example in a browser.
 func (r rules) withClientTools(tools []journal.ClientTool) rules {
@@ -158,15 +119,4 @@ func (t *turnRunner) updateClientTools() {
 func clientToolForm(route offer.Route) (string, object) {
 	return "The result of the client's tool " + route.Tool.Public,
 		object{"text": object{"type": "string", "title": "Result"}, "failed": object{"type": "boolean", "title": "The tool failed"}}
-}
-
-func clientToolOutcome(content gjson.Result) journal.ToolCallFinished {
-	switch text := content.Get("text"); {
-	case !text.Exists():
-		return failed(failure.New(failure.KindMcpToolError, "the client declined to run the tool", nil))
-	case content.Get("failed").Bool():
-		return failed(failure.New(failure.KindMcpToolError, "the client's tool failed: "+text.Str, nil))
-	default:
-		return journal.ToolCallFinished{Outcome: journal.OutcomeOK, Result: text.Str}
-	}
 }

@@ -117,8 +117,7 @@ func AnswerAndCancel(ctx context.Context, store journal.Store, id, by string, an
 }
 
 // hasAnswers reports whether a call has received an answer, but has no recorded outcome yet. Calls of ask_user and of
-// client tools receive such answers. Only the Run's actor can turn the answer into an outcome, so finishing the Run
-// without the actor would lose the answer.
+// client tools receive such answers. [journal.Settle] would lose the answer, so the Run's actor finishes such a Run.
 func hasAnswers(state *journal.State) bool {
 	return slices.ContainsFunc(state.Calls, func(call journal.Call) bool {
 		inProgress := call.Started != nil && call.Finished == nil

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -34,10 +35,12 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 		decision.Seen = cmp.Or(decision.Seen, state.Seq)
 		resumed, err := approval.Decide(state, decision, now)
 		if expired, late := errors.AsType[*approval.Expired](err); late {
-			if state.Owner != "" || state.HasTasks() || hasAnswers(state) {
-				return nil, err // calls are in flight or have answers; the Run's actor abandons it
+			if state.Owner != "" || state.HasTasks() {
+				return nil, err // calls are in flight; the Run's actor abandons it
 			}
-			return approval.Abandon(state, expired.Wait), err
+			entries := inputtool.WithAnswers(state, approval.Abandon(state, expired.Wait))
+			state.PrepareWarnings(entries, nil)
+			return entries, err
 		}
 		if err == nil {
 			err = checks.checkEntry(ctx, store, state, &resumed, now)
