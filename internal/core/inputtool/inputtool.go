@@ -41,7 +41,8 @@ func RecordedOutcome(call *journal.Call) (finished journal.ToolCallFinished, ok 
 		return finished, false
 	}
 	form, ok := Forms[toolkind.OfInput(call.Started.Server, call.Started.Name)]
-	if !ok {
+	isSubAgent := call.Started.Child != "" // it may have such a tool's name, and the answer is for its own Run
+	if !ok || isSubAgent {
 		return finished, false
 	}
 	decision := *call.Decision

@@ -160,7 +160,8 @@ func (s Set) Of(server, name string) narrow.Kind {
 }
 
 // OfInput returns the kind of a tool whose call waits for input. It needs no Spec, because a tool that only shares
-// its name with such a kind, such as a host tool named ask_user, never waits for input. A peer counts as a server.
+// its name with such a kind, such as a host tool named ask_user, never waits for input. The exception is a sub-agent,
+// whose call adopts the wait of its Run. A peer counts as a server.
 func OfInput(server, name string) narrow.Kind {
 	row := byName[name]
 	if row == nil {

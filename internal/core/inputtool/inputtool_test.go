@@ -1,0 +1,33 @@
+package inputtool_test
+
+import (
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// A sub-agent's call adopts the wait of its Run, so it can have an answer too. That answer is not the call's result.
+func TestRecordedOutcome_OnlyForToolsThatTheCallerAnswers(t *testing.T) {
+	const answer = `{"question":{"content":{"answer":"yes"}},"result":{"content":{"text":"paid"}}}`
+	for name, test := range map[string]struct {
+		started journal.ToolCallStarted
+		want    string
+	}{
+		"question":                       {journal.ToolCallStarted{Name: "ask_user"}, "yes"},
+		"client tool":                    {journal.ToolCallStarted{Name: "client__pay"}, "paid"},
+		"server named client":            {journal.ToolCallStarted{Name: "client__pay", Server: "client"}, ""},
+		"sub-agent named ask_user":       {journal.ToolCallStarted{Name: "ask_user", Child: "run_2"}, ""},
+		"sub-agent named as client tool": {journal.ToolCallStarted{Name: "client__pay", Child: "run_2"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			finished, ok := inputtool.RecordedOutcome(&journal.Call{
+				Started:  &test.started,
+				Decision: &journal.Resumed{Reason: journal.ReasonInput, Answer: []byte(answer)},
+			})
+			if ok != (test.want != "") || finished.Result != test.want {
+				t.Errorf("got %q and %v, want %q", finished.Result, ok, test.want)
+			}
+		})
+	}
+}
