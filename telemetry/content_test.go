@@ -91,9 +91,11 @@ func TestContent_OmitsInlineReasoning(t *testing.T) {
 // One tenant fills its share of the queue while the collector stalls.
 func TestContent_IsLimitedPerTenant(t *testing.T) {
 	testenv.Bulky(t)
-	traces, stalled := newCollector(t), make(chan struct{})
+	traces, arrived, stalled := newCollector(t), make(chan struct{}), make(chan struct{})
+	arrive := sync.OnceFunc(func() { close(arrived) })
 	release := sync.OnceFunc(func() { close(stalled) })
 	slow := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		arrive()
 		<-stalled
 		if r.ContentLength > 4<<20 {
 			t.Errorf("a request has %d bytes", r.ContentLength)
@@ -111,6 +113,7 @@ func TestContent_IsLimitedPerTenant(t *testing.T) {
 	for range runs {
 		run, err := p.Start(t.Context(), messages.Scope{Tenant: "noisy"}, version, long)
 		awaitRun(t, run, err)
+		<-arrived // otherwise the first request can take several Runs out of the queue
 	}
 	run, err := p.Start(t.Context(), messages.Scope{Tenant: "quiet"}, version, "hello")
 	awaitRun(t, run, err)
