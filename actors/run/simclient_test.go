@@ -7,6 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // checkLoginIsPossible checks that a Run does not wait for a login to a server whose grant has no user.
@@ -16,11 +17,16 @@ func (r *simRun) checkLoginIsPossible(wait journal.Suspended) {
 	}
 }
 
-// endsByRejectedClient reports whether a rejected client has failed the Run, or has failed a tool so often that the tool was
-// withheld and the model's further calls of it ended the Run.
-func (r *simRun) endsByRejectedClient(end journal.RunFinished) bool {
-	hasWithheldTool := slices.ContainsFunc(r.state.WarningDetails, func(one model.Warning) bool { return one.Code == model.WarningCode(warning.ToolWithheld) })
-	return (end.ServerRejected || hasWithheldTool) && strings.Contains(end.Error.Message, rejectionText)
+// mayEndByServer reports whether a server's failure may end a durable Run. That is so for a rejected client. The calls of
+// an optional server are not retried either, so its tool may be withheld, and the model's further calls then end the Run.
+func (r *simRun) mayEndByServer(end journal.RunFinished) bool {
+	isRejectedClient := strings.Contains(end.Error.Message, rejectionText)
+	return (isRejectedClient && end.ServerRejected) || slices.ContainsFunc(r.state.WarningDetails, func(one model.Warning) bool {
+		isCause := one.Code == model.WarningCode(warning.ToolWithheld) && strings.HasPrefix(end.Error.Message, one.Subject+" ")
+		alias, _, _ := strings.Cut(one.Subject, "__")
+		isOptional := slices.ContainsFunc(r.definition.MCPServers, func(s spec.Server) bool { return s.Name == alias && s.Optional })
+		return isCause && (isRejectedClient || isOptional)
+	})
 }
 
 // checkRetryOfClient checks that a Run waits for the repair of a client only after a user's decision, or for a task. The
