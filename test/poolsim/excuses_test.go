@@ -152,6 +152,11 @@ var excuses = map[invariant][]excuse{
 			return isLaterRound && isOtherProcess
 		}},
 	},
+	changeMissed: {
+		// A lost token response ends the grant only at its next refresh, which may follow the recovery. Until the user logs
+		// in again, no stream can open, and the cached list is served for its TTL.
+		{"grant ends after the faults", func(f finding) bool { return f.grant != nil && f.grant.responseWasLost && f.grant.endedBy != "" }},
+	},
 	enabledToolsMissing: {
 		// The list is no longer held after a tool's calls once three of them have seemed to change nothing.
 		{"tool seems quiet", func(f finding) bool {

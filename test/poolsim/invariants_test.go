@@ -222,7 +222,8 @@ func (c *caller) checkList(r *request, wanted listing, current int, list *messag
 		c.violate(freshListOutdated, outdated, r.id, label.Version, current)
 	}
 	if wanted.isSettled && label.Version < current {
-		c.violate(changeMissed, outdated, r.id, label.Version, current)
+		found := finding{user: c.user, server: c.server, grant: c.establishedGrant(c.user, c.server, r.sentAt)}
+		c.violateUnlessExcused(changeMissed, found, outdated, r.id, label.Version, current)
 	}
 	// Each private session has its own stream, and the server cannot tell those of a sessionless revision apart.
 	if c.server.sessionMode != spec.SessionShared {
