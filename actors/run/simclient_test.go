@@ -21,7 +21,10 @@ func (r *simRun) checkLoginIsPossible(wait journal.Suspended) {
 // an optional server are not retried either, so its tool may be withheld, and the model's further calls then end the Run.
 func (r *simRun) mayEndByServer(end journal.RunFinished) bool {
 	isRejectedClient := strings.Contains(end.Error.Message, rejectionText)
-	return (isRejectedClient && end.ServerRejected) || slices.ContainsFunc(r.state.WarningDetails, func(one model.Warning) bool {
+	if isRejectedClient && end.ServerRejected {
+		return true
+	}
+	return slices.ContainsFunc(r.state.WarningDetails, func(one model.Warning) bool {
 		isCause := one.Code == model.WarningCode(warning.ToolWithheld) && strings.HasPrefix(end.Error.Message, one.Subject+" ")
 		alias, _, _ := strings.Cut(one.Subject, "__")
 		isOptional := slices.ContainsFunc(r.definition.MCPServers, func(s spec.Server) bool { return s.Name == alias && s.Optional })
