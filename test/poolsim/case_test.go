@@ -124,6 +124,8 @@ type world struct {
 	issuer  *issuer
 	users   []*user
 	servers []*server
+	// countsExcusable means that the findings of [world.violateUnlessExcused] are only counted.
+	countsExcusable bool
 	// isCalm is set when the faults stop.
 	isCalm atomic.Bool
 	serial atomic.Int64
@@ -160,7 +162,7 @@ var scopes = []messages.Scope{
 	{Tenant: "globex", Principal: "ann"},
 }
 
-func newWorld(t testing.TB, seed uint64) *world {
+func newWorld(t testing.TB, seed uint64, sim simulation) *world {
 	w := &world{
 		trace:     newTrace(seed),
 		t:         t,
@@ -175,7 +177,7 @@ func newWorld(t testing.TB, seed uint64) *world {
 		runs:      map[string]*run{},
 	}
 	w.settings = settings{
-		has:            w.chooseFaults(),
+		has:            w.chooseFaults(sim),
 		tokenLifetime:  pick(w, 20*time.Second, time.Minute, time.Hour),
 		listTTL:        pick(w, 20*time.Second, time.Hour, time.Hour),
 		idleClose:      pick(w, 15*time.Second, 3*time.Minute, 3*time.Minute),
@@ -200,21 +202,21 @@ func newWorld(t testing.TB, seed uint64) *world {
 
 // chooseFaults picks a case's faults. Most severe faults excuse any failed request, so some cases have few or none of them,
 // and half of the routine ones instead.
-func (w *world) chooseFaults() map[fault]bool {
+func (w *world) chooseFaults(sim simulation) map[fault]bool {
 	has := map[fault]bool{}
 	if *onlyFaults != "" {
 		for name := range strings.SplitSeq(*onlyFaults, ",") {
-			if !slices.Contains(allFaults, fault(name)) {
-				w.t.Fatalf("there is no fault %q; choose from %q", name, allFaults)
+			if !slices.Contains(sim.faults, fault(name)) {
+				w.t.Fatalf("there is no fault %q; choose from %q", name, sim.faults)
 			}
 			has[fault(name)] = true
 		}
 		return has
 	}
 	severeShare := pick(w, 0, 0.05, 0.15, 0.3, 0.5)
-	for _, one := range allFaults {
+	for _, one := range sim.faults {
 		share := severeShare
-		if severeShare < 0.1 && slices.Contains(routineFaults, one) {
+		if severeShare < 0.1 && slices.Contains(sim.routine, one) {
 			share = 0.5
 		}
 		if one == erasure { // it needs SQLite, which doubles the cost of a case

@@ -20,4 +20,18 @@
 //	invariants_test.go  the invariants, and their checks during a case
 //	ending_test.go      the checks after the last fault
 //	excuses_test.go     every exception to the invariants
+//
+// # The simulation of a cluster
+//
+// "make simulate-cluster" puts two to four whole nodes in front of the same issuer and servers. They execute real Runs on
+// one shared journal, and the checks compare that journal with what the servers have executed. Its invariants have no
+// exceptions. What is only best effort, such as avoiding an unknown outcome or a login, is counted.
+//
+//	cluster_test.go         the test, its faults, and the course of a case
+//	clusternode_test.go     a node's start and end, and its pauses
+//	clustermember_test.go   its membership, in place of package cluster/node
+//	clusterlink_test.go     its links, in place of Proto.Actor's gRPC transport
+//	clusterstores_test.go   its access to the database
+//	clusterusers_test.go    the users, and the scripts of their Runs
+//	clusterchecks_test.go   the tools and the invariants
 package poolsim

@@ -40,6 +40,10 @@ type excuse struct {
 
 // violateUnlessExcused reports a finding. The caller holds the lock.
 func (w *world) violateUnlessExcused(broken invariant, f finding, format string, args ...any) {
+	if w.countsExcusable {
+		w.count("times " + string(broken))
+		return
+	}
 	for _, one := range excuses[broken] {
 		if one.applies(f) {
 			w.noteExcuse(one.name)

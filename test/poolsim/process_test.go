@@ -200,7 +200,7 @@ func onPanic(report func(reason any)) {
 func shortName(pid *actor.PID) string {
 	_, rest, isConnection := strings.Cut(pid.GetId(), "/connection/")
 	if !isConnection {
-		return "the pool"
+		return "actor " + pid.GetId()
 	}
 	digest, child, _ := strings.Cut(rest, "/")
 	return strings.TrimSpace(fmt.Sprintf("connection %.6s %s", digest, child))

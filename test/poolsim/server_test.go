@@ -35,6 +35,9 @@ type server struct {
 	sessionMode spec.Session
 	// endsStreams means that the server closes a stream when its token expires.
 	endsStreams bool
+	tools       toolbox
+	// callTime is the longest time from a call's effect to its response, without any fault.
+	callTime time.Duration
 
 	// version counts the changes of the tool list.
 	version    int
@@ -66,6 +69,7 @@ func newServer(w *world, name string) *server {
 		conversations: map[*user][]*run{},
 		unannounced:   map[tenantInProcess]int{},
 	}
+	s.tools = s
 	if w.oneIn(2) {
 		s.grantType = pick(w, spec.GrantClientCredentials, spec.GrantJWTBearer, byAPIKey)
 	}
@@ -107,6 +111,8 @@ type exchange struct {
 	request *http.Request
 	message rpcMessage
 	from    *process
+	// arrivedAt precedes the server's delays.
+	arrivedAt time.Time
 	// Either key or token is the request's credential, and owner is that credential's. All are nil for an anonymous request.
 	key   *apiKey
 	token *accessToken
@@ -165,6 +171,7 @@ func (s *server) receive(out http.ResponseWriter, r *http.Request) *exchange {
 		out:       out,
 		request:   r,
 		from:      s.senderOf(r),
+		arrivedAt: time.Now(),
 		sessionID: cmp.Or(r.Header.Get("Mcp-Session-Id"), r.URL.Query().Get("session")),
 	}
 	json.NewDecoder(r.Body).Decode(&x.message) // only a POST has a body
@@ -191,7 +198,7 @@ func (s *server) receive(out http.ResponseWriter, r *http.Request) *exchange {
 func (s *server) admit(x *exchange) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if x.message.Params.RequestState != "" && s.sometimes(rejectedRounds, 3) {
+	if s.tools.hasStarted(x) && s.sometimes(rejectedRounds, 3) {
 		s.count("rejected rounds")
 		if x.token == nil || s.oneIn(2) {
 			x.out.Header().Set("Retry-After", "1")

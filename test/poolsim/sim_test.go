@@ -19,18 +19,31 @@ var (
 	onlyFaults = flag.String("only", "", "the names of the faults that every case has, separated by commas, instead of a random subset")
 )
 
+// simulation is one of the package's two simulations, which share the issuer, the servers and the network.
+type simulation struct {
+	// target is the simulation's name in the Makefile.
+	target string
+	// faults lists every fault, and routine those that are part of normal operation.
+	faults, routine []fault
+	play            func(*world)
+}
+
 func TestSimulation(t *testing.T) {
+	simulation{target: "simulate-pool", faults: allFaults, routine: routineFaults, play: (*world).play}.run(t)
+}
+
+func (sim simulation) run(t *testing.T) {
 	testenv.Heavy(t, "depends on the order of goroutines")
 	first := testenv.Seed(t)
 	total := &summary{counts: map[string]int{}, excused: map[string]int{}, failed: map[invariant][]*trace{}}
-	defer total.report(t)
+	defer total.report(t, sim.target)
 	t.Run("cases", func(t *testing.T) {
 		workers := runtime.GOMAXPROCS(0)
 		for worker := range workers {
 			t.Run("", func(t *testing.T) {
 				t.Parallel()
 				for i := worker; i < *caseCount; i += workers {
-					total.add(simulate(t, first+uint64(i)))
+					total.add(sim.simulate(t, first+uint64(i)))
 				}
 			})
 		}
@@ -38,13 +51,13 @@ func TestSimulation(t *testing.T) {
 }
 
 // simulate plays one case.
-func simulate(t *testing.T, seed uint64) (played *trace) {
+func (sim simulation) simulate(t *testing.T, seed uint64) (played *trace) {
 	// The bubble panics if a goroutine remains at its end, and no summary follows.
 	defer onPanic(func(any) { t.Log(played) })
 	harness.Virtual(t, func(t testing.TB) {
-		w := newWorld(t, seed)
+		w := newWorld(t, seed, sim)
 		played = w.trace
-		w.play()
+		sim.play(w)
 	})
 	if *caseCount == 1 && played.broken == "" {
 		t.Log(played)
@@ -78,7 +91,7 @@ func (s *summary) add(played *trace) {
 }
 
 // report prints the totals, each violation, and the shortest trace of each broken invariant.
-func (s *summary) report(t *testing.T) {
+func (s *summary) report(t *testing.T, target string) {
 	t.Logf("%d cases", s.cases)
 	for _, name := range slices.Sorted(maps.Keys(s.counts)) {
 		t.Logf("%d %s", s.counts[name], name)
@@ -91,6 +104,6 @@ func (s *summary) report(t *testing.T) {
 			t.Logf("seed %d: %s", failed.seed, failed.lines[len(failed.lines)-1])
 		}
 		shortest := slices.MinFunc(s.failed[broken], func(a, b *trace) int { return len(a.lines) - len(b.lines) })
-		t.Errorf("%d cases failed: %s\n%s\nmake simulate-pool CASES=1 SEED=%d", len(s.failed[broken]), broken, shortest, shortest.seed)
+		t.Errorf("%d cases failed: %s\n%s\nmake %s CASES=1 SEED=%d", len(s.failed[broken]), broken, shortest, target, shortest.seed)
 	}
 }

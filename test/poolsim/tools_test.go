@@ -41,6 +41,14 @@ type listLabel struct {
 	Owner, Credential string
 }
 
+// toolbox holds a server's tools. Its caller holds the lock.
+type toolbox interface {
+	listTools(x *exchange) object
+	callTool(x *exchange) object
+	// hasStarted reports whether a request continues a call that has taken effect.
+	hasStarted(x *exchange) bool
+}
+
 // handle executes a JSON-RPC request, and returns its response once that is due.
 func (s *server) handle(x *exchange) object {
 	var result object
@@ -49,6 +57,9 @@ func (s *server) handle(x *exchange) object {
 		result = s.execute(x)
 		version = s.version
 	})
+	if x.message.Method == "tools/call" && s.callTime > 0 {
+		time.Sleep(s.upTo(s.callTime))
+	}
 	s.pause(slowServer) // a list may be outdated when it arrives
 	if s.sometimes(hangingServer, 12) {
 		time.Sleep(s.upTo(45 * time.Second))
@@ -74,9 +85,9 @@ func (s *server) execute(x *exchange) object {
 		}
 		return object{"capabilities": capabilities, "protocolVersion": s.revision, "serverInfo": object{"name": s.name, "version": "1"}}
 	case "tools/list":
-		return s.listTools(x)
+		return s.tools.listTools(x)
 	case "tools/call":
-		return s.callTool(x)
+		return s.tools.callTool(x)
 	default:
 		return object{"resultType": "complete"}
 	}
@@ -87,6 +98,8 @@ func (s *server) listTools(x *exchange) object {
 	tool := object{"name": fmt.Sprint("v", s.version), "description": string(label), "inputSchema": object{"type": "object"}}
 	return object{"resultType": "complete", "tools": []object{tool}}
 }
+
+func (*server) hasStarted(x *exchange) bool { return x.message.Params.RequestState != "" }
 
 // callTool executes one round of a call. The requestState of a transfer is the number of rounds that remain.
 func (s *server) callTool(x *exchange) object {

@@ -55,6 +55,12 @@ func (t *trace) violate(broken invariant, format string, args ...any) {
 	}
 }
 
+func (t *trace) hasFailed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.broken != ""
+}
+
 func (t *trace) noteExcuse(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -19,10 +19,10 @@ import (
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/engine/live"
+	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -108,39 +108,39 @@ func (c *Node) moved(kind, identity string) {
 }
 
 // Spawn starts the router and the carrier in front of pool, and returns the router.
-func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervision.Event), plan *faults.Plan) *actor.PID {
+func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervision.Event), hooks testhook.Middleware) *actor.PID {
 	root := c.system.Root
 	self := c.node.Self()
 	logger := c.logger
 	carrierPID, err := root.SpawnNamed(carrier.Props(carrier.Deps{
-		Pool:     pool,
-		Self:     self.ID,
-		Clock:    time.Now,
-		Logger:   logger,
-		Valid:    c.node.Valid,
-		Memory:   budget,
-		Observe:  observe,
-		Delivery: plan.Delivery(supervision.Carrier),
-		Epoch:    func() int64 { return c.node.Self().Epoch },
-		Owns:     func(digest string) bool { return c.node.IsOwn(cluster.KindConnection, digest) },
+		Pool:       pool,
+		Self:       self.ID,
+		Clock:      time.Now,
+		Logger:     logger,
+		Valid:      c.node.Valid,
+		Memory:     budget,
+		Observe:    observe,
+		Middleware: hooks.Carrier,
+		Epoch:      func() int64 { return c.node.Self().Epoch },
+		Owns:       func(digest string) bool { return c.node.IsOwn(cluster.KindConnection, digest) },
 	}), carrier.Name)
 	if err != nil {
 		panic(fmt.Errorf("cannot start the carrier: %w", err))
 	}
 	routerPID, err := root.SpawnNamed(router.Props(router.Deps{
-		Locator:  locator{c.node},
-		Pool:     pool,
-		Self:     router.Peer{ID: self.ID, Node: self.Node, Address: self.Address},
-		Carrier:  carrier.Name,
-		Valid:    c.node.Valid,
-		Reached:  c.node.Reached,
-		Budget:   c.budget,
-		Clock:    time.Now,
-		Logger:   logger,
-		Memory:   budget,
-		Observe:  observe,
-		Delivery: plan.Delivery(supervision.Router),
-		Review:   c.Review,
+		Locator:    locator{c.node},
+		Pool:       pool,
+		Self:       router.Peer{ID: self.ID, Node: self.Node, Address: self.Address},
+		Carrier:    carrier.Name,
+		Valid:      c.node.Valid,
+		Reached:    c.node.Reached,
+		Budget:     c.budget,
+		Clock:      time.Now,
+		Logger:     logger,
+		Memory:     budget,
+		Observe:    observe,
+		Middleware: hooks.Router,
+		Review:     c.Review,
 	}), router.Name)
 	if err != nil {
 		panic(fmt.Errorf("cannot start the router: %w", err))

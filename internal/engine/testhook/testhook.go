@@ -52,7 +52,7 @@ type Simulation interface {
 
 // Middleware wraps the Receive method of actors, by kind of actor.
 type Middleware struct {
-	Pool, Connection, Catalog, TokenRefresh, Runs, Run, Scheduler []actor.ReceiverMiddleware
+	Pool, Connection, Catalog, TokenRefresh, Runs, Run, Scheduler, Router, Carrier []actor.ReceiverMiddleware
 }
 
 // Hooks is embedded in psych.Options. It has no exported fields or methods, so it adds
