@@ -136,6 +136,7 @@ func (r *simRun) rejection(e sendCall) *messages.CallDone {
 	case r.sometimes(faultLease, 8):
 		return notSentBecause(errLease)
 	case r.sometimes(faultFullPool, 8):
+		r.poolFullAt = time.Now()
 		return notSentBecause(errFull)
 	case tokenErr != nil:
 		return notSentBecause(tokenErr)

@@ -113,8 +113,6 @@ var unsentExcuses = []excuse{
 			return r.status == http.StatusUnauthorized || r.sessionID != rejections[first].sessionID
 		})
 	}},
-	// A connection requests the same additional scopes at most once a minute.
-	{"step-up is limited", func(f finding) bool { return f.request.tool == toolAdmin }},
 	// If the server rejects a new token, another refresh would not help, so the connection backs off.
 	{"backoff after a rejected new token", func(f finding) bool {
 		return slices.ContainsFunc(f.grants(), func(g *grant) bool { return g.newTokenExpired })
@@ -139,10 +137,9 @@ var excuses = map[invariant][]excuse{
 		{"disconnection", func(f finding) bool { return f.grant.wasDisconnected || f.user.disconnecting[f.server] > 0 }},
 		lostRotation,
 		unstoredToken,
-		// The server has rejected a token that it had never accepted. A login is the documented remedy for that.
+		// A known gap: the server has rejected a token before the process that requested it has seen it work. That process
+		// cannot tell this from a server that rejects all of the grant's tokens.
 		{"rejected new token", func(f finding) bool { return f.grant.newTokenExpired }},
-		// While the user is asked for an additional scope, a request that needs a token fails with that login's error.
-		{"step-up is pending", func(f finding) bool { return f.request != nil && f.server.has[stepUps] }},
 		// A known gap: a claim for a refresh stays in the store, because the response to its write was lost or its release
 		// failed. It looks like the claim of a process that died during a refresh, so no other owner uses the refresh token.
 		{"claim stays in the store", func(f finding) bool { return f.grant.claimWriteFailed }},

@@ -50,7 +50,9 @@ func (g *grant) String() string { return g.name }
 type accessToken struct {
 	grant     *grant
 	expiresAt time.Time
-	// wasAccepted means that the runtime knows that the server has accepted the token.
+	// requestedBy is the process that has received the token from the issuer. wasAccepted means that this process knows that
+	// the server has accepted the token. Processes do not share that knowledge.
+	requestedBy *process
 	wasAccepted bool
 }
 
@@ -151,7 +153,7 @@ func (i *issuer) issueToken(r *http.Request, from *process) (*grant, object) {
 	i.log("issuer: %s gets a token by %s for %s at %s, in %s", from, grantType, g.owner, g.server, g)
 	i.checkNotErased(g.owner, "a token request")
 	value := i.unique("access-token-of-the-issuer-")
-	g.newest = &accessToken{grant: g, expiresAt: time.Now().Add(i.tokenLifetime)}
+	g.newest = &accessToken{grant: g, requestedBy: from, expiresAt: time.Now().Add(i.tokenLifetime)}
 	i.accessTokens[value] = g.newest
 	response := object{
 		"access_token": value,

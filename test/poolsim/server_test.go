@@ -215,7 +215,7 @@ func (s *server) admit(x *exchange) int {
 // noteResponse records that the server has started its response to an admitted request. The runtime learns from that response
 // that its token works, unless it has already abandoned the request.
 func (s *server) noteResponse(x *exchange) {
-	if x.token != nil && x.request.Context().Err() == nil {
+	if x.token != nil && x.from == x.token.requestedBy && x.request.Context().Err() == nil {
 		time.AfterFunc(s.maxDelay(), func() { s.locked(func() { x.token.wasAccepted = true }) })
 	}
 }
