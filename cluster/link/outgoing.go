@@ -25,11 +25,14 @@ func (d *interceptor) dial(
 	if !d.options.Valid() {
 		return nil, errInvalid
 	}
-	stream, err := streamer(ctx, desc, connection, method, options...)
-	if err != nil {
+	opened := &outgoing{interceptor: d, to: connection.Target()}
+	d.newest.Store(opened.to, opened)
+	var err error
+	if opened.ClientStream, err = streamer(ctx, desc, connection, method, options...); err != nil {
+		d.newest.CompareAndDelete(opened.to, opened)
 		return nil, err
 	}
-	return &outgoing{ClientStream: stream, interceptor: d, to: connection.Target()}, nil
+	return opened, nil
 }
 
 // outgoing wraps a stream to a peer. One goroutine reads it, and one writes it.
@@ -45,6 +48,11 @@ type outgoing struct {
 func (s *outgoing) RecvMsg(into any) error {
 	if err := s.ClientStream.RecvMsg(into); err != nil {
 		s.logClose(err)
+		// After any error but EOF, Proto.Actor closes its current stream to the same address. If that is already the next
+		// stream, its error would close the one after it, and so on.
+		if isNewest := s.interceptor.newest.CompareAndDelete(s.to, s); !isNewest {
+			return io.EOF
+		}
 		return err
 	}
 	message, ok := into.(*remote.RemoteMessage)
