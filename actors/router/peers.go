@@ -174,6 +174,10 @@ func (m *machine) onTick(now time.Time) []effect {
 	var effects []effect
 	for _, one := range m.peers {
 		if one.Address == m.deps.Self.Address {
+			// This node needs no heartbeat, but its carrier can lose a request in a restart like any other.
+			if one.open.Total() > 0 && now.Sub(one.inquired) >= inquireAfter {
+				effects = append(effects, m.inquire(one, now)...)
+			}
 			continue
 		}
 		if !one.silent && now.Sub(one.heard) > silenceTimeout {
