@@ -33,9 +33,8 @@ var stateTransitions = map[State][]State{
 	Acquiring: {None, Valid, BackingOff, NeedsAuthorization},
 	// A grant goes from Valid to Acquiring to get additional scopes, to replace a token that cannot be refreshed, or to
 	// reload the store. It backs off if the server keeps rejecting new tokens; see [machine.rejectedAgain].
-	Valid: {None, Acquiring, Refreshing, BackingOff, NeedsAuthorization},
-	// A refresh leads to Acquiring if another process has taken over the grant; see [machine.becomeSuperseded].
-	Refreshing: {None, Acquiring, Valid, BackingOff, NeedsAuthorization},
+	Valid:      {None, Acquiring, Refreshing, BackingOff, NeedsAuthorization},
+	Refreshing: {None, Valid, BackingOff, NeedsAuthorization},
 	// No token request starts during a backoff. Afterwards the state is Valid if there is a token, and otherwise None.
 	BackingOff: {None, Valid, NeedsAuthorization},
 	// The grant may still be stored, or have an expired token, so a later request may reload or refresh it. And if a consent flow

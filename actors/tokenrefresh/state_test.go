@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 // A transition that is missing from the table is reported once, and must not keep the grant from working.
@@ -29,6 +28,7 @@ func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
 	expiry := start.Add(time.Hour)
 	decline := func(m *machine) { m.onFlightDone(m.consent.number, Token{}, errRevoked, expiry) }
 	request := func(m *machine) { m.onNeed(supervision.Asked{ID: "call"}, tokenRequest{have: 1}, expiry) }
+	reload := func(m *machine) { m.onNeed(supervision.Asked{ID: "later"}, tokenRequest{}, m.reloadAt) }
 	succeed := func(m *machine) { m.onFlightDone(m.flight.number, Token{Version: 2}, nil, expiry) }
 	failWith := func(err error) func(*machine) {
 		return func(m *machine) { m.onFlightDone(m.flight.number, Token{}, err, expiry) }
@@ -40,8 +40,8 @@ func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
 		{[]func(*machine){decline, request}, []State{NeedsAuthorization, Refreshing}},
 		{[]func(*machine){request, decline, succeed}, []State{Refreshing, NeedsAuthorization, Valid}},
 		{
-			[]func(*machine){request, failWith(&messages.SupersededError{}), failWith(errDenied), decline},
-			[]State{Refreshing, Acquiring, BackingOff, NeedsAuthorization},
+			[]func(*machine){request, failWith(errRevoked), reload, failWith(errDenied), decline},
+			[]State{Refreshing, NeedsAuthorization, Acquiring, BackingOff, NeedsAuthorization},
 		},
 	} {
 		m := newMachine(rules{interactive: true, reachable: true, scopes: func(challenge []string) []string { return challenge }})
