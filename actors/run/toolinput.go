@@ -6,7 +6,6 @@ import (
 
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/offer"
 )
@@ -17,7 +16,8 @@ type object = map[string]any
 // of it as if an MCP server had requested input with one form (elicitation). Every API that can answer a server's
 // request can therefore answer such a tool too.
 type inputTool struct {
-	inputtool.Form
+	// key identifies the form in the request and in the response, and required names the field that must be filled in.
+	key, required string
 	// describe returns the message to show for a call, and the JSON Schema of each of the form's fields by name. The
 	// gate has already validated the call's arguments.
 	describe func(route offer.Route) (message string, fields object)
@@ -42,15 +42,15 @@ func admitInput(c *callRunner, call *toolCall) error {
 
 // execute suspends the call until its form is answered, or records the answer as its outcome.
 func (t inputTool) execute(c *callRunner, call *toolCall, now time.Time) {
-	if call.input != nil {
-		c.settle(call, now, t.Outcome(call.input.GetResponses()))
+	if finished, ok := c.log.Call(call.id).AnsweredOutcome(); ok {
+		c.settle(call, now, finished)
 		return
 	}
 	message, fields := t.describe(call.route)
-	requests, _ := json.Marshal(object{t.Key: object{"method": elicitation.Method, "params": object{ // it has only valid JSON
+	requests, _ := json.Marshal(object{t.key: object{"method": elicitation.Method, "params": object{ // it has only valid JSON
 		"mode":            "form",
 		"message":         message,
-		"requestedSchema": object{"type": "object", "properties": fields, "required": []string{t.Required}},
+		"requestedSchema": object{"type": "object", "properties": fields, "required": []string{t.required}},
 	}}})
 	wait := c.waits.newWait(journal.ReasonInput, call, "", now)
 	wait.Input = &journal.Input{Requests: requests}

@@ -48,13 +48,9 @@ func WritesClaimedUntil(state *journal.State, now time.Time) time.Time {
 	return until
 }
 
-// ExpectsResult reports whether finishing a Run without its actor would lose the result of a claimed call. That is so
-// while a write has a valid claim, and once a result has arrived but is not yet recorded as the call's outcome.
+// ExpectsResult reports whether a client is executing a write under a valid claim. Finishing the Run would lose its result.
 func ExpectsResult(state *journal.State, now time.Time) bool {
-	hasResult := slices.ContainsFunc(state.Calls, func(call journal.Call) bool {
-		return call.Claim != nil && call.Decision != nil && call.Finished == nil
-	})
-	return hasResult || !WritesClaimedUntil(state, now).IsZero()
+	return !WritesClaimedUntil(state, now).IsZero()
 }
 
 // LostWrites returns the waiting writes whose claims have expired.

@@ -255,8 +255,7 @@ func (e inspect) entries(state *journal.State, owner string, now time.Time) (ent
 			entries = append(entries, journal.CancelRequested{})
 		}
 		if runlog.ExpectsResult(state, now) {
-			// Only an actor can record the result of a claimed call. If this process is shutting down, another takes the
-			// Run over once the lease is released.
+			// If this process is shutting down, another takes the Run over once the lease is released.
 			return entries
 		}
 		if release || (available && !state.HasTasks()) {

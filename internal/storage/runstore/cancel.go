@@ -3,14 +3,12 @@ package runstore
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -23,10 +21,9 @@ const errFinished = errcode.RunFinished
 // Cancel records a cancellation request for a Run and its descendants. by names the user who cancels.
 //
 // Normally the process that owns a Run sees the request and finishes the Run. If no process owns it, as when it is
-// suspended, Cancel finishes it as aborted itself. There are three exceptions, in which a process must claim the Run and
-// finish it. One is a Run with an MCP task or a child still in progress. Another is a Run with a user's answer, as to
-// ask_user, that is not yet recorded as the call's result. The third is a Run whose client is executing a claimed
-// write; see [runlog.WritesClaimedUntil].
+// suspended, Cancel finishes it as aborted itself. There are two exceptions, in which a process must claim the Run and
+// finish it. One is a Run with an MCP task or a child still in progress. The other is a Run whose client is executing a
+// claimed write; see [runlog.WritesClaimedUntil].
 func Cancel(ctx context.Context, store journal.Store, id, by string) error {
 	return RequestCancel(ctx, store, id, journal.CancelRequested{By: by})
 }
@@ -56,7 +53,7 @@ func cancel(ctx context.Context, store journal.Store, id string, request journal
 	hasChildren := false
 	finish := func(state *journal.State, now time.Time) []journal.Entry {
 		parent = nil
-		if state.Owner != "" || state.HasTasks() || hasAnswers(state) || runlog.ExpectsResult(state, now) {
+		if state.Owner != "" || state.HasTasks() || runlog.ExpectsResult(state, now) {
 			return nil
 		}
 		parent = state.Started.Parent
@@ -113,15 +110,5 @@ func AnswerAndCancel(ctx context.Context, store journal.Store, id, by string, an
 			return nil, nil
 		}
 		return append(entries, journal.CancelRequested{By: by}), nil
-	})
-}
-
-// hasAnswers reports whether a call has received an answer, but has no recorded outcome yet. Calls of ask_user and of
-// client tools receive such answers. [journal.Settle] would lose the answer, so the Run's actor finishes such a Run.
-func hasAnswers(state *journal.State) bool {
-	return slices.ContainsFunc(state.Calls, func(call journal.Call) bool {
-		inProgress := call.Started != nil && call.Finished == nil
-		hasInput := call.Decision != nil && call.Decision.Reason == journal.ReasonInput
-		return inProgress && hasInput && toolkind.OfInput(call.Started.Server, call.Started.Name) != toolkind.Server
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/gate"
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -38,9 +37,7 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 			if state.Owner != "" || state.HasTasks() {
 				return nil, err // calls are in flight; the Run's actor abandons it
 			}
-			entries := inputtool.WithAnswers(state, approval.Abandon(state, expired.Wait))
-			state.PrepareWarnings(entries, nil)
-			return entries, err
+			return approval.Abandon(state, expired.Wait), err
 		}
 		if err == nil {
 			err = checks.checkEntry(ctx, store, state, &resumed, now)

@@ -1,14 +1,13 @@
-package inputtool_test
+package journal_test
 
 import (
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/journal"
 )
 
 // A sub-agent's call adopts the wait of its Run, so it can have an answer too. That answer is not the call's result.
-func TestRecordedOutcome_OnlyForToolsThatTheCallerAnswers(t *testing.T) {
+func TestAnsweredOutcome_OnlyForToolsThatTheCallerAnswers(t *testing.T) {
 	const answer = `{"question":{"content":{"answer":"yes"}},"result":{"content":{"text":"paid"}}}`
 	for name, test := range map[string]struct {
 		started journal.ToolCallStarted
@@ -21,10 +20,10 @@ func TestRecordedOutcome_OnlyForToolsThatTheCallerAnswers(t *testing.T) {
 		"sub-agent named as client tool": {journal.ToolCallStarted{Name: "client__pay", Child: "run_2"}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			finished, ok := inputtool.RecordedOutcome(&journal.Call{
+			finished, ok := journal.Call{
 				Started:  &test.started,
 				Decision: &journal.Resumed{Reason: journal.ReasonInput, Answer: []byte(answer)},
-			})
+			}.AnsweredOutcome()
 			if ok != (test.want != "") || finished.Result != test.want {
 				t.Errorf("got %q and %v, want %q", finished.Result, ok, test.want)
 			}
