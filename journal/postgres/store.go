@@ -122,6 +122,9 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 // selectOrphans reads only the oldest Runs of each tenant, however many are queued behind them. It compares
 // the tenant with BETWEEN so that only one index provides the order. With "=", PostgreSQL would scan all Runs
 // by ID.
+//
+// Every process runs this twice a second, and it visits every executing Run. NOT IN reads the leases once. Because
+// clock_timestamp is volatile, NOT EXISTS would scan them again for each Run.
 const selectOrphans = `WITH RECURSIVE tenants (tenant) AS (
 		SELECT min(tenant) FROM psych_journal.runs WHERE status IN ('running', 'cancelling')
 		UNION ALL
@@ -134,7 +137,7 @@ const selectOrphans = `WITH RECURSIVE tenants (tenant) AS (
 				SELECT id, run_id, tenant FROM psych_journal.runs
 				WHERE tenant BETWEEN tenants.tenant AND tenants.tenant AND status IN ('running', 'cancelling')
 					AND retry_at <= $1 AND format <= $4
-					AND NOT EXISTS (SELECT 1 FROM psych_journal.owners WHERE owners.owner = ` + journalformat.Owner + ` AND until > clock_timestamp())
+					AND ` + journalformat.Owner + ` NOT IN (SELECT owner FROM psych_journal.owners WHERE until > clock_timestamp())
 				ORDER BY tenant, id LIMIT $2
 			) AS oldest WHERE tenants.tenant <> ALL($3::text[])
 			UNION ALL
