@@ -222,6 +222,7 @@ func TestRenewal_DoesNotRepeatExecutedCall(t *testing.T) {
 		{"a gateway's 500", raw(500, "application/json", toldByTheGateway), true, true},
 		{"a gateway's 503", raw(503, "application/json", toldByTheGateway), true, true},
 		{"a gateway's 504", raw(504, "application/json", toldByTheGateway), true, true},
+		{"a timeout middleware's 408", raw(408, "text/plain", ""), false, true},
 		{"a gateway's 502 of our id", raw(502, "application/json", toldWithID), false, true},
 		{"a gateway's 504 of our id", raw(504, "application/json", toldWithID), false, true},
 		{"a gateway's error with status 200", raw(200, "application/json", toldByTheGateway), false, true},

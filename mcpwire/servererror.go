@@ -247,14 +247,15 @@ func (o *Options) statusFault(status int, authorized bool) *Fault {
 		predicate = "requires a token, but neither a credential nor OAuth is configured"
 	case status >= 300 && status < 400:
 		predicate = fmt.Sprintf("returned HTTP %d; only same-origin redirects that keep the method are followed", status)
-	case status >= 500 || status < 200:
+	case status >= 500 || status < 200, status == http.StatusRequestTimeout:
+		// 408 should mean that the request did not arrive, but timeout middleware also sends it while its handler is working.
 		kind = failure.KindMcpServerUnreachable
 		sent = true
 	default:
 		switch status {
 		case http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusProxyAuthRequired,
-			http.StatusRequestTimeout, http.StatusGone, http.StatusMisdirectedRequest, http.StatusTooEarly,
-			http.StatusTooManyRequests, http.StatusUnavailableForLegalReasons:
+			http.StatusGone, http.StatusMisdirectedRequest, http.StatusTooEarly, http.StatusTooManyRequests,
+			http.StatusUnavailableForLegalReasons:
 			kind = failure.KindMcpServerUnreachable
 		}
 	}
