@@ -326,6 +326,11 @@ func IsAway(err error) bool {
 			"25P03", "25P04", // idle_in_transaction_session_timeout and transaction_timeout
 			"40001", "40P01": // serialization failure and deadlock
 			return true
+		case "XX000":
+			// The proxies of Neon and Supabase report most of their failures as internal errors. Those reject or end a
+			// connection, whereas PostgreSQL's own usually fail only a statement.
+			_, connecting := errors.AsType[*pgconn.ConnectError](err)
+			return connecting || isBroken(err)
 		}
 		// Class 08 is connection errors, and class 53 is insufficient resources.
 		return isStaleSession(err) || isRejectedLogin(err) || strings.HasPrefix(pgErr.Code, "08") || strings.HasPrefix(pgErr.Code, "53")
