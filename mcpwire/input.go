@@ -26,6 +26,9 @@ func (s *Session) inputError(requests, state []byte) error {
 	} else if _, isText := rawjson.String(state); !isText || !utf8.Valid(state) {
 		return s.invalidInputRequest("but its requestState is not a string", nil)
 	}
+	if state != nil && rawjson.Canonical(requests) == "{}" { // the official SDKs' clients ignore it too
+		requests = nil
+	}
 	switch {
 	case !s.modern:
 		return s.inputUnavailable(describeRequests(requests))
