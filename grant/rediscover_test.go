@@ -74,7 +74,7 @@ func TestRenew_UsesIssuerWithoutResourceMetadataOnlyIfRefreshFails(t *testing.T)
 				t.Fatal(err)
 			}
 			first := &record{
-				server:     oauth.Server{Issuer: formerIssuer, TokenEndpoint: formerIssuer + "/token"},
+				server:     oauth.Server{Issuer: formerIssuer, TokenEndpoint: formerIssuer + "/token", RegistrationEndpoint: formerIssuer + "/register"},
 				client:     oauth.Identity{ID: "psych", Method: "client_secret_basic", Secret: secret.NewText("secret")},
 				registered: true,
 				access:     secret.NewText("access"),
