@@ -2,6 +2,7 @@ package scaffold
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type clientFile struct {
 	Projects   map[string]clientFile      // Claude Code's ~/.claude.json, by directory
 	// DisabledMCPServers is Claude Code's list of names. Other tools store an object here.
 	DisabledMCPServers any
+	// topLevel has all of the file's members.
+	topLevel map[string]json.RawMessage
 }
 
 func (f clientFile) disables(name string) bool {
@@ -53,7 +56,7 @@ func parseClientFile(data []byte) (file clientFile, err error) {
 	if data, err = hujson.Standardize(data); err != nil {
 		return file, fmt.Errorf("invalid JSON at %s", syntaxPosition.FindString(err.Error()))
 	}
-	if err := unmarshal(data, &file); err != nil {
+	if err := cmp.Or(unmarshal(data, &file), unmarshal(data, &file.topLevel)); err != nil {
 		return file, err
 	}
 	if file.MCP != nil && len(file.MCP.Servers) > 0 {
@@ -95,6 +98,9 @@ func (p *Project) Import(path string, data []byte) error {
 	maps.Copy(entries, file.MCPServers)
 	project := file.Projects[filepath.ToSlash(current)]
 	maps.Copy(entries, project.MCPServers)
+	if filepath.Base(path) == ".mcp.json" && file.MCPServers == nil && file.Servers == nil {
+		maps.Copy(entries, file.topLevel) // a Claude Code plugin may omit "mcpServers"
+	}
 	if len(entries) == 0 {
 		return fmt.Errorf(`%s has no servers under "mcpServers" or "servers"`, path)
 	}

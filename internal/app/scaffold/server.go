@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -151,13 +152,25 @@ func (s *server) permit(address *url.URL) {
 	}
 }
 
-var authorization = regexp.MustCompile(`^([A-Za-z][\w-]*) +(\S.*)$`)
+var (
+	authorization = regexp.MustCompile(`^([A-Za-z][\w-]*) +(\S.*)$`)
+	// optionalVariable matches a header's value such as "${KEY:-}" or "Bearer ${KEY:-}".
+	optionalVariable = regexp.MustCompile(`^(?:[\w-]+ +)?\$\{(\w+):-\}$`)
+)
 
 func (s *server) convertHeaders(from map[string]text) {
 	var headers mapping
 	for _, name := range slices.Sorted(maps.Keys(from)) {
 		lower := strings.ToLower(name)
 		value := strings.TrimSpace(string(from[name]))
+		// A secret cannot be empty, so a header with an optional variable is either required or omitted.
+		if variable := optionalVariable.FindStringSubmatch(value); variable != nil {
+			if os.Getenv(variable[1]) == "" {
+				s.note("header %q was not imported because %s is not set", name, variable[1])
+				continue
+			}
+			value = strings.TrimSuffix(value, ":-}") + "}"
+		}
 		switch parts := authorization.FindStringSubmatch(value); {
 		case value == "", slices.Contains([]string{"accept", "content-type", "connection"}, lower), strings.HasPrefix(lower, "mcp-"):
 			s.note("header %q was not imported because it is empty or set by the protocol", name)
