@@ -16,7 +16,11 @@ func denied(code, format string, args ...any) *Denied {
 	if code == "invalid_scope" || code == "insufficient_scope" {
 		kind = failure.KindInsufficientScope
 	}
-	return &Denied{detail{fmt.Sprintf(format, args...), kind, nil}, code}
+	err := &Denied{detail{fmt.Sprintf(format, args...), kind, nil}, code}
+	if code == "invalid_target" { // RFC 8707 section 2
+		err.advise("; to change or omit the resource parameter, set resource under authorization in the configuration")
+	}
+	return err
 }
 
 // errorSuffix formats a server's error code and description for the end of an error message.
