@@ -15,6 +15,8 @@ import (
 type Authorization struct {
 	// AssumeS256 uses PKCE with S256 even if the metadata does not advertise it.
 	AssumeS256 bool `yaml:"assume_s256"`
+	// OmitOfflineAccess requests the scope offline_access only if the Spec or the server names it.
+	OmitOfflineAccess bool `yaml:"omit_offline_access"`
 	// Resource replaces the resource parameter (RFC 8707) verbatim. "" omits it.
 	Resource *string `yaml:"resource"`
 	// Issuer replaces the issuer in the authorization server's metadata.

@@ -16,6 +16,9 @@ import (
 type Override struct {
 	// AssumeS256 uses PKCE with S256 even if the metadata does not advertise it.
 	AssumeS256 bool
+	// OmitOfflineAccess requests the scope offline_access only if the Spec or the MCP server names it. By default a
+	// login also requests it if the authorization server advertises it.
+	OmitOfflineAccess bool
 	// Resource replaces the resource parameter (RFC 8707) verbatim. nil sends the
 	// metadata's value, and "" omits the parameter. Unless it is nil, the metadata may
 	// describe any resource.
