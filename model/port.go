@@ -34,6 +34,10 @@ type Request struct {
 	Messages []Message
 	// Tools lists the tools that the model may call, in a stable order.
 	Tools []Tool
+	// LaterTools lists tools that a later request of the conversation may add to the end of Tools. Adding a tool invalidates
+	// a provider's prompt cache, so the built-in clients declare these from the start to Claude, and to GPT-5.6 and later. A
+	// port may ignore them.
+	LaterTools []Tool `json:"-"`
 	// NoToolCalls tells the model to respond without calling one of Tools, as "tool_choice": "none" does. The runtime
 	// discards any call in the response, so a port may ignore it.
 	NoToolCalls bool `json:",omitempty"`

@@ -13,8 +13,7 @@ import (
 var readToolOutput = builtIn(toolkind.Output)[0]
 
 // WithOutputs returns the offer with read_tool_output added, or o if it has the tool already. A Run needs the tool
-// once a result has been truncated. The tools precede everything else in a prompt, so the next request misses the
-// provider's prompt cache. Offering the tool from the start would avoid that, but every agent would pay for it.
+// once a result has been truncated. A model client may declare it earlier; see [model.Request.LaterTools].
 // Pass the result to [Resolve] in the next turn.
 func (o *Offer) WithOutputs() *Offer {
 	if o.outputs {

@@ -54,6 +54,9 @@ func New(options Options) (*Model, error) {
 
 // Generate implements [model.Port].
 func (m *Model) Generate(ctx context.Context, request model.Request, onText func(piece string)) (model.Response, error) {
+	if client.IsClaude(request.Model) {
+		request = m.client.WithLaterTools(request)
+	}
 	return m.client.Generate(ctx, request, onText)
 }
 
