@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"strings"
 
 	"github.com/tidwall/gjson"
+
+	llm "github.com/psych-systems/psych-go/internal/llm/provider"
 )
 
 // chatCompletions is OpenAI's Chat Completions API, which many other endpoints implement.
@@ -59,6 +62,9 @@ func (chatCompletions) parse(r *ModelRequest, body []byte) (invalid string) {
 				r.Images++
 				r.imageBytes += len(url.Raw)
 			}
+		}
+		if m.Role == "tool" {
+			message.Content, message.Failed = strings.CutPrefix(message.Content, llm.FailureNotice+"\n")
 		}
 		for _, c := range m.ToolCalls {
 			message.ToolCalls = append(message.ToolCalls, ModelCall{ID: c.ID, Name: c.Function.Name, Arguments: c.Function.Arguments})

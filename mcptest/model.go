@@ -214,8 +214,7 @@ type ModelMessage struct {
 	Content    string
 	ToolCalls  []ModelCall
 	ToolCallID string
-	// Failed reports whether a tool result is marked as an error. It is always false for Chat
-	// Completions.
+	// Failed reports whether a tool result is marked as an error. The OpenAI APIs mark it with a first line, which Content omits.
 	Failed bool
 }
 

@@ -99,7 +99,7 @@ type Message struct {
 	// CallID identifies the call whose result a tool message contains.
 	CallID string `json:"call_id,omitempty"`
 	// Failed marks the result of a failed call. Text is the runtime's explanation or the tool's own error
-	// message, such as "order 7 is locked", without a prefix. The OpenAI APIs have no such flag, and get only Text.
+	// message, such as "order 7 is locked", without a prefix. The OpenAI APIs have no such flag, so their clients add the line "Error:".
 	Failed bool `json:"failed,omitempty"`
 	// Full is set if Text is the excerpt of a tool result that stays in the journal's store. It is
 	// never set in a [Request].
