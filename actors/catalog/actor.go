@@ -86,7 +86,7 @@ func (c *catalog) Receive(ctx actor.Context) {
 	case *messages.SessionOpened:
 		c.apply(ctx, c.machine.onSessionOpened(message.GetEpoch(), time.Now()))
 	case *messages.SessionClosed:
-		c.apply(ctx, c.machine.onSessionClosed(message.GetEpoch(), message.GetFailure().Err()))
+		c.apply(ctx, c.machine.onSessionClosed(message.GetEpoch(), message.GetFailure().Err(), time.Now()))
 	case *messages.CatalogueWanted:
 		c.apply(ctx, c.machine.onChanged(time.Now()))
 	case *async.Done:

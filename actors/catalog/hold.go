@@ -42,7 +42,7 @@ func (m *machine) release(asked supervision.Asked, now time.Time) []effect {
 	return m.onRequest(asked, false, now)
 }
 
-// releaseAll releases every held request. The cached list must be stale, so that they wait for a new one.
+// releaseAll releases every held request.
 func (m *machine) releaseAll(now time.Time) []effect {
 	var effects []effect
 	for asked := range m.held {

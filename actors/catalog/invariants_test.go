@@ -16,7 +16,7 @@ import (
 
 // After random events, at most one fetch is in flight, each request has one response or waits for a fetch, and
 // no request gets a list that was already stale when it arrived. A request is held for at most SettleTime after its
-// Run's result. If it gets a list from before that result any earlier, the server has no stream or the request is overdue.
+// Run's result. If it gets a list from before that result any earlier, the server has no stream, its session has closed or the request is overdue.
 func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 	effectcheck.Check(t, func(t *rapid.T, produced *effectcheck.Tally) {
 		m, now := newMachine(time.Minute, &versionCounter{}), begin
@@ -112,7 +112,10 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 				epoch++
 				take(m.onSessionOpened(epoch, now))
 			case 7:
-				take(m.onSessionClosed(epoch, errList))
+				for request := range m.held {
+					delete(resultAt, request.ID) // a closed session announces nothing
+				}
+				take(m.onSessionClosed(epoch, errList, now))
 			case 8:
 				overdue := asked(rapid.IntRange(1, requests+1).Draw(t, "which"))
 				delete(resultAt, overdue.ID)

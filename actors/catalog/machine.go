@@ -399,22 +399,19 @@ func (m *machine) onSessionOpened(epoch uint64, now time.Time) []effect {
 	return append(effects, append(m.becomeFetching(now), openWatch{epoch: epoch})...)
 }
 
-// onSessionClosed detaches from the session and fails all waiting requests.
-func (m *machine) onSessionClosed(epoch uint64, why error) []effect {
+// onSessionClosed detaches from the session and fails all waiting requests. One that is only held gets the cached list.
+func (m *machine) onSessionClosed(epoch uint64, why error, now time.Time) []effect {
 	if epoch < m.epoch || m.state == Detached {
 		return nil
 	}
-	effects := m.leaveSession()
+	effects := m.releaseAll(now)
+	effects = append(effects, m.leaveSession()...)
 	m.epoch = epoch
 	m.state = Detached
 	m.closed = why
 	m.due = false
 	for asked := range m.waiting {
 		delete(m.waiting, asked)
-		effects = append(effects, respondFailure{asked, why})
-	}
-	for asked := range m.held {
-		delete(m.held, asked)
 		effects = append(effects, respondFailure{asked, why})
 	}
 	return effects
