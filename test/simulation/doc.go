@@ -1,4 +1,4 @@
-// Package poolsim simulates the real pool, connection, catalog and tokenrefresh actors together, in one or two runtimes that
+// Package simulation simulates the real pool, connection, catalog and tokenrefresh actors together, in one or two runtimes that
 // share their stores, on a virtual clock and an in-memory network. It checks them against what a stateful issuer and stateful
 // MCP servers have received.
 //
@@ -34,4 +34,4 @@
 //	clusterstores_test.go   its access to the database
 //	clusterusers_test.go    the users, and the scripts of their Runs
 //	clusterchecks_test.go   the tools and the invariants
-package poolsim
+package simulation

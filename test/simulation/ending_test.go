@@ -1,6 +1,6 @@
 //go:build !quick
 
-package poolsim
+package simulation
 
 import (
 	"context"
