@@ -115,7 +115,7 @@ func export(t *testing.T, directory, binary string, r release) (lines string) {
 	// Each format except 10 added a tenant to the fixtures.
 	tenants := []string{
 		"acme", "globex", "initech", "hooli", "umbrella", "wayne", "stark", "wonka", "tyrell", "",
-		"soylent", "cyberdyne", "oscorp", "aperture",
+		"soylent", "cyberdyne", "oscorp", "aperture", "massive",
 	}
 	for _, tenant := range tenants[:min(r.format, len(tenants))] {
 		if tenant == "" {

@@ -61,6 +61,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 14 {
 		generateArchive(old, db, r, peers)
 	}
+	if r.format >= 15 {
+		generateLobby(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -210,6 +213,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 14 {
 			checkArchive(current, db, r)
+		}
+		if r.format >= 15 {
+			checkLobby(current, db, r)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

@@ -63,6 +63,7 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 		twelfthRelease:    6,
 		thirteenthRelease: 6,
 		fourteenthRelease: 6,
+		fifteenthRelease:  6,
 	} {
 		t.Run(r.commit, func(t *testing.T) {
 			r.skipUnlessInTier(t)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -196,14 +197,21 @@ func (p *process) authorize() {
 }
 
 // consent completes the user's consent to a Spec's server "shop", and returns the OAuth client that requested it.
-func (p *process) consent(specName string) (clientID string) {
+// If the ID of a Run is given, the login is only for that Run.
+func (p *process) consent(specName string, connectFor ...string) (clientID string) {
 	p.t.Helper()
 	server := "specs/" + specName + "/servers/shop/"
 	flow := p.post(server+"authorize", "{}")
 	page, err := url.Parse(flow.Get("page").Str)
 	check(p.t, err)
 	callback := url.Values{"code": {"granted"}, "state": {page.Query().Get("state")}}
-	p.post(server+"authorized", fmt.Sprintf(`{"proof": %q, "query": %q}`, flow.Get("proof").Str, callback.Encode()))
+	members := map[string]any{"proof": flow.Get("proof").Str, "query": callback.Encode()}
+	if len(connectFor) > 0 { // older releases reject the field
+		members["connect_for"] = connectFor
+	}
+	body, err := json.Marshal(members)
+	check(p.t, err)
+	p.post(server+"authorized", string(body))
 	return page.Query().Get("client_id")
 }
 

@@ -54,15 +54,16 @@ var (
 	eleventhRelease   = release{"2dcf42c6", 11, http.StatusServiceUnavailable, "127.0.0.1:23426"}
 	twelfthRelease    = release{"d1ac78ab", 12, http.StatusServiceUnavailable, "127.0.0.1:23178"}
 	thirteenthRelease = release{"2258bcce", 13, http.StatusServiceUnavailable, "127.0.0.1:23258"}
-	fourteenthRelease = release{testenv.LastRelease, 14, http.StatusServiceUnavailable, "127.0.0.1:23419"}
-	lastRelease       = fourteenthRelease
+	fourteenthRelease = release{"ffdc1bb9", 14, http.StatusServiceUnavailable, "127.0.0.1:23419"}
+	fifteenthRelease  = release{testenv.LastRelease, 15, http.StatusServiceUnavailable, "127.0.0.1:23302"}
+	lastRelease       = fifteenthRelease
 )
 
 // releases lists all releases, oldest first.
 var releases = []release{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease,
 	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease,
-	eleventhRelease, twelfthRelease, thirteenthRelease, fourteenthRelease,
+	eleventhRelease, twelfthRelease, thirteenthRelease, fourteenthRelease, fifteenthRelease,
 }
 
 // releasesSince returns first and all later releases.

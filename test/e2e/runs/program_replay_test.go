@@ -152,6 +152,7 @@ func TestProgram_ReplaysAcrossAnUpgrade(t *testing.T) {
 		"d1ac78ab": "display.precision",
 		"2258bcce": "display.max_columns display.width display.float_format display.precision",
 		"ffdc1bb9": "display.max_columns display.width display.precision",
+		"53302bd1": "display.max_columns display.width display.precision display.float_format",
 	} {
 		t.Run(commit, func(t *testing.T) { replayAcrossUpgrade(t, testenv.ReleasedBinary(t, commit), options) })
 	}
