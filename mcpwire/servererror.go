@@ -248,7 +248,8 @@ func (o *Options) statusFault(status int, authorized bool) *Fault {
 	case status >= 300 && status < 400:
 		predicate = fmt.Sprintf("returned HTTP %d; only same-origin redirects that keep the method are followed", status)
 	case status >= 500 || status < 200, status == http.StatusRequestTimeout:
-		// 408 should mean that the request did not arrive, but timeout middleware also sends it while its handler is working.
+		// By definition, 408 means that the request did not arrive completely. But timeout middleware, such as that of
+		// tower-http, also sends it when its handler is slow. So the request may have been executed, as after 504.
 		kind = failure.KindMcpServerUnreachable
 		sent = true
 	default:

@@ -37,7 +37,7 @@ var definite = map[failure.Kind][]string{
 		"result and error", "error -32603", "error -32001",
 	},
 	failure.KindMcpServerUnreachable: {
-		"status 404", "status 405", "status 408", "status 429", "401", "401 without a challenge", "executed, then 404",
+		"status 404", "status 405", "status 429", "401", "401 without a challenge", "executed, then 404",
 	},
 	failure.KindInsufficientScope:               {"403 with a challenge"},
 	failure.KindMcpInputRequiredError:           {"input required"},
