@@ -26,7 +26,9 @@ func (s *Session) inputError(requests, state []byte) error {
 	} else if _, isText := rawjson.String(state); !isText || !utf8.Valid(state) {
 		return s.invalidInputRequest("but its requestState is not a string", nil)
 	}
-	if state != nil && rawjson.Canonical(requests) == "{}" { // the official SDKs' clients ignore it too
+	// A server that only wants to continue from its state may send an empty object instead of omitting the requests.
+	// The clients of the official SDKs treat both alike.
+	if state != nil && rawjson.Canonical(requests) == "{}" {
 		requests = nil
 	}
 	switch {

@@ -117,6 +117,7 @@ func TestInput_RejectsUnsupportedRequests(t *testing.T) {
 		"neither":                {true, `"content":[]`, failure.KindMcpProtocolError, "neither inputRequests"},
 		"nothing in the request": {true, `"inputRequests":{}`, failure.KindMcpProtocolError, "there are no requests"},
 		"requests in a list":     {true, `"inputRequests":[]`, failure.KindMcpProtocolError, "not an object"},
+		"a list with a state":    {true, `"inputRequests":[],"requestState":"s"`, failure.KindMcpProtocolError, "not an object"},
 		"an unknown kind":        {true, `"inputRequests":{"a":{"method":"x"}}`, failure.KindMcpProtocolError, "unknown method"},
 		"a javascript URL":       {true, `"inputRequests":` + strings.Replace(visit, "https", "javascript", 1), failure.KindMcpProtocolError, "does not use https"},
 		"a numeric state":        {true, `"inputRequests":` + form + `,"requestState":7`, failure.KindMcpProtocolError, "requestState is not a string"},

@@ -77,6 +77,27 @@ func TestRounds_TenContinueWithTheirState(t *testing.T) {
 	})
 }
 
+func TestRounds_ContinueWithEmptyInputRequests(t *testing.T) {
+	nettest.Virtual(t, func(t testing.TB) {
+		for _, requests := range []string{`{}`, `{ }`, `null`} {
+			for _, elicits := range []bool{true, false} {
+				p := newPeer(t, modern)
+				p.handle("x", func(w http.ResponseWriter, r *request) {
+					if gjson.Get(r.Body, "params.requestState").Str == "s" {
+						respond(w, r, okResult)
+						return
+					}
+					respond(w, r, `{"resultType":"input_required","requestState":"s","inputRequests":`+requests+`}`)
+				})
+				s := connect(t, p, func(o *mcpwire.Options) { o.Elicits = elicits })
+				if text, err := call(t.Context(), s, "x"); err != nil || text != "ok" || len(p.seen("x")) != 2 {
+					t.Errorf("%s, elicitation %t: got %q, %v after %d requests", requests, elicits, text, err, len(p.seen("x")))
+				}
+			}
+		}
+	})
+}
+
 // A durable Run's call must be sent within the Run's current lease, which ends long before the last round.
 func TestRounds_LeaseLimitsOnlyTheFirst(t *testing.T) {
 	nettest.Virtual(t, func(t testing.TB) {
