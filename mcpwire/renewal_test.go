@@ -435,6 +435,10 @@ func TestRenewal_ClosesOldNotificationStream(t *testing.T) {
 				ended <- again
 			}()
 			eventually(t, "the stream is requested", func() bool { return len(p.seen(http.MethodGet)) == 1 })
+			if !c.again {
+				// The 405 may still be in flight. A renewal would cancel that request, and Watch would rightly ask for a retry.
+				eventually(t, "the stream is rejected", func() bool { return len(ended) == 1 })
+			}
 			p.loseSession(raw(404, "-", ""))
 			if text, err := call(t.Context(), s, "echo"); err != nil || text != "ok" {
 				t.Fatalf("the call after the loss: %q, %v", text, err)
