@@ -45,6 +45,9 @@ const (
 	missingPrivilege = "42501"
 )
 
+// internalError is the server's code for an error that has no code of its own.
+const internalError = "XX000"
+
 const privilegeAdvice = "; the role needs CONNECT on the database, USAGE on the runtime's schemas and sequences, and SELECT, INSERT, UPDATE and DELETE " +
 	"on their tables. To create or change tables, as runtime migrate and runtime copy do, it must own the schemas or have CREATE on the database. " +
 	`See "Schemas and privileges" in docs/guides/postgresql.md`
@@ -302,7 +305,7 @@ func (d *Database) openError(ctx context.Context, address string, err error) err
 		return ctx.Err()
 	case tooOld, errors.Is(err, errNewer), errors.Is(err, errReadOnly):
 		return failure.New(failure.KindSpecInvalid, d.name+" cannot be used as "+d.options.What+": "+err.Error(), err)
-	case IsAway(err) && !isRejectedLogin(err):
+	case IsAway(err) && !mayBeMisconfigured(err):
 		return failure.New(failure.KindInternal, d.options.What+" in "+d.name+" cannot be reached"+errorSuffix(err), err)
 	case sqlState(err) == wrongPassword && pgurl.HasEscapedPassword(address):
 		const advice = "; if the password itself contains %, write that as %25 in the URL"
@@ -312,10 +315,16 @@ func (d *Database) openError(ctx context.Context, address string, err error) err
 	}
 }
 
+// mayBeMisconfigured reports whether err, which counts as an outage once the database is open, may also come from a wrong
+// URL. The proxies of Neon and Supabase use the same code for an unknown project as for their outages.
+func mayBeMisconfigured(err error) bool {
+	return isRejectedLogin(err) || sqlState(err) == internalError
+}
+
 // isRejectedLogin reports a wrong password, or another error of class 28, such as a cloud token that has expired.
 func isRejectedLogin(err error) bool { return strings.HasPrefix(sqlState(err), "28") }
 
-// IsAway reports whether err is temporary: the server is stopped, starting, unreachable or out of resources, a
+// IsAway reports whether err is temporary: the server or its proxy is stopped, starting, unreachable or out of resources, a
 // server-side timeout expired, the transaction conflicted with another, or the credentials are being rotated. The codes
 // are in appendix A of the PostgreSQL manual.
 func IsAway(err error) bool {
@@ -326,9 +335,10 @@ func IsAway(err error) bool {
 			"25P03", "25P04", // idle_in_transaction_session_timeout and transaction_timeout
 			"40001", "40P01": // serialization failure and deadlock
 			return true
-		case "XX000":
-			// The proxies of Neon and Supabase report most of their failures as internal errors. Those reject or end a
-			// connection, whereas PostgreSQL's own usually fail only a statement.
+		case internalError:
+			// The proxies of Neon and Supabase report that they are down or full as an internal error, with which they reject
+			// or close the connection. PostgreSQL's own internal errors, as for corrupt data, usually fail only a statement,
+			// and would recur in a retry.
 			_, connecting := errors.AsType[*pgconn.ConnectError](err)
 			return connecting || isBroken(err)
 		}
