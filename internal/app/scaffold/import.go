@@ -15,6 +15,7 @@ import (
 
 	"github.com/tailscale/hujson"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
@@ -27,13 +28,41 @@ type clientFile struct {
 	Projects   map[string]clientFile      // Claude Code's ~/.claude.json, by directory
 	// DisabledMCPServers is Claude Code's list of names. Other tools store an object here.
 	DisabledMCPServers any
-	// topLevel has all of the file's members.
-	topLevel map[string]json.RawMessage
+	// members holds the file's top level, for [clientFile.bareServers].
+	members map[string]json.RawMessage
 }
 
 func (f clientFile) disables(name string) bool {
 	names, _ := f.DisabledMCPServers.([]any)
 	return slices.Contains(names, any(name))
+}
+
+// bareServers returns the servers of a file that lists them at its top level, as a Claude Code plugin may. It returns
+// nil for any other file. For example, a misspelled "mcpServers" has no URL or command of its own, and a package.json
+// has a URL under "repository", but also members that are not objects.
+func (f clientFile) bareServers() map[string]json.RawMessage {
+	if f.MCPServers != nil || f.Servers != nil {
+		return nil
+	}
+	entries := maps.Clone(f.members)
+	delete(entries, "$schema")
+	hasServer := false
+	for _, entry := range entries {
+		if !rawjson.IsObject(entry) {
+			return nil
+		}
+		hasServer = hasServer || isServer(entry)
+	}
+	if !hasServer {
+		return nil
+	}
+	return entries
+}
+
+// isServer reports whether an object has a URL or a command.
+func isServer(entry json.RawMessage) bool {
+	var from struct{ URL, ServerURL, Command string }
+	return json.Unmarshal(entry, &from) == nil && cmp.Or(from.URL, from.ServerURL, from.Command) != ""
 }
 
 // input is a value for which VS Code prompts.
@@ -56,7 +85,7 @@ func parseClientFile(data []byte) (file clientFile, err error) {
 	if data, err = hujson.Standardize(data); err != nil {
 		return file, fmt.Errorf("invalid JSON at %s", syntaxPosition.FindString(err.Error()))
 	}
-	if err := cmp.Or(unmarshal(data, &file), unmarshal(data, &file.topLevel)); err != nil {
+	if err := cmp.Or(unmarshal(data, &file), unmarshal(data, &file.members)); err != nil {
 		return file, err
 	}
 	if file.MCP != nil && len(file.MCP.Servers) > 0 {
@@ -98,8 +127,8 @@ func (p *Project) Import(path string, data []byte) error {
 	maps.Copy(entries, file.MCPServers)
 	project := file.Projects[filepath.ToSlash(current)]
 	maps.Copy(entries, project.MCPServers)
-	if filepath.Base(path) == ".mcp.json" && file.MCPServers == nil && file.Servers == nil {
-		maps.Copy(entries, file.topLevel) // a Claude Code plugin may omit "mcpServers"
+	if len(entries) == 0 {
+		entries = file.bareServers()
 	}
 	if len(entries) == 0 {
 		return fmt.Errorf(`%s has no servers under "mcpServers" or "servers"`, path)

@@ -26,6 +26,7 @@ func TestRender_StringsRoundTrip(t *testing.T) {
 func FuzzImport_ProducesValidSpec(f *testing.F) {
 	f.Add(`{"servers": {"_1 é__": {"url": "http://localhost/${input:a}", "headers": {"a": "${b}"}}}, "inputs": [{"id": "a", "default": "b"}]}`)
 	f.Add(`{"mcpServers": {"": {"command": "a b", "args": [1, null], "env": {"A": ""}}, "-": null}}`)
+	f.Add(`{"a": {"url": "https://example.com", "headers": {"Authorization": "Bearer ${b:-}"}}, "c": {}}`)
 	f.Fuzz(func(t *testing.T, file string) {
 		p := &Project{Model: "m", Tenant: "local"}
 		if p.Import("mcp.json", []byte(file)) != nil {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/netip"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -152,32 +151,30 @@ func (s *server) permit(address *url.URL) {
 	}
 }
 
-var (
-	authorization = regexp.MustCompile(`^([A-Za-z][\w-]*) +(\S.*)$`)
-	// optionalVariable matches a header's value such as "${KEY:-}" or "Bearer ${KEY:-}".
-	optionalVariable = regexp.MustCompile(`^(?:[\w-]+ +)?\$\{(\w+):-\}$`)
-)
+var authorization = regexp.MustCompile(`^([A-Za-z][\w-]*) +(\S.*)$`)
 
 func (s *server) convertHeaders(from map[string]text) {
 	var headers mapping
 	for _, name := range slices.Sorted(maps.Keys(from)) {
 		lower := strings.ToLower(name)
 		value := strings.TrimSpace(string(from[name]))
-		// A secret cannot be empty, so a header with an optional variable is either required or omitted.
-		if variable := optionalVariable.FindStringSubmatch(value); variable != nil {
-			if os.Getenv(variable[1]) == "" {
-				s.note("header %q was not imported because %s is not set", name, variable[1])
-				continue
-			}
-			value = strings.TrimSuffix(value, ":-}") + "}"
-		}
-		switch parts := authorization.FindStringSubmatch(value); {
-		case value == "", slices.Contains([]string{"accept", "content-type", "connection"}, lower), strings.HasPrefix(lower, "mcp-"):
+		if value == "" || slices.Contains([]string{"accept", "content-type", "connection"}, lower) || strings.HasPrefix(lower, "mcp-") {
 			s.note("header %q was not imported because it is empty or set by the protocol", name)
-		case lower == "authorization" && parts != nil:
-			s.spec.add("credential", s.addSecret("token", s.template(parts[2])))
-			if parts[1] != "Bearer" {
-				s.spec.add("credential_scheme", parts[1])
+			continue
+		}
+		scheme := ""
+		if parts := authorization.FindStringSubmatch(value); lower == "authorization" && parts != nil {
+			scheme = parts[1]
+			value = parts[2]
+		}
+		value, err := requireVariable(value)
+		switch {
+		case err != nil:
+			s.note("header %q was not imported because %v", name, err)
+		case scheme != "":
+			s.spec.add("credential", s.addSecret("token", s.template(value)))
+			if scheme != "Bearer" {
+				s.spec.add("credential_scheme", scheme)
 			}
 		default:
 			headers.add(name, s.literalOrSecret(name, s.template(value)))

@@ -52,6 +52,25 @@ func (s *server) template(value string) string {
 	})
 }
 
+// optionalVariable matches a variable with an empty default, such as "${KEY:-}".
+var optionalVariable = regexp.MustCompile(`^\$\{(?:env:)?(\w+):-\}$`)
+
+// requireVariable prepares a value for the secrets file. Clients use "${KEY:-}" for a key that the user may lack, but an
+// empty secret would fail every Run. So requireVariable returns "${KEY}" if the variable has a value now, and otherwise
+// an error. It returns any other value unchanged.
+func requireVariable(value string) (string, error) {
+	parts := optionalVariable.FindStringSubmatch(value)
+	if parts == nil {
+		return value, nil
+	}
+	required := "${" + parts[1] + "}"
+	_, err := envref.Expand(required, func(name string) (string, bool) {
+		current := strings.TrimSpace(os.Getenv(name))
+		return current, current != ""
+	})
+	return required, err
+}
+
 // resolved expands the variables in value now. It is for fields that do not support variables in the generated
 // files.
 func (s *server) resolved(field, value string) string {

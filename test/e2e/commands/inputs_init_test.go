@@ -125,6 +125,10 @@ func TestInit_ImportsRemoteServers(t *testing.T) {
 			`{"mcpServers": {"desk": {"type": "http", "url": %q, "headers": {"Authorization": "Bearer ${TOKEN}", "X-Region": "${REGION:-eu}", "Accept": "*/*"}}}}`,
 			map[string]string{"Authorization": "Bearer hunter2", "X-Region": "eu"},
 		},
+		"without an optional key": {
+			`{"mcpServers": {"desk": {"url": %q, "headers": {"Authorization": "${KEY:-}", "X-Region": "eu"}}}}`,
+			map[string]string{"Authorization": "", "X-Region": "eu"},
+		},
 		"cursor": {
 			`{"mcpServers": {"desk": {"url": %q, "headers": {"X-API-Key": "hunter4 #\"\\", "X-Pair": "a=${env:TOKEN}", "X-Version": 2}}}}`,
 			map[string]string{"X-API-Key": `hunter4 #"\`, "X-Pair": "a=hunter2", "X-Version": "2"},
