@@ -42,11 +42,28 @@ func (m *machine) release(asked supervision.Asked, now time.Time) []effect {
 	return m.onRequest(asked, false, now)
 }
 
-// releaseAll releases every held request.
+// releaseAll releases every held request. The cached list must be stale, so that they wait for a new one.
 func (m *machine) releaseAll(now time.Time) []effect {
 	var effects []effect
 	for asked := range m.held {
 		effects = append(effects, m.release(asked, now)...)
 	}
+	return effects
+}
+
+// finishHeld responds to the held requests when the session has closed, so that no notification can arrive. Without the
+// hold they would already have the cached list, so they get it now. If that list may no longer be served, they fail with why.
+func (m *machine) finishHeld(why error, now time.Time) []effect {
+	m.expire(now)
+	isServed := m.state == Fresh || m.state == Refreshing
+	var effects []effect
+	for asked := range m.held {
+		if isServed {
+			effects = append(effects, respondSnapshot{asked, m.snapshot})
+		} else {
+			effects = append(effects, respondFailure{asked, why})
+		}
+	}
+	clear(m.held)
 	return effects
 }

@@ -3,6 +3,7 @@ package catalog
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -16,7 +17,8 @@ import (
 
 // After random events, at most one fetch is in flight, each request has one response or waits for a fetch, and
 // no request gets a list that was already stale when it arrived. A request is held for at most SettleTime after its
-// Run's result. If it gets a list from before that result any earlier, the server has no stream, its session has closed or the request is overdue.
+// Run's result. If it gets a list from before that result any earlier, the server has no stream, its session has closed
+// or the request is overdue. Closing the session starts no fetch, and fails no held request while the list is valid.
 func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 	effectcheck.Check(t, func(t *rapid.T, produced *effectcheck.Tally) {
 		m, now := newMachine(time.Minute, &versionCounter{}), begin
@@ -115,7 +117,7 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 				for request := range m.held {
 					delete(resultAt, request.ID) // a closed session announces nothing
 				}
-				take(m.onSessionClosed(epoch, errList, now))
+				take(closeSession(t, m, epoch, now))
 			case 8:
 				overdue := asked(rapid.IntRange(1, requests+1).Draw(t, "which"))
 				delete(resultAt, overdue.ID)
@@ -158,4 +160,26 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 			}
 		}
 	})
+}
+
+// closeSession closes the machine's session, and checks what that does to the held requests.
+func closeSession(t *rapid.T, m *machine, epoch uint64, now time.Time) []effect {
+	held := maps.Clone(m.held)
+	isValid := (m.state == Fresh || m.state == Refreshing) && now.Before(m.expires)
+	effects := m.onSessionClosed(epoch, errList, now)
+	for _, produced := range effects {
+		switch e := produced.(type) {
+		case fetch:
+			t.Fatal("a fetch starts in a closed session")
+		case respondSnapshot:
+			if !isValid {
+				t.Fatalf("request %s got an invalid list", e.asked.ID)
+			}
+		case respondFailure:
+			if isValid && held[e.asked] {
+				t.Fatalf("request %s has failed only because it was held", e.asked.ID)
+			}
+		}
+	}
+	return effects
 }

@@ -399,12 +399,12 @@ func (m *machine) onSessionOpened(epoch uint64, now time.Time) []effect {
 	return append(effects, append(m.becomeFetching(now), openWatch{epoch: epoch})...)
 }
 
-// onSessionClosed detaches from the session and fails all waiting requests. One that is only held gets the cached list.
+// onSessionClosed detaches from the session and fails all waiting requests. A held request may still get the cached list.
 func (m *machine) onSessionClosed(epoch uint64, why error, now time.Time) []effect {
 	if epoch < m.epoch || m.state == Detached {
 		return nil
 	}
-	effects := m.releaseAll(now)
+	effects := m.finishHeld(why, now)
 	effects = append(effects, m.leaveSession()...)
 	m.epoch = epoch
 	m.state = Detached
