@@ -17,3 +17,12 @@ func TestChat_ShowsSlowUploadsAndWideTablesOnAPhone(t *testing.T) {
 		checkAccessible(t, page)
 	}
 }
+
+func TestChat_RestoresAMessageAfterAReloadUnlessItWasSent(t *testing.T) {
+	s := newFixture(t)
+	s.publish(spec.Spec{Name: "writer", Files: true})
+	page := s.signIn("ann", drive.Look{})
+	for _, step := range []string{"reloadDuringUpload", "reloadAfterUpload"} {
+		scenario(t, page, "uploads.js", step, object{}, nil)
+	}
+}

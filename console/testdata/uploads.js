@@ -1,4 +1,4 @@
-// Scenarios for uploads_test.go: a phone on a slow link. Each continues from the one before.
+// Scenarios for uploads_test.go: a phone on a slow link. Within a test, each continues from the one before.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { geometryProblems } from "./geometry.js";
@@ -15,11 +15,22 @@ const sending = (page) => page.getByRole("group", { name: "Message being sent" }
 /** @param {Page} page */
 const progress = (page) => sending(page).getByRole("progressbar").evaluate((/** @type {HTMLProgressElement} */ bar) => bar.value);
 
-/** @type {CDPSession} */
-let network;
+/** @type {WeakMap<Page, CDPSession>} Parallel tests share this module, and each has its own page. */
+const networks = new WeakMap();
 
-/** @param {number} uploadThroughput In bytes per second, or -1 for no limit. */
-const throttle = (uploadThroughput) => network.send("Network.emulateNetworkConditions", { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput });
+/** @param {Page} page */
+async function networkOf(page) {
+  const network = networks.get(page) ?? await page.context().newCDPSession(page);
+  networks.set(page, network);
+  await network.send("Network.enable");
+  return network;
+}
+
+/** @param {Page} page @param {number} uploadThroughput In bytes per second, or -1 for no limit. */
+async function throttle(page, uploadThroughput) {
+  const network = await networkOf(page);
+  await network.send("Network.emulateNetworkConditions", { offline: false, latency: 0, downloadThroughput: -1, uploadThroughput });
+}
 
 /** @param {Page} page */
 async function expectBackInComposer(page) {
@@ -28,20 +39,50 @@ async function expectBackInComposer(page) {
   assert.equal(await messageBox(page).inputValue(), question);
 }
 
+/**
+ * Sends the question with a file whose upload would take over a minute, and waits until a part of it has been sent.
+ * @param {Page} page
+ */
+async function startSlowUpload(page) {
+  await throttle(page, 20_000);
+  await page.locator(".composer [type=file]").setInputFiles({ name: "receipt.txt", mimeType: "text/plain", buffer: Buffer.from("tea 4.50\n".repeat(120_000)) });
+  await say(page, question);
+  await eventually(async () => assert.ok(await progress(page) > 0.02));
+}
+
+/**
+ * Sends a message that the runtime gets in full, and holds the response. It returns a function that releases it.
+ * @param {Page} page @param {string} input
+ */
+async function sayAndHoldResponse(page, input) {
+  const network = await networkOf(page);
+  await network.send("Fetch.enable", { patterns: [{ urlPattern: "*/messages", requestStage: "Response" }] });
+  const responses = new EventEmitter();
+  network.once("Fetch.requestPaused", () => responses.emit("held"));
+  await Promise.all([once(responses, "held"), say(page, input)]);
+  await sending(page).getByText("Finishing").waitFor();
+  return () => network.send("Fetch.disable");
+}
+
+/**
+ * Reloads the page, and returns the text in its message box.
+ * @param {Page} page
+ */
+async function textAfterReload(page) {
+  await page.reload();
+  await page.locator(".messages :is(.exchange, .empty)").first().waitFor();
+  return messageBox(page).inputValue();
+}
+
 /** @type {Scenario} */
 export async function showProgress(page, given) {
   await page.setViewportSize({ width: 375, height: 667 });
   await visit(page, "chat?agent=writer");
   await say(page, "hello");
   await see(page, "Regenerate");
-  network = await page.context().newCDPSession(page);
-  await network.send("Network.enable");
-  await throttle(20_000); // the upload would take over a minute
-  await page.locator(".composer [type=file]").setInputFiles({ name: "receipt.txt", mimeType: "text/plain", buffer: Buffer.from("tea 4.50\n".repeat(120_000)) });
-  await say(page, question);
+  await startSlowUpload(page);
   await sending(page).getByText(question).waitFor();
   await sending(page).getByText("receipt.txt").waitFor();
-  await eventually(async () => assert.ok(await progress(page) > 0.02));
   assert.deepEqual(await page.evaluate(geometryProblems), []);
   await capture(page, given, "upload-progress");
 
@@ -71,7 +112,7 @@ export async function cancelUpload(page, given) {
 
 /** @type {Scenario} */
 export async function explainFailures(page, given) {
-  await throttle(-1);
+  await throttle(page, -1);
   /** @type {[number, string][]} The status 0 is a closed connection. */
   const cases = [[408, "Your connection is too slow"], [503, "cannot receive your files right now"], [0, "The upload was interrupted"]];
   for (const [status, explanation] of cases) {
@@ -95,15 +136,10 @@ export async function finishUpload(page) {
 
 /** @type {Scenario} */
 export async function cancelTooLate(page, given) {
-  // The runtime gets the whole message, but its response is slow to arrive.
-  await network.send("Fetch.enable", { patterns: [{ urlPattern: "*/messages", requestStage: "Response" }] });
-  const responses = new EventEmitter();
-  network.once("Fetch.requestPaused", () => responses.emit("held"));
-  await Promise.all([once(responses, "held"), say(page, "thanks")]);
-  await sending(page).getByText("Finishing").waitFor();
+  const release = await sayAndHoldResponse(page, "thanks");
   await press(page, "Cancel sending");
   await page.getByRole("alert").getByText("it may have arrived").waitFor();
-  await network.send("Fetch.disable");
+  await release();
   await see(page, "I read: thanks");
   await capture(page, given, "upload-cancelled-late");
 
@@ -136,4 +172,29 @@ export async function readWideTable(page, given) {
   assert.ok(lines <= 4, `16 words take ${lines} lines`);
   assert.ok(await tables.nth(1).evaluate((box) => box.scrollWidth <= box.clientWidth), "a table of two columns must still fit");
   assert.deepEqual(await page.evaluate(geometryProblems), []);
+}
+
+/** @type {Scenario} */
+export async function reloadDuringUpload(page) {
+  await visit(page, "chat?agent=writer");
+  await startSlowUpload(page);
+  assert.equal(await textAfterReload(page), question, "in a new chat");
+
+  await throttle(page, -1);
+  await say(page, "hello");
+  await see(page, "Regenerate");
+  await startSlowUpload(page);
+  await messageBox(page).fill("And the total?");
+  assert.equal(await textAfterReload(page), question + "\nAnd the total?", "in a conversation");
+  assert.equal(await page.locator(".exchange").count(), 1, "an interrupted upload must deliver nothing");
+}
+
+/** @type {Scenario} */
+export async function reloadAfterUpload(page) {
+  await throttle(page, -1);
+  const release = await sayAndHoldResponse(page, "thanks");
+  assert.equal(await textAfterReload(page), "", "Send would repeat a message that has arrived");
+  await release();
+  await see(page, "I read: thanks");
+  assert.equal(await page.locator(".exchange").count(), 2);
 }
