@@ -34,7 +34,7 @@ const childVariable = "PSYCH_LINK_NODE"
 type settings struct {
 	Name, Address string
 	TLS           link.TLS
-	// Members maps the name of each node to its address.
+	// Members maps the name of each node to the address that its peers dial.
 	Members map[string]string
 }
 
@@ -87,7 +87,7 @@ func runNode(text string) error {
 		return err
 	}
 	config, err := link.Configure(link.Options{
-		Listen: n.Address, TLS: n.TLS, Types: []protoreflect.FullName{"google.protobuf.StringValue"},
+		Listen: n.Address, Advertise: n.Members[n.Name], TLS: n.TLS, Types: []protoreflect.FullName{"google.protobuf.StringValue"},
 		Valid: func() bool { return !n.silent.Load() }, Refusals: &n.refusals, Logger: logger,
 	})
 	if err != nil {
@@ -206,6 +206,8 @@ func (n *node) do(cmd command) (response, error) {
 		root.Send(actor.NewPID(cmd.Address, cmd.Identity), wrapperspb.String(strings.Repeat("x", cmd.Bytes)))
 	case "storm":
 		return n.storm(cmd)
+	case "reconnect":
+		n.reconnect(actor.NewPID(cmd.Address, cmd.Identity))
 	case "evict":
 		n.cluster.Remote.BlockList().Block(cmd.Text)
 	case "leave":
@@ -234,6 +236,18 @@ func (n *node) request(pid *actor.PID, cmd command) (response, error) {
 		return response{}, fmt.Errorf("answered with %T", result)
 	}
 	return response{Text: got.GetValue()}, nil
+}
+
+// reconnect closes the stream to an actor's node, as Proto.Actor does when a member loses its lease. From then on, it sends
+// that actor a message whenever a stream ends, as the router sends an inquiry.
+func (n *node) reconnect(pid *actor.PID) {
+	system := n.cluster.ActorSystem
+	system.EventStream.Subscribe(func(event any) {
+		if _, isLost := event.(*remote.EndpointTerminatedEvent); isLost {
+			system.Root.Send(pid, wrapperspb.String("hold"))
+		}
+	})
+	system.EventStream.Publish(&remote.EndpointTerminatedEvent{Address: pid.GetAddress()})
 }
 
 // storm sends many concurrent requests to an actor, and checks that each gets its own response.

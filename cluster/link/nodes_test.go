@@ -50,9 +50,15 @@ func (l *syncBuffer) String() string {
 // pair starts a cluster of two nodes. Each has its own loopback address and a certificate for it.
 func pair(t *testing.T, authority *linktest.CA) (a, b *process) {
 	t.Helper()
-	path := testenv.SelfWithoutRace(t)
 	members := map[string]string{"a": testenv.ReservePort(t, "127.0.0.1").String(), "b": testenv.ReservePort(t, "127.0.0.2").String()}
-	a, b = launch(t, authority, path, "a", members), launch(t, authority, path, "b", members)
+	return pairAt(t, authority, members, members)
+}
+
+// pairAt starts the nodes "a" and "b". The maps hold the address on which each listens, and the one that its peer dials.
+func pairAt(t *testing.T, authority *linktest.CA, listening, members map[string]string) (a, b *process) {
+	t.Helper()
+	a = launch(t, authority, "a", listening["a"], members)
+	b = launch(t, authority, "b", listening["b"], members)
 	both := []*process{a, b}
 	for _, one := range both {
 		one.receive() // it listens
@@ -68,18 +74,18 @@ func pair(t *testing.T, authority *linktest.CA) (a, b *process) {
 	return a, b
 }
 
-func launch(t *testing.T, authority *linktest.CA, path, name string, members map[string]string) *process {
+func launch(t *testing.T, authority *linktest.CA, name, listen string, members map[string]string) *process {
 	t.Helper()
 	host, _, err := net.SplitHostPort(members[name])
 	if err != nil {
 		t.Fatal(err)
 	}
 	ca, cert, key := authority.Files(t, name, host)
-	text, err := json.Marshal(settings{Name: name, Address: members[name], TLS: link.TLS{CA: ca, Certificate: cert, Key: key}, Members: members})
+	text, err := json.Marshal(settings{Name: name, Address: listen, TLS: link.TLS{CA: ca, Certificate: cert, Key: key}, Members: members})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &process{t: t, name: name, address: members[name], running: exec.Command(path)}
+	p := &process{t: t, name: name, address: members[name], running: exec.Command(testenv.SelfWithoutRace(t))}
 	p.running.Env = append(os.Environ(), childVariable+"="+string(text))
 	p.running.Stderr = &p.logged
 	if p.input, err = p.running.StdinPipe(); err != nil {

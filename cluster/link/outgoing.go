@@ -26,12 +26,16 @@ func (d *interceptor) dial(
 		return nil, errInvalid
 	}
 	opened := &outgoing{interceptor: d, to: connection.Target()}
+	// Opening takes several round trips, and the previous stream may report its end during them; see [outgoing.isReplaced].
 	d.newest.Store(opened.to, opened)
-	var err error
-	if opened.ClientStream, err = streamer(ctx, desc, connection, method, options...); err != nil {
-		d.newest.CompareAndDelete(opened.to, opened)
+	forget := func() { d.newest.CompareAndDelete(opened.to, opened) }
+	stream, err := streamer(ctx, desc, connection, method, options...)
+	if err != nil {
+		forget()
 		return nil, err
 	}
+	context.AfterFunc(stream.Context(), forget)
+	opened.ClientStream = stream
 	return opened, nil
 }
 
@@ -48,9 +52,9 @@ type outgoing struct {
 func (s *outgoing) RecvMsg(into any) error {
 	if err := s.ClientStream.RecvMsg(into); err != nil {
 		s.logClose(err)
-		// After any error but EOF, Proto.Actor closes its current stream to the same address. If that is already the next
-		// stream, its error would close the one after it, and so on.
-		if isNewest := s.interceptor.newest.CompareAndDelete(s.to, s); !isNewest {
+		if s.isReplaced() {
+			// When a stream ends with any error but EOF, Proto.Actor closes its current stream to that address. Here that is
+			// the replacement, whose error would then close the next one, and so on.
 			return io.EOF
 		}
 		return err
@@ -67,6 +71,12 @@ func (s *outgoing) RecvMsg(into any) error {
 		return nil
 	}
 	return s.interceptor.rejected(reject(ReasonOrder, "expected only a handshake response or a disconnect from the peer"), s.to)
+}
+
+// isReplaced reports whether a later stream to the same peer is open, or is being opened.
+func (s *outgoing) isReplaced() bool {
+	newest, found := s.interceptor.newest.Load(s.to)
+	return found && newest != s
 }
 
 // logClose logs why a peer closed the stream. A rejection indicates a problem on this node, and Proto.Actor
