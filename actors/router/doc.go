@@ -40,8 +40,9 @@
 //
 // The router sends each node an Inquire every second, as a heartbeat and to query the requests that are taking
 // long. A node that stops responding gets no new requests until it responds again or leaves the cluster, so
-// few calls are sent to a dead node. A request for every node, such as messages.Disconnect, is repeated each second
-// under the same ID for the nodes that have not responded.
+// few calls are sent to a dead node. The router's own carrier gets an Inquire only while it has a request, which it can
+// lose in a restart. A request for every node, such as messages.Disconnect, is repeated each second under the same ID
+// for the nodes that have not responded.
 //
 // # Limits
 //

@@ -57,8 +57,8 @@ func (m *machine) sendPart(part string, to *peer, message messages.Question) eff
 }
 
 // gatherAgain repeats each gather for the nodes that have not responded. A link drops its queued messages when it fails
-// to connect, as it can while a node joins, so the request or its response may be lost. The ID stays the same, so a node
-// that has the request already only repeats its reply.
+// to connect, as it can while a node joins, so the request or its response may be lost. A carrier that restarts can lose
+// it too, even on this node. The ID stays the same, so a node that has the request already only repeats its reply.
 func (m *machine) gatherAgain(now time.Time) []effect {
 	var effects []effect
 	for _, one := range m.gathers {
@@ -67,9 +67,7 @@ func (m *machine) gatherAgain(now time.Time) []effect {
 		}
 		one.sent = now
 		for part, to := range one.pending {
-			if to.Address != m.deps.Self.Address {
-				effects = append(effects, m.sendPart(part, to, one.message))
-			}
+			effects = append(effects, m.sendPart(part, to, one.message))
 		}
 	}
 	return effects

@@ -236,6 +236,7 @@ func TestMachine_RepeatsAGatherForTheNodesThatHaveNotResponded(t *testing.T) {
 		return d.onAnswered(&messages.Answered{Id: first[by.ID].GetId(), By: by.ID, Content: closed}, begin)
 	}
 	answer(peer1)
+	answer(selfPeer)
 	for _, step := range []struct {
 		after   time.Duration
 		repeats int
@@ -245,11 +246,45 @@ func TestMachine_RepeatsAGatherForTheNodesThatHaveNotResponded(t *testing.T) {
 			t.Errorf("after %v, sent %v; want %d repeats of %v", step.after, again, step.repeats, first[peer2.ID])
 		}
 	}
-	answer(selfPeer)
 	d.expect(answer(peer2), "*messages.Settled to n2-1", "answer 1")
 	if again := carries(d.onTick(begin.Add(5 * inquireAfter))); len(again) != 0 {
 		t.Errorf("after the last response, sent %v", again)
 	}
+	d.expectEmpty()
+}
+
+func TestMachine_RepeatsAGatherForItsOwnCarrier(t *testing.T) {
+	d := newFixture(t, nil)
+	d.onMembers([]Peer{selfPeer}, begin)
+	d.expect(d.onGather(askedAs("1"), &messages.ListConnections{RequestId: "1"}, begin), "carry to n0-1")
+	first := d.id()
+	d.expect(d.onTick(begin.Add(inquireAfter)), "carry to n0-1")
+	if d.id() != first {
+		t.Errorf("the repeat has another ID: %q", d.ids)
+	}
+}
+
+// The repeat of a lost node's write goes through this node's own carrier, which loses it in a restart.
+func TestMachine_ResendsAWriteThatItsOwnCarrierHasLost(t *testing.T) {
+	d := newFixture(t, nil)
+	d.carryTo(repeatableOf("1"))
+	d.take()
+	d.onMembers([]Peer{selfPeer}, begin)
+	d.expect(d.onLocated("key", selfPeer.Address, nil, begin), "carry to n0-1")
+
+	now := begin.Add(inquireAfter)
+	d.expect(d.onTick(now), "inquire of n0-1 about 1")
+	d.expect(d.onTick(now.Add(tickInterval))) // once a second
+	d.expect(d.refused(selfPeer.ID, notOwner, now), "locate key true")
+	d.expect(d.onLocated("key", selfPeer.Address, nil, now), "carry to n0-1")
+
+	// A slow call does not make the node count as silent to itself.
+	d.take()
+	now = now.Add(2 * defaultBudget)
+	d.expect(d.onTick(now), "inquire of n0-1 about 1")
+	done := &messages.Answered{Id: d.id(), By: selfPeer.ID, Content: &messages.Answered_CallDone{CallDone: &messages.CallDone{}}}
+	d.expect(d.onAnswered(done, now), "*messages.Settled to n0-1", "answer 1")
+	d.expect(d.onTick(now.Add(inquireAfter))) // an idle carrier gets no inquiry
 	d.expectEmpty()
 }
 
