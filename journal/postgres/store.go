@@ -124,7 +124,8 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 // by ID.
 //
 // Every process runs this twice a second, and it visits every executing Run. NOT IN reads the leases once. Because
-// clock_timestamp is volatile, NOT EXISTS would scan them again for each Run.
+// clock_timestamp is volatile, NOT EXISTS would scan them again for each Run. The two differ only for NULL, which none
+// of the compared columns allows: a Run without an owner has "".
 const selectOrphans = `WITH RECURSIVE tenants (tenant) AS (
 		SELECT min(tenant) FROM psych_journal.runs WHERE status IN ('running', 'cancelling')
 		UNION ALL

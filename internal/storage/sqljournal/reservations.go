@@ -26,13 +26,15 @@ const lockBudget = `SELECT ` + limitIdleTime + `,
 //   - The lease of the process that made the reservation has expired.
 //
 // Because the records decide this, a reservation ends atomically with the recording of its usage, and Append does no
-// extra work. The statement is incomplete: dropStatement adds the current time and the closing parentheses.
+// extra work. NOT IN reads the leases once, whereas NOT EXISTS would scan them for each reservation.
+//
+// The statement is incomplete: dropStatement adds the current time and the closing parentheses.
 var dropReservations = `DELETE FROM psych_journal.usage_reservations AS held WHERE tenant = $1 AND (
 	run_id = $2 AND seq <= $3
 	OR coalesce((SELECT EXISTS (SELECT 1 FROM psych_journal.records
 			WHERE run = runs.id AND seq > held.seq AND ` + isByOwner() + `)
 		FROM psych_journal.runs WHERE run_id = held.run_id), true)
-	OR NOT EXISTS (SELECT 1 FROM psych_journal.owners WHERE owner = held.owner AND until > `
+	OR held.owner NOT IN (SELECT owner FROM psych_journal.owners WHERE until > `
 
 // isByOwner returns the SQL condition that a record was written by the process that owns its Run. It excludes the types
 // that any process may append ([runlog.External]). It compares prefixes, because a stored type may end in a format tag.

@@ -5,9 +5,11 @@ package pgcost
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
@@ -69,4 +71,27 @@ func (m *Meter) Measure(operation func()) (cost Cost) {
 		FROM (SELECT query, calls, shared_blks_hit + shared_blks_read AS pages FROM pg_stat_statements) AS statements`
 	testfail.On(m.tb, m.connection.QueryRow(m.tb.Context(), totals).Scan(&cost.Statements, &cost.Pages, &cost.Heaviest))
 	return cost
+}
+
+// Scans returns how often a table or one of its indexes is scanned during an operation. A connection may publish its
+// counts only when it closes, so the operation must close all of its connections, and no others may be open.
+func (m *Meter) Scans(table string, operation func()) int {
+	m.tb.Helper()
+	before := m.scansSoFar(table)
+	operation()
+	return m.scansSoFar(table) - before
+}
+
+func (m *Meter) scansSoFar(table string) int {
+	m.tb.Helper()
+	const others = `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`
+	deadline := time.Now().Add(testenv.HangTimeout)
+	for m.Number(others) > 0 {
+		if time.Now().After(deadline) {
+			m.tb.Fatal("another connection to the database is still open")
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	m.Exec(`SELECT pg_stat_force_next_flush()`) // of this connection's own counts
+	return m.Number(`SELECT seq_scan + idx_scan FROM pg_stat_user_tables WHERE relid = '` + table + `'::regclass`)
 }
