@@ -117,6 +117,8 @@ func (s *Scheduler) perform(effect any) {
 		s.wakeParent(e)
 	case announce:
 		s.peers.Announce(e.Hint)
+	case illegalTransition:
+		s.deps.Logger.Error("illegal transition in the scheduler", zap.Error(e.err))
 	case tickAfter:
 		time.AfterFunc(e.delay, s.tick)
 	case inspect:

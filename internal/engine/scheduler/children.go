@@ -102,8 +102,7 @@ func (m *machine) onAdopt(e adopt) {
 		r.idle = idleness{}
 	}
 	if m.claimable(r) || !m.durable { // without a durable store, there are no ticks
-		m.takeSlot(r)
-		m.inspect(r)
+		m.startClaim(r)
 	} else if r.checkAt.IsZero() {
 		r.checkAt = m.nextCheck()
 	}
@@ -126,7 +125,7 @@ func (m *machine) afterAttempt(r *entry, status journal.Status, waiting relative
 	} else if waiting.mayHaveNext && status.Ended() {
 		m.emit(wakeNext{r.id, r.tenant})
 	}
-	if forgotten := m.runs[r.id] != r; r.adoptAgain && (forgotten || r.phase != executing) {
+	if r.adoptAgain && r.phase != executing {
 		r.adoptAgain = false
 		if !status.Ended() {
 			m.onAdopt(adopt{r.id, r.tenant})

@@ -38,22 +38,8 @@ func (m *machine) mayClaimRun(id string) bool {
 // those that this process has chosen to finish; see [Scheduler.DrainAfter].
 func (m *machine) handsOver(id string) bool { return m.draining && !m.finishAnswers.Keeps(id) }
 
-// enter moves a Run to a phase. It also gives the Run a new attempt number, so that the result of an earlier inspection
-// is ignored.
-func (m *machine) enter(r *entry, next phase) {
-	m.attempts++
-	r.phase = next
-	r.attempt = m.attempts
-	if next == executing {
-		delete(m.parked, r.id)
-	} else {
-		m.parked[r.id] = r
-	}
-}
-
 func (m *machine) execute(r *entry, drive run.Drive) {
-	m.takeSlot(r)
-	m.enter(r, executing)
+	m.become(r, executing)
 	if r.handle == nil {
 		r.handle = m.newHandle(r.id)
 	}
@@ -64,13 +50,19 @@ func (m *machine) execute(r *entry, drive run.Drive) {
 	}
 }
 
-// inspect starts to read a Run from the store. If this process owns the Run but may no longer execute Runs, as during a
-// drain, the inspection also gives up the ownership. Otherwise no other process could claim the Run, because this one
-// still renews its lease.
-func (m *machine) inspect(r *entry) { m.inspectAndTake(r, takeover{}) }
+// check inspects a Run without a slot.
+func (m *machine) check(r *entry) { m.inspect(r, checking, takeover{}) }
 
-func (m *machine) inspectAndTake(r *entry, t takeover) {
-	m.enter(r, inspecting)
+// startClaim takes a slot for a Run, unless it has one, and inspects the Run in order to execute it.
+func (m *machine) startClaim(r *entry) { m.inspect(r, claiming, takeover{}) }
+
+// inspect starts to read a Run from the store, in the phase checking or claiming. Unless t is zero, the inspection also
+// takes the Run over.
+//
+// If this process owns the Run but may no longer execute Runs, as during a drain, the inspection gives up the ownership.
+// Otherwise no other process could claim the Run, because this one still renews its lease.
+func (m *machine) inspect(r *entry, next phase, t takeover) {
+	m.become(r, next)
 	release := m.refusal != nil && !m.finishAnswers.Keeps(r.id)
 	m.emit(inspect{
 		id:       r.id,
@@ -92,8 +84,7 @@ func (m *machine) park(r *entry, claimAt time.Time) {
 		m.forget(r, errHandedOver)
 		return
 	}
-	m.freeSlot(r)
-	m.enter(r, waiting)
+	m.become(r, waiting)
 	if !r.held {
 		m.detach(r, nil)
 	}
@@ -137,13 +128,12 @@ func (m *machine) onStopped(e stopped) {
 		// A caller resumed the Run, but the claim conflicted with newer records. Those need not come from another owner:
 		// this process may itself have executed the Run since the caller read it. Read the Run again to find out.
 		r.lostClaim = e.err
-		m.inspect(r)
+		m.startClaim(r)
 	case !m.durable, e.standing.Status.Ended():
 		m.forget(r, e.err)
 	case r.cancel:
 		// The actor stopped before it saw the cancellation, so an inspection must record it.
-		m.freeSlot(r)
-		m.inspect(r)
+		m.check(r)
 	case e.err == nil && e.standing.Status == journal.StatusSuspended:
 		m.forget(r, nil)
 	case m.handsOver(r.id):
@@ -192,7 +182,7 @@ func (m *machine) onInspected(e inspected) {
 	case status.Ended():
 		m.forget(r, nil)
 	case r.cancel && !e.snapshot.cancelled:
-		m.inspect(r)
+		m.inspect(r, r.phase, takeover{})
 	case lostClaim != nil && e.snapshot.ownership == ownedElsewhere:
 		m.forget(r, lostClaim)
 	case m.wants(r, e.snapshot):
@@ -228,8 +218,7 @@ func (m *machine) wants(r *entry, s snapshot) bool {
 // the journal. If the Run cannot be claimed yet, for example before its retry time or without a free slot, claim moves
 // it to the waiting phase.
 func (m *machine) claim(r *entry, s snapshot) {
-	r.suspect = false
-	r.behindSuspect = false
+	r.queuedAs = notQueued
 	r.idle = s.idle
 	switch {
 	case s.queued:
@@ -252,10 +241,10 @@ func (m *machine) claim(r *entry, s snapshot) {
 		// A gateway client is expected to come back and resume this call, as after an approval. Executing the Run
 		// without the client would abort the call, so wait for the client first.
 		m.park(r, s.clientUntil)
-	case r.failures > 0 && m.now.Before(r.claimAt), !m.mayClaimRun(r.id), !r.hasSlot && !m.hasCapacity(r.tenant):
+	case r.failures > 0 && m.now.Before(r.claimAt), !m.mayClaimRun(r.id), !r.phase.hasSlot() && !m.hasCapacity(r.tenant):
 		m.park(r, r.claimAt)
 	case s.ownership == ownerExpired && s.ends:
-		m.inspectAndTake(r, s.takeover)
+		m.inspect(r, r.phase, s.takeover)
 	case s.ownership != ownerExpired && s.drive.Log == nil, !m.hasMemory(r.tenant):
 		m.park(r, r.claimAt)
 	case s.ownership == ownerExpired:

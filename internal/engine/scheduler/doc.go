@@ -12,11 +12,12 @@
 //
 // One actor owns the slots, the claims, the waiting Runs and the handles. Its decisions are a pure state machine
 // (machine.go, claims.go and polling.go), which turns events into effects (events.go). A Run that the machine knows is
-// in one of three phases:
+// in one of four phases (entry.go):
 //
-//	waiting     no actor and no slot; a timer or a store listing wakes it
-//	inspecting  a worker reads its journal
-//	executing   a Run actor has it
+//	waiting    no actor and no slot; a timer or a store listing wakes it
+//	checking   a worker reads its journal
+//	claiming   the same, with a slot in which to execute it afterwards
+//	executing  a Run actor has it
 //
 // The machine's view can differ from the store's, for example after an append that committed but returned an error. The
 // store is the source of truth, so the scheduler periodically reconciles the two: it lists the Runs that the store

@@ -181,6 +181,8 @@ type (
 	}
 	listOwned struct{}
 	tickAfter struct{ delay time.Duration }
+	// illegalTransition reports a change of phase that transitions does not allow. It is a bug, which the actor logs.
+	illegalTransition struct{ err error }
 )
 
 // ownership is who owns a Run according to the store.

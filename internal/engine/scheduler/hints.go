@@ -81,7 +81,7 @@ func (m *machine) onHinted(e hinted) {
 	case e.Kind == wakeup.Owned && busy && r.phase == executing:
 	default:
 		if r != nil && !busy && r.held {
-			m.inspect(r) // the caller's handle gets the records
+			m.check(r) // the caller's handle gets the records
 		}
 		if e.local {
 			m.emit(announce{e.Hint})
@@ -111,8 +111,7 @@ func (m *machine) claimHinted(r *entry, hint wakeup.Hint) bool {
 		r.fromHint = true
 	}
 	r.cancel = r.cancel || m.withdrawn[r.id] > 0
-	m.takeSlot(r)
-	m.inspect(r)
+	m.startClaim(r)
 	return true
 }
 
@@ -152,7 +151,7 @@ func (m *machine) repeatHint(id string, status journal.Status) {
 func (m *machine) leaveToCaller(id string) {
 	delete(m.delayed, id)
 	delete(m.afterAttempts, id)
-	if r := m.runs[id]; r != nil && r.fromHint && r.phase == inspecting && !r.tracked && !r.cancel && !r.adoptAgain {
+	if r := m.runs[id]; r != nil && r.fromHint && r.phase.isInspection() && !r.tracked && !r.cancel && !r.adoptAgain {
 		m.forget(r, nil)
 	}
 }

@@ -33,65 +33,6 @@ type conditions struct {
 	term    term
 }
 
-type phase int
-
-const (
-	waiting phase = iota
-	inspecting
-	executing
-)
-
-// entry is the machine's state for one Run that is waiting, being inspected or executing in this process.
-type entry struct {
-	id, tenant string
-	phase      phase
-	hasSlot    bool
-	// attempt identifies the Run's current phase. It is taken from the counter machine.attempts at each change of
-	// phase. An inspection's result that carries another number is stale, and is ignored.
-	attempt uint64
-
-	handle Handle
-	client *run.Client
-	// held means that a caller has the handle, so it must stay open while the Run waits between executions. waited
-	// means that the Run has entered the waiting phase at least once while the caller held the handle.
-	held, waited bool
-	// tracked means that the machine wakes the Run with its own timer, at claimAt. An untracked Run is claimed only
-	// when a poll of the store finds it. Its entry exists only to keep the machine from claiming it before claimAt.
-	tracked bool
-	// adopted means that [Scheduler.Adopt] was called, so the Run is claimed even if the process does not serve.
-	// adoptAgain means that the call came during an inspection or execution, and is repeated when that has finished.
-	adopted, adoptAgain bool
-	// lostClaim is the append conflict that a caller's Resume got when it tried to claim the Run. The machine keeps the
-	// error while it reads the Run again. It reports the error to the caller only if another process owns the Run.
-	lostClaim error
-	// dropped is the call of [Scheduler.Drop] that waits for the Run's actor to stop, or nil.
-	dropped *drop
-	// fromHint is set during the first inspection of a Run that the machine knows only from a hint.
-	fromHint bool
-	// cancel means that the Run is to be cancelled. The machine passes that on to the Run's actor, or has an inspection
-	// record it.
-	cancel bool
-	// suspect is set while the Run waits for its turn on [probation], before it can be taken over.
-	suspect bool
-	// behindSuspect is set while a Run that is not a suspect waits for another Run's probation to end.
-	behindSuspect bool
-	// recoveringUntil is set from the Run's takeover until it makes progress or stops. After that time, the Run no longer
-	// delays other takeovers.
-	recoveringUntil time.Time
-	// claimAt is the earliest time at which the Run may be claimed. If the field tracked is set, the machine also reads
-	// the Run from the store at checkAt, even if it cannot claim it yet.
-	claimAt, checkAt time.Time
-	// failures counts the consecutive failed attempts, for the backoff.
-	failures int
-	// idle is set if the latest inspection found that the Run's sub-agents had not changed. Until idle.until, further
-	// inspections do not read them again.
-	idle idleness
-	// skippedWake is set while a parent executes from its cached log (see [family]). It is the effect that would
-	// otherwise have woken the parent through the store. If the execution fails, the machine emits that effect after
-	// all.
-	skippedWake *wakeParent
-}
-
 // machine turns events into effects. It does no I/O and reads no clock.
 type machine struct {
 	settings
@@ -321,8 +262,8 @@ func (m *machine) onCancel(id string) {
 	case executing:
 		m.emit(forward{run.Cancel{RunID: id}})
 	case waiting:
-		m.inspect(r)
-	case inspecting: // onInspected records the cancellation
+		m.check(r)
+	case checking, claiming: // onInspected records the cancellation
 	}
 }
 
@@ -380,19 +321,14 @@ func (m *machine) detach(r *entry, err error) {
 	if r.handle != nil {
 		m.emit(finish{r.handle, err})
 	}
-	r.handle = nil
-	r.client = nil
-	r.held = false
-	r.waited = false
+	r.attachment = attachment{}
 }
 
 // forget removes a Run's entry from the machine and frees its slot. If the Run has a [Handle], its Ended method is
 // called with err. The stored Run is not changed.
 func (m *machine) forget(r *entry, err error) {
-	m.freeSlot(r)
+	m.become(r, forgotten)
 	m.detach(r, err)
-	delete(m.runs, r.id)
-	delete(m.parked, r.id)
 }
 
 func (m *machine) count(tenant string, delta int) {
@@ -403,23 +339,13 @@ func (m *machine) count(tenant string, delta int) {
 	}
 }
 
-func (m *machine) takeSlot(r *entry) {
-	if !r.hasSlot {
-		r.hasSlot = true
-		m.count(r.tenant, 1)
-	}
-}
-
+// freeSlot releases the slot of a Run that has one. Only [machine.become] calls it.
 func (m *machine) freeSlot(r *entry) {
 	m.endRecovery(r)
-	if !r.hasSlot {
-		return
-	}
 	if m.slots >= m.maxRuns || m.byTenant[r.tenant] >= m.maxPerTenant {
 		m.backlog = backlogUnlisted // Runs may be queued for this slot
 		m.pollSoon()
 	}
-	r.hasSlot = false
 	m.count(r.tenant, -1)
 }
 

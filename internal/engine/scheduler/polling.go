@@ -119,11 +119,11 @@ func (m *machine) wake() {
 	}
 	slices.SortFunc(due, func(a, b *entry) int { return cmp.Or(a.claimAt.Compare(b.claimAt), cmp.Compare(a.id, b.id)) })
 	for _, r := range due {
-		if m.claimable(r) {
-			m.takeSlot(r)
-		}
-		if r.hasSlot || !m.now.Before(r.checkAt) {
-			m.inspect(r)
+		switch {
+		case m.claimable(r):
+			m.startClaim(r)
+		case !m.now.Before(r.checkAt):
+			m.check(r)
 		}
 	}
 }
@@ -182,8 +182,7 @@ func (m *machine) onOrphans(e orphansListed) {
 		}
 		if r := m.entry(orphan); m.claimable(r) {
 			r.cancel = r.cancel || m.withdrawn[id] > 0
-			m.takeSlot(r)
-			m.inspect(r)
+			m.startClaim(r)
 		}
 	}
 }

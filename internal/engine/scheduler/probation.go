@@ -36,6 +36,25 @@ type probation struct {
 	suspectTurns map[string]uint64
 }
 
+// recovery is one Run's part in [probation].
+type recovery struct {
+	queuedAs queueRole
+	// recoveringUntil is set from the Run's takeover until it makes progress or stops. After that time, the Run no longer
+	// delays other takeovers.
+	recoveringUntil time.Time
+}
+
+// queueRole is the reason why [probation] delays a Run's takeover.
+type queueRole int
+
+const (
+	notQueued queueRole = iota
+	// suspect means that the Run waits for its own turn on probation.
+	suspect
+	// bystander means that the Run is not a suspect, and waits for another Run's probation to end.
+	bystander
+)
+
 // takeOver starts to recover a Run whose owner has died, or parks it if [probation] does not allow that yet.
 func (m *machine) takeOver(r *entry, s snapshot) {
 	isSuspect := s.takeovers >= suspectTakeovers
@@ -46,19 +65,18 @@ func (m *machine) takeOver(r *entry, s snapshot) {
 	switch {
 	case isSuspect && m.onProbation != r && !m.mayStartProbation():
 		m.park(r, m.now.Add(reconcileInterval))
-		r.suspect = true
+		r.queuedAs = suspect
 		return
 	case isSuspect:
 		m.startProbation(r)
 	case m.probationTaken() && !s.cancelled: // a cancelled Run must stop its tasks and sub-agents without delay
 		m.park(r, m.now.Add(reconcileInterval))
-		r.behindSuspect = true
+		r.queuedAs = bystander
 		return
 	default:
 		m.startRecovery(r)
 	}
-	m.takeSlot(r)
-	m.inspectAndTake(r, s.takeover)
+	m.inspect(r, claiming, s.takeover)
 }
 
 func (m *machine) startRecovery(r *entry) { r.recoveringUntil = m.now.Add(maxRecovery) }
@@ -72,7 +90,7 @@ func (m *machine) mayStartProbation() bool {
 		return false
 	}
 	for _, r := range m.runs {
-		if m.isRecovering(r) || r.behindSuspect {
+		if m.isRecovering(r) || r.queuedAs == bystander {
 			return !m.now.Before(m.othersFirstUntil)
 		}
 	}
@@ -112,17 +130,16 @@ func (m *machine) continueRecovery() {
 func (m *machine) recoverOthers() {
 	var others []*entry
 	for _, r := range m.parked {
-		if r.behindSuspect && r.phase == waiting {
+		if r.queuedAs == bystander && r.phase == waiting {
 			others = append(others, r)
 		}
 	}
 	slices.SortFunc(others, func(a, b *entry) int { return cmp.Compare(a.attempt, b.attempt) })
 	for _, r := range others {
-		r.behindSuspect = false
+		r.queuedAs = notQueued
 		if m.hasCapacity(r.tenant) {
-			m.takeSlot(r)
 			m.startRecovery(r)
-			m.inspect(r)
+			m.startClaim(r)
 		}
 	}
 }
@@ -133,8 +150,11 @@ func (m *machine) nextSuspect() {
 	var next *entry
 	waiters := false
 	for _, r := range m.parked {
-		waiters = waiters || r.suspect
-		if !r.suspect || r.phase != waiting || !m.hasCapacity(r.tenant) {
+		if r.queuedAs != suspect {
+			continue
+		}
+		waiters = true
+		if r.phase != waiting || !m.hasCapacity(r.tenant) {
 			continue
 		}
 		if next == nil || cmp.Or(cmp.Compare(m.suspectTurns[r.tenant], m.suspectTurns[next.tenant]), cmp.Compare(r.attempt, next.attempt)) < 0 {
@@ -145,9 +165,8 @@ func (m *machine) nextSuspect() {
 		m.suspectTurns = nil
 	}
 	if next != nil && m.mayStartProbation() {
-		next.suspect = false
-		m.takeSlot(next)
+		next.queuedAs = notQueued
 		m.startProbation(next)
-		m.inspect(next)
+		m.startClaim(next)
 	}
 }

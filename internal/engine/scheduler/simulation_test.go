@@ -189,6 +189,8 @@ func (s *simulation) perform(n *node, effect any) {
 	switch e := effect.(type) {
 	case finish:
 		e.handle.(*countingHandle).ends++
+	case illegalTransition:
+		s.fatalf("%s: %v", n.name, e.err)
 	case tickAfter:
 		s.later(n, func() { s.send(n, tick{}) })
 	case execute:
