@@ -158,7 +158,7 @@ func (l *slots) acquire(v *ticket) bool {
 
 // release frees a slot and returns the ticket that receives it, or nil.
 func (l *slots) release() *ticket {
-	for l.waiting.Tenants() > 0 {
+	for l.waiting.NumKeys() > 0 {
 		next := l.waiting.Next()
 		l.waiting.Remove(next.stage != released)
 		if next.stage != released {

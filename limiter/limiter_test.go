@@ -137,7 +137,7 @@ func TestLimiter_InvariantsInRandomOrder(t *testing.T) {
 		for _, v := range there {
 			l.release(v)
 		}
-		if l.process.free != atOnce || l.process.waiting.Tenants()+len(l.servers) != 0 {
+		if l.process.free != atOnce || l.process.waiting.NumKeys()+len(l.servers) != 0 {
 			t.Fatalf("state after releasing everything: %+v", l)
 		}
 	})

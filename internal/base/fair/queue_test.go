@@ -11,7 +11,7 @@ func TestQueue_ServesTenantsInTurn(t *testing.T) {
 		q.Push(item[:1], item)
 	}
 	var served []string
-	for q.Tenants() > 0 {
+	for q.NumKeys() > 0 {
 		item := q.Next()
 		if q.Remove(item[1] != '-'); item[1] != '-' {
 			served = append(served, item)
@@ -32,7 +32,7 @@ func TestQueue_SkipsAndDeletes(t *testing.T) {
 	q.DeleteFunc("b", func(string) bool { return true })
 	q.DeleteFunc("absent", func(string) bool { return true })
 	var served []string
-	for q.Tenants() > 0 {
+	for q.NumKeys() > 0 {
 		served = append(served, q.Next())
 		q.Remove(true)
 	}

@@ -23,14 +23,14 @@ func (b *backlog) add(hint Hint) {
 	switch i := slices.IndexFunc(queue, func(old Hint) bool { return old.RunID == hint.RunID }); {
 	case i >= 0:
 		queue[i] = hint
-	case len(queue) < maxPerTenant && (len(queue) > 0 || b.hints.Tenants() < maxTenants):
+	case len(queue) < maxPerTenant && (len(queue) > 0 || b.hints.NumKeys() < maxTenants):
 		b.hints.Push(hint.Tenant, hint)
 	}
 }
 
 // take removes and encodes the hints that fit in one notification, one of each tenant in turn.
 func (b *backlog) take() (hints []json.RawMessage) {
-	for size := 0; b.hints.Tenants() > 0; b.hints.Remove(true) {
+	for size := 0; b.hints.NumKeys() > 0; b.hints.Remove(true) {
 		encoded, _ := json.Marshal(b.hints.Next()) // it has only strings
 		switch {
 		case len(encoded) >= maxPayload: // it fits no notification
