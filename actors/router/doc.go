@@ -7,9 +7,9 @@
 //
 // # States of a request
 //
-//	seeking  the owner is being looked up, or is silent
-//	carried  sent to a node, but not yet acknowledged
-//	taken    accepted by a node
+//	Seeking  queued: the owner is being looked up, or is silent
+//	Carried  sent to a node, but not yet acknowledged
+//	Taken    accepted by a node, which may have executed it
 //
 // # Messages in
 //

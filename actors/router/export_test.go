@@ -5,8 +5,8 @@ import "github.com/asynkron/protoactor-go/actor"
 // Census summarizes a router's state.
 type Census struct {
 	Open, Asked, Gathers, Waiting, Routes int
-	// Carried and Bytes are the sums of the peers' counters.
-	Carried, Bytes int
+	// InFlight and Bytes are the sums of the peers' counters.
+	InFlight, Bytes int
 	// Leaving and Coming count chunked messages. Kept is the size of the tool cache.
 	Leaving, Coming, Kept int
 }
@@ -20,7 +20,7 @@ func CensusOf(one actor.Actor) Census {
 		census.Waiting += len(to.waiting)
 	}
 	for _, to := range m.peers {
-		census.Carried += to.open.Total()
+		census.InFlight += to.open.Total()
 		census.Bytes += to.bytes.Total()
 	}
 	for _, outbox := range r.outboxes {

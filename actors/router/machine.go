@@ -18,13 +18,18 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// State is the state of a request.
+// State is how far a request has come on its way to the node that owns its connection.
 type State int
 
-// The states of a request; see the package's documentation.
+// The states of a request. A request that is routed again returns to Seeking, with a new ID.
 const (
+	// Seeking means that the request is queued here, because its owner is being looked up or does not respond.
 	Seeking State = iota
+	// Carried means that the request was sent in a messages.Carry, and that the node has not acknowledged it yet. If the
+	// node rejects it now, it has not run there and never will.
 	Carried
+	// Taken means that the node has accepted the request with a messages.Taken, and may have executed it. If the node
+	// rejects it now, the node has lost it, and only a repeatable request is sent again.
 	Taken
 )
 
