@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/engine/clusternode"
 	"github.com/psych-systems/psych-go/messages"
@@ -122,6 +123,20 @@ func (r *Runtime) fenced() error {
 		return errLost
 	}
 	return nil
+}
+
+// newFence returns the fence of a tool call that starts now, or nil without a cluster.
+func (r *Runtime) newFence() toolcall.Fence {
+	if r.cluster == nil {
+		return nil
+	}
+	hasLease := r.cluster.WatchLease()
+	return func() error {
+		if !hasLease() {
+			return errLost
+		}
+		return nil
+	}
 }
 
 var _ control.Node = (*Runtime)(nil)

@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 )
@@ -50,6 +51,8 @@ type httpExchange struct {
 	// sendBy is the deadline for sending the request, in Unix milliseconds, or 0 for none. After it, the caller's lease
 	// on its Run may have expired; see [wire.checkLease].
 	sendBy int64
+	// fence is that of the call in the request's body, or nil.
+	fence toolcall.Fence
 }
 
 // beginStream returns a new exchange for a long-lived event stream. Unlike [wire.begin], it does not apply
@@ -308,24 +311,42 @@ func (x *httpExchange) request(method string, target *url.URL, header header, bo
 type requestBody struct {
 	bytes.Reader
 
-	sent *atomic.Bool
+	sent  *atomic.Bool
+	fence toolcall.Fence
 }
 
 func (x *httpExchange) newBody(body []byte) *requestBody {
-	c := &requestBody{sent: &x.sent}
+	c := &requestBody{sent: &x.sent, fence: x.fence}
 	c.Reset(body)
 	return c
 }
 
+// markSent sets the flag, unless the fence forbids sending the body. The transport reads the body only when it has a
+// connection, so this check follows every wait, including those for the credential, a TLS handshake and a redirect.
+func (c *requestBody) markSent() error {
+	if c.sent.Load() {
+		return nil
+	}
+	if err := c.fence.Check(); err != nil {
+		return err
+	}
+	c.sent.Store(true)
+	return nil
+}
+
 // Read implements [io.Reader].
 func (c *requestBody) Read(p []byte) (int, error) {
-	c.sent.Store(true)
+	if err := c.markSent(); err != nil {
+		return 0, err
+	}
 	return c.Reader.Read(p)
 }
 
 // WriteTo implements [io.WriterTo].
 func (c *requestBody) WriteTo(w io.Writer) (int64, error) {
-	c.sent.Store(true)
+	if err := c.markSent(); err != nil {
+		return 0, err
+	}
 	return c.Reader.WriteTo(w)
 }
 

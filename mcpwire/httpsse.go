@@ -130,6 +130,7 @@ func (h *httpSSE) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 	// never. So send the POST from another goroutine with its own exchange, while this one waits for the reply.
 	post := h.begin(x.ctx)
 	post.sendBy = m.Call.sendBy
+	post.fence = m.Call.fence
 	posted := make(chan *Fault, 1)
 	if !h.spawn(func(context.Context) {
 		defer post.finish()

@@ -75,6 +75,8 @@ type callParams struct {
 	// sendBy is the deadline for sending the call, in Unix milliseconds, or 0 for none. After it, the caller's lease on
 	// its Run may have expired.
 	sendBy int64
+	// fence is checked immediately before the call is written. It may be nil.
+	fence toolcall.Fence
 	// asTask asks the server to run the call as a task that the client polls (revision 2025-11-25).
 	asTask bool
 	// held is the background request that receives the elicitation requests which arrive on this call's response

@@ -250,6 +250,7 @@ func (x *peerExchange) send(ctx context.Context, request a2abridge.Request) ([]b
 	defer exchange.finish()
 	exchange.transport = x.calls
 	exchange.sendBy = x.message.Call.sendBy
+	exchange.fence = x.message.Call.fence
 	result, fault := x.sendAndRead(exchange, request)
 	x.redactor = exchange.redactor()
 	if fault == nil && !rawjson.Valid(result) {

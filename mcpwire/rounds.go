@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -41,6 +42,15 @@ func roundSendBy(call *messages.CallTool, answer *messages.InputResponse) int64 
 		return 0
 	}
 	return call.GetSendByUnixMs()
+}
+
+// roundFence returns the fence of the round that carries answer, or nil. A later round has none, because the server has already
+// started the call, and a write that is abandoned there would have an unknown outcome.
+func roundFence(ctx context.Context, call *messages.CallTool, answer *messages.InputResponse) toolcall.Fence {
+	if isLaterRound(call, answer) {
+		return nil
+	}
+	return toolcall.FenceOf(ctx)
 }
 
 // isLaterRound reports whether the round that carries answer only continues a call that the session has already sent.

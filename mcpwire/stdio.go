@@ -133,7 +133,7 @@ func (s *stdio) request(ctx context.Context, m *Message) (Reply, *Fault) {
 	s.pending[id] = response
 	s.mu.Unlock()
 	defer s.take(id)
-	fault := s.send(ctx, m.encode(id), m.Call.sendBy)
+	fault := s.send(ctx, m.encode(id), m.Call.sendBy, m.Call.fence)
 	if fault == nil {
 		select {
 		case f := <-response:
@@ -197,7 +197,9 @@ func (s *stdio) interrupted(ctx context.Context, sent bool) *Fault {
 }
 
 // Notify implements [Exchanger].
-func (s *stdio) Notify(ctx context.Context, m *Message) *Fault { return s.send(ctx, m.encode(0), 0) }
+func (s *stdio) Notify(ctx context.Context, m *Message) *Fault {
+	return s.send(ctx, m.encode(0), 0, nil)
+}
 
 // Listen implements [Exchanger]. Revision 2026-07-28 needs a subscription request; earlier
 // servers send notifications without one.

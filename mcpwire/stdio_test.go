@@ -96,6 +96,24 @@ func TestStdio_ChecksLeaseAfterWaitingForPipe(t *testing.T) {
 	})
 }
 
+func TestStdio_ChecksFenceAfterWaitingForPipe(t *testing.T) {
+	withStdioPeer(t, func(t *testing.T, p stdioPeer) {
+		p.call(0)
+		lease, expire := context.WithCancel(t.Context())
+		late := make(chan *Fault, 1)
+		go func() {
+			_, fault := p.client.Exchange(t.Context(), &Message{Method: methodCallTool, Call: callParams{arguments: []byte("{}"), fence: lease.Err}})
+			late <- fault
+		}()
+		synctest.Wait()
+		expire()
+		p.next()
+		if fault := <-late; fault.Class != ClassUnsent || fault.Sent() {
+			t.Errorf("fault = %v, sent = %v; want an unsent call", fault, fault.Sent())
+		}
+	})
+}
+
 func TestStdio_ReportsOnlyWrittenCallsAsSent(t *testing.T) {
 	withStdioPeer(t, func(t *testing.T, p stdioPeer) {
 		written := p.call(0)

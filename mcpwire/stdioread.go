@@ -97,4 +97,4 @@ func (s *stdio) respond(m *inbound, f outcome) {
 	}
 }
 
-func (s *stdio) post(ctx context.Context, body []byte) *Fault { return s.send(ctx, body, 0) }
+func (s *stdio) post(ctx context.Context, body []byte) *Fault { return s.send(ctx, body, 0, nil) }

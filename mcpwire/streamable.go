@@ -104,6 +104,7 @@ func (s *streamable) sendOnce(ctx context.Context, m *Message, agreed *negotiate
 	x := s.beginIn(ctx, agreed)
 	x.transport = s.calls
 	x.sendBy = m.Call.sendBy
+	x.fence = m.Call.fence
 	reply, open, fault := s.sendAndRead(x, m, agreed, id)
 	fault = x.redactFault(fault)
 	reply = x.redactor().reply(m.Method, reply)

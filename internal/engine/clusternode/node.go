@@ -65,6 +65,13 @@ func (c *Node) Name() string { return c.node.Self().Node }
 // Valid reports whether the node holds a valid lease and may act.
 func (c *Node) Valid() bool { return c.node.Valid() }
 
+// WatchLease returns a function that is like [Node.Valid], but stays false once the node's current lease has expired, even if
+// the node rejoins. Other nodes may have owned its connections in between.
+func (c *Node) WatchLease() (isValid func() bool) {
+	epoch := c.node.Self().Epoch
+	return func() bool { return c.node.Valid() && c.node.Self().Epoch == epoch }
+}
+
 // Lost is closed when the node cannot rejoin its cluster.
 func (c *Node) Lost() <-chan struct{} { return c.node.Lost() }
 

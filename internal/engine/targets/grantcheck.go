@@ -16,8 +16,6 @@ type grantCheck struct {
 	keeper *grant.Keeper
 	// confirmed is shared by all sessions of keeper; see [keyDialer.confirmed].
 	confirmed *atomic.Pointer[time.Time]
-	// fenced is [Options.Fenced].
-	fenced func() error
 }
 
 // confirmInterval is how long reads may keep using a grant that another process has replaced or deleted.
@@ -66,9 +64,7 @@ func (c grantCheck) confirmCall(ctx context.Context, call *messages.CallTool) (v
 	if isWrite(call) && version == 0 && c.keeper.HasLoggedIn() {
 		return 0, false, &messages.TokenSpentError{}
 	}
-	// If this node had lost the database, the call has waited for it until now. Meanwhile the node may have lost its lease,
-	// and another may have repeated the call.
-	return version, anonymous, c.fenced()
+	return version, anonymous, nil
 }
 
 // recheck implements mcpwire.Options.Recheck.
@@ -84,7 +80,7 @@ func isWrite(call *messages.CallTool) bool { return !call.GetReadOnly() && call.
 
 // grantCheck returns the check of a target's OAuth grant. The target must have one.
 func (k *keyDialer) grantCheck(target *messages.Target) grantCheck {
-	return grantCheck{keeper: k.keeperFor(target.GetGrant(), target.GetServer()), confirmed: &k.confirmed, fenced: k.Fenced}
+	return grantCheck{keeper: k.keeperFor(target.GetGrant(), target.GetServer()), confirmed: &k.confirmed}
 }
 
 // recheck returns the value of mcpwire.Options.Recheck for a target. Without OAuth it is nil, because a secret is resolved for

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/identitytoken"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -22,6 +23,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/tokenstore"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
@@ -45,8 +47,8 @@ type fixture struct {
 	server  *mcptest.Server
 	// calls counts the calls that the server has received.
 	calls atomic.Int32
-	// fence is the error that Options.Fenced returns.
-	fence error
+	// fenced makes every call's fence fail with errFenced.
+	fenced atomic.Bool
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -67,7 +69,7 @@ func newFixture(t *testing.T) *fixture {
 		Egress:     out,
 		Logger:     zap.NewNop(),
 		Identity:   identitytoken.New("https://runtime.example", []secret.Text{secret.NewText(rand.Text() + rand.Text())}),
-		Fenced:     func() error { return f.fence },
+		NewFence:   func() toolcall.Fence { return f.checkFence },
 		TokenStore: tokenmemory.New(),
 	})
 	if err != nil {
@@ -75,6 +77,15 @@ func newFixture(t *testing.T) *fixture {
 	}
 	f.allowOnly(t, "crm", "billing")
 	return f
+}
+
+var errFenced = failure.New(failure.KindMcpServerUnreachable, "the node's lease has expired", messages.ErrOwnFault)
+
+func (f *fixture) checkFence() error {
+	if f.fenced.Load() {
+		return errFenced
+	}
+	return nil
 }
 
 // allowOnly replaces the policy with one that lets the tenant use only the servers with the given aliases.
@@ -130,9 +141,65 @@ func (f *fixture) open(t *testing.T) (connection.Session, *messages.CallTool) {
 func TestSession_SendsNoCallAfterTheNodeLosesItsLease(t *testing.T) {
 	f := newFixture(t)
 	session, call := f.open(t)
-	f.fence = errors.New("the node's lease has expired")
-	if _, err := session.CallTool(t.Context(), call); !errors.Is(err, f.fence) || f.calls.Load() != 1 {
+	f.fenced.Store(true)
+	if _, err := session.CallTool(t.Context(), call); !errors.Is(err, errFenced) || f.calls.Load() != 1 {
 		t.Errorf("the server received %d calls, want 1; the error is %v", f.calls.Load(), err)
+	}
+}
+
+// fencingSecrets is a secret resolver that blocks until the node has lost its lease.
+type fencingSecrets struct {
+	*oneSecret
+	fixture *fixture
+	armed   *atomic.Bool
+}
+
+func (s fencingSecrets) ResolveFor(ctx context.Context, scope messages.Scope, name, url string) (secret.Credential, error) {
+	s.fixture.fenced.Store(s.armed.Load())
+	return s.oneSecret.ResolveFor(ctx, scope, name, url)
+}
+
+// fencingStore is a token store that blocks in the same way.
+type fencingStore struct {
+	tokenstore.Store
+	fixture *fixture
+	armed   *atomic.Bool
+}
+
+func (s fencingStore) List(ctx context.Context, owner tokenstore.Owner) ([]tokenstore.Key, error) {
+	s.fixture.fenced.Store(s.armed.Load())
+	return s.Store.List(ctx, owner)
+}
+
+// Another node may have repeated the call during the wait, and sent later ones.
+func TestSession_SendsNoCallIfTheLeaseIsLostDuringAWait(t *testing.T) {
+	for name, server := range map[string]spec.Server{
+		"token store":       {Name: "crm", OAuth: &spec.OAuth{}},
+		"secret":            {Name: "crm", Credential: "crm-key"},
+		"a header's secret": {Name: "crm", Headers: map[string]spec.HeaderValue{"X-Key": {Credential: "crm-key"}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			var armed atomic.Bool
+			f.Secrets = fencingSecrets{f.secrets, f, &armed}
+			f.grants.store = fencingStore{f.grants.store, f, &armed}
+			target, dialer := f.resolve(t, server)
+			if server.OAuth != nil {
+				if _, err := dialer.keeperFor(target.GetGrant(), "crm").Restore(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			session, err := dialer.Dial(t.Context(), target)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer session.Close()
+			armed.Store(true)
+			_, err = session.CallTool(t.Context(), &messages.CallTool{Tool: "pay", Target: target})
+			if !errors.Is(err, errFenced) || f.calls.Load() != 0 {
+				t.Errorf("the server executed %d calls, want 0; the error is %v", f.calls.Load(), err)
+			}
+		})
 	}
 }
 
