@@ -171,6 +171,22 @@ func TestRenew_FailsForSupersededOwner(t *testing.T) {
 	f.expectSent("refresh-0")
 }
 
+// The actor repeats a superseded call without Restore. That call takes the grant back, even if the grant has had yet another
+// owner meanwhile.
+func TestRenew_SucceedsIfRepeatedAfterItWasSuperseded(t *testing.T) {
+	f := newFixture(t)
+	first, held := f.owner("one")
+	f.owner("two")
+	if _, err := first.Renew(t.Context(), held.Version, Refusal{}); err == nil {
+		t.Fatal("the superseded owner has refreshed the token")
+	}
+	f.owner("three")
+	if _, err := first.Renew(t.Context(), held.Version, Refusal{}); err != nil || f.ownership().Node != "one" {
+		t.Errorf("the repeated call got %v; the owner is %+v", err, f.ownership())
+	}
+	f.expectSent("refresh-0")
+}
+
 // Another owner need not wait for a request that was never sent.
 func TestRenew_ReleasesClaimIfRequestWasNotSent(t *testing.T) {
 	f := newFixture(t)

@@ -307,7 +307,7 @@ func (s *simulation) spawn(number int) {
 			_, superseded := errors.AsType[*messages.SupersededError](err)
 			switch {
 			case superseded:
-				have = 0
+				got-- // the actor repeats the attempt
 			case failure.KindOf(err) == failure.KindAuthorizationRequired:
 				s.mu.Lock()
 				if !s.faulted {
