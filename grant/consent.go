@@ -89,11 +89,18 @@ func (c *Consents) renew(ctx context.Context, store tokenstore.Store, key tokens
 		if conflict, lost := errors.AsType[*tokenstore.Conflict](err); lost && conflict != nil {
 			continue
 		}
-		if err == nil {
-			c.remember(key, id)
+		if err != nil && !hasConsent(ctx, store, key, id) {
+			return err
 		}
-		return err
+		c.remember(key, id)
+		return nil
 	}
+}
+
+// hasConsent reports whether id is stored under key. It may be so after a failed write, if only the response was lost.
+func hasConsent(ctx context.Context, store tokenstore.Store, key tokenstore.Key, id string) bool {
+	stored, err := store.Load(ctx, key)
+	return err == nil && string(stored.Value) == id
 }
 
 func consentKey(scope messages.Scope, url string, transport messages.Transport, config *messages.Grant) tokenstore.Key {
