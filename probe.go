@@ -95,6 +95,11 @@ func (r *Runtime) Probe(ctx context.Context, scope Scope, target ProbeTarget) (P
 	list := func(how listOptions) (*messages.Snapshot, error) {
 		snapshot, err := r.catalogueAt(ctx, scope, server, how, find)
 		justLoggedIn := found.GetGrant().GetConsent() != first.GetGrant().GetConsent()
+		if justLoggedIn && errors.Is(err, messages.ErrStaleKey) {
+			// Each login changes the pool key. The listing has followed as many changes as it may, and needed yet another.
+			return nil, failure.New(failure.KindOf(err), fmt.Sprintf(
+				"server %q demands another login after each one; check that the tokens have the audience and scopes that it requires", server.Name), err)
+		}
 		if !target.LogIn || found.GetGrant() == nil || justLoggedIn {
 			return snapshot, err
 		}

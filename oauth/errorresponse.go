@@ -10,7 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// denied returns a [Denied] error. Scope errors get the kind failure.KindInsufficientScope.
+// denied returns a [Denied] error. Scope errors get the kind failure.KindInsufficientScope. If the server rejects the
+// resource parameter, as Microsoft Entra ID does unless it matches the scopes, the error names the setting.
 func denied(code, format string, args ...any) *Denied {
 	kind := failure.KindAuthorizationRequired
 	if code == "invalid_scope" || code == "insufficient_scope" {
