@@ -10,6 +10,18 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
+// detachedFlows tracks the consent flows that continue although no request waits for them.
+type detachedFlows struct {
+	// numbers identifies the flows that are still open.
+	numbers []uint64
+	// consented is true once a flow has succeeded.
+	consented bool
+}
+
+func (d *detachedFlows) status() webconsent.Status {
+	return webconsent.Status{Open: len(d.numbers) > 0, Consented: d.consented}
+}
+
 // onDetached handles a consent flow whose user has got the login page from a web application, and may never return. It
 // fails the requests that wait for the flow, and lets the flow continue. Later requests are handled as if there were no
 // flow: each tries its own, which fails immediately unless the user has started the login again.
@@ -18,7 +30,7 @@ func (m *machine) onDetached(number uint64) []effect {
 		return nil
 	}
 	m.consent = nil
-	m.detached = append(m.detached, number)
+	m.detached.numbers = append(m.detached.numbers, number)
 	why := failure.New(failure.KindAuthorizationRequired,
 		fmt.Sprintf("server %q requires user authorization: the user has not finished logging in", m.rules.server), nil)
 	var effects []effect
@@ -30,18 +42,14 @@ func (m *machine) onDetached(number uint64) []effect {
 
 // onDetachedDone handles the result of a flight that is not active. Only the success of a detached flow changes anything.
 func (m *machine) onDetachedDone(number uint64, err error) []effect {
-	at := slices.Index(m.detached, number)
+	at := slices.Index(m.detached.numbers, number)
 	if at < 0 {
 		return nil
 	}
-	m.detached = slices.Delete(m.detached, at, at+1)
+	m.detached.numbers = slices.Delete(m.detached.numbers, at, at+1)
 	if !errors.Is(err, messages.ErrStaleKey) {
 		return nil
 	}
-	m.consented = true
+	m.detached.consented = true
 	return m.becomeMoved()
-}
-
-func (m *machine) detachedStatus() webconsent.Status {
-	return webconsent.Status{Open: len(m.detached) > 0, Consented: m.consented}
 }

@@ -28,7 +28,7 @@ func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
 	expiry := start.Add(time.Hour)
 	decline := func(m *machine) { m.onFlightDone(m.consent.number, Token{}, errRevoked, expiry) }
 	request := func(m *machine) { m.onNeed(supervision.Asked{ID: "call"}, tokenRequest{have: 1}, expiry) }
-	reload := func(m *machine) { m.onNeed(supervision.Asked{ID: "later"}, tokenRequest{}, m.reloadAt) }
+	reload := func(m *machine) { m.onNeed(supervision.Asked{ID: "later"}, tokenRequest{}, m.stored.reloadAt) }
 	succeed := func(m *machine) { m.onFlightDone(m.flight.number, Token{Version: 2}, nil, expiry) }
 	failWith := func(err error) func(*machine) {
 		return func(m *machine) { m.onFlightDone(m.flight.number, Token{}, err, expiry) }
