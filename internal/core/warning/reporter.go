@@ -68,20 +68,21 @@ func (r *Reporter) Report(code Code, fields ...zap.Field) {
 	if row.Outside {
 		logger = r.logger
 	}
-	r.log(logger, string(code), "something was lost", append([]zap.Field{zap.String("code", string(code)), zap.String("cause", row.Cause)}, fields...))
-}
-
-// Log writes a line about a Run, unless one of the same kind was written within the last minute. The next line of that
-// kind says how many were left out. The kinds must be few, because they are never forgotten.
-func (r *Reporter) Log(kind, message string, fields ...zap.Field) {
-	if r != nil {
-		r.log(r.runLogger, kind, message, fields)
+	if suppressed, due := r.takeLine(string(code)); due {
+		fields = append([]zap.Field{zap.String("code", string(code)), zap.String("cause", row.Cause)}, fields...)
+		logger.Warn("something was lost", append(fields, zap.Int("suppressed", suppressed))...)
 	}
 }
 
-func (r *Reporter) log(logger *zap.Logger, kind, message string, fields []zap.Field) {
+// Log writes a line about a Run, unless one of the same kind was written within the last minute. The next line of that
+// kind says how many were left out. The kinds must be few, because they are never forgotten. fields is called only if
+// the line is written, so it may be slow.
+func (r *Reporter) Log(kind, message string, fields func() []zap.Field) {
+	if r == nil {
+		return
+	}
 	if suppressed, due := r.takeLine(kind); due {
-		logger.Warn(message, append(fields, zap.Int("suppressed", suppressed))...)
+		r.runLogger.Warn(message, append(fields(), zap.Int("suppressed", suppressed))...)
 	}
 }
 

@@ -2,6 +2,7 @@ package runtimestore
 
 import (
 	"context"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -66,11 +67,32 @@ func (r *Reporting) logOutage(runID string, retry journal.RetryScheduled) {
 		kind = "rate limit"
 		message = "a Run waits for a model's rate limit"
 	}
-	r.To.Log(kind, message,
-		zap.String("run", runID),
-		zap.String("dependency", string(retry.Dependency)),
-		zap.String("name", retry.Name),
-		zap.String("because", retry.Because),
-		zap.Int("attempt", retry.Attempt),
-		zap.Time("retry_at", retry.RetryAt))
+	r.To.Log(kind, message, func() []zap.Field {
+		return []zap.Field{
+			r.tenantField(runID),
+			zap.String("run", runID),
+			zap.String("dependency", string(retry.Dependency)),
+			zap.String("name", retry.Name),
+			zap.String("because", retry.Because),
+			zap.Int("attempt", retry.Attempt),
+			zap.Time("retry_at", retry.RetryAt),
+		}
+	})
+}
+
+// tenantTimeout limits the read of a Run's tenant, because the append that is being logged waits for it.
+const tenantTimeout = time.Second
+
+// tenantField returns the field of a log line that names a Run's tenant. Only the Run's first record has the tenant. If
+// that cannot be read, the line is written without the field.
+func (r *Reporting) tenantField(runID string) zap.Field {
+	// The append's context may have a memory account, which the Run's own results can fill. So the read does not use it.
+	ctx, cancel := context.WithTimeout(context.Background(), tenantTimeout)
+	defer cancel()
+	first, _ := runlog.One(ctx, r.Store, runID, 1, journal.DetailOutline)
+	started, ok := first.Entry.(journal.RunStarted)
+	if !ok {
+		return zap.Skip()
+	}
+	return zap.String("tenant", started.Scope.Tenant)
 }

@@ -334,8 +334,12 @@ func TestStreamWith_ReportsAnOutageOnlyIfAsked(t *testing.T) {
 				wantSteps(t, steps, "Hi.")
 			}
 		}
-		if lines := logs.FilterMessageSnippet("unavailable dependency").All(); len(lines) != 1 || lines[0].ContextMap()["because"] != "overloaded" {
-			t.Errorf("the log has %+v, want one line a minute", lines)
+		lines := logs.FilterMessageSnippet("unavailable dependency").All()
+		if len(lines) != 1 {
+			t.Fatalf("the log has %+v, want one line a minute", lines)
+		}
+		if fields := lines[0].ContextMap(); fields["because"] != "overloaded" || fields["tenant"] != acme.Tenant {
+			t.Errorf("the line has the fields %v", fields)
 		}
 	})
 }
