@@ -4,35 +4,40 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// AnsweredOutcome returns the outcome of a call of ask_user or of a client tool whose answer is recorded. For any other
+// answeredOutcome returns the outcome of a call of ask_user or of a client tool whose answer is recorded. For any other
 // call, ok is false.
-func (c Call) AnsweredOutcome() (finished ToolCallFinished, ok bool) {
-	if c.Started == nil || c.Decision == nil || c.Decision.Reason != ReasonInput {
+func answeredOutcome(call Call) (finished ToolCallFinished, ok bool) {
+	if call.Started == nil || call.Decision == nil || call.Decision.Reason != ReasonInput {
 		return finished, false
 	}
-	kind := toolkind.OfInput(c.Started.Server, c.Started.Name)
-	isSubAgent := c.Started.Child != "" // it may have such a tool's name, and the answer is for its own Run
-	decision := *c.Decision
-	switch {
-	case kind == toolkind.Server || isSubAgent:
+	kind, isInputTool := inputtool.KindOf(call.Started.Server, call.Started.Name, call.Started.Child)
+	if !isInputTool {
 		return finished, false
+	}
+	decision := *call.Decision
+	content := inputtool.Forms[kind].Content(decision.Answer)
+	switch {
 	case decision.Rule != "":
 		finished = deniedOutcome(decision)
 	case decision.Unknown:
-		finished = unknownOutcome(decision.Answer)
+		finished = unknownOutcome(content)
 	case kind == toolkind.AskUser:
-		finished = questionOutcome(gjson.GetBytes(decision.Answer, "question.content"))
+		finished = questionOutcome(content)
 	default:
-		finished = clientOutcome(gjson.GetBytes(decision.Answer, "result.content"))
+		finished = clientOutcome(content)
 	}
-	finished.CallID = c.CallID
-	finished.Name = c.Started.Name
-	return withOmissionWarning(finished, decision), true
+	finished.CallID = call.CallID
+	finished.Name = call.Started.Name
+	if decision.Claimant != "" && content.Get("omitted").Bool() {
+		finished = withOmissionWarning(finished)
+	}
+	return finished, true
 }
 
 func questionOutcome(content gjson.Result) ToolCallFinished {
@@ -64,9 +69,9 @@ func deniedOutcome(decision Resumed) ToolCallFinished {
 }
 
 // unknownOutcome returns the outcome "unknown" for a call that a client process has claimed, and that may or may not
-// have taken effect. responses is the JSON of the recorded answer, whose text field holds the reason.
-func unknownOutcome(responses []byte) ToolCallFinished {
-	why := gjson.GetBytes(responses, "result.content.text").Str
+// have taken effect. The text field of content holds the reason.
+func unknownOutcome(content gjson.Result) ToolCallFinished {
+	why := content.Get("text").Str
 	finished := failedOutcome(failure.KindOutcomeUnknown, "the outcome of the client's tool is unknown: "+why)
 	finished.Outcome = OutcomeUnknown
 	finished.Result = UnknownResult
@@ -83,12 +88,9 @@ func failedOutcome(kind failure.Kind, message string) ToolCallFinished {
 	}
 }
 
-// withOmissionWarning adds a warning to the outcome of a claimed call if the client process has reported that it could not
-// send all of the function's result.
-func withOmissionWarning(finished ToolCallFinished, result Resumed) ToolCallFinished {
-	if result.Claimant == "" || !gjson.GetBytes(result.Answer, "result.content.omitted").Bool() {
-		return finished
-	}
+// withOmissionWarning adds a warning to the outcome of a claimed call whose client process could not send all of the
+// function's result.
+func withOmissionWarning(finished ToolCallFinished) ToolCallFinished {
 	return WithWarnings(finished, warning.ResultOmitted.New(finished.Name,
 		"the model did not get all of the result of %s, because the client could not send it; the client's log has the reason", finished.Name))
 }

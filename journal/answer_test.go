@@ -7,7 +7,7 @@ import (
 )
 
 // A sub-agent's call adopts the wait of its Run, so it can have an answer too. That answer is not the call's result.
-func TestAnsweredOutcome_OnlyForToolsThatTheCallerAnswers(t *testing.T) {
+func TestSettle_KeepsAnswersOnlyOfToolsThatTheCallerAnswers(t *testing.T) {
 	const answer = `{"question":{"content":{"answer":"yes"}},"result":{"content":{"text":"paid"}}}`
 	for name, test := range map[string]struct {
 		started journal.ToolCallStarted
@@ -15,17 +15,18 @@ func TestAnsweredOutcome_OnlyForToolsThatTheCallerAnswers(t *testing.T) {
 	}{
 		"question":                       {journal.ToolCallStarted{Name: "ask_user"}, "yes"},
 		"client tool":                    {journal.ToolCallStarted{Name: "client__pay"}, "paid"},
-		"server named client":            {journal.ToolCallStarted{Name: "client__pay", Server: "client"}, ""},
-		"sub-agent named ask_user":       {journal.ToolCallStarted{Name: "ask_user", Child: "run_2"}, ""},
-		"sub-agent named as client tool": {journal.ToolCallStarted{Name: "client__pay", Child: "run_2"}, ""},
+		"server named client":            {journal.ToolCallStarted{Name: "client__pay", Server: "client"}, journal.UnknownResult},
+		"sub-agent named ask_user":       {journal.ToolCallStarted{Name: "ask_user", Child: "run_2"}, journal.UnknownResult},
+		"sub-agent named as client tool": {journal.ToolCallStarted{Name: "client__pay", Child: "run_2"}, journal.UnknownResult},
 	} {
 		t.Run(name, func(t *testing.T) {
-			finished, ok := journal.Call{
+			call := journal.Call{
 				Started:  &test.started,
 				Decision: &journal.Resumed{Reason: journal.ReasonInput, Answer: []byte(answer)},
-			}.AnsweredOutcome()
-			if ok != (test.want != "") || finished.Result != test.want {
-				t.Errorf("got %q and %v, want %q", finished.Result, ok, test.want)
+			}
+			entries := journal.Settle(&journal.State{Calls: []journal.Call{call}}, journal.RunFinished{})
+			if finished, _ := entries[0].(journal.ToolCallFinished); finished.Result != test.want {
+				t.Errorf("got %q, want %q", finished.Result, test.want)
 			}
 		})
 	}

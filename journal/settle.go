@@ -4,8 +4,8 @@ import "github.com/psych-systems/psych-go/failure"
 
 // Settle returns the entries that finish a Run: a [ToolCallFinished] for each unfinished call, followed by the
 // given [RunFinished]. The outcome is [OutcomeRefused] for a call that never started, [OutcomeError] for one
-// that is known not to have executed, and [OutcomeUnknown] otherwise. A call whose answer is recorded gets its
-// [Call.AnsweredOutcome].
+// that is known not to have executed, and [OutcomeUnknown] otherwise. If the answer to a call of ask_user or of
+// a client tool is already recorded, that answer is the call's outcome.
 //
 // If the Run was cancelled with [CancelRequested.ProviderStop], Settle records it as failed instead of aborted.
 func Settle(state *State, end RunFinished) []Entry {
@@ -52,7 +52,7 @@ func SettlePrograms(call Call, why *Error) []Entry {
 }
 
 func finalOutcome(call Call, why *Error) Entry {
-	if answered, ok := call.AnsweredOutcome(); ok {
+	if answered, ok := answeredOutcome(call); ok {
 		return answered
 	}
 	finished := ToolCallFinished{CallID: call.CallID, ParentCallID: call.ParentCallID, Name: call.Name, Error: why}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -13,7 +14,7 @@ import (
 )
 
 func init() {
-	e := inputTool{key: "result", required: "text", describe: clientToolForm}.executor()
+	e := inputTool{Form: inputtool.Forms[toolkind.Client], describe: clientToolForm}.executor()
 	e.resume = resumeClientCall
 	register(toolkind.Client, e)
 }
@@ -23,7 +24,7 @@ func init() {
 // that result becomes the outcome directly. Otherwise a changed policy could make a completed write look as if it had
 // failed. The same holds if the gate has denied a claim.
 func resumeClientCall(c *callRunner, call *toolCall, logged journal.Call, routeErr error) {
-	finished, answered := logged.AnsweredOutcome()
+	finished, answered := answeredOutcome(logged)
 	if answered && (logged.Decision.Claimant != "" || logged.Decision.Unknown || logged.Decision.Rule != "") {
 		c.settle(call, call.startedAt, finished)
 		return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/offer"
 )
@@ -16,8 +17,7 @@ type object = map[string]any
 // of it as if an MCP server had requested input with one form (elicitation). Every API that can answer a server's
 // request can therefore answer such a tool too.
 type inputTool struct {
-	// key identifies the form in the request and in the response, and required names the field that must be filled in.
-	key, required string
+	inputtool.Form
 	// describe returns the message to show for a call, and the JSON Schema of each of the form's fields by name. The
 	// gate has already validated the call's arguments.
 	describe func(route offer.Route) (message string, fields object)
@@ -42,17 +42,34 @@ func admitInput(c *callRunner, call *toolCall) error {
 
 // execute suspends the call until its form is answered, or records the answer as its outcome.
 func (t inputTool) execute(c *callRunner, call *toolCall, now time.Time) {
-	if finished, ok := c.log.Call(call.id).AnsweredOutcome(); ok {
+	if finished, ok := answeredOutcome(*c.log.Call(call.id)); ok {
 		c.settle(call, now, finished)
 		return
 	}
 	message, fields := t.describe(call.route)
-	requests, _ := json.Marshal(object{t.key: object{"method": elicitation.Method, "params": object{ // it has only valid JSON
+	requests, _ := json.Marshal(object{t.Key: object{"method": elicitation.Method, "params": object{ // it has only valid JSON
 		"mode":            "form",
 		"message":         message,
-		"requestedSchema": object{"type": "object", "properties": fields, "required": []string{t.required}},
+		"requestedSchema": object{"type": "object", "properties": fields, "required": []string{t.Required}},
 	}}})
 	wait := c.waits.newWait(journal.ReasonInput, call, "", now)
 	wait.Input = &journal.Input{Requests: requests}
 	c.waits.hold(wait)
+}
+
+// answeredOutcome returns the outcome of an unfinished call of an [inputTool] whose answer is recorded. For any other
+// call, ok is false.
+//
+// A Run that ends without its actor must give such a call the same outcome, so [journal.Settle] has the conversion. This
+// function applies it to a state that has only this call.
+func answeredOutcome(call journal.Call) (finished journal.ToolCallFinished, ok bool) {
+	if call.Started == nil || call.Decision == nil || call.Decision.Reason != journal.ReasonInput {
+		return finished, false
+	}
+	if _, isInputTool := inputtool.KindOf(call.Started.Server, call.Started.Name, call.Started.Child); !isInputTool {
+		return finished, false
+	}
+	entries := journal.Settle(&journal.State{Calls: []journal.Call{call}}, journal.RunFinished{})
+	finished, ok = entries[0].(journal.ToolCallFinished)
+	return finished, ok
 }

@@ -293,7 +293,7 @@ type takeover struct {
 // end returns the entry that finishes a Run whose owner has died, if the Run was cancelled, has passed its deadline, or
 // has reached [maxTakeovers]. It returns nil if the Run should execute instead. Until it reaches maxTakeovers, a Run
 // with pending MCP tasks or sub-agents always executes, because only its actor can cancel them. So does a
-// cancelled Run with a claimed call, because only its actor can record that call's result.
+// cancelled Run whose client is executing a claimed write, because its result can still arrive.
 func (t takeover) end(state *journal.State, now time.Time) *journal.RunFinished {
 	exhausted := state.Takeovers >= maxTakeovers
 	switch {
