@@ -106,33 +106,55 @@ func (c *toolCall) isApproved() bool {
 	return c.lastWait != nil && matchesDefinition(c.lastWait, c.route.Tool)
 }
 
-// onPrepared handles the result of [run.prepareCall]: the gate's decision and the call's target. A new call starts if
-// it is allowed or already approved, is refused if it is denied, and otherwise waits for approval. A call whose start
-// is already recorded is sent again. If err is a temporary outage, the call may be postponed instead of failing.
+// onPrepared handles the result of [run.prepareCall] or [run.findTarget]: the gate's decision and the call's target. It
+// passes them to the function for the purpose of that check.
 func (c *callRunner) onPrepared(callID string, target *messages.Target, result checked, err error) {
 	now := c.now()
 	call, active := c.table.find(callID, phasesActive)
 	if !active || c.ending != nil {
 		return
 	}
-	needsApproval := err == nil && result.Verdict == journal.VerdictAsk
-	if c.isQueued(callID) && !needsApproval {
-		c.table.drop(call) // it returns to the queue
+	switch {
+	case c.isQueued(callID):
+		c.onPreviewPrepared(call, target, result, err, now)
+	case call.task != nil:
+		c.onPollPrepared(call, target, err, now)
+	case call.in(phasesStarted):
+		c.onRetryPrepared(call, target, result, err, now)
+	default:
+		c.onFirstAttemptPrepared(call, target, result, err, now)
+	}
+}
+
+// onPreviewPrepared handles the check of a call whose turn has not come. If the call needs approval, that is requested
+// now, as for a first attempt. Any other call returns to the queue, and is checked again in its turn.
+func (c *callRunner) onPreviewPrepared(call *toolCall, target *messages.Target, result checked, err error, now time.Time) {
+	if err != nil || result.Verdict != journal.VerdictAsk {
+		c.table.drop(call)
 		return
 	}
-	if call.task != nil && err != nil {
+	c.onFirstAttemptPrepared(call, target, result, nil, now)
+}
+
+// onPollPrepared polls a call's MCP task. The tool is already running, so the gate has no say. If the target could not be
+// found, that counts as a failed poll.
+func (c *callRunner) onPollPrepared(call *toolCall, target *messages.Target, err error, now time.Time) {
+	if err != nil {
 		c.onTaskResponse(call, &messages.CallDone{Failure: messages.FailureOf(err)}, now)
 		return
 	}
+	call.target = target
+	c.execute(call, call.startedAt)
+}
+
+// onFirstAttemptPrepared starts a new call if it is allowed or already approved, refuses it if it is denied, and otherwise
+// makes it wait for approval. If err is a temporary outage, the call may be postponed instead of being refused.
+func (c *callRunner) onFirstAttemptPrepared(call *toolCall, target *messages.Target, result checked, err error, now time.Time) {
 	if c.postpone(call, err, now) {
 		return
 	}
-	if call.in(phasesStarted) {
-		call.checked.Seen = result.Seen
-		c.onRetryPrepared(call, target, result.Decision, err)
-		return
-	}
-	if c.waits.handingOver && c.parentOf(callID) == "" {
+	inProgram := c.parentOf(call.id) != ""
+	if c.waits.handingOver && !inProgram {
 		c.table.drop(call)
 		return
 	}
@@ -149,10 +171,12 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		call.route.Arguments = result.Arguments
 		call.repaired = true
 	}
-	switch tooMany := call.executor().checkLimit(c, call); {
+	tooMany := call.executor().checkLimit(c, call)
+	hasItsApproval := result.Verdict == journal.VerdictAsk && call.isApproved() && !result.AsksAgain
+	switch {
 	case tooMany != nil:
 		c.stop(call, tool.Public, gate.Refusal(tooMany))
-	case result.Verdict == journal.VerdictAllow, result.Ungated, needsApproval && call.isApproved() && !result.AsksAgain:
+	case result.Verdict == journal.VerdictAllow, result.Ungated, hasItsApproval:
 		call.target = target
 		call.executor().start(c, call)
 	case result.Verdict != journal.VerdictAsk:
@@ -161,7 +185,7 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 		c.refuseForLostSession(call)
 	case c.hasUnstableSession(tool):
 		c.refuseForUnstableSession(call)
-	case c.parentOf(callID) != "":
+	case inProgram:
 		c.programs.requireApproval(call, now)
 	case !c.waits.canWait(journal.ReasonApproval):
 		result.Err = c.cannotWaitForApproval(tool, result.Decision)
@@ -171,13 +195,19 @@ func (c *callRunner) onPrepared(callID string, target *messages.Target, result c
 	}
 }
 
-// onRetryPrepared sends a started call again, without asking for another approval. The call fails instead if err is not
-// nil, or if the gate now denies it. It also fails if its tool needs approval and has changed while the call waited.
-func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, decision gate.Decision, err error) {
+// onRetryPrepared sends a started call again, without asking for another approval. If err is a temporary outage, the call
+// may be postponed. It fails after any other error, or if the gate now denies it. It also fails if its tool needs approval
+// and has changed while the call waited.
+func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, result checked, err error, now time.Time) {
+	if c.postpone(call, err, now) {
+		return
+	}
+	call.checked.Seen = result.Seen
 	if err != nil {
 		c.settle(call, call.startedAt, failed(err))
 		return
 	}
+	decision := result.Decision
 	tool := call.route.Tool
 	wait := call.lastWait
 	if decision.Verdict == journal.VerdictAsk && wait != nil && wait.Definition != "" && !matchesDefinition(wait, tool) {

@@ -301,17 +301,21 @@ func (c *callRunner) sendApproved() {
 	for i, entry := range c.order.entries {
 		logged := &c.log.Calls[i]
 		switch {
-		case !entry.ordered || logged.Finished != nil || awaitsApproval(logged):
+		case !entry.ordered || logged.Finished != nil:
+			// This call blocks no other, so look further.
+		case awaitsApproval(logged):
+			// This call is undecided, so a later approved call may overtake it.
 		case !slices.Contains(idle, i):
-			return
+			return // it waits for input or a login, and no call overtakes that
 		case hasApproval(logged) && c.buildsOnUnfinished(i):
+			// This write must wait for an earlier one on its server, but a later approved call may be independent.
 		case hasApproval(logged) && c.conflictsWithStarted(i):
 			return
 		case hasApproval(logged):
 			c.release(i)
 			return
 		case entry.isWrite:
-			return
+			return // it needs no decision, so the approver has not chosen to overtake it
 		}
 	}
 }
