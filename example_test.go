@@ -51,7 +51,8 @@ func Example() {
 	ctx := context.Background()
 
 	runtime, err := psych.New(psych.Options{
-		// In production: psych.OpenAI("https://api.openai.com/v1", psych.KeyFromEnv("OPENAI_API_KEY")).
+		// In production:
+		// psych.Endpoint{BaseURL: "https://api.openai.com/v1", Key: psych.KeyFromEnv("OPENAI_API_KEY")}.OpenAIResponses()
 		Model: psych.UseModel(scripted.New(
 			scripted.Turn{ToolCalls: []scripted.Call{{Name: "weather__forecast", Arguments: map[string]any{"city": "Oslo"}}}},
 			scripted.Turn{Expect: "sun over Oslo", Text: "Take no umbrella."},

@@ -15,7 +15,7 @@ func chooseModel() psych.Model {
 	}
 	key := psych.KeyFromEnv("OPENAI_API_KEY")
 	if url := os.Getenv("OPENAI_BASE_URL"); url != "" {
-		return psych.OpenAI(url, key)
+		return psych.Endpoint{BaseURL: url, Key: key}.OpenAI()
 	}
 	return psych.Endpoint{BaseURL: "https://api.openai.com/v1", Key: key}.OpenAIResponses()
 }
