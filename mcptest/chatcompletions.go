@@ -64,7 +64,7 @@ func (chatCompletions) parse(r *ModelRequest, body []byte) (invalid string) {
 			}
 		}
 		if m.Role == "tool" {
-			message.Content, message.Failed = strings.CutPrefix(message.Content, llm.FailureNotice+"\n")
+			message.Content, message.Failed = cutChatFailureNotice(message.Content, gjson.ParseBytes(m.Content))
 		}
 		for _, c := range m.ToolCalls {
 			message.ToolCalls = append(message.ToolCalls, ModelCall{ID: c.ID, Name: c.Function.Name, Arguments: c.Function.Arguments})
@@ -186,4 +186,17 @@ func (u ModelUsage) object() object {
 	details("prompt_tokens_details", "cache_write_tokens", u.Stored)
 	details("completion_tokens_details", "reasoning_tokens", u.Reasoning)
 	return members
+}
+
+// cutChatFailureNotice removes the line that marks a failed call from text, which is the [ModelMessage.Content] of a tool
+// message with the given content. If that is a list of parts, as it is with a cache marker, text is raw JSON.
+func cutChatFailureNotice(text string, content gjson.Result) (rest string, found bool) {
+	if !content.IsArray() {
+		return strings.CutPrefix(text, llm.FailureNotice)
+	}
+	if !strings.HasPrefix(content.Get("0.text").Str, llm.FailureNotice) {
+		return text, false
+	}
+	escaped := strings.ReplaceAll(llm.FailureNotice, "\n", `\n`)
+	return strings.Replace(text, escaped, "", 1), true
 }

@@ -214,7 +214,8 @@ type ModelMessage struct {
 	Content    string
 	ToolCalls  []ModelCall
 	ToolCallID string
-	// Failed reports whether a tool result is marked as an error. The OpenAI APIs mark it with a first line, which Content omits.
+	// Failed reports whether a tool result is marked as an error. The OpenAI APIs have no flag for that, so there it
+	// reports the first line "Error:", which Content omits.
 	Failed bool
 }
 

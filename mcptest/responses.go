@@ -68,7 +68,7 @@ func (r *ModelRequest) addItem(item gjson.Result) {
 	case kind == "", kind == "message":
 		r.Messages = append(r.Messages, ModelMessage{Role: item.Get("role").Str, Content: read(item.Get("content"))})
 	case kind == "function_call_output":
-		content, failed := strings.CutPrefix(read(item.Get("output")), llm.FailureNotice+"\n")
+		content, failed := strings.CutPrefix(read(item.Get("output")), llm.FailureNotice)
 		r.Messages = append(r.Messages, ModelMessage{Role: "tool", ToolCallID: item.Get("call_id").Str, Content: content, Failed: failed})
 	case kind == "function_call":
 		if n == 0 || r.Messages[n-1].Role != "assistant" {

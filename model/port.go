@@ -34,10 +34,6 @@ type Request struct {
 	Messages []Message
 	// Tools lists the tools that the model may call, in a stable order.
 	Tools []Tool
-	// LaterTools lists tools that a later request of the conversation may add to the end of Tools. Adding a tool invalidates
-	// a provider's prompt cache, so the built-in clients declare these from the start to Claude, and to GPT-5.6 and later. A
-	// port may ignore them.
-	LaterTools []Tool `json:"-"`
 	// NoToolCalls tells the model to respond without calling one of Tools, as "tool_choice": "none" does. The runtime
 	// discards any call in the response, so a port may ignore it.
 	NoToolCalls bool `json:",omitempty"`
@@ -99,7 +95,8 @@ type Message struct {
 	// CallID identifies the call whose result a tool message contains.
 	CallID string `json:"call_id,omitempty"`
 	// Failed marks the result of a failed call. Text is the runtime's explanation or the tool's own error
-	// message, such as "order 7 is locked", without a prefix. The OpenAI APIs have no such flag, so their clients add the line "Error:".
+	// message, such as "order 7 is locked", without a prefix. The OpenAI APIs have no such flag, so their
+	// clients add the first line "Error:", unless the Run does not know whether the call took effect.
 	Failed bool `json:"failed,omitempty"`
 	// Full is set if Text is the excerpt of a tool result that stays in the journal's store. It is
 	// never set in a [Request].

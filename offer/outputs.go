@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/output"
 )
@@ -12,8 +13,15 @@ import (
 // only once a Run has such a result or its history has been compacted.
 var readToolOutput = builtIn(toolkind.Output)[0]
 
+// nothingToRead returns the error for a model that calls read_tool_output before it is offered. The model may have seen
+// the tool's definition, so it must not be told that the tool does not exist.
+func nothingToRead() error {
+	return failure.New(failure.KindUnknownTool, "there is nothing to read, because no earlier result was truncated; use the results as they are shown", nil)
+}
+
 // WithOutputs returns the offer with read_tool_output added, or o if it has the tool already. A Run needs the tool
-// once a result has been truncated. A model client may declare it earlier; see [model.Request.LaterTools].
+// once a result has been truncated. The tools precede everything else in a prompt, so adding one invalidates the
+// provider's prompt cache. For models where that is costly, the built-in clients declare this tool from the first request.
 // Pass the result to [Resolve] in the next turn.
 func (o *Offer) WithOutputs() *Offer {
 	if o.outputs {

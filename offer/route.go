@@ -77,6 +77,8 @@ func (o *Offer) route(name, arguments string, by caller) (Route, error) {
 	switch {
 	case o.outputs && name == narrow.ReadToolOutput:
 		return routeReadToolOutput(arguments)
+	case by.role == byModel && name == narrow.ReadToolOutput:
+		return Route{}, nothingToRead()
 	case o.code != nil && name == narrow.RunCode:
 		return o.routeRunCode(arguments)
 	}

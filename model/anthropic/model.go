@@ -48,15 +48,14 @@ func New(options Options) (*Model, error) {
 		Effort:      sentEffort,
 		UserField:   "metadata.user_id",
 		NativeCache: true,
+
+		DeclaresLaterTool: client.IsClaude,
 	}
 	return &Model{client.New(options, api, nil)}, nil
 }
 
 // Generate implements [model.Port].
 func (m *Model) Generate(ctx context.Context, request model.Request, onText func(piece string)) (model.Response, error) {
-	if client.IsClaude(request.Model) {
-		request = m.client.WithLaterTools(request)
-	}
 	return m.client.Generate(ctx, request, onText)
 }
 

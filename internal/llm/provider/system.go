@@ -58,7 +58,3 @@ func UnframeCaller(text string) string {
 	}
 	return strings.TrimSuffix(inner, callerClosing)
 }
-
-// FailureNotice is the first line of a failed call's result, in an API that has no flag for errors. It does not say that the
-// call had no effect, because the outcome may be unknown.
-const FailureNotice = "Error:"

@@ -72,6 +72,10 @@ func (d dialect) model(mock *mcptest.Model) psych.Model {
 		BaseURL: mock.URL(), CredentialHeader: d.credentialHeader(),
 		Key: func(context.Context) (secret.Text, error) { return secret.NewText(operatorKey), nil },
 	}
+	return d.modelAt(e)
+}
+
+func (d dialect) modelAt(e psych.Endpoint) psych.Model {
 	return map[string]psych.Model{"openai": e.OpenAI(), "openai-responses": e.OpenAIResponses(), "anthropic": e.Anthropic()}[d.api]
 }
 

@@ -58,17 +58,3 @@ func (e *encoded) oneHourWrites(usage model.Usage) *int64 {
 	}
 	return new(min(*count, *usage.CacheWrite))
 }
-
-// maxTools is the most tools that OpenAI's API accepts in one request.
-const maxTools = 128
-
-// WithLaterTools adds the request's LaterTools to its Tools, so that offering them later keeps the prompt cache. A request
-// without tools gets none, because a tool would change how its response is formatted.
-func (c *Client) WithLaterTools(request model.Request) model.Request {
-	isCacheOff := c.cacheMarkers != nil && !*c.cacheMarkers
-	if isCacheOff || len(request.Tools) == 0 || len(request.Tools)+len(request.LaterTools) > maxTools {
-		return request
-	}
-	request.Tools = slices.Concat(request.Tools, request.LaterTools)
-	return request
-}
