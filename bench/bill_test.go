@@ -26,10 +26,13 @@ func measureBill(tb testing.TB, _ effort) (rows []row) {
 				continue
 			}
 			result.measure = "The same on " + model + " with " + workload.Name
-			if workload.Want.Summaries > 0 {
+			switch {
+			case workload.Want.Summaries > 0:
 				result = result.with("%d requests, and %d more for summaries", meter.Requests, meter.Summaries)
-			} else {
+			case workload.Want.Breaks > 0:
 				result = result.with("The prefix changes in %d of %d requests, because %s", meter.Breaks, meter.Requests, workload.Want.Cause)
+			default:
+				result = result.with("%d requests; %s", meter.Requests, workload.Want.Cause)
 			}
 			exceptions = append(exceptions, result)
 		}

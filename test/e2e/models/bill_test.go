@@ -3,8 +3,10 @@ package models_test
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/bill"
 )
@@ -63,6 +65,74 @@ func TestMeter_FollowsPublishedRules(t *testing.T) {
 		}
 		if want := 0.05*test.read + 1.25*test.written + test.plain; math.Abs(meter.Cost-want) > 0.001 {
 			t.Errorf("%s: the second request costs %v, want %v", test.name, meter.Cost, want)
+		}
+	}
+}
+
+func TestMeter_ExpiresEntriesThatAreNotUsed(t *testing.T) {
+	t.Parallel()
+	const (
+		claude     = `{"system":[{"text":"LONG","cache_control":{}}]}`
+		claudeHour = `{"system":[{"text":"LONG","cache_control":{"ttl":"1h"}}]}`
+		gpt        = `{"input":[{"role":"user","content":"LONG"}]}`
+		size       = 5000
+	)
+	for _, test := range []struct {
+		body string
+		// minutes has the pauses between the requests, and price is that of the last request.
+		minutes []time.Duration
+		price   float64
+	}{
+		{claude, []time.Duration{4}, 0.05},
+		{claude, []time.Duration{4, 4}, 0.05},
+		{claude, []time.Duration{6}, 1.25},
+		{claudeHour, nil, 2},
+		{claudeHour, []time.Duration{59}, 0.05},
+		{claudeHour, []time.Duration{61}, 2},
+		{gpt, []time.Duration{29}, 0.05},
+		{gpt, []time.Duration{31}, 1.25},
+	} {
+		body := []byte(strings.ReplaceAll(test.body, "LONG", strings.Repeat("x", size)))
+		meter := bill.NewMeter()
+		meter.Add(body)
+		for _, minutes := range test.minutes {
+			meter.Pause(minutes * time.Minute)
+			meter.Cost = 0
+			meter.Add(body)
+		}
+		if math.Abs(meter.Cost-test.price*size) > 0.001 {
+			t.Errorf("%+v: the last request has the price %v", test, meter.Cost/size)
+		}
+	}
+}
+
+func TestMeter_RenewsAnEntryThatIsOnlyRead(t *testing.T) {
+	t.Parallel()
+	first := `{"role":"user","content":"` + strings.Repeat("x", 5000) + `"}`
+	meter := bill.NewMeter()
+	for _, more := range []string{"", `,{"role":"user","content":"a"}`, `,{"role":"user","content":"b"}`} {
+		meter.Pause(20 * time.Minute)
+		meter.Cost = 0
+		meter.Add([]byte(`{"input":[` + first + more + `]}`))
+	}
+	if want := 0.05*5000 + 1.25; math.Abs(meter.Cost-want) > 0.001 {
+		t.Errorf("the last request costs %v, want %v", meter.Cost, want)
+	}
+}
+
+// The guide on models and the project of "runtime init" give this advice.
+func TestBill_OneHourPaysFromOnePause(t *testing.T) {
+	t.Parallel()
+	names := []string{"one chat", "pauses and `cache_ttl: 1h`", "one pause", "pauses"}
+	costs := map[string]float64{}
+	for _, workload := range bill.Workloads(bill.Claude) {
+		if slices.Contains(names, workload.Name) {
+			costs[workload.Name] = workload.Measure(t).Cost
+		}
+	}
+	for i, name := range names[1:] {
+		if cheaper := names[i]; costs[cheaper] == 0 || costs[cheaper] >= costs[name] {
+			t.Errorf("%q should cost less than %q: %v", cheaper, name, costs)
 		}
 	}
 }
