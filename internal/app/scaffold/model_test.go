@@ -111,3 +111,16 @@ func TestProject_SetsCacheMarkersOnlyForOpenRouter(t *testing.T) {
 		}
 	}
 }
+
+func TestProject_ExplainsCacheTTLOnlyForClaude(t *testing.T) {
+	for id, isClaude := range map[string]bool{anthropicModel: true, "anthropic/claude-x": true, DefaultModel: false, openRouterModel: false} {
+		project := &Project{Tenant: "local", Model: id}
+		if _, err := project.ChooseProvider("", func(string) string { return "" }); err != nil {
+			t.Fatal(err)
+		}
+		got := string(project.config())
+		if strings.Contains(got, "\n  # cache_ttl: 1h\nstore:") != isClaude {
+			t.Errorf("%s:\n%s", id, got)
+		}
+	}
+}

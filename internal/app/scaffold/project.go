@@ -72,7 +72,7 @@ func (p *Project) spec() []byte {
 
 func (p *Project) config() []byte {
 	file := mapping{
-		{"model", p.Provider.endpoint()},
+		{"model", p.Provider.endpoint(p.Model)},
 		{"store", "sqlite:psych.db"},
 		{"token_store", "sqlite:tokens.db"},
 		{"secrets", mapping{{"file", SecretsFile}, {"environment", true}, {"identity_key", "identity-key"}, {"token_key", "token-key"}}},

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 )
 
 // The model IDs of a new project. Take each from its vendor's newest SDK.
@@ -185,8 +186,8 @@ func inferProvider(model string, getenv func(string) string) (_ Provider, reason
 	return openAI, "because no provider's API key is set"
 }
 
-// endpoint returns the value of "model" in the configuration.
-func (p Provider) endpoint() mapping {
+// endpoint returns the value of "model" in the configuration of an agent with the given model.
+func (p Provider) endpoint(model string) mapping {
 	var endpoint mapping
 	if p.api != "" {
 		endpoint.add("api", p.api)
@@ -200,6 +201,13 @@ func (p Provider) endpoint() mapping {
 	}
 	if p.translatesMarkers {
 		endpoint.add("cache_markers", true)
+	}
+	if client.IsClaude(model) {
+		endpoint.addComment(
+			"Claude's prompt cache expires after 5 minutes. If most chats have a longer pause, the next line saves money.",
+			"It makes the input of a chat without such a pause up to 60% more expensive.",
+			"cache_ttl: 1h",
+		)
 	}
 	return endpoint
 }

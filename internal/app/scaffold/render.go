@@ -19,6 +19,16 @@ type entry struct {
 
 func (m *mapping) add(key string, value any) { *m = append(*m, entry{key, value}) }
 
+// addComment adds a comment with the given lines.
+func (m *mapping) addComment(lines ...string) {
+	for _, line := range lines {
+		m.add("", commentLine(line))
+	}
+}
+
+// commentLine is the value of an entry that is only a comment.
+type commentLine string
+
 func render(comment string, m mapping) []byte {
 	return []byte("# " + comment + "\n" + m.block(""))
 }
@@ -26,6 +36,10 @@ func render(comment string, m mapping) []byte {
 func (m mapping) block(indent string) string {
 	var out strings.Builder
 	for _, e := range m {
+		if line, ok := e.value.(commentLine); ok {
+			out.WriteString(indent + "# " + string(line) + "\n")
+			continue
+		}
 		out.WriteString(indent + scalar(e.key) + ":" + renderValue(e.value, indent+"  "))
 	}
 	return out.String()
