@@ -16,7 +16,8 @@ var readToolOutput = builtIn(toolkind.Output)[0]
 // nothingToRead returns the error for a model that calls read_tool_output before it is offered. The model may have seen
 // the tool's definition, so it must not be told that the tool does not exist.
 func nothingToRead() error {
-	return failure.New(failure.KindUnknownTool, "there is nothing to read, because no earlier result was truncated; use the results as they are shown", nil)
+	const message = "there is nothing to read, because no earlier result was truncated; use the results as they are shown"
+	return failure.New(failure.KindUnknownTool, message, nil)
 }
 
 // WithOutputs returns the offer with read_tool_output added, or o if it has the tool already. A Run needs the tool
