@@ -22,7 +22,7 @@ model: {api: openai, base_url: http://127.0.0.1:9000/v1, credential: model-key}
 secrets: {file: secrets.yaml, environment: true, identity_key: identity, token_key: tokens, former_token_keys: [tokens-2025]}
 token_store: sqlite:/var/lib/psych/tokens.db
 authorization:
-  https://mcp.example.com/entra: {assume_s256: true, resource: "", issuer: "https://login.example.com/tenant/v2.0"}
+  https://mcp.example.com/entra: {assume_s256: true, omit_offline_access: true, resource: "", issuer: "https://login.example.com/tenant/v2.0"}
   https://mcp.example.com/plain: {}
 tenants:
   acme:
@@ -61,7 +61,7 @@ func TestParse_ReadsEveryField(t *testing.T) {
 		Secrets:    config.Secrets{File: "/etc/psych/secrets.yaml", Environment: true, IdentityKey: "identity", TokenKey: "tokens", FormerTokenKeys: []string{"tokens-2025"}},
 		TokenStore: config.Store{Kind: config.SQLite, Path: "/var/lib/psych/tokens.db"},
 		Authorization: map[string]config.Authorization{
-			"https://mcp.example.com/entra": {AssumeS256: true, Resource: new(""), Issuer: "https://login.example.com/tenant/v2.0"},
+			"https://mcp.example.com/entra": {AssumeS256: true, OmitOfflineAccess: true, Resource: new(""), Issuer: "https://login.example.com/tenant/v2.0"},
 			"https://mcp.example.com/plain": {},
 		},
 		Tenants: map[string]config.Tenant{
