@@ -75,6 +75,7 @@ func (p *program) serve(ctx context.Context, flags nodeFlags, watch bool) error 
 	}
 	p.warn(preflight.StorageWarnings(d.Config))
 	p.warn(preflight.LauncherWarnings(d.Config))
+	p.warn(preflight.RoleWarnings(d.Config))
 	var joins deployment.Joining
 	if node := options.Node; node != nil && node.Control != "" {
 		endpoint, err := joins.Listen(ctx, *node, options.Logger)

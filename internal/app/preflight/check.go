@@ -166,6 +166,7 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	c.Warnings = append(c.Warnings, StorageWarnings(d.Config)...)
 	c.warnAboutWebhooks(d.Options())
 	c.Warnings = append(c.Warnings, LauncherWarnings(d.Config)...)
+	c.Warnings = append(c.Warnings, RoleWarnings(d.Config)...)
 	if _, _, err := d.Models(); err != nil {
 		c.warn("%v", err)
 	}
