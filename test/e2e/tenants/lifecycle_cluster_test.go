@@ -20,8 +20,9 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// identityProvider returns an OIDC issuer, which rejects every POST, and a token for tenant acme.
-func identityProvider(t *testing.T) (issuer, token string) {
+// identityProvider returns an OIDC issuer, which rejects every POST, and a function that signs a token with the given
+// members of a JSON object.
+func identityProvider(t *testing.T) (issuer string, sign func(claims string) string) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)
 	mux := http.NewServeMux()
@@ -35,11 +36,13 @@ func identityProvider(t *testing.T) (issuer, token string) {
 	t.Cleanup(server.Close)
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: key, KeyID: "k"}}, nil)
 	check(t, err)
-	signed, err := signer.Sign(fmt.Appendf(nil, `{"iss":%q,"aud":"psych","sub":"ann","tenant":"acme","exp":%d}`, server.URL, time.Now().Add(time.Hour).Unix()))
-	check(t, err)
-	token, err = signed.CompactSerialize()
-	check(t, err)
-	return server.URL, token
+	return server.URL, func(claims string) string {
+		signed, err := signer.Sign(fmt.Appendf(nil, `{"iss":%q,"aud":"psych","exp":%d,%s}`, server.URL, time.Now().Add(time.Hour).Unix(), claims))
+		check(t, err)
+		token, err := signed.CompactSerialize()
+		check(t, err)
+		return token
+	}
 }
 
 func TestCluster_OnboardExhaustBudgetAndErase(t *testing.T) {
@@ -47,7 +50,8 @@ func TestCluster_OnboardExhaustBudgetAndErase(t *testing.T) {
 	s, postgres := newSite(t), postgrestest.Start(t)
 	database := postgres.Database()
 	s.env = append(s.env, "DATABASE_URL="+database)
-	issuer, oidcToken := identityProvider(t)
+	issuer, sign := identityProvider(t)
+	oidcToken := sign(`"sub":"ann","tenant":"acme"`)
 	s.configure(database, database, `  oidc: {issuer: "`+issuer+`", audiences: [psych]}
 retention: {runs: 30d}
 cluster: {node: "${NODE}", listen: "${HOST}:7701", lease: 5m, tls: {ca: certs/ca.pem, certificate: "certs/${NODE}.pem", key: "certs/${NODE}-key.pem"}}`)
