@@ -23,6 +23,10 @@ type caller struct {
 // never causes the tool to be called again.
 func (c caller) send(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error) {
 	what := operation{name: "tools/call", tool: call.GetTool(), background: call.GetCancelTask()}
+	// The call may wait for a token between two attempts, so all of them share one fence.
+	if fencing, ok := c.session.(toolcall.Fencing); ok {
+		ctx = toolcall.WithFence(ctx, fencing.NewFence())
+	}
 	return authorized(ctx, c.tokens, what, 0, func(ctx context.Context) (*messages.ToolResult, error) {
 		return c.session.CallTool(ctx, call)
 	})

@@ -17,6 +17,12 @@ func (f Fence) Check() error {
 	return f()
 }
 
+// Fencing is implemented by a session whose calls have a fence.
+type Fencing interface {
+	// NewFence returns the fence of a call that starts now, or nil.
+	NewFence() Fence
+}
+
 type fenceKey struct{}
 
 // WithFence returns a context for the call that fence guards. fence may be nil.

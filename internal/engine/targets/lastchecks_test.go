@@ -88,6 +88,11 @@ func (f *fixture) checkFence() error {
 	return nil
 }
 
+// withFence returns the context that the connection gives a call of the session.
+func withFence(t *testing.T, session connection.Session) context.Context {
+	return toolcall.WithFence(t.Context(), session.(toolcall.Fencing).NewFence())
+}
+
 // allowOnly replaces the policy with one that lets the tenant use only the servers with the given aliases.
 func (f *fixture) allowOnly(t *testing.T, aliases ...string) {
 	t.Helper()
@@ -142,7 +147,7 @@ func TestSession_SendsNoCallAfterTheNodeLosesItsLease(t *testing.T) {
 	f := newFixture(t)
 	session, call := f.open(t)
 	f.fenced.Store(true)
-	if _, err := session.CallTool(t.Context(), call); !errors.Is(err, errFenced) || f.calls.Load() != 1 {
+	if _, err := session.CallTool(withFence(t, session), call); !errors.Is(err, errFenced) || f.calls.Load() != 1 {
 		t.Errorf("the server received %d calls, want 1; the error is %v", f.calls.Load(), err)
 	}
 }
@@ -195,7 +200,7 @@ func TestSession_SendsNoCallIfTheLeaseIsLostDuringAWait(t *testing.T) {
 			}
 			defer session.Close()
 			armed.Store(true)
-			_, err = session.CallTool(t.Context(), &messages.CallTool{Tool: "pay", Target: target})
+			_, err = session.CallTool(withFence(t, session), &messages.CallTool{Tool: "pay", Target: target})
 			if !errors.Is(err, errFenced) || f.calls.Load() != 0 {
 				t.Errorf("the server executed %d calls, want 0; the error is %v", f.calls.Load(), err)
 			}

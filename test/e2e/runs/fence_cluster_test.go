@@ -52,11 +52,20 @@ func (s *blockingSecrets) Resolve(ctx context.Context, scope psych.Scope, name s
 	return s.Secrets.Resolve(ctx, scope, name)
 }
 
-// While a call waits for its secret, the node loses its lease and rejoins. Another node could have repeated the call
+// While a call waits for its secret or a new token, the node loses its lease and rejoins. Another node could have repeated the call
 // meanwhile, so the node must return it unsent. The Run then sends it again.
 func TestCluster_ReturnsACallThatOutlastsTheLease(t *testing.T) {
 	testenv.Heavy(t, "waits for a lease")
 	t.Parallel()
+	for name, usesOAuth := range map[string]bool{"secret": false, "token": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			expectCallIsReturned(t, usesOAuth)
+		})
+	}
+}
+
+func expectCallIsReturned(t *testing.T, usesOAuth bool) {
 	leases := &revocableLeases{Store: memory.New().Open()}
 	waiting := make(chan struct{})
 	rejoined := make(chan struct{})
@@ -85,6 +94,14 @@ func TestCluster_ReturnsACallThatOutlastsTheLease(t *testing.T) {
 	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("pay", nil)))
 	entry := harness.ServerSpec(server)
 	entry.Credential = "key"
+	if usesOAuth {
+		issuer, protected := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, mcptest.Tools(harness.Tool("pay", nil)))
+		slowToken := mcptest.Do("wait", func(*mcptest.Exchange) { secrets.once.Do(secrets.wait) }).Then(mcptest.Ordinary())
+		slowDown := mcptest.Do("slow down the issuer", func(*mcptest.Exchange) { issuer.On(mcptest.TokenEndpoint, slowToken) })
+		protected.On(mcptest.CallOf("pay"), slowDown.Then(mcptest.Unauthorized(`Bearer error="invalid_token"`)).Once())
+		entry = harness.ServerSpec(protected)
+		entry.OAuth = harness.ClientGrant
+	}
 	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, entry), "crm__pay")
 	check(t, err)
 
