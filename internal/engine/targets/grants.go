@@ -128,11 +128,16 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 	k.once.Do(func() {
 		override, overridden := k.grants.overrides[k.key.URL()]
 		if overridden {
-			k.Logger.Warn("using an authorization override", zap.String("server", server),
-				zap.Stringer("scope", k.key.Scope()), zap.Bool("assume_s256", override.AssumeS256),
-				zap.Bool("resource", override.Resource != nil), zap.String("issuer", override.Issuer),
-				zap.Bool("authorization_endpoint", override.AuthorizationEndpoint != ""), zap.Bool("token_endpoint", override.TokenEndpoint != ""),
-				zap.Bool("authorization_parameters", override.AuthorizationParameters != nil))
+			k.Logger.Warn("using an authorization override",
+				zap.String("server", server),
+				zap.Stringer("scope", k.key.Scope()),
+				zap.Bool("assume_s256", override.AssumeS256),
+				zap.Bool("resource", override.Resource != nil),
+				zap.String("issuer", override.Issuer),
+				zap.Bool("authorization_endpoint", override.AuthorizationEndpoint != ""),
+				zap.Bool("token_endpoint", override.TokenEndpoint != ""),
+				zap.Bool("authorization_parameters", override.AuthorizationParameters != nil),
+				zap.Bool("omit_offline_access", override.OmitOfflineAccess))
 		}
 		access := serverAccess{k.Targets, policy.UseOfTarget(k.key, &messages.Target{Server: server, Grant: config, Http: config.GetHttp()})}
 		k.keeper = grant.NewKeeper(grant.Options{
