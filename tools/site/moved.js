@@ -137,6 +137,7 @@ const movedSections = {
   "guides/upgrading#from-0110": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-0120": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-0130": "docs/guides/upgrading.md#from-an-older-release",
+  "guides/upgrading#from-0140": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-020": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-030": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-040": "docs/guides/upgrading.md#from-an-older-release",
