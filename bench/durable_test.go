@@ -163,13 +163,16 @@ type databaseServer struct {
 	postmaster int
 }
 
+// selectPostmaster returns the ID of the server's main process.
+const selectPostmaster = `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::integer`
+
 func startDatabase(t testing.TB) *databaseServer {
 	s := &databaseServer{Server: postgrestest.Start(t)}
 	var err error
 	s.db, err = sql.Open("pgx", s.Database())
 	must(t, err)
 	t.Cleanup(func() { _ = s.db.Close() })
-	must(t, s.db.QueryRowContext(t.Context(), `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::integer`).Scan(&s.postmaster))
+	must(t, s.db.QueryRowContext(t.Context(), selectPostmaster).Scan(&s.postmaster))
 	return s
 }
 

@@ -171,11 +171,13 @@ func startServerFor(t testing.TB, binary, tokens, config, servers string) *hop {
 	t.Helper()
 	dir := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, "specs"), 0o700))
+	if !strings.Contains(config, "\nsecrets:") {
+		config = "secrets: {file: secrets.yaml}\n" + config
+	}
 	for name, text := range map[string]string{
 		"runtime.yaml": `
 specs: specs
 http: {listen: "127.0.0.1:0", tokens: tokens.yaml, rate: 1000000, burst: 1000000}
-secrets: {file: secrets.yaml}
 egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
 ` + config,
 		"tokens.yaml":    tokens,

@@ -59,17 +59,22 @@ var jobTokens = []string{"psych_0", "psych_1", "psych_2", "psych_3", "psych_4", 
 func psychContestant(t testing.TB) contestant {
 	binary := runtimeBinary(t)
 	t.Setenv("GOGC", "") // the server would inherit a setting that is meant for the compiler
+	return contestant{"Psych", func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
+		return startJobServer(t, binary, database, peers, ""), nil
+	}}
+}
+
+// startJobServer starts runtime serve for the job. settings holds further lines of its configuration.
+func startJobServer(t testing.TB, binary, database string, peers *jobPeers, settings string) *hop {
 	var tokens strings.Builder
 	for i, token := range jobTokens {
 		fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: tenant%d, principal: ann, roles: [operator]}\n", sha256.Sum256([]byte(token)), i)
 	}
-	return contestant{"Psych", func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
-		config := fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\napprovals: {selectors: []}", database, peers.model)
-		spec := fmt.Sprintf("instructions: %s\nmcp_servers: [{name: s, url: %q, preload: true}]", jobInstructions, peers.tools)
-		server := startServerFor(t, binary, tokens.String(), config, spec)
-		server.token = jobTokens[0]
-		return server, nil
-	}}
+	config := fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\napprovals: {selectors: []}\n", database, peers.model)
+	spec := fmt.Sprintf("instructions: %s\nmcp_servers: [{name: s, url: %q, preload: true}]", jobInstructions, peers.tools)
+	server := startServerFor(t, binary, tokens.String(), config+settings, spec)
+	server.token = jobTokens[0]
+	return server
 }
 
 // floorContestant builds the minimal server. It is not a role of the test binary, whose size would count as its memory.

@@ -22,7 +22,7 @@ var order = []string{
 	// Whether that gets worse as conversations and stores grow.
 	"long", "aged", "store",
 	// What a Run costs the operator.
-	"bill", "catalogue", "servers", "capacity", "durable", "gateway", "memory",
+	"bill", "catalogue", "servers", "nodes", "capacity", "durable", "gateway", "memory",
 }
 
 // Update replaces one group's rows in the file tablePath. A row is a Markdown table row without the first cell, and with
