@@ -1,4 +1,4 @@
-// Package scale produces the figures in docs/internals/scale.md by simulating large clusters with
+// Package scale produces the figures in README.md by simulating large clusters with
 // the production code.
 //
 // Its tests simulate, in virtual time, where pool keys are placed (package cluster/placement), when their

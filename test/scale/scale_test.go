@@ -42,7 +42,7 @@ func TestSimulation_Invariants(t *testing.T) {
 	}
 }
 
-// TestTable prints what docs/internals/scale.md shows.
+// TestTable prints what README.md shows.
 func TestTable(t *testing.T) {
 	p := short(*seed)
 	if *isFull {

@@ -147,6 +147,9 @@ const movedSections = {
   "guides/upgrading#from-080": "docs/guides/upgrading.md#from-an-older-release",
   "guides/upgrading#from-090": "docs/guides/upgrading.md#from-an-older-release",
   "internals/architecture#supervision-tree": "docs/guides/actors.md#the-tree",
+  "internals/scale#calculated-requirements": "test/scale/README.md#calculated-requirements",
+  "internals/scale#model": "test/scale/README.md#model",
+  "internals/scale#results": "test/scale/README.md#results",
   "reference/functions#the-call": "docs/reference/libraries.md#functions",
   "reference/limits#certificates-and-keys-of-nodes": "docs/guides/cluster.md#certificates",
   "reference/limits#client-libraries": "docs/guides/libraries.md#limits",
@@ -173,7 +176,9 @@ function followMovedSection() {
   const page = /((?:guides|reference|internals)\/[\w-]+)(?:\.html)?$/.exec(location.pathname)?.[1];
   const target = movedSections[page + location.hash];
   if (target) {
-    location.replace(target.replace("docs/", "../").replace(".md", ".html"));
+    // The site has the files from outside docs/ under source/, and a directory's README as its index.
+    const staged = target.startsWith("docs/") ? target.replace("docs/", "") : "source/" + target;
+    location.replace("../" + staged.replace("README.md", "index.md").replace(".md", ".html"));
   }
 }
 
