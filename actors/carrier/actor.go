@@ -91,6 +91,8 @@ func (c *carrier) Receive(ctx actor.Context) {
 		ctx.Send(c.deps.Pool, &messages.Retire{Id: message.Digest})
 	case Load:
 		ctx.Respond(c.machine.load())
+	case Idle:
+		ctx.Respond(c.machine.isIdle(c.deps.Clock()) && !c.isSendingChunks())
 	case *async.Done:
 		if own, current := c.work.Take(message); current {
 			c.receiveOwn(ctx, own)
@@ -109,6 +111,16 @@ func (c *carrier) receiveOwn(ctx actor.Context, own any) {
 		}
 		c.scheduleResend()
 	}
+}
+
+// isSendingChunks reports whether a large response is still on its link. A sweep abandons one that makes no progress.
+func (c *carrier) isSendingChunks() bool {
+	for _, outbox := range c.outboxes {
+		if slices.ContainsFunc(outbox.Leaving(), c.machine.hasResponse) {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *carrier) scheduleResend() {

@@ -15,6 +15,8 @@ const (
 	// retention is how long responses and tombstones are stored. It exceeds the time for which a router
 	// retries a request.
 	retention = 5 * time.Minute
+	// ackTimeout is how long a draining node waits for a router to acknowledge a response. That router may have died.
+	ackTimeout = 2 * time.Second
 	// maxAnswered limits the stored responses. The oldest are dropped first.
 	maxAnswered = 16_384
 )
@@ -335,3 +337,13 @@ func (m *machine) onSweep(now time.Time) {
 }
 
 func (m *machine) load() int { return len(m.requests) - m.answered }
+
+// isIdle reports whether every request has a response that its router has acknowledged, or that is older than ackTimeout.
+func (m *machine) isIdle(now time.Time) bool {
+	for _, accepted := range m.requests {
+		if accepted.response == nil || now.Sub(accepted.at) < ackTimeout {
+			return false
+		}
+	}
+	return true
+}

@@ -174,15 +174,16 @@ func (c *Node) Drain(ctx context.Context) error {
 	return nil
 }
 
-// WaitIdle waits until no request from another node is in flight.
+// WaitIdle waits until no request from another node is in flight, and the responses have been delivered. A node that leaves
+// drops the messages that it has not yet sent, so the outcome of a call that has just finished would otherwise be unknown.
 func (c *Node) WaitIdle(ctx context.Context) error {
 	for {
 		carrierPID := c.carrier.Load()
 		if carrierPID == nil {
 			return nil // the node has left meanwhile
 		}
-		open, err := supervision.Ask(ctx, c.system.Root, carrierPID, carrier.Load{})
-		if err != nil || open == 0 {
+		response, err := supervision.Ask(ctx, c.system.Root, carrierPID, carrier.Idle{})
+		if isIdle, _ := response.(bool); err != nil || isIdle {
 			return err
 		}
 		if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {
