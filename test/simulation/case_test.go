@@ -124,7 +124,8 @@ type world struct {
 	issuer  *issuer
 	users   []*user
 	servers []*server
-	// countsExcusable means that the findings of [world.violateUnlessExcused] are only counted.
+	// countsExcusable means that the findings of [world.violateUnlessExcused] are only counted. A cluster sets it, because the
+	// pool's excuses do not describe the loss of a node.
 	countsExcusable bool
 	// isCalm is set when the faults stop.
 	isCalm atomic.Bool
@@ -214,28 +215,28 @@ func (w *world) chooseFaults(sim simulation) map[fault]bool {
 		return has
 	}
 	severeShare := pick(w, 0, 0.05, 0.15, 0.3, 0.5)
-	for _, one := range sim.faults {
+	for _, candidate := range sim.faults {
 		share := severeShare
-		if severeShare < 0.1 && slices.Contains(sim.routine, one) {
+		if severeShare < 0.1 && slices.Contains(sim.routine, candidate) {
 			share = 0.5
 		}
-		if one == erasure { // it needs SQLite, which doubles the cost of a case
+		if candidate == erasure { // it needs SQLite, which doubles the cost of a case
 			share /= 3
 		}
 		if w.rng.Float64() < share {
-			has[one] = true
+			has[candidate] = true
 		}
 	}
 	return has
 }
 
 func (w *world) hasAny(wanted ...fault) bool {
-	return slices.ContainsFunc(wanted, func(one fault) bool { return w.has[one] })
+	return slices.ContainsFunc(wanted, func(name fault) bool { return w.has[name] })
 }
 
 // sometimes reports whether a fault occurs now, which is about once in n times. None does once the faults have stopped.
-func (w *world) sometimes(one fault, n int) bool {
-	return w.has[one] && !w.isCalm.Load() && w.oneIn(n)
+func (w *world) sometimes(name fault, n int) bool {
+	return w.has[name] && !w.isCalm.Load() && w.oneIn(n)
 }
 
 // isDown reports whether a service has an outage. The service is a server, or the fault that names it.

@@ -26,47 +26,68 @@ const (
 type link struct {
 	from    *node
 	address string
-	queue   chan parcel
+	queue   chan transmission
 	closed  chan struct{}
 }
 
-type parcel struct {
-	sender, to *actor.PID
-	message    proto.Message
-	due        time.Time
+// transmission is a message on a link, which arrives at the time due.
+type transmission struct {
+	sender, receiver *actor.PID
+	message          proto.Message
+	due              time.Time
 }
 
-// remoteActor stands for every actor of another node.
+// remoteActor represents every actor of another node.
 type remoteActor struct{ from *node }
 
 func (remoteActor) SendSystemMessage(*actor.PID, any) {}
 func (remoteActor) Stop(*actor.PID)                   {}
 
-func (r remoteActor) SendUserMessage(to *actor.PID, envelope any) {
+// SendUserMessage queues a copy of a message on the link to its receiver. Like the real link, it drops unknown types.
+func (r remoteActor) SendUserMessage(receiver *actor.PID, envelope any) {
 	n := r.from
 	_, sent, sender := actor.UnwrapEnvelope(envelope)
 	message, isProto := sent.(proto.Message)
-	if !isProto || n.hasExited() || !slices.Contains(n.member.options.Types, proto.MessageName(message)) {
+	isAllowed := isProto && slices.Contains(n.member.options.Types, proto.MessageName(message))
+	if !isAllowed || n.hasExited() {
 		return
 	}
 	latency := n.upTo(2 * time.Millisecond)
 	if n.sometimes(slowLinks, 4) {
 		latency = n.upTo(300 * time.Millisecond)
 	}
-	next := parcel{to: actor.NewPID(to.Address, to.Id), message: proto.Clone(message), due: time.Now().Add(latency)}
-	if sender != nil {
-		next.sender = actor.NewPID(sender.Address, sender.Id) // without the process that a PID caches
+	next := transmission{
+		sender:   copyPID(sender),
+		receiver: copyPID(receiver),
+		message:  proto.Clone(message),
+		due:      time.Now().Add(latency),
 	}
+	n.locked(func() { n.linkTo(receiver.Address).queue <- next })
+}
 
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.links[to.Address] == nil {
-		const moreThanAnyCaseQueues = 1000
-		opened := &link{from: n, address: to.Address, queue: make(chan parcel, moreThanAnyCaseQueues), closed: make(chan struct{})}
-		n.links[to.Address] = opened
-		go opened.run()
+// copyPID returns a PID without the process that it caches, which belongs to the sending node.
+func copyPID(pid *actor.PID) *actor.PID {
+	if pid == nil {
+		return nil
 	}
-	n.links[to.Address].queue <- next
+	return actor.NewPID(pid.Address, pid.Id)
+}
+
+// linkTo returns the node's link to an address, and opens one if there is none. The caller holds the lock.
+func (n *node) linkTo(address string) *link {
+	if open := n.links[address]; open != nil {
+		return open
+	}
+	const moreThanAnyCaseQueues = 1000
+	opened := &link{
+		from:    n,
+		address: address,
+		queue:   make(chan transmission, moreThanAnyCaseQueues),
+		closed:  make(chan struct{}),
+	}
+	n.links[address] = opened
+	go opened.run()
+	return opened
 }
 
 // close does nothing if the link is nil or closed. The caller holds the lock.
@@ -80,7 +101,7 @@ func (l *link) close() {
 // breakLinks closes the links from a node, or those to it. The caller holds the lock.
 func (n *node) breakLinks() {
 	isOutgoing := n.oneIn(2)
-	for address, peer := range n.d.listening {
+	for address, peer := range n.cluster.listening {
 		if isOutgoing {
 			n.links[address].close()
 		} else {
@@ -89,68 +110,93 @@ func (n *node) breakLinks() {
 	}
 }
 
+// run connects the link and delivers its messages. When the link ends, it notifies the sending node.
 func (l *link) run() {
 	n := l.from
 	if peer := l.dial(); peer != nil {
-		for l.deliverNext(peer) {
-		}
+		l.deliverUntilClosed(peer)
 	} else {
 		time.Sleep(redialDelay)
 	}
 	n.locked(l.close)
-	if n.resume() == nil {
+	if n.awaitRunning() == nil {
 		n.log("%s: the link to %s has closed", n, l.address)
 		n.member.options.Unreachable(l.address)
 	}
 }
 
 // dial returns the node at the link's address, or nil if the handshake fails.
-func (l *link) dial() (peer *node) {
-	l.from.locked(func() { peer = l.from.d.listening[l.address] })
-	if peer == nil || !endsWithin(networkTimeout, func() bool { return l.isCut(peer) || peer.isPaused() }) || !peer.member.Running() {
+func (l *link) dial() *node {
+	var peer *node
+	l.from.locked(func() { peer = l.from.cluster.listening[l.address] })
+	if peer == nil {
+		return nil
+	}
+	isSilent := func() bool { return l.isPartitionedFrom(peer) || peer.isPaused() }
+	if !endsWithin(networkTimeout, isSilent) || !peer.member.Running() {
 		return nil
 	}
 	return peer
 }
 
-// deliverNext waits for a message and delivers it. It returns false if the link has ended.
-func (l *link) deliverNext(peer *node) bool {
-	isCut := func() bool { return l.isCut(peer) }
-	select {
-	case <-l.closed:
-		return false
-	case <-l.from.exited:
-		return false
-	case <-peer.exited:
-		endsWithin(networkTimeout, isCut) // no reset arrives during a partition
-		return false
-	case next := <-l.queue:
-		time.Sleep(time.Until(next.due))
-		// If the sender has exited in the meantime, the message may or may not have been on the wire.
-		if !endsWithin(networkTimeout, isCut) || peer.hasExited() || (l.from.hasExited() && peer.oneIn(2)) {
-			return false
+func (l *link) deliverUntilClosed(peer *node) {
+	for {
+		select {
+		case <-l.closed:
+			return
+		case <-l.from.exited:
+			return
+		case <-peer.exited:
+			l.outlastsPartition(peer) // no reset arrives during a partition
+			return
+		case next := <-l.queue:
+			if !l.deliver(next, peer) {
+				return
+			}
 		}
-		if carry, ok := next.message.(*messages.Carry); ok && carry.GetCallTool() != nil {
-			peer.log("%s: %s arrives from %s", peer, carry.GetCallTool().GetArguments(), l.from)
-			peer.d.cue(pick(peer.world, peer, l.from))
-		}
-		peer.root.RequestWithCustomSender(next.to, next.message, next.sender)
-		return endsWithin(pingTimeout, peer.isPaused)
 	}
 }
 
-func (l *link) isCut(peer *node) bool {
-	n := l.from
-	cuts := []outage{{cutFromPeers, n, nil}, {cutFromPeers, n, peer}, {cutFromPeers, peer, nil}, {cutFromPeers, peer, n}}
-	return slices.ContainsFunc(cuts, func(one outage) bool { return n.isDown(one) })
+// deliver passes a message to its receiver when it is due. It reports whether the link is still open afterwards.
+func (l *link) deliver(next transmission, peer *node) bool {
+	time.Sleep(time.Until(next.due))
+	if !l.outlastsPartition(peer) || peer.hasExited() {
+		return false
+	}
+	// If the sender has exited in the meantime, the message may or may not have left its queue.
+	if l.from.hasExited() && peer.oneIn(2) {
+		return false
+	}
+	if carry, isCarry := next.message.(*messages.Carry); isCarry && carry.GetCallTool() != nil {
+		peer.log("%s: %s arrives from %s", peer, carry.GetCallTool().GetArguments(), l.from)
+		peer.cluster.offerVictim(pick(peer.world, peer, l.from))
+	}
+	peer.root.RequestWithCustomSender(next.receiver, next.message, next.sender)
+	return endsWithin(pingTimeout, peer.isPaused)
+}
+
+// outlastsPartition waits while the link is partitioned, and reports whether that has ended before the link's timeout.
+func (l *link) outlastsPartition(peer *node) bool {
+	return endsWithin(networkTimeout, func() bool { return l.isPartitionedFrom(peer) })
+}
+
+func (l *link) isPartitionedFrom(peer *node) bool {
+	return l.from.isPartitioned(peer) || peer.isPartitioned(l.from)
+}
+
+// isPartitioned reports whether a fault of this node separates it from a peer, or from all peers.
+func (n *node) isPartitioned(peer *node) bool {
+	return n.isDown(nodeOutage{fault: partitions, node: n}) || n.isDown(nodeOutage{fault: partitions, node: n, peer: peer})
 }
 
 // endsWithin waits while a condition holds, and reports whether it has ended before the timeout.
 func endsWithin(timeout time.Duration, holds func() bool) bool {
-	for start := time.Now(); holds(); time.Sleep(100 * time.Millisecond) {
-		if time.Since(start) >= timeout {
+	deadline := time.Now().Add(timeout)
+	for holds() {
+		if !time.Now().Before(deadline) {
 			return false
 		}
+		time.Sleep(100 * time.Millisecond)
 	}
 	return true
 }

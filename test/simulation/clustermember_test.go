@@ -30,59 +30,82 @@ type member struct {
 	places  atomic.Pointer[placement.Places]
 	// known is the latest list of members. Only onMembers uses it.
 	known []membership.Member
-	// owned has a key of type item for each connection and Run that the node has marked.
+	// owned has a key of type ownedItem for each connection and Run that the node has marked as its own.
 	owned sync.Map
 }
 
-type item struct{ kind, identity string }
+type ownedItem struct{ kind, identity string }
 
 // join implements [cluster.Join].
 func (n *node) join(ctx context.Context, system *actor.ActorSystem, options cluster.Options) (cluster.Node, error) {
 	m := &member{node: n, options: options, system: system}
 	m.places.Store(placement.Among(nil))
-	m.Member = rejoin.New(rejoin.Options{Leases: options.Leases, Lease: options.Lease, Changed: m.onMembers, Logger: options.Logger})
+	m.Member = rejoin.New(rejoin.Options{
+		Leases:  options.Leases,
+		Lease:   options.Lease,
+		Changed: m.onMembers,
+		Logger:  options.Logger,
+	})
 	system.ProcessRegistry.Address = n.address()
 	system.ProcessRegistry.RegisterAddressResolver(func(*actor.PID) (actor.Process, bool) { return remoteActor{n}, true })
 	n.locked(func() {
 		n.root = system.Root
 		n.member = m
-		n.d.listening[n.address()] = n
+		n.cluster.listening[n.address()] = n
 	})
 	id := peerprotocol.MemberID("m" + system.ID + release.Tag)
 	if err := m.Join(ctx, membership.Member{ID: id, Node: options.Node, Address: n.address()}); err != nil {
 		m.Leave(ctx)
 		return nil, err
 	}
-	time.Sleep(time.Second) // as Proto.Actor does, while the node has no carrier yet
+	// Proto.Actor sleeps for a second after it has joined. Peers already send requests then, but the node has no carrier yet.
+	time.Sleep(time.Second)
 	return m, nil
 }
 
 func (m *member) onMembers(members []membership.Member) {
+	m.placeAmong(members)
+	m.closeLinksToDeparted(members)
+	m.known = members
+	m.reportMoves()
+	m.options.MembersChanged(members)
+}
+
+// placeAmong makes the members that are not draining the owners of all connections and Runs.
+func (m *member) placeAmong(members []membership.Member) {
 	var owners []placement.Node
 	var names []string
-	for _, one := range members {
-		if !one.Draining {
-			owners = append(owners, placement.Node{ID: one.ID, Address: one.Address})
-			names = append(names, one.Node)
+	for _, candidate := range members {
+		if !candidate.Draining {
+			owners = append(owners, placement.Node{ID: candidate.ID, Address: candidate.Address})
+			names = append(names, candidate.Node)
 		}
 	}
 	m.node.log("%s: the owners are %s", m.node, names)
 	m.places.Store(placement.Among(owners))
-	for _, before := range m.known {
-		// Proto.Actor closes its link to a member whose lease has ended, even if that member has rejoined.
-		if !slices.ContainsFunc(members, func(one membership.Member) bool { return one.Epoch == before.Epoch }) {
-			m.node.locked(func() { m.node.links[before.Address].close() })
-			m.options.Unreachable(before.Address)
+}
+
+// closeLinksToDeparted closes the link to each member whose lease has ended. Proto.Actor does so even if that member has
+// already rejoined.
+func (m *member) closeLinksToDeparted(members []membership.Member) {
+	for _, former := range m.known {
+		hasSameLease := func(current membership.Member) bool { return current.Epoch == former.Epoch }
+		if !slices.ContainsFunc(members, hasSameLease) {
+			m.node.locked(func() { m.node.links[former.Address].close() })
+			m.options.Unreachable(former.Address)
 		}
 	}
-	m.known = members
+}
+
+// reportMoves notifies the runtime of each item that now belongs to another node.
+func (m *member) reportMoves() {
 	for key := range m.owned.Range {
-		if one := key.(item); m.Locate(one.kind, one.identity) != m.system.Address() {
+		item := key.(ownedItem)
+		if m.Locate(item.kind, item.identity) != m.system.Address() {
 			m.owned.Delete(key)
-			m.options.Moved(one.kind, one.identity)
+			m.options.Moved(item.kind, item.identity)
 		}
 	}
-	m.options.MembersChanged(members)
 }
 
 func (m *member) Locate(_, identity string) string { return m.places.Load().Of(identity) }
@@ -91,8 +114,8 @@ func (m *member) IsOwn(kind, identity string) bool {
 	return m.Locate(kind, identity) == m.system.Address() && m.Valid()
 }
 
-func (m *member) Own(kind, identity, _ string) { m.owned.Store(item{kind, identity}, true) }
-func (m *member) Disown(kind, identity string) { m.owned.Delete(item{kind, identity}) }
+func (m *member) Own(kind, identity, _ string) { m.owned.Store(ownedItem{kind, identity}, true) }
+func (m *member) Disown(kind, identity string) { m.owned.Delete(ownedItem{kind, identity}) }
 func (m *member) Owned() []cluster.Seat        { return nil }
 func (m *member) Why() error                   { return m.Err() }
 

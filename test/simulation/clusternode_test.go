@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/router"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/test/internal/harness"
@@ -28,7 +30,7 @@ import (
 // the model instead, and a paused node blocks at each of them and before each message of an actor.
 type node struct {
 	*process
-	d *deployment
+	cluster *deployment
 	// host is the node's name in the cluster, which its successor may use again.
 	host   string
 	exited chan struct{}
@@ -46,29 +48,35 @@ var errExited = errors.New("the simulated process has exited")
 
 // startNode starts processes until one has joined the cluster, as a service manager would.
 func (d *deployment) startNode(host string) {
-	for ; ; time.Sleep(2 * time.Second) {
-		n := &node{
-			process: &process{world: d.world, name: d.unique(host + "#")},
-			d:       d,
-			host:    host,
-			exited:  make(chan struct{}),
-			links:   map[string]*link{},
-		}
-		var err error
-		if n.runtime, err = psych.New(n.options()); err != nil {
-			n.log("%s cannot start: %v", n, err)
-			n.locked(n.exit)
-			continue
-		}
-		n.log("%s has started", n)
-		n.serving.Go(func() {
-			if err := n.runtime.Serve(context.Background()); err != nil {
-				n.violate(nodeGivesUp, "%s: %v", n, err)
-			}
-		})
-		n.locked(func() { d.nodes = append(d.nodes, n) })
-		return
+	const restartDelay = 2 * time.Second
+	for d.startProcessOn(host) != nil {
+		time.Sleep(restartDelay)
 	}
+}
+
+func (d *deployment) startProcessOn(host string) error {
+	n := &node{
+		process: &process{world: d.world, name: d.unique(host + "#")},
+		cluster: d,
+		host:    host,
+		exited:  make(chan struct{}),
+		links:   map[string]*link{},
+	}
+	runtime, err := psych.New(n.options())
+	if err != nil {
+		n.log("%s cannot start: %v", n, err)
+		n.locked(n.exit)
+		return err
+	}
+	n.runtime = runtime
+	n.log("%s has started", n)
+	n.serving.Go(func() {
+		if err := runtime.Serve(context.Background()); err != nil {
+			n.violate(nodeStopsServing, "%s: %v", n, err)
+		}
+	})
+	n.locked(func() { d.nodes = append(d.nodes, n) })
+	return nil
 }
 
 func (n *node) options() psych.Options {
@@ -76,12 +84,17 @@ func (n *node) options() psych.Options {
 	options := psych.Options{
 		Model:            psych.UseModel(n),
 		Egress:           harness.Loopback,
-		Store:            nodeJournal{n.d.store, n},
+		Store:            nodeJournal{n.cluster.store, n},
 		Logger:           zap.New(zapcore.NewCore(encoder, zapcore.AddSync(nodeLog{n}), zap.WarnLevel)),
 		Approvals:        approval.Rules{Selectors: []string{"@destructive"}},
-		TrustAnnotations: n.d.trustAnnotations,
+		TrustAnnotations: n.cluster.trustAnnotations,
 		DrainTime:        pick(n.world, 0, 20*time.Second),
-		Cluster:          &psych.Cluster{Join: n.join, Node: n.host, Listen: n.address(), Leases: nodeLeases{n.d.leases.Open(), n}},
+		Cluster: &psych.Cluster{
+			Join:   n.join,
+			Node:   n.host,
+			Listen: n.address(),
+			Leases: nodeLeases{n.cluster.leases.Open(), n},
+		},
 		MCP: &psych.MCP{
 			Secrets:      secrets{n.world},
 			TokenStore:   nodeTokens{n.tokens, n},
@@ -108,7 +121,7 @@ func (n *node) options() psych.Options {
 
 func (n *node) address() string { return n.host + ":7701" }
 
-// shutDown closes a node in order.
+// shutDown drains a node and closes it.
 func (n *node) shutDown() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -118,16 +131,16 @@ func (n *node) shutDown() {
 	n.locked(n.exit)
 }
 
-// exit cuts a node off for ever. The caller holds the lock.
+// exit disconnects a node from everything, permanently. The caller holds the lock.
 func (n *node) exit() {
 	close(n.exited)
-	delete(n.d.listening, n.address())
+	delete(n.cluster.listening, n.address())
 	for _, socket := range n.sockets {
 		socket.Close()
 	}
 }
 
-// discard ends the goroutines of a node that has exited.
+// discard stops the goroutines of a node that has exited.
 func (n *node) discard() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -144,12 +157,12 @@ func (n *node) hasExited() bool {
 	}
 }
 
-func (n *node) isPaused() bool { return n.isDown(outage{pauses, n, nil}) }
+func (n *node) isPaused() bool { return n.has[pauses] && n.isDown(nodeOutage{fault: pauses, node: n}) }
 
-// resume blocks while the node is paused. It fails if the node has exited.
-func (n *node) resume() error {
-	for n.has[pauses] && n.isPaused() {
-		time.Sleep(n.d.remaining(outage{pauses, n, nil}))
+// awaitRunning blocks while the node is paused. It fails if the node has exited.
+func (n *node) awaitRunning() error {
+	for n.isPaused() {
+		time.Sleep(n.cluster.remaining(nodeOutage{fault: pauses, node: n}))
 	}
 	if n.hasExited() {
 		return errExited
@@ -159,12 +172,14 @@ func (n *node) resume() error {
 
 // middleware pauses the actors of one kind, and injects their panics.
 func (n *node) middleware(panics fault) []actor.ReceiverMiddleware {
-	disturb := n.disturbActor("pool", panics) // the kind is only a name here, and package faults accepts no router
+	// Package faults does not know every kind of actor. Here the kind only has to match the plan, so all of them use one name.
+	disturb := n.disturbActor("pool", panics)
 	return []actor.ReceiverMiddleware{func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		disturbed := disturb(next)
 		return func(ctx actor.ReceiverContext, envelope *actor.MessageEnvelope) {
-			n.resume() // after an exit, the actors keep running until discard has stopped them
-			// The router saves a list of members before it does anything that could panic, and no one would send it again.
+			n.awaitRunning() // after an exit, the actors keep running until discard has stopped them
+			// A list of members is sent only once. The router saves it before it does anything that could panic, so an
+			// injected panic must not lose it either.
 			if _, isList := envelope.Message.(router.MembersChanged); isList {
 				next(ctx, envelope)
 				return
@@ -177,14 +192,14 @@ func (n *node) middleware(panics fault) []actor.ReceiverMiddleware {
 // Generate implements [model.Port].
 func (n *node) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	time.Sleep(n.upTo(pick(n.world, 50*time.Millisecond, time.Second)))
-	if err := errors.Join(n.resume(), ctx.Err()); err != nil {
+	if err := errors.Join(n.awaitRunning(), ctx.Err()); err != nil {
 		return model.Response{}, err
 	}
 	return harness.ScriptFollower{}.Generate(ctx, request, onText)
 }
 
 func (n *node) dialSocket(ctx context.Context, network, address string) (net.Conn, error) {
-	if err := n.resume(); err != nil {
+	if err := n.awaitRunning(); err != nil {
 		return nil, err
 	}
 	conn, err := n.dial(ctx, network, address)
@@ -202,16 +217,30 @@ type socket struct {
 }
 
 func (s socket) Read(p []byte) (int, error) {
-	defer s.n.resume()
+	defer s.n.awaitRunning() // data that arrives during a pause is returned only after it
 	return s.Conn.Read(p)
 }
 
 func (s socket) Write(p []byte) (int, error) {
-	if err := s.n.resume(); err != nil {
+	if err := s.n.awaitRunning(); err != nil {
 		return 0, err
 	}
 	s.n.checkMaySend(string(p))
 	return s.Conn.Write(p)
+}
+
+// checkMaySend checks that a node still has its lease when it writes the first round of a call to a socket. A pause can come
+// between the runtime's last check and that write, so a case with pauses is exempt.
+func (n *node) checkMaySend(request string) {
+	startsCall := strings.Contains(request, `"tools/call"`) && !strings.Contains(request, "requestState")
+	if !startsCall || n.has[pauses] {
+		return
+	}
+	members, _ := n.cluster.leases.Open().Members(context.Background()) // a store in memory does not fail
+	self := n.member.Self().ID
+	if !slices.ContainsFunc(members, func(m membership.Member) bool { return m.ID == self }) {
+		n.violate(sentWithoutLease, "%s", n)
+	}
 }
 
 // nodeLog adds a node's warnings and errors to the trace.

@@ -19,26 +19,40 @@ import (
 // The journal, the tokens and the leases are in one database, so a fault of a node's store affects all three.
 
 func (n *node) lacksStore() bool {
-	return n.isDown(outage{cutFromStore, n, nil}) || n.isDown(storeDown)
+	return n.isDown(nodeOutage{fault: storePartitions, node: n}) || n.isDown(storeDown)
 }
 
-// query performs one operation of a node on the database, unless a fault prevents it.
-func query[T any](ctx context.Context, n *node, operation func() (T, error)) (none T, err error) {
-	if err := n.resume(); err != nil {
-		return none, err
-	}
-	for hangs := n.oneIn(2); n.lacksStore(); {
-		if !hangs || n.hasExited() || backoff.Sleep(ctx, 200*time.Millisecond) != nil {
-			return none, errStoreDown
+// reachesStore reports whether an operation reaches the database. During an outage, half of the operations fail immediately.
+// The others hang until the outage or their context ends.
+func (n *node) reachesStore(ctx context.Context) bool {
+	failsImmediately := n.oneIn(2)
+	for n.lacksStore() {
+		if failsImmediately || n.hasExited() {
+			return false
+		}
+		if backoff.Sleep(ctx, 200*time.Millisecond) != nil {
+			return false
 		}
 	}
-	if n.sometimes(storeErrors, 25) || n.hasExited() {
+	return !n.sometimes(storeErrors, 25) && !n.hasExited()
+}
+
+// query performs one operation of a node on the database. A fault may prevent the operation, or lose its response.
+func query[T any](ctx context.Context, n *node, operation func() (T, error)) (T, error) {
+	var none T
+	if err := n.awaitRunning(); err != nil {
+		return none, err
+	}
+	if !n.reachesStore(ctx) {
 		return none, errStoreDown
 	}
 	n.pause(slowStore)
 	result, err := operation()
 	n.pause(slowStore)
-	if n.resume() != nil || n.lacksStore() || n.sometimes(lostStoreResponse, 15) {
+	if err := n.awaitRunning(); err != nil {
+		return none, errStoreDown
+	}
+	if n.lacksStore() || n.sometimes(lostStoreResponse, 15) {
 		return none, errStoreDown
 	}
 	return result, err
@@ -46,8 +60,9 @@ func query[T any](ctx context.Context, n *node, operation func() (T, error)) (no
 
 // queryNow is like query, but fails instead of blocking. It is for what a session does while it holds its mutex; see
 // [flakyTokenStore.pause].
-func queryNow[T any](n *node, operation func() (T, error)) (none T, err error) {
+func queryNow[T any](n *node, operation func() (T, error)) (T, error) {
 	if n.hasExited() || n.isPaused() || n.lacksStore() {
+		var none T
 		return none, errStoreDown
 	}
 	return operation()
@@ -55,9 +70,10 @@ func queryNow[T any](n *node, operation func() (T, error)) (none T, err error) {
 
 // commit is like query for a write, which may also take effect after it has failed.
 func commit[T any](ctx context.Context, n *node, operation func(context.Context) (T, error)) (T, error) {
-	return query(ctx, n, func() (none T, err error) {
+	return query(ctx, n, func() (T, error) {
 		if n.sometimes(lateCommits, 15) {
 			time.AfterFunc(n.upTo(3*time.Second), func() { operation(context.Background()) })
+			var none T
 			return none, errStoreDown
 		}
 		return operation(ctx)
@@ -79,13 +95,14 @@ type nodeJournal struct {
 func (nodeJournal) Durable() bool { return true }
 
 func (j nodeJournal) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
-	records = slices.Clone(records)
+	records = slices.Clone(records) // a late commit uses them after Append has returned
 	return change(ctx, j.n, func(ctx context.Context) error {
+		// The checks must see the records in the order in which they were stored, so both happen under the lock.
 		j.n.mu.Lock()
 		defer j.n.mu.Unlock()
 		err := j.Store.Append(ctx, runID, expected, records)
 		if err == nil {
-			j.n.d.checkRecords(j.n, records)
+			j.n.cluster.checkRecords(j.n, records)
 		}
 		return err
 	})
@@ -128,21 +145,24 @@ func (j nodeJournal) Notify(ctx context.Context, payload string) error {
 	return change(ctx, j.n, func(context.Context) error {
 		j.n.mu.Lock()
 		defer j.n.mu.Unlock()
-		for listener, receive := range j.n.d.listeners {
-			go func() {
-				if listener.resume() == nil && !listener.lacksStore() && !listener.has[polling] {
-					receive(payload)
-				}
-			}()
+		for listener, receive := range j.n.cluster.listeners {
+			go listener.deliverNotification(receive, payload)
 		}
 		return nil
 	})
 }
 
+func (n *node) deliverNotification(receive func(payload string), payload string) {
+	if n.has[polling] || n.awaitRunning() != nil || n.lacksStore() {
+		return
+	}
+	receive(payload)
+}
+
 // Listen implements wakeup.Channel.
 func (j nodeJournal) Listen(ctx context.Context, receive func(payload string)) error {
-	j.n.locked(func() { j.n.d.listeners[j.n] = receive })
-	defer j.n.locked(func() { delete(j.n.d.listeners, j.n) })
+	j.n.locked(func() { j.n.cluster.listeners[j.n] = receive })
+	defer j.n.locked(func() { delete(j.n.cluster.listeners, j.n) })
 	receive("")
 	<-ctx.Done()
 	return ctx.Err()
@@ -180,6 +200,7 @@ type nodeTokens struct {
 	n *node
 }
 
+// useToken performs an operation on the token store. Those on the record of a session must not block; see [queryNow].
 func useToken[T any](ctx context.Context, n *node, key tokenstore.Key, operation func(context.Context) (T, error)) (T, error) {
 	if strings.HasPrefix(key.Name, "session/") {
 		return queryNow(n, func() (T, error) { return operation(ctx) })

@@ -16,7 +16,8 @@ import (
 
 const subAgent = "helper"
 
-// defineAgent returns a Spec whose sub-agent has the same servers. Its deadline is too late to end a stranded Run in time.
+// defineAgent returns a Spec whose sub-agent has the same servers. A deadline would finish a stranded Run and hide it, so the
+// deadline is later than the end of any case.
 func (d *deployment) defineAgent() spec.Version {
 	var servers []spec.Server
 	for _, s := range d.servers {
@@ -50,6 +51,7 @@ func (d *deployment) writeScript(u *user, mayDelegate bool) string {
 	return harness.Script(turns...)
 }
 
+// writeCall returns a script's line for a new call. The caller holds the lock.
 func (d *deployment) writeCall(u *user, session string) string {
 	s := pick(d.world, d.servers...)
 	tools := []string{toolRead, toolWrite, toolWrite, toolSet, toolSet, toolSet, toolRefund}
@@ -57,7 +59,12 @@ func (d *deployment) writeCall(u *user, session string) string {
 		tools = append(tools, toolTransfer)
 	}
 	tool := pick(d.world, tools...)
-	call := &scriptedCall{id: d.unique(tool), tool: tool, willBeDenied: tool == toolRefund && d.oneIn(4)}
+	call := &scriptedCall{
+		id:           d.unique(tool),
+		tool:         tool,
+		server:       s,
+		willBeDenied: tool == toolRefund && d.oneIn(4),
+	}
 	d.calls[call.id] = call
 	arguments := callArguments{ID: call.id, User: u.String()}
 	if s.sessionMode == spec.SessionRun {
@@ -70,39 +77,47 @@ func (d *deployment) writeCall(u *user, session string) string {
 // converse starts a Run, and decides its waits until it has finished. Each request goes to a random node, and is repeated
 // after an error.
 func (d *deployment) converse(u *user) {
-	var script string
-	d.locked(func() { script = d.writeScript(u, true) })
-	key := psych.Key(d.unique("key"))
-	var id string
-	for id == "" && !d.hasFailed() {
-		d.request(func(ctx context.Context, n *node) (err error) {
-			id, err = n.runtime.As(u.Scope).Admit(ctx, d.agent, script, key)
-			return err
-		})
-	}
+	runID := d.admit(u)
 	if d.sometimes(cancellations, 2) {
-		d.operations.Go(func() {
-			time.Sleep(d.upTo(pick(d.world, time.Second, 5*time.Second, 15*time.Second)))
-			d.request(func(ctx context.Context, n *node) error { return n.runtime.As(u.Scope).Cancel(ctx, id) })
-		})
+		d.operations.Go(func() { d.cancelLater(u, runID) })
 	}
-	for !d.hasFailed() && !d.hasFinished(id) {
+	for !d.hasFailed() && !d.hasFinished(runID) {
 		var result psych.Result
 		d.request(func(ctx context.Context, n *node) error {
-			result, _ = n.runtime.As(u.Scope).Wait(ctx, id) // a Run that has failed, or is still executing, has an error too
+			result, _ = n.runtime.As(u.Scope).Wait(ctx, runID) // a Run that has failed, or is still executing, has an error too
 			return nil
 		})
 		time.Sleep(d.upTo(2 * time.Second))
 		for _, wait := range result.Waits {
-			d.request(func(ctx context.Context, n *node) error { return d.decide(ctx, n, u, id, wait) })
+			d.request(func(ctx context.Context, n *node) error { return d.decide(ctx, n, u, runID, wait) })
 		}
 	}
+}
+
+// admit queues a Run with a new script, and returns its ID. It returns "" only if the case has failed.
+func (d *deployment) admit(u *user) string {
+	var script string
+	d.locked(func() { script = d.writeScript(u, true) })
+	key := psych.Key(d.unique("key")) // a failed request may have stored the Run, so its retry must not start another
+	var runID string
+	for runID == "" && !d.hasFailed() {
+		d.request(func(ctx context.Context, n *node) (err error) {
+			runID, err = n.runtime.As(u.Scope).Admit(ctx, d.agent, script, key)
+			return err
+		})
+	}
+	return runID
+}
+
+func (d *deployment) cancelLater(u *user, runID string) {
+	time.Sleep(d.upTo(pick(d.world, time.Second, 5*time.Second, 15*time.Second)))
+	d.request(func(ctx context.Context, n *node) error { return n.runtime.As(u.Scope).Cancel(ctx, runID) })
 }
 
 // request sends a user's request to any node.
 func (d *deployment) request(send func(context.Context, *node) error) {
 	n := d.anyNode()
-	n.resume()
+	n.awaitRunning()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := send(ctx, n); err != nil {
@@ -111,9 +126,10 @@ func (d *deployment) request(send func(context.Context, *node) error) {
 	}
 }
 
-func (d *deployment) decide(ctx context.Context, n *node, u *user, id string, wait journal.Suspended) error {
+// decide resumes a Run that waits for a login, or approves or denies a refund as its script specifies.
+func (d *deployment) decide(ctx context.Context, n *node, u *user, runID string, wait journal.Suspended) error {
 	if wait.Reason == journal.ReasonAuthorization {
-		_, err := n.runtime.Resume(context.WithoutCancel(ctx), id) // the connection then starts another login
+		_, err := n.runtime.Resume(context.WithoutCancel(ctx), runID) // the connection then starts another login
 		return err
 	}
 	var call *scriptedCall
@@ -122,7 +138,7 @@ func (d *deployment) decide(ctx context.Context, n *node, u *user, id string, wa
 		call.wasApproved = !call.willBeDenied
 	})
 	if call.willBeDenied {
-		return n.runtime.As(u.Scope).Deny(ctx, id, wait.CallID, "no")
+		return n.runtime.As(u.Scope).Deny(ctx, runID, wait.CallID, "no")
 	}
-	return n.runtime.AsApprover(u.Scope).Approve(ctx, id, wait.CallID)
+	return n.runtime.AsApprover(u.Scope).Approve(ctx, runID, wait.CallID)
 }

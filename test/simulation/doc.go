@@ -1,11 +1,18 @@
-// Package simulation simulates the real pool, connection, catalog and tokenrefresh actors together, in one or two runtimes that
-// share their stores, on a virtual clock and an in-memory network. It checks them against what a stateful issuer and stateful
-// MCP servers have received.
+// Package simulation holds two simulations that run on a virtual clock and an in-memory network: one of the connection pool,
+// and one of a whole cluster. Both check the runtime against what a stateful issuer and stateful MCP servers have received.
 //
 // A seed determines a case's settings and faults, but not the order of goroutines or the runtime's jitter. A failure may
-// therefore not repeat, so it prints its trace, and "make test" leaves the simulation out. Run it with "make simulate-pool".
+// therefore not repeat, so it prints its trace, and "make test" leaves both simulations out. The flag -only gives every case
+// the same faults, which finds a rare mistake sooner:
 //
-//	sim_test.go         the test and its summary
+//	go test ./test/simulation -run TestClusterSimulation -strict -cases 200 -only 'kills,slow links'
+//
+// # The simulation of the pool
+//
+// "make simulate-pool" runs the real pool, connection, catalog and tokenrefresh actors together, in one or two runtimes that
+// share their stores.
+//
+//	sim_test.go         the test, and the summary of both simulations
 //	case_test.go        the faults and the settings of a case
 //	play_test.go        the workload, and the faults that occur between requests
 //	caller_test.go      the requests of a Run
@@ -19,19 +26,23 @@
 //	trace_test.go       the trace
 //	invariants_test.go  the invariants, and their checks during a case
 //	ending_test.go      the checks after the last fault
+//	outage_test.go      the check for a storm of token requests
 //	excuses_test.go     every exception to the invariants
 //
 // # The simulation of a cluster
 //
 // "make simulate-cluster" puts two to four whole nodes in front of the same issuer and servers. They execute real Runs on
-// one shared journal, and the checks compare that journal with what the servers have executed. Its invariants have no
-// exceptions. What is only best effort, such as avoiding an unknown outcome or a login, is counted.
+// one shared journal, and the checks compare that journal with what the servers have executed. What is only best effort
+// under severe faults, such as avoiding an unknown outcome or a login, is counted.
 //
-//	cluster_test.go         the test, its faults, and the course of a case
-//	clusternode_test.go     a node's start and end, and its pauses
+//	cluster_test.go         the test, and the course of a case
+//	clusterfaults_test.go   the faults
+//	clusternode_test.go     a node's start and exit, and its pauses
 //	clustermember_test.go   its membership, in place of package cluster/node
 //	clusterlink_test.go     its links, in place of Proto.Actor's gRPC transport
 //	clusterstores_test.go   its access to the database
 //	clusterusers_test.go    the users, and the scripts of their Runs
-//	clusterchecks_test.go   the tools and the invariants
+//	clustertools_test.go    the tools
+//	clusterchecks_test.go   the invariants, and their checks during a case
+//	clusterending_test.go   the checks after the last fault
 package simulation

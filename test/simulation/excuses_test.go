@@ -44,9 +44,9 @@ func (w *world) violateUnlessExcused(broken invariant, f finding, format string,
 		w.count("times " + string(broken))
 		return
 	}
-	for _, one := range excuses[broken] {
-		if one.applies(f) {
-			w.noteExcuse(one.name)
+	for _, candidate := range excuses[broken] {
+		if candidate.applies(f) {
+			w.noteExcuse(candidate.name)
 			return
 		}
 	}
@@ -96,6 +96,7 @@ var (
 var unsentExcuses = []excuse{
 	{"child actor fails", hasAnyOf(childFaults...)},
 	{"no token in time", hasAnyOf(tokenFaults...)},
+	{"final outage of the issuer", func(f finding) bool { return f.server.issuer.finalOutage != nil }},
 	{"store fails", hasAnyOf(storeFaults...)},
 	{"full pool", hasAnyOf(fullPool)},
 	{"rejected client", func(f finding) bool {
@@ -169,4 +170,15 @@ var excuses = map[invariant][]excuse{
 
 func hasAnyOf(wanted ...fault) func(finding) bool {
 	return func(f finding) bool { return f.server.hasAny(wanted...) }
+}
+
+// expiredBetweenRounds is the only excuse in the simulation of a cluster. A write has started in its first round, and the
+// server has rejected a later round because the token had expired by then. The caller holds the lock.
+func (d *deployment) expiredBetweenRounds(call *scriptedCall) bool {
+	return slices.ContainsFunc(call.server.rejections, func(r rejection) bool {
+		params := r.message.Params
+		isLaterRound := params.Arguments.ID == call.id && params.RequestState != ""
+		hadExpired := r.token != nil && !r.at.Before(r.token.expiresAt)
+		return isLaterRound && hadExpired && r.status == http.StatusUnauthorized
+	})
 }

@@ -30,6 +30,8 @@ const (
 	erasedTenantActive    invariant = "a credential of an erased tenant was used"
 	erasedTenantStored    invariant = "the token store has a record of an erased tenant"
 	refreshTokenReused    invariant = "a refresh token was used twice"
+	tokenStorm            invariant = "the runtimes do not back off while the issuer is down"
+	impossibleLogin       invariant = "a user must log in for a grant that has no user"
 	needlessLogin         invariant = "a user must log in although their grant works"
 
 	responseMissing  invariant = "a request got no response"
@@ -52,6 +54,11 @@ const (
 	runtimeStaysOpen invariant = "a runtime does not close"
 	socketLeaks      invariant = "a closed runtime keeps network connections"
 )
+
+// isMinor reports whether a finding errs on the safe side; see package findings.
+func (i invariant) isMinor() bool {
+	return i == outcomeUnknown || i == needlessFailure || i == needlessLogin
+}
 
 // consentCacheTime is how long a process may use its copy of a grant for reads, without comparing it with the store.
 const consentCacheTime = 2 * time.Second
@@ -141,7 +148,7 @@ func (w *world) establishedGrant(u *user, s *server, at time.Time) (latest *gran
 // checkIsNeeded checks that a user is asked to log in only for a first grant or an additional scope.
 func (l *login) checkIsNeeded() {
 	if l.server.grantType != spec.GrantAuthorizationCode {
-		l.violate(needlessLogin, "%s has no login", l.server)
+		l.violate(impossibleLogin, "%s", l.server)
 	}
 	g := l.establishedGrant(l.user, l.server, time.Now())
 	if g == nil {

@@ -20,6 +20,8 @@ type issuer struct {
 	grants        []*grant
 	accessTokens  map[string]*accessToken
 	refreshTokens map[string]*grant
+	// finalOutage is nil until [world.checkIssuerOutage] starts it.
+	finalOutage *issuerOutage
 }
 
 // grant is a login or a client's token request, with every token that descends from it.
@@ -120,7 +122,7 @@ func (i *issuer) revokeToken(value string) {
 
 func (i *issuer) serveToken(out http.ResponseWriter, r *http.Request) {
 	from := i.senderOf(r)
-	if i.sometimes(issuerDown, 4) || i.isDown(issuerDown) {
+	if i.sometimes(issuerDown, 4) || i.isDown(issuerDown) || i.rejectsInFinalOutage() {
 		i.log("issuer: %s gets 503", from)
 		out.WriteHeader(http.StatusServiceUnavailable)
 		return
@@ -245,6 +247,13 @@ func (i *issuer) revokeGrants(u *user, s *server) {
 		if g.newest != nil {
 			g.newest.expire()
 		}
+	}
+}
+
+// expireTokens ends every access token before its time. The caller holds the lock.
+func (i *issuer) expireTokens() {
+	for _, token := range i.accessTokens {
+		token.expire()
 	}
 }
 

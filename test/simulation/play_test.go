@@ -30,6 +30,9 @@ func (w *world) play() {
 	work.Wait()
 	w.checkRecovery()
 	w.checkLeaks()
+	if w.has[twoProcesses] {
+		w.checkIssuerOutage()
+	}
 	w.checkErasedRecords()
 	w.checkClosing()
 }
@@ -55,7 +58,7 @@ func (w *world) disturb(work *sync.WaitGroup) {
 	p := w.anyProcess()
 	u := w.anyUser()
 	s := pick(w, w.servers...)
-	possible := slices.DeleteFunc(slices.Clone(events), func(one fault) bool { return !w.has[one] })
+	possible := slices.DeleteFunc(slices.Clone(events), func(event fault) bool { return !w.has[event] })
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -80,9 +83,7 @@ func (w *world) inject(event fault, p *process, u *user, s *server, work *sync.W
 	case serverDown:
 		w.downUntil[s] = outageEnd
 	case earlyExpiry:
-		for _, token := range w.issuer.accessTokens {
-			token.expire()
-		}
+		w.issuer.expireTokens()
 	case revocations:
 		w.issuer.revokeGrants(u, s)
 	case rotatedKeys:

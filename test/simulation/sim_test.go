@@ -4,12 +4,15 @@ package simulation
 
 import (
 	"flag"
+	"fmt"
 	"maps"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/findings"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
@@ -59,7 +62,7 @@ func (sim simulation) simulate(t *testing.T, seed uint64) (played *trace) {
 		played = w.trace
 		sim.play(w)
 	})
-	if *caseCount == 1 && played.broken == "" {
+	if *caseCount == 1 && len(played.violations) == 0 {
 		t.Log(played)
 	}
 	return played
@@ -85,8 +88,8 @@ func (s *summary) add(played *trace) {
 	for name := range played.excused {
 		s.excused[name]++
 	}
-	if played.broken != "" {
-		s.failed[played.broken] = append(s.failed[played.broken], played)
+	for broken := range played.violations {
+		s.failed[broken] = append(s.failed[broken], played)
 	}
 }
 
@@ -101,9 +104,31 @@ func (s *summary) report(t *testing.T, target string) {
 	}
 	for _, broken := range slices.Sorted(maps.Keys(s.failed)) {
 		for _, failed := range s.failed[broken] {
-			t.Logf("seed %d: %s", failed.seed, failed.lines[len(failed.lines)-1])
+			lines := failed.linesUntil(broken)
+			t.Logf("seed %d: %s", failed.seed, lines[len(lines)-1])
 		}
-		shortest := slices.MinFunc(s.failed[broken], func(a, b *trace) int { return len(a.lines) - len(b.lines) })
-		t.Errorf("%d cases failed: %s\n%s\nmake %s CASES=1 SEED=%d", len(s.failed[broken]), broken, shortest, target, shortest.seed)
+		shortest := slices.MinFunc(s.failed[broken], func(a, b *trace) int { return a.violations[broken] - b.violations[broken] })
+		text := strings.Join(shortest.linesUntil(broken), "\n")
+		findings.Report(t, findings.Finding{
+			Invariant: string(broken),
+			IsMinor:   broken.isMinor(),
+			Cases:     len(s.failed[broken]),
+			Example:   fmt.Sprintf("%s\nmake %s CASES=1 SEED=%d", text, target, shortest.seed),
+		})
+	}
+}
+
+func TestTrace_MinorFindingDoesNotHideSeriousOne(t *testing.T) {
+	played := newTrace(1)
+	played.violate(outcomeUnknown, "first")
+	played.violate(outcomeUnknown, "repeated")
+	if played.hasFailed() {
+		t.Error("a minor finding has ended the case")
+	}
+	played.violate(executedTooOften, "serious")
+	played.violate(executionHidden, "a consequence")
+	want := map[invariant]int{outcomeUnknown: 1, executedTooOften: 2}
+	if !played.hasFailed() || !maps.Equal(played.violations, want) {
+		t.Errorf("the violations are %v, want %v", played.violations, want)
 	}
 }

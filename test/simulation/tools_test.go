@@ -13,7 +13,7 @@ import (
 const (
 	toolRead  = "read"
 	toolWrite = "write"
-	// toolSet is a write that trusted annotations declare idempotent, so a connection may repeat it once.
+	// toolSet is a write that trusted annotations declare idempotent, so a connection may repeat it.
 	toolSet = "set"
 	// toolAdmin is a write that needs an additional scope.
 	toolAdmin = "admin"
