@@ -83,7 +83,7 @@ func (d *deployment) checkUnexecuted(call *scriptedCall, why string) {
 func (d *deployment) checkUnknown(call *scriptedCall) {
 	switch {
 	case d.hasAny(severeClusterFaults...):
-	case d.expiredBetweenRounds(call):
+	case expiredBetweenRounds(call):
 		d.noteExcuse("token expires between rounds")
 	default:
 		d.violate(outcomeUnknown, "%s: %v", call.id, call.outcome.Error.Err())

@@ -17,7 +17,6 @@ const toolRefund = "refund"
 // scriptedCall is one call of a script, what the journal says about it, and what the server has done.
 type scriptedCall struct {
 	id, tool     string
-	server       *server
 	willBeDenied bool
 	// wasApproved means that the user has sent an approval.
 	wasApproved bool
@@ -27,6 +26,8 @@ type scriptedCall struct {
 	finishedAt             time.Time
 
 	executions int
+	// token is the access token of the latest execution's first round. It is nil before that, and with an API key.
+	token *accessToken
 	// isComplete means that the tool has produced its result.
 	isComplete bool
 }
@@ -75,6 +76,7 @@ func (d *deployment) callTool(x *exchange) object {
 	call := d.calls[x.message.Params.Arguments.ID]
 	if x.message.Params.RequestState == "" {
 		call.executions++
+		call.token = x.token
 		d.checkExecuted(call, x)
 		if i := slices.IndexFunc(d.nodes, func(n *node) bool { return n.process == x.from }); i >= 0 {
 			d.offerVictim(d.nodes[i])

@@ -59,12 +59,8 @@ func (d *deployment) writeCall(u *user, session string) string {
 		tools = append(tools, toolTransfer)
 	}
 	tool := pick(d.world, tools...)
-	call := &scriptedCall{
-		id:           d.unique(tool),
-		tool:         tool,
-		server:       s,
-		willBeDenied: tool == toolRefund && d.oneIn(4),
-	}
+	call := &scriptedCall{id: d.unique(tool), tool: tool}
+	call.willBeDenied = tool == toolRefund && d.oneIn(4)
 	d.calls[call.id] = call
 	arguments := callArguments{ID: call.id, User: u.String()}
 	if s.sessionMode == spec.SessionRun {

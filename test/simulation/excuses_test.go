@@ -172,13 +172,14 @@ func hasAnyOf(wanted ...fault) func(finding) bool {
 	return func(f finding) bool { return f.server.hasAny(wanted...) }
 }
 
-// expiredBetweenRounds is the only excuse in the simulation of a cluster. A write has started in its first round, and the
-// server has rejected a later round because the token had expired by then. The caller holds the lock.
-func (d *deployment) expiredBetweenRounds(call *scriptedCall) bool {
-	return slices.ContainsFunc(call.server.rejections, func(r rejection) bool {
-		params := r.message.Params
-		isLaterRound := params.Arguments.ID == call.id && params.RequestState != ""
-		hadExpired := r.token != nil && !r.at.Before(r.token.expiresAt)
-		return isLaterRound && hadExpired && r.status == http.StatusUnauthorized
-	})
+// expiredBetweenRounds is the only excuse in the simulation of a cluster. A write has started in its first round, and that
+// round's token has expired before the next one. The runtime does not wait for a new token within a call, so the outcome
+// is unknown.
+func expiredBetweenRounds(call *scriptedCall) bool {
+	if call.token == nil || call.isComplete {
+		return false
+	}
+	// The runtime may count the token's lifetime from the start of its request, which is slightly before the issuer does.
+	const issuerLatency = 100 * time.Millisecond
+	return call.token.expiresAt.Before(call.finishedAt.Add(issuerLatency))
 }
