@@ -61,8 +61,8 @@ type Config struct {
 	Pins string
 	// Elicitation lets servers request user input during a call. It requires a durable store.
 	Elicitation bool
-	// TrustAnnotations retries an interrupted call once if its tool is annotated as read-only or
-	// idempotent.
+	// TrustAnnotations retries an interrupted call if its tool is annotated as read-only or
+	// idempotent. Each crash can cause another retry.
 	TrustAnnotations bool
 	// Catalogue limits server responses and the tool definitions sent to the model.
 	Catalogue Catalogue
