@@ -13,6 +13,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
+// VerifyFirst is the end of the error message for a call whose outcome is unknown. Stored conversations contain it, and it
+// identifies those results, so it must not change.
+const VerifyFirst = "it may have taken effect, verify before repeating it"
+
 // worded is a link in a chain of errors. Wherever the messages above it contain phrase, a model reads text instead.
 type worded struct {
 	phrase, text string

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -128,10 +129,6 @@ func (c Call[R]) abandon(ctx context.Context, returned <-chan outcome[R]) outcom
 	return outcome[R]{err: ctx.Err()}
 }
 
-// verifyFirst is the end of the error message for a host tool call whose outcome is unknown. The model gets the same
-// advice for an MCP server's tool.
-const verifyFirst = "it may have taken effect, verify before repeating it"
-
 // classify returns the error that the model reads for a failed call. If a tool that is not read-only was interrupted,
 // for example by a timeout, it may still have done its work. classify then returns an error of the kind
 // [failure.KindOutcomeUnknown] that tells the model to verify before it retries. An error that already has that kind
@@ -147,7 +144,7 @@ func (c Call[R]) classify(err error) error {
 	case c.ReadOnly || !wasInterrupted(err):
 		return err
 	}
-	return failure.New(failure.KindOutcomeUnknown, fmt.Sprintf("the call of %q has no known outcome (%s); %s", c.Name, message, verifyFirst), err)
+	return failure.New(failure.KindOutcomeUnknown, fmt.Sprintf("the call of %q has no known outcome (%s); %s", c.Name, message, modeltext.VerifyFirst), err)
 }
 
 // wasInterrupted reports whether err leaves open whether a host tool did its work. That is true of a timeout, a

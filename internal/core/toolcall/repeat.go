@@ -34,8 +34,8 @@ func AfterRepeat(call *messages.CallTool, done *messages.CallDone) *messages.Cal
 		return &messages.CallDone{CallId: done.GetCallId(), Sent: true, Failure: done.GetFailure()}
 	}
 	message := fmt.Sprintf(
-		"the call of %q on the server %q was sent but got no response, and its repeat failed (%v); it may have taken effect, verify before repeating it",
-		call.GetTool(), call.GetTarget().GetServer(), cause)
+		"the call of %q on the server %q was sent but got no response, and its repeat failed (%v); %s",
+		call.GetTool(), call.GetTarget().GetServer(), cause, modeltext.VerifyFirst)
 	return &messages.CallDone{
 		CallId:        done.GetCallId(),
 		Sent:          true,

@@ -86,5 +86,5 @@ func Unrecoverable(task *messages.Task, err error) error {
 		return nil
 	}
 	return failure.New(failure.KindOutcomeUnknown,
-		"the call was accepted, but its result cannot be retrieved ("+reason+"); it may have taken effect, verify before repeating it", wording)
+		"the call was accepted, but its result cannot be retrieved ("+reason+"); "+modeltext.VerifyFirst, wording)
 }

@@ -3,12 +3,10 @@ package history
 import (
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
-
-// verifyAdvice is in the result of every call with an unknown outcome, in any letter case.
-const verifyAdvice = "verify before repeating it"
 
 // UnknownOutcomes returns the IDs of the calls that are marked as failed, but for which [hasUnknownOutcome] holds.
 func (h History) UnknownOutcomes() (callIDs map[string]bool) {
@@ -29,7 +27,8 @@ func (h History) UnknownOutcomes() (callIDs map[string]bool) {
 // program or a sub-agent that failed after one of its own writes had an unknown outcome.
 //
 // A stored message has no outcome, but it lists its call's writes with theirs. A read-only call has no such entry, and
-// neither has a message of an old release or of an evaluation's case. Only the text then shows an unknown outcome.
+// neither has a message that was imported, that is in an evaluation's case, or whose Run was deleted. Its text is then
+// compared with the constants from which the runtime builds the result of an unknown outcome.
 func hasUnknownOutcome(result *model.Message) bool {
 	hasOwnWrite := false
 	for _, write := range result.Writes {
@@ -41,5 +40,8 @@ func hasUnknownOutcome(result *model.Message) bool {
 			hasOwnWrite = true
 		}
 	}
-	return !hasOwnWrite && strings.Contains(strings.ToLower(result.Text), verifyAdvice)
+	if hasOwnWrite {
+		return false
+	}
+	return result.Text == journal.UnknownResult || strings.HasSuffix(result.Text, modeltext.VerifyFirst)
 }

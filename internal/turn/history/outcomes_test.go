@@ -3,6 +3,7 @@ package history
 import (
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -14,6 +15,9 @@ func TestUnknownOutcomes_FollowWritesAndThenText(t *testing.T) {
 		want   bool
 	}{
 		"a failed read":                        {text: "not found"},
+		"a failed read with similar advice":    {text: "the card was declined; verify before repeating it"},
+		"a failed read that quotes the advice": {text: "the log ends with: " + journal.UnknownResult},
+		"a read without a response":            {text: "no response; " + modeltext.VerifyFirst, want: true},
 		"a failed write":                       {writes: []model.Write{{Outcome: "error"}}},
 		"a failed write that gives the advice": {text: journal.UnknownResult, writes: []model.Write{{Outcome: "error"}}},
 		"an unknown write":                     {writes: []model.Write{{Outcome: "unknown"}}, want: true},
