@@ -127,6 +127,32 @@ func TestLaterTool_IsDeclaredOnlyWhereItHelps(t *testing.T) {
 	}
 }
 
+func TestLaterTool_IsNotDeclaredIfACallOfAnyToolIsRequired(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		dialect    dialect
+		id, choice string
+		want       int
+	}{
+		{responsesAPI, gptID, "required", 1},
+		{messagesAPI, claudeID, "{type: any}", 1},
+		{messagesAPI, claudeID, "{type: auto, disable_parallel_tool_use: true}", 2},
+	} {
+		mock := test.dialect.start(t, askForLookup, mcptest.Say("I looked once."))
+		options := psych.Options{Model: test.dialect.model(mock), Tools: lookupTool(func() string { return "found" }), Egress: loopback}
+		const agent = "{name: a, tools: [lookup], model: {model: %s, extra_body: {tool_choice: %s}}, limits: {max_turns: 1, wrap_up: true}}"
+		result, err := run(t, newModelRuntime(t, options), modelAcme, fmt.Sprintf(agent, test.id, test.choice), "Go.")
+		if result.Text != "I looked once." {
+			t.Fatalf("%s: got %+v, %v", test.choice, result, err)
+		}
+		for i, request := range mock.Requests() { // the last one has another tool_choice, but must have the same tools
+			if names := declaredNames(request); len(names) != test.want {
+				t.Errorf("%s: request %d declares %q", test.choice, i, names)
+			}
+		}
+	}
+}
+
 // screeningPort sends a request of its own, with another tool, before it forwards the Run's.
 type screeningPort struct {
 	model.Port
