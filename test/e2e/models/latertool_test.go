@@ -275,6 +275,19 @@ func TestLaterTool_CausesNoWarningIfTheEndpointRejectsIt(t *testing.T) {
 	}
 }
 
+func TestLaterTool_IsOmittedIfTheEndpointRejectsAllOtherTools(t *testing.T) {
+	t.Parallel()
+	mock := mcptest.NewModel(t, mcptest.ModelFailure(http.StatusBadRequest, "Invalid schema for function 'lookup'."), mcptest.Say("{}"))
+	rt := newModelRuntime(t, psych.Options{Model: chatAPI.model(mock), Tools: lookupTool(largeResult), Egress: loopback})
+	_, err := run(t, rt, modelAcme, "{name: a, tools: [lookup], model: "+gptID+", output_schema: {type: object}}", "Go.")
+	check(t, err)
+	request := last(mock.Requests())
+	if names := declaredNames(request); len(names) > 0 {
+		t.Errorf("the request declares %q", names)
+	}
+	contains(t, string(request.Body), `"response_format"`)
+}
+
 // Claude's thinking is bound to the tools before it, and release 0.15.0 declared one tool less.
 func TestLaterTool_JoinsARunThatAnOlderReleaseStarted(t *testing.T) {
 	t.Parallel()

@@ -28,6 +28,16 @@ func (s *session) declareLaterTool(ctx context.Context) {
 	}
 }
 
+// omitLoneLaterTool removes the later tool if the endpoint has rejected all the others. The request is then one without
+// tools, so the provider can enforce its output schema.
+func (s *session) omitLoneLaterTool(e *encoded) {
+	tools := e.request.Tools
+	if len(e.omitted) > 0 && len(tools) == 1 && tools[0].Name == s.laterTool {
+		e.request.Tools = nil
+		e.request.EncodedTools = nil
+	}
+}
+
 // ignoreLossOfLaterTool prevents a warning if the later tool had to be simplified or omitted. The caller has not offered
 // that tool, so it has lost nothing.
 func (s *session) ignoreLossOfLaterTool(e *encoded) {
