@@ -126,7 +126,7 @@ func (s *Session) unfinished(call *messages.CallTool, why error) error {
 	if call.GetReadOnly() {
 		return why
 	}
-	predicate := fmt.Sprintf("started the call of %q, which could not be continued (%v); it may have taken effect, verify before repeating it",
-		excerpt(call.GetTool()), why)
+	predicate := fmt.Sprintf("started the call of %q, which could not be continued (%v); %s",
+		excerpt(call.GetTool()), why, modeltext.VerifyFirst)
 	return s.options.fault(ClassBroken, failure.KindOutcomeUnknown, predicate, true, modeltext.Quoting(why, nil))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -105,8 +106,8 @@ func noOwnerError(one *request) error {
 // unknownOutcome is the response to a call whose node was lost after the call was sent.
 func unknownOutcome(call *messages.CallTool) *messages.CallDone {
 	return &messages.CallDone{CallId: call.GetCallId(), Sent: true, Failure: messages.FailureOf(failure.New(failure.KindOutcomeUnknown,
-		fmt.Sprintf("the node that called tool %q on server %q was lost before it responded: the tool may or may not have run",
-			call.GetTool(), call.GetTarget().GetServer()), nil))}
+		fmt.Sprintf("the node that called tool %q on server %q was lost before it responded; %s",
+			call.GetTool(), call.GetTarget().GetServer(), modeltext.VerifyFirst), nil))}
 }
 
 // onAnswered delivers a node's response. It acknowledges the response even if no caller waits for it.

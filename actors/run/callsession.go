@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -62,7 +63,7 @@ func (c *callRunner) onSessionReplaced(call *toolCall, done *messages.CallDone, 
 	wasInterrupted := call.interrupted || (call.resumption != nil && call.resumption.followsCrash)
 	if done.GetSent() || wasInterrupted || call.input != nil {
 		finished = failed(failure.New(failure.KindOutcomeUnknown, fmt.Sprintf(
-			"the session with the server %q was lost before the call had a result; it may have taken effect, verify before repeating it", server), nil))
+			"the session with the server %q was lost before the call had a result; %s", server, modeltext.VerifyFirst), nil))
 		finished.Outcome = journal.OutcomeUnknown
 	}
 	finished.Server = server
