@@ -64,6 +64,11 @@ func (k *Keeper) checkLoginPossible(server oauth.Server, refusal Refusal) error 
 	if k.Config.GetClientId() != "" || k.usesMetadataDocument(server) || k.canRegister(server) {
 		return nil
 	}
+	// If the operator has set both endpoints, discovery succeeds without the issuer's metadata, which may be unavailable only
+	// briefly. The issuer may then offer a way to register after all.
+	if k.Override.AuthorizationEndpoint != "" && k.Override.TokenEndpoint != "" {
+		return nil
+	}
 	challenge := oauth.TokenChallenge(refusal.Challenge)
 	isStepUp := refusal.Status == http.StatusForbidden || challenge.Error() == "insufficient_scope"
 	if isStepUp && len(challenge.Scopes()) > 0 {

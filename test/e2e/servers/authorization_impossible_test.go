@@ -87,6 +87,28 @@ func TestImpossibleLogin_RequiredServerFailsTheRun(t *testing.T) {
 	})
 }
 
+// With configured endpoints, discovery succeeds although the issuer is down, and finds no registration endpoint.
+func TestIssuerOutage_DoesNotMakeALoginImpossible(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		issuer, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
+		issuer.On(mcptest.Any, issuerUnavailable)
+		tokens := memory.New()
+		mcp := &psych.MCP{
+			Redirect:   &browser.Redirect{Store: tokens, Back: "https://app.example.com/callback"},
+			TokenStore: tokens,
+			AuthorizationOverrides: map[string]psych.AuthorizationOverride{server.URL(): {
+				AuthorizationEndpoint: issuer.Origin() + mcptest.AuthorizeEndpoint,
+				TokenEndpoint:         issuer.Origin() + mcptest.TokenEndpoint,
+			}},
+		}
+		runtime := harness.Start(t, psych.Options{MCP: mcp, Model: harness.ByInput(), Store: harness.NewStore(t)})
+		if state := runUntilItStops(t, runtime, harness.OAuthAgent(t, server, harness.UserGrant), "crm__find"); state.Wait == nil {
+			t.Errorf("the Run has the end %+v", state.Finished)
+		}
+	})
+}
+
 // The user has logged in, but the issuer no longer registers clients.
 func TestImpossibleLogin_StepUpNamesItsScope(t *testing.T) {
 	t.Parallel()
