@@ -2,8 +2,9 @@ package tokenrefresh
 
 import "time"
 
-// maxOutageFailures limits the count of failures that determines the backoff after a transient error. Calls fail immediately
-// during a backoff, even if the issuer has recovered. With this limit, that lasts at most 12.8 s.
+// maxOutageFailures limits the count of failures that determines the backoff after a transient error, if processes share the
+// grant. Calls fail immediately during a backoff, even if the issuer has recovered or another process has stored a token.
+// With this limit, that lasts at most 12.8 s.
 const maxOutageFailures = 7
 
 // backoffState is the delay after a failed token operation.
@@ -13,6 +14,8 @@ type backoffState struct {
 	failures int
 	// number identifies the running backoff, or is 0. The timer of any other is ignored.
 	number uint64
+	// isShared is true if another process has taken over the grant since the last successful token operation.
+	isShared bool
 }
 
 // becomeBackingOff makes requests fail immediately with the given error until a backoff ends.
