@@ -59,10 +59,14 @@ func (f clientFile) bareServers() map[string]json.RawMessage {
 	return entries
 }
 
-// isServer reports whether an object has a URL or a command.
+// isServer reports whether an object has a URL or a command. Claude Code's settings.json has commands that are not servers,
+// such as "statusLine". Those have the type "command".
 func isServer(entry json.RawMessage) bool {
-	var from struct{ URL, ServerURL, Command string }
-	return json.Unmarshal(entry, &from) == nil && cmp.Or(from.URL, from.ServerURL, from.Command) != ""
+	var from struct{ Type, URL, ServerURL, Command string }
+	if json.Unmarshal(entry, &from) != nil || from.Type == "command" {
+		return false
+	}
+	return cmp.Or(from.URL, from.ServerURL, from.Command) != ""
 }
 
 // input is a value for which VS Code prompts.

@@ -28,6 +28,7 @@ func TestImport_ServersAtTheTopLevel(t *testing.T) {
 		"mcp_servers":             {`{"mcp_servers": {"url": ` + remote + `}}`, noServers},
 		"a server without a name": {remote, noServers},
 		"a package.json":          {`{"name": "desk", "bugs": {"url": "https://example.com/issues"}}`, noServers},
+		"Claude Code's settings":  {`{"statusLine": {"type": "command", "command": "status.sh"}, "permissions": {}}`, noServers},
 		"nothing":                 {`{}`, noServers},
 		"null":                    {`null`, noServers},
 	} {
