@@ -84,3 +84,16 @@ func TestImport_HeaderWithAnEmptyDefault(t *testing.T) {
 		}
 	}
 }
+
+func TestImport_AnySpaceFollowsTheScheme(t *testing.T) {
+	for _, space := range []string{" ", "\t", "\u00a0", " \u00a0", "\u202f"} {
+		p := &Project{Model: "m", Tenant: "local"}
+		file := fmt.Sprintf(`{"desk": {"url": "https://example.com", "headers": {"Authorization": %q}}}`, "Bearer"+space+"hunter2")
+		if err := p.Import("mcp.json", []byte(file)); err != nil {
+			t.Fatal(err)
+		}
+		if secrets := string(p.secrets()); !strings.Contains(secrets, "desk.token: hunter2\n") {
+			t.Errorf("after %q, the secrets are:\n%s", space, secrets)
+		}
+	}
+}

@@ -151,7 +151,9 @@ func (s *server) permit(address *url.URL) {
 	}
 }
 
-var authorization = regexp.MustCompile(`^([A-Za-z][\w-]*) +(\S.*)$`)
+// authorization matches a scheme and its credential. A header that was copied from a web page may have a no-break space
+// between them. No server would accept that, so any kind of space counts as the separator.
+var authorization = regexp.MustCompile(`^([A-Za-z][\w-]*)[\t\p{Zs}]+(\S.*)$`)
 
 func (s *server) convertHeaders(from map[string]text) {
 	var headers mapping
