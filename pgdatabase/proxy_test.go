@@ -5,85 +5,19 @@ package pgdatabase_test
 import (
 	"context"
 	"errors"
-	"io"
-	"net"
-	"net/url"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/testutil/hostedproxy"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/pgdatabase"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
-
-// hostedProxy imitates the proxies of Neon and Supabase, which give almost all of their own errors the code XX000.
-// Neon's has the severity ERROR, and only rejects new connections. Supabase's has FATAL, and also ends open ones.
-type hostedProxy struct {
-	url string
-	// failure is the proxy's current error, or nil.
-	failure atomic.Pointer[pgproto3.ErrorResponse]
-}
-
-func startHostedProxy(t *testing.T, databaseURL string) *hostedProxy {
-	address, err := url.Parse(databaseURL)
-	testfail.On(t, err)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	testfail.On(t, err)
-	t.Cleanup(func() { listener.Close() })
-	server := address.Host
-	address.Host = listener.Addr().String()
-	address.RawQuery = "sslmode=disable"
-	proxy := &hostedProxy{url: address.String()}
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go proxy.relay(client, server)
-		}
-	}()
-	return proxy
-}
-
-func (p *hostedProxy) fail(severity, message string) {
-	p.failure.Store(&pgproto3.ErrorResponse{Severity: severity, Code: "XX000", Message: message})
-}
-
-// relay passes data between the client and the server, and closes both connections if the proxy is failing.
-func (p *hostedProxy) relay(client net.Conn, address string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", address)
-	if err != nil {
-		return
-	}
-	defer server.Close()
-	go io.Copy(client, server)
-	buffer := make([]byte, 64<<10)
-	for isStartup := true; ; isStartup = false {
-		n, err := client.Read(buffer)
-		if err != nil {
-			return
-		}
-		response := p.failure.Load()
-		if response == nil {
-			server.Write(buffer[:n])
-			continue
-		}
-		if isStartup || response.Severity == "FATAL" {
-			encoded, _ := response.Encode(nil)
-			client.Write(encoded)
-		}
-		return
-	}
-}
 
 func selectOne(ctx context.Context, pool *pgxpool.Pool) error {
 	_, err := pool.Exec(ctx, "SELECT 1")
@@ -99,11 +33,11 @@ func TestProxy_InternalErrorIsAnOutage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			proxy := startHostedProxy(t, server.Database())
-			db, err := pgdatabase.Open(t.Context(), proxy.url, pgdatabase.Options{What: "the store"})
+			proxy := hostedproxy.Start(t, server.Database())
+			db, err := pgdatabase.Open(t.Context(), proxy.URL, pgdatabase.Options{What: "the store"})
 			testfail.On(t, err)
 			defer db.Close()
-			proxy.fail(test.severity, test.message)
+			proxy.Fail(test.severity, test.message)
 
 			err = db.Do(outage.WithRequest(t.Context()), "read", selectOne)
 			if failure.KindOf(err) != failure.KindBusy || !errors.Is(err, pgdatabase.ErrAway) {
@@ -115,7 +49,7 @@ func TestProxy_InternalErrorIsAnOutage(t *testing.T) {
 			err = db.Do(t.Context(), "read", func(ctx context.Context, pool *pgxpool.Pool) error {
 				attempts++
 				if attempts > 3 {
-					proxy.failure.Store(nil)
+					proxy.Recover()
 				}
 				return selectOne(ctx, pool)
 			})
@@ -129,11 +63,11 @@ func TestProxy_InternalErrorIsAnOutage(t *testing.T) {
 // If Supabase's proxy loses its server during a commit, the commit may have succeeded.
 func TestProxy_EndedSessionIsNoRefusal(t *testing.T) {
 	t.Parallel()
-	proxy := startHostedProxy(t, postgrestest.Start(t).Database())
-	connection, err := pgx.Connect(t.Context(), proxy.url)
+	proxy := hostedproxy.Start(t, postgrestest.Start(t).Database())
+	connection, err := pgx.Connect(t.Context(), proxy.URL)
 	testfail.On(t, err)
 	defer connection.Close(t.Context())
-	proxy.fail("FATAL", "(EDBHANDLEREXITED) DbHandler exited")
+	proxy.Fail("FATAL", "(EDBHANDLEREXITED) DbHandler exited")
 	_, err = connection.Exec(t.Context(), "COMMIT")
 	if err == nil || !strings.Contains(err.Error(), "XX000") || pgdatabase.IsRefusal(err) || !pgdatabase.IsAway(err) {
 		t.Errorf("%v is not an outage", err)
@@ -148,9 +82,9 @@ func TestProxy_WrongProjectIsAConfigurationError(t *testing.T) {
 		"ERROR": "Control plane request failed: endpoint cannot be found",
 		"FATAL": "(ENOTFOUND) tenant/user postgres.typo not found",
 	} {
-		proxy := startHostedProxy(t, server.Database())
-		proxy.fail(severity, message)
-		_, err := pgdatabase.Open(t.Context(), proxy.url, pgdatabase.Options{What: "the store"})
+		proxy := hostedproxy.Start(t, server.Database())
+		proxy.Fail(severity, message)
+		_, err := pgdatabase.Open(t.Context(), proxy.URL, pgdatabase.Options{What: "the store"})
 		if failure.KindOf(err) != failure.KindSpecInvalid || !strings.HasSuffix(err.Error(), message) {
 			t.Errorf("got %v (%s), want a configuration error that ends with %q", err, failure.KindOf(err), message)
 		}
