@@ -80,23 +80,23 @@ func TestMeter_ExpiresEntriesThatAreNotUsed(t *testing.T) {
 	for _, test := range []struct {
 		body string
 		// minutes has the pauses between the requests, and price is that of the last request.
-		minutes []time.Duration
+		minutes []int
 		price   float64
 	}{
-		{claude, []time.Duration{4}, 0.05},
-		{claude, []time.Duration{4, 4}, 0.05},
-		{claude, []time.Duration{6}, 1.25},
+		{claude, []int{4}, 0.05},
+		{claude, []int{4, 4}, 0.05},
+		{claude, []int{6}, 1.25},
 		{claudeHour, nil, 2},
-		{claudeHour, []time.Duration{59}, 0.05},
-		{claudeHour, []time.Duration{61}, 2},
-		{gpt, []time.Duration{29}, 0.05},
-		{gpt, []time.Duration{31}, 1.25},
+		{claudeHour, []int{59}, 0.05},
+		{claudeHour, []int{61}, 2},
+		{gpt, []int{29}, 0.05},
+		{gpt, []int{31}, 1.25},
 	} {
 		body := []byte(strings.ReplaceAll(test.body, "LONG", strings.Repeat("x", size)))
 		meter := bill.NewMeter()
 		meter.Add(body)
 		for _, minutes := range test.minutes {
-			meter.Pause(minutes * time.Minute)
+			meter.Pause(time.Duration(minutes) * time.Minute)
 			meter.Cost = 0
 			meter.Add(body)
 		}
