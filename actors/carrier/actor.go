@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/cluster/drain"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/pieces"
 )
@@ -91,8 +92,8 @@ func (c *carrier) Receive(ctx actor.Context) {
 		ctx.Send(c.deps.Pool, &messages.Retire{Id: message.Digest})
 	case Load:
 		ctx.Respond(c.machine.load())
-	case Idle:
-		ctx.Respond(c.machine.isIdle(c.deps.Clock()) && !c.isSendingChunks())
+	case drain.IsDelivered:
+		ctx.Respond(c.machine.isDelivered(c.deps.Clock()) && !c.isSendingChunks())
 	case *async.Done:
 		if own, current := c.work.Take(message); current {
 			c.receiveOwn(ctx, own)
@@ -113,10 +114,10 @@ func (c *carrier) receiveOwn(ctx actor.Context, own any) {
 	}
 }
 
-// isSendingChunks reports whether a large response is still on its link. A sweep abandons one that makes no progress.
+// isSendingChunks reports whether the large result of a call is still on its link. A sweep abandons one that makes no progress.
 func (c *carrier) isSendingChunks() bool {
 	for _, outbox := range c.outboxes {
-		if slices.ContainsFunc(outbox.Leaving(), c.machine.hasResponse) {
+		if slices.ContainsFunc(outbox.Leaving(), c.machine.hasCallResponse) {
 			return true
 		}
 	}

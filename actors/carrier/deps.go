@@ -50,8 +50,4 @@ type Disowned struct{ Digest string }
 // Load requests the number of open requests. The response is an int.
 type Load struct{}
 
-// Idle asks whether the carrier could stop without losing a response. That is so once no request is open, and the routers
-// have acknowledged the responses or have had time to do so. The response is a bool.
-type Idle struct{}
-
 const defaultMaxOpen = 4096

@@ -304,6 +304,10 @@ func (m *machine) hasResponse(id string) bool {
 	return known && one.response != nil
 }
 
+func (m *machine) hasCallResponse(id string) bool {
+	return m.hasResponse(id) && m.requests[id].response.GetCallDone() != nil
+}
+
 // onSettled drops the responses that a router has acknowledged.
 func (m *machine) onSettled(ids []string, now time.Time) {
 	for _, id := range ids {
@@ -338,12 +342,13 @@ func (m *machine) onSweep(now time.Time) {
 
 func (m *machine) load() int { return len(m.requests) - m.answered }
 
-// isIdle reports whether every request has a response that its router has acknowledged, or that is older than ackTimeout.
-func (m *machine) isIdle(now time.Time) bool {
-	for _, accepted := range m.requests {
-		if accepted.response == nil || now.Sub(accepted.at) < ackTimeout {
+// isDelivered reports whether no request is open, and each call's response is acknowledged or older than ackTimeout. Other
+// responses do not count: losing one makes no outcome unknown, and a draining node keeps getting the requests for every node.
+func (m *machine) isDelivered(now time.Time) bool {
+	for id, accepted := range m.requests {
+		if m.hasCallResponse(id) && now.Sub(accepted.at) < ackTimeout {
 			return false
 		}
 	}
-	return true
+	return m.load() == 0
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/cluster/drain"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/messages"
@@ -174,16 +175,38 @@ func (c *Node) Drain(ctx context.Context) error {
 	return nil
 }
 
-// WaitIdle waits until no request from another node is in flight, and the responses have been delivered. A node that leaves
-// drops the messages that it has not yet sent, so the outcome of a call that has just finished would otherwise be unknown.
+// WaitIdle waits until no request from another node is in flight, and then for the delivery of the calls' responses.
 func (c *Node) WaitIdle(ctx context.Context) error {
+	if err := c.pollCarrier(ctx, carrier.Load{}, 0); err != nil {
+		return err
+	}
+	c.awaitDelivery(ctx)
+	return nil
+}
+
+// awaitDelivery waits until the other nodes have the responses to their calls. A node that leaves drops the messages that it has
+// not yet sent, so the outcome of a call that has just finished would otherwise be unknown.
+//
+// A caller's node that has exited acknowledges nothing. If the wait for it used all of a short ctx, no time would be left to
+// release this node's lease. So the wait takes at most half of the remaining time, and does not fail the drain.
+func (c *Node) awaitDelivery(ctx context.Context) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	_ = c.pollCarrier(ctx, drain.IsDelivered{}, true)
+}
+
+// pollCarrier sends a query to the carrier until it gets the wanted response.
+func (c *Node) pollCarrier(ctx context.Context, query, wanted any) error {
 	for {
 		carrierPID := c.carrier.Load()
 		if carrierPID == nil {
 			return nil // the node has left meanwhile
 		}
-		response, err := supervision.Ask(ctx, c.system.Root, carrierPID, carrier.Idle{})
-		if isIdle, _ := response.(bool); err != nil || isIdle {
+		response, err := supervision.Ask(ctx, c.system.Root, carrierPID, query)
+		if err != nil || response == wanted {
 			return err
 		}
 		if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {

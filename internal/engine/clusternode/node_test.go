@@ -2,6 +2,8 @@ package clusternode
 
 import (
 	"context"
+	"errors"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -47,13 +49,20 @@ func startCarrier(t *testing.T) (node *Node, send func(message any)) {
 	}
 }
 
-// A call finishes on a draining node. The node must not leave until the caller's node has the response, or seems to be dead.
-func TestWaitIdle_WaitsUntilResponseIsDelivered(t *testing.T) {
-	const callID = "call"
+const callID = "call"
+
+// newCall returns a tool call from another node.
+func newCall(t *testing.T) *messages.Carry {
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: "acme"}, "https://mcp.example.com/", messages.TransportHTTP, "")
 	if err != nil {
 		t.Fatal(err)
 	}
+	call := &messages.CallTool{Target: &messages.Target{Key: key.Message()}}
+	return &messages.Carry{Id: callID, To: "draining", From: "caller", Content: &messages.Carry_CallTool{CallTool: call}}
+}
+
+// A call finishes on a draining node. The node must not leave until the caller's node has the response, or seems to be dead.
+func TestWaitIdle_WaitsUntilResponseIsDelivered(t *testing.T) {
 	settled := &messages.Settled{Ids: []string{callID}}
 	chunkTaken := func(index uint32) any { return &messages.PieceTaken{Whole: callID, Index: index} }
 	const largeResult = 3 * pieces.Size / 2 // two chunks
@@ -77,8 +86,7 @@ func TestWaitIdle_WaitsUntilResponseIsDelivered(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				node, send := startCarrier(t)
-				call := &messages.CallTool{Target: &messages.Target{Key: key.Message()}}
-				send(&messages.Carry{Id: callID, To: "draining", From: "caller", Content: &messages.Carry_CallTool{CallTool: call}})
+				send(newCall(t))
 				send(&messages.CallDone{CallId: callID, Result: &messages.ToolResult{Text: strings.Repeat("x", row.resultSize)}})
 				synctest.Wait()
 				for delay, message := range row.fromRouter {
@@ -95,4 +103,59 @@ func TestWaitIdle_WaitsUntilResponseIsDelivered(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The caller's node has exited, so no acknowledgement arrives. A short drain must still succeed, and leave time to release the lease.
+func TestWaitIdle_MissingAcknowledgementDoesNotFailShortDrain(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		node, send := startCarrier(t)
+		send(newCall(t))
+		send(&messages.CallDone{CallId: callID})
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		start := time.Now()
+		err := node.WaitIdle(ctx)
+		if waited := time.Since(start); err != nil || waited != 500*time.Millisecond {
+			t.Errorf("WaitIdle returned %v after %s, want nil after half of its time", err, waited)
+		}
+	})
+}
+
+func TestWaitIdle_FailsWhileCallIsInFlight(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		node, send := startCarrier(t)
+		send(newCall(t))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := node.WaitIdle(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("WaitIdle returned %v, want the context's error", err)
+		}
+	})
+}
+
+// A draining node still gets the requests that go to every node. On a slow link, one of them may always lack its acknowledgement.
+func TestWaitIdle_IgnoresResponsesToOtherRequests(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		node, send := startCarrier(t)
+		const interval = 100 * time.Millisecond
+		for i := range 100 {
+			id := strconv.Itoa(i)
+			listing := &messages.Carry_ListConnections{ListConnections: &messages.ListConnections{}}
+			request := time.AfterFunc(time.Duration(i)*interval, func() {
+				send(&messages.Carry{Id: id, To: "draining", From: "caller", Content: listing})
+				send(&messages.Connections{RequestId: id})
+				time.AfterFunc(2*interval, func() { send(&messages.Settled{Ids: []string{id}}) })
+			})
+			defer request.Stop()
+		}
+		time.Sleep(interval / 2)
+
+		start := time.Now()
+		err := node.WaitIdle(t.Context())
+		if waited := time.Since(start); err != nil || waited > 0 {
+			t.Errorf("WaitIdle returned %v after %s, want nil immediately", err, waited)
+		}
+	})
 }
