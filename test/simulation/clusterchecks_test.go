@@ -18,6 +18,7 @@ const (
 	executedUnrecorded invariant = "a call was executed before its start was stored"
 	executedUnapproved invariant = "a call was executed without its approval"
 	sentWithoutLease   invariant = "a node started a call after its lease had ended"
+	writeReordered     invariant = "a write was sent after its repeat was stored as ok"
 	outcomeMissing     invariant = "a call has no outcome"
 	runStranded        invariant = "a Run does not finish after the last fault"
 	nodeStopsServing   invariant = "a node has stopped serving"
@@ -44,17 +45,23 @@ func (d *deployment) checkExecuted(call *scriptedCall, x *exchange) {
 		d.violate(executedTooOften, "%s", call.id)
 	case call.outcome != nil && call.tool != toolRead:
 		d.checkOutcome(call)
-		d.countLateWrite(call, x)
+		d.checkLateWrite(call, x)
 	}
 }
 
-// countLateWrite counts a write that has reached its server after its outcome was stored. That can happen after a pause or
-// the crash of an actor.
-func (d *deployment) countLateWrite(call *scriptedCall, x *exchange) {
+// checkLateWrite checks a write that has reached its server after its outcome was stored. If that outcome is ok, the Run has
+// continued, so this copy may undo a later write: the server sets a value to 1, 2, and 1 again. Only a pause can explain that,
+// because it can come after the runtime's last check of its lease. An unknown outcome promises no order, so it is only counted.
+func (d *deployment) checkLateWrite(call *scriptedCall, x *exchange) {
 	const maxTransitTime = 100 * time.Millisecond
-	if delay := x.arrivedAt.Sub(call.finishedAt); delay > maxTransitTime {
-		d.log("%s was sent %s after its outcome was stored", call.id, delay)
-		d.count(fmt.Sprintf("writes that were sent after their outcome was stored as %s", call.outcome.Outcome))
+	delay := x.arrivedAt.Sub(call.finishedAt)
+	if delay <= maxTransitTime {
+		return
+	}
+	d.log("%s was sent %s after its outcome was stored", call.id, delay)
+	d.count(fmt.Sprintf("writes that were sent after their outcome was stored as %s", call.outcome.Outcome))
+	if call.outcome.Outcome == journal.OutcomeOK && !d.has[pauses] {
+		d.violate(writeReordered, "%s", call.id)
 	}
 }
 

@@ -121,12 +121,16 @@ func (n *node) options() psych.Options {
 
 func (n *node) address() string { return n.host + ":7701" }
 
-// shutDown drains a node and closes it.
+// shutDown drains a node and closes it. Once the faults have stopped, that must succeed.
 func (n *node) shutDown() {
+	mustSucceed := n.isCalm.Load()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	err := n.runtime.Close(ctx)
 	n.log("%s has shut down: %v", n, err)
+	if err != nil && mustSucceed {
+		n.violate(runtimeStaysOpen, "%s: %v", n, err)
+	}
 	n.serving.Wait()
 	n.locked(n.exit)
 }
