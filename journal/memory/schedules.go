@@ -76,7 +76,9 @@ func (s *Store) DueTenants(_ context.Context, now time.Time) (tenants []string, 
 
 // DueSchedules implements [journal.ScheduleStore].
 func (s *Store) DueSchedules(_ context.Context, tenant string, now time.Time, limit int) (ids []string, _ error) {
-	found := s.findSchedules(func(one journal.StoredSchedule) bool { return one.Scope.Tenant == tenant && isDue(one, now) })
+	found := s.findSchedules(func(one journal.StoredSchedule) bool {
+		return one.Scope.Tenant == tenant && isDue(one, now)
+	})
 	slices.SortStableFunc(found, func(a, b journal.StoredSchedule) int { return a.DueAt.Compare(b.DueAt) })
 	for _, one := range found[:min(len(found), limit)] {
 		ids = append(ids, one.ID)

@@ -74,7 +74,9 @@ func (c comparedCall) repeatsExactly(earlier comparedCall) bool {
 // describeDuplicates returns one line for each entry that was repeated, with its last repetition.
 func describeDuplicates(duplicates []duplicate) (lines []string) {
 	for i, one := range duplicates {
-		sameEntry := func(later duplicate) bool { return later.entry == one.entry && later.unrecorded == one.unrecorded }
+		sameEntry := func(later duplicate) bool {
+			return later.entry == one.entry && later.unrecorded == one.unrecorded
+		}
 		if !slices.ContainsFunc(duplicates[i+1:], sameEntry) {
 			lines = append(lines, one.describe())
 		}
