@@ -161,9 +161,9 @@ func (r *Runtime) connectionErrors(ctx context.Context) map[string]string {
 	defer cancel()
 	held, _ := r.Held(ctx)
 	lastErrors := map[string]string{}
-	for _, one := range held {
-		if one.LastError != "" {
-			lastErrors[one.ID] = truncate.MarkedBytes(one.LastError, maxListedError)
+	for _, connection := range held {
+		if connection.LastError != "" {
+			lastErrors[connection.ID] = truncate.MarkedBytes(connection.LastError, maxListedError)
 		}
 	}
 	return lastErrors

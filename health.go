@@ -107,12 +107,12 @@ func (r *Runtime) Load(ctx context.Context) (Load, error) {
 			return load, runstore.Failure(err)
 		}
 		listedAll = listedAll && len(listed) < MostWaiting
-		for _, one := range listed {
-			executable[one.RunID] = one.WaitsFor != journal.DependencyConversation && one.WaitsFor != journal.DependencyAgent
+		for _, connection := range listed {
+			executable[connection.RunID] = connection.WaitsFor != journal.DependencyConversation && connection.WaitsFor != journal.DependencyAgent
 		}
 	}
-	for _, one := range due {
-		isExecutable, isListed := executable[one.RunID]
+	for _, schedule := range due {
+		isExecutable, isListed := executable[schedule.RunID]
 		if isExecutable || (!isListed && !listedAll) {
 			load.Waiting++
 		}

@@ -192,9 +192,9 @@ func (r *Runtime) grantAt(ctx context.Context, target *messages.Target) *Grant {
 		return nil
 	}
 	connections, _ := r.Connections(ctx, key.Scope().Tenant)
-	for _, one := range connections {
-		if one.ID == key.Digest() {
-			return one.Grant
+	for _, connection := range connections {
+		if connection.ID == key.Digest() {
+			return connection.Grant
 		}
 	}
 	return nil

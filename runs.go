@@ -150,7 +150,7 @@ func (r Runs) admitFeedback(ctx context.Context, id string, by Scope) error {
 		return nil
 	}
 	given, err := r.Feedback(ctx, id)
-	if err != nil || slices.ContainsFunc(given, func(one journal.Feedback) bool { return one.By == by }) {
+	if err != nil || slices.ContainsFunc(given, func(feedback journal.Feedback) bool { return feedback.By == by }) {
 		return err
 	}
 	return full

@@ -302,8 +302,8 @@ func (r *Runtime) replacePolicy(tenants map[string]Tenant, approvals approval.Ru
 	r.egressPolicy = out
 	r.recheckConnections()
 	const widened = "reload widens access"
-	for _, one := range policy.Widenings(oldPolicy, compiled) {
-		r.options.Logger.Warn(widened, zap.String("tenant", one.Tenant), zap.String("change", one.Change))
+	for _, widening := range policy.Widenings(oldPolicy, compiled) {
+		r.options.Logger.Warn(widened, zap.String("tenant", widening.Tenant), zap.String("change", widening.Change))
 	}
 	for _, change := range append(registry.ApprovalWidenings(oldApprovals.Source(), approvals), registry.EgressWidenings(oldEgress, out)...) {
 		r.options.Logger.Warn(widened, zap.String("change", change))

@@ -238,10 +238,10 @@ func parseTokens(path string, data []byte) (map[string]Caller, error) {
 	}
 	callers := make(map[string]Caller, len(entries))
 	var found document.Problems
-	for i, one := range entries {
+	for i, entry := range entries {
 		at := document.Index("$", i)
-		digest := strings.ToLower(one.SHA256)
-		scope, err := messages.NewScope(one.Tenant, one.Principal)
+		digest := strings.ToLower(entry.SHA256)
+		scope, err := messages.NewScope(entry.Tenant, entry.Principal)
 		if sum, decodeErr := hex.DecodeString(digest); decodeErr != nil || len(sum) != sha256.Size {
 			found.Add(at, "sha256 must be the digest of a token (64 hexadecimal digits); create one with runtime token")
 		}
@@ -251,15 +251,15 @@ func parseTokens(path string, data []byte) (map[string]Caller, error) {
 		if err != nil {
 			found.Add(at, "%v", err)
 		}
-		if one.Principal == "" {
+		if entry.Principal == "" {
 			found.Add(at, "principal is missing; it identifies the author of decisions made with the token")
 		}
-		for _, role := range one.Roles {
+		for _, role := range entry.Roles {
 			if !role.Known() {
 				found.Add(at, "unknown role %q; the roles are operator, approver, self_approver, admin, delegate and metrics", string(role))
 			}
 		}
-		callers[digest] = Caller{Scope: scope, Roles: one.Roles}
+		callers[digest] = Caller{Scope: scope, Roles: entry.Roles}
 	}
 	if err := source.First(found); err != nil {
 		return nil, err

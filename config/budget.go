@@ -21,14 +21,14 @@ type Price struct {
 
 // Prices returns the prices of all endpoints, by endpoint name.
 func (c Config) Prices() map[string]model.Prices {
-	all := map[string]model.Prices{}
+	prices := map[string]model.Prices{}
 	if c.Model != nil {
-		all[policy.DefaultModel] = c.Model.prices()
+		prices[policy.DefaultModel] = c.Model.prices()
 	}
 	for name, endpoint := range c.Models {
-		all[name] = endpoint.prices()
+		prices[name] = endpoint.prices()
 	}
-	return all
+	return prices
 }
 
 // prices omits incomplete entries, which validatePrices reports.

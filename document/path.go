@@ -27,12 +27,12 @@ func Index(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
 
 // steps splits $.a[0]["b.c"] into a, 0, b.c.
 func steps(path string) []string {
-	var all []string
+	var names []string
 	rest := strings.TrimPrefix(path, root)
 	for rest != "" {
 		if quoted, err := strconv.QuotedPrefix(strings.TrimPrefix(rest, "[")); err == nil && rest[0] == '[' {
 			key, _ := strconv.Unquote(quoted)
-			all = append(all, key)
+			names = append(names, key)
 			rest = strings.TrimPrefix(rest[1+len(quoted):], "]")
 			continue
 		}
@@ -42,11 +42,11 @@ func steps(path string) []string {
 			end = len(rest)
 		}
 		if end > 0 {
-			all = append(all, rest[:end])
+			names = append(names, rest[:end])
 		}
 		rest = rest[end:]
 	}
-	return all
+	return names
 }
 
 // displayPath formats a path for an error message.

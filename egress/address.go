@@ -28,11 +28,11 @@ func newAddressRules(setting string, allowed []netip.Prefix) (*addressRules, err
 	}
 	var metadata4, metadata6 []netip.Prefix
 	for _, address := range metadata {
-		one := netip.PrefixFrom(address, address.BitLen())
+		single := netip.PrefixFrom(address, address.BitLen())
 		if address.Is4() {
-			metadata4 = append(metadata4, one)
+			metadata4 = append(metadata4, single)
 		} else {
-			metadata6 = append(metadata6, one)
+			metadata6 = append(metadata6, single)
 		}
 	}
 	return &addressRules{guardian: ssrf.New(

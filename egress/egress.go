@@ -238,22 +238,22 @@ func (e *Egress) ModelClient(baseURL string) (*http.Client, error) {
 // Judge checks whether a tenant's policy allows a URL's scheme and host. It checks the address only if the host is an
 // IP address, because it does no DNS lookup. It fails with [failure.EgressDenied] if the URL is blocked or invalid.
 func (e *Egress) Judge(tenant, rawURL string) error {
-	to, cached := e.origins.Get(rawURL)
+	destination, cached := e.origins.Get(rawURL)
 	if !cached {
 		target, err := url.Parse(rawURL)
 		if err != nil {
 			return denied(nil, "the URL is invalid")
 		}
-		if to, err = originOf(target); err != nil {
+		if destination, err = originOf(target); err != nil {
 			return err
 		}
-		e.origins.Put(rawURL, to, originOverhead+len(rawURL))
+		e.origins.Put(rawURL, destination, originOverhead+len(rawURL))
 	}
 	route := e.tenant(tenant)
 	if route == nil {
 		return errClosed
 	}
-	return route.checker.checkOrigin(to)
+	return route.checker.checkOrigin(destination)
 }
 
 // MaxResponseBytes returns the maximum response size.
@@ -318,11 +318,11 @@ func newEndpoint(baseURL string, denials hostSet) (*endpoint, error) {
 }
 
 // checkOrigin implements [checker].
-func (e *endpoint) checkOrigin(to origin) error {
-	if to == e.origin {
+func (e *endpoint) checkOrigin(destination origin) error {
+	if destination == e.origin {
 		return nil
 	}
-	return denied(nil, "%s is not %s, the only origin that this model client may use", to, e.origin)
+	return denied(nil, "%s is not %s, the only origin that this model client may use", destination, e.origin)
 }
 
 // blockReason implements [checker].

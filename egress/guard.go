@@ -40,7 +40,7 @@ type guard struct {
 // RoundTrip implements http.RoundTripper.
 func (g *guard) RoundTrip(request *http.Request) (*http.Response, error) {
 	route := g.route()
-	to, err := checkRequest(route, request)
+	destination, err := checkRequest(route, request)
 	if err != nil {
 		g.logBlocked(err)
 		if request.Body != nil {
@@ -48,10 +48,10 @@ func (g *guard) RoundTrip(request *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
-	response, err := g.transportFor(route).RoundTrip(withASCIIHost(request, to))
+	response, err := g.transportFor(route).RoundTrip(withASCIIHost(request, destination))
 	if err != nil {
-		g.egress.adviseProxy(request.Context(), err, to)
-		return nil, g.explainError(request.Context(), err, to)
+		g.egress.adviseProxy(request.Context(), err, destination)
+		return nil, g.explainError(request.Context(), err, destination)
 	}
 	// If the response is a redirect, checkRedirect finds the previous request through this field. Give it the caller's
 	// request, not the copy that withASCIIHost may have made.
@@ -69,29 +69,29 @@ func (g *guard) Post(ctx context.Context, p *http1.Post) ([]byte, *http.Response
 // explainError converts the error of a request to a failure with a readable message. It returns EgressDenied if the
 // host resolved to a blocked address. It returns McpServerUnreachable if the proxy failed or the client certificate was
 // rejected, unless this is a model client or ctx is done. Other errors are returned unchanged.
-func (g *guard) explainError(ctx context.Context, err error, to origin) error {
-	if reason := connectionProblem(err, to); reason != "" && g.model == nil && ctx.Err() == nil {
-		return failure.New(failure.KindMcpServerUnreachable, reason, modeltext.Cause(reason, fmt.Sprintf("cannot connect to %s", to), err))
+func (g *guard) explainError(ctx context.Context, err error, destination origin) error {
+	if reason := connectionProblem(err, destination); reason != "" && g.model == nil && ctx.Err() == nil {
+		return failure.New(failure.KindMcpServerUnreachable, reason, modeltext.Cause(reason, fmt.Sprintf("cannot connect to %s", destination), err))
 	}
 	blocked, ok := errors.AsType[*blockedAddressError](err)
 	if !ok {
 		return err
 	}
-	err = deniedHost(to.host, err, "the host %s resolves to %s, %s", to.host, blocked.address, blocked.reason)
+	err = deniedHost(destination.host, err, "the host %s resolves to %s, %s", destination.host, blocked.address, blocked.reason)
 	g.logBlocked(err)
 	return err
 }
 
 // connectionProblem describes a proxy failure or a rejected client certificate. It returns
 // "" for other errors.
-func connectionProblem(err error, to origin) string {
+func connectionProblem(err error, destination origin) string {
 	if proxy, ok := errors.AsType[*ProxyError](err); ok {
 		return proxy.Error()
 	}
 	// A server that rejects the client certificate sends a TLS alert. crypto/tls does not export the type of a received
 	// alert, so recognize it by the operation and the error's text.
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate") {
-		return fmt.Sprintf("%s rejected the TLS handshake (%v); check the server's client_certificate setting", to, op.Err)
+		return fmt.Sprintf("%s rejected the TLS handshake (%v); check the server's client_certificate setting", destination, op.Err)
 	}
 	return ""
 }
@@ -125,24 +125,24 @@ func checkRequest(route *route, request *http.Request) (origin, error) {
 	if route == nil {
 		return origin{}, errClosed
 	}
-	to, err := originOf(request.URL)
+	destination, err := originOf(request.URL)
 	if err != nil {
-		return to, err
+		return destination, err
 	}
 	if request.Host != "" && !strings.EqualFold(request.Host, request.URL.Host) {
-		return to, denied(nil, "the request for %s has a different Host header", to)
+		return destination, denied(nil, "the request for %s has a different Host header", destination)
 	}
-	if err := checkRedirect(request, to); err != nil {
-		return to, err
+	if err := checkRedirect(request, destination); err != nil {
+		return destination, err
 	}
-	return to, route.checker.checkOrigin(to)
+	return destination, route.checker.checkOrigin(destination)
 }
 
 // checkRedirect validates a request that results from a redirect, and returns nil for any other request. It rejects a
 // redirect to another origin, which could leak a credential. It rejects a change of method, because a POST that became
 // a GET (RFC 9110 section 15.4) would not do what the caller requested. It also rejects more than maxRedirects
 // redirects in a row.
-func checkRedirect(request *http.Request, to origin) error {
+func checkRedirect(request *http.Request, destination origin) error {
 	hops := 0
 	for response := request.Response; response != nil && response.Request != nil; response = response.Request.Response {
 		hops++
@@ -155,8 +155,8 @@ func checkRedirect(request *http.Request, to origin) error {
 	switch {
 	case err != nil:
 		return err
-	case from != to:
-		return denied(nil, "%s redirects to %s; only same-origin redirects are followed", from, to)
+	case from != destination:
+		return denied(nil, "%s redirects to %s; only same-origin redirects are followed", from, destination)
 	case method(before) != method(request):
 		return denied(nil, "%s redirects a %s with status %d, which would make it a %s",
 			from, method(before), request.Response.StatusCode, method(request))
@@ -173,13 +173,13 @@ func method(request *http.Request) string {
 // withASCIIHost returns a request whose host is the ASCII (Punycode) form that the policy checked. If the host is
 // already ASCII, it returns the request itself. net/http would otherwise convert an internationalized name on its own,
 // and any difference between the two conversions would send the request to a host that was never checked.
-func withASCIIHost(request *http.Request, to origin) *http.Request {
+func withASCIIHost(request *http.Request, destination origin) *http.Request {
 	if !strings.ContainsFunc(request.URL.Host, func(r rune) bool { return r > unicode.MaxASCII }) {
 		return request
 	}
 	target := *request.URL
 	sent := *request
-	target.Host = to.authority()
+	target.Host = destination.authority()
 	sent.URL = &target
 	sent.Host = ""
 	return &sent

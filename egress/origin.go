@@ -19,13 +19,13 @@ type origin struct {
 // originOf returns the origin of a URL. It fails with [failure.EgressDenied] if the URL is invalid or
 // unsupported.
 func originOf(target *url.URL) (origin, error) {
-	to := origin{scheme: target.Scheme, port: hostname.Port(target)}
-	switch to.scheme {
+	destination := origin{scheme: target.Scheme, port: hostname.Port(target)}
+	switch destination.scheme {
 	case "http", "https":
 	case "":
 		return origin{}, denied(nil, "the URL has no scheme, such as https")
 	default:
-		return origin{}, denied(nil, "the URL has the scheme %q; only https and http are supported", to.scheme)
+		return origin{}, denied(nil, "the URL has the scheme %q; only https and http are supported", destination.scheme)
 	}
 	if target.User != nil {
 		return origin{}, denied(nil, "the URL contains a user name or a password; use a credential instead")
@@ -33,10 +33,10 @@ func originOf(target *url.URL) (origin, error) {
 	var err error
 	// Also reject a URL whose Opaque field is set. net/http would send that field as the request target, and it could
 	// name another host than the one that was checked.
-	if to.host, err = hostname.Parse(target.Hostname()); err != nil || target.Opaque != "" {
+	if destination.host, err = hostname.Parse(target.Hostname()); err != nil || target.Opaque != "" {
 		return origin{}, denied(err, "the URL has no valid host")
 	}
-	return to, nil
+	return destination, nil
 }
 
 // String returns the origin in URL form, without a default port.

@@ -93,24 +93,24 @@ func readPatterns(setting string, texts []string) ([]host, error) {
 }
 
 // checkOrigin implements [checker].
-func (r *rules) checkOrigin(to origin) error {
+func (r *rules) checkOrigin(destination origin) error {
 	switch {
-	case r.hosts.denied.matches(to.host):
-		return deniedHost(to.host, nil, "the host %s is blocked by egress.deny_hosts (process or tenant), which in Go is Egress.DenyHosts", to.host)
-	case r.hosts.allowed != nil && !r.hosts.allowed.matches(to.host):
-		return deniedHost(to.host, nil, "the host %s is not listed in egress.allow_hosts (process or tenant), which in Go is Egress.AllowHosts", to.host)
-	case to.scheme == "http" && !r.allowHTTP:
-		if networks := r.blockedLocalNetworks(to.host); networks != "" {
-			return deniedHost(to.host, nil, "%s uses plain http and a local address, which in Go need Options.Egress.AllowHTTP and AllowCIDRs; "+
-				"to allow both, set egress: {allow_http: true, allow_cidrs: [%s]}", to, networks)
+	case r.hosts.denied.matches(destination.host):
+		return deniedHost(destination.host, nil, "the host %s is blocked by egress.deny_hosts (process or tenant), which in Go is Egress.DenyHosts", destination.host)
+	case r.hosts.allowed != nil && !r.hosts.allowed.matches(destination.host):
+		return deniedHost(destination.host, nil, "the host %s is not listed in egress.allow_hosts (process or tenant), which in Go is Egress.AllowHosts", destination.host)
+	case destination.scheme == "http" && !r.allowHTTP:
+		if networks := r.blockedLocalNetworks(destination.host); networks != "" {
+			return deniedHost(destination.host, nil, "%s uses plain http and a local address, which in Go need Options.Egress.AllowHTTP and AllowCIDRs; "+
+				"to allow both, set egress: {allow_http: true, allow_cidrs: [%s]}", destination, networks)
 		}
-		return deniedHost(to.host, nil, "%s uses plain http; use https or set egress.allow_http (in Go, Options.Egress.AllowHTTP)", to)
+		return deniedHost(destination.host, nil, "%s uses plain http; use https or set egress.allow_http (in Go, Options.Egress.AllowHTTP)", destination)
 	}
-	if !to.host.Addr.IsValid() {
+	if !destination.host.Addr.IsValid() {
 		return nil
 	}
-	if reason := r.blockReason(to.host.Addr); reason != "" {
-		return deniedHost(to.host, nil, "%s is %s", to.host, reason)
+	if reason := r.blockReason(destination.host.Addr); reason != "" {
+		return deniedHost(destination.host, nil, "%s is %s", destination.host, reason)
 	}
 	return nil
 }

@@ -116,17 +116,17 @@ func parseBypassRule(entry string) (bypassRule, bool) {
 	return rule, err == nil && validPort(rule.port)
 }
 
-func (p *proxySettings) bypasses(to host, port string) bool {
+func (p *proxySettings) bypasses(destination host, port string) bool {
 	return slices.ContainsFunc(p.bypass, func(rule bypassRule) bool {
 		portMatches := rule.port == "" || rule.port == port
-		return rule.all || rule.network.Contains(to.Addr) || (portMatches && rule.hosts.matches(to))
+		return rule.all || rule.network.Contains(destination.Addr) || (portMatches && rule.hosts.matches(destination))
 	})
 }
 
 // adviseProxy is called with the error of a request that got no response. Most programs use HTTPS_PROXY, so an operator
 // who has set only that variable would not know why this one cannot connect. The first such failure logs the remedy. It
 // is not part of the error, which tenants and models read.
-func (e *Egress) adviseProxy(ctx context.Context, err error, to origin) {
+func (e *Egress) adviseProxy(ctx context.Context, err error, destination origin) {
 	_, blocked := errors.AsType[*blockedAddressError](err)
 	cancelled := errors.Is(ctx.Err(), context.Canceled)
 	if e.proxy != nil || blocked || cancelled {
@@ -134,7 +134,7 @@ func (e *Egress) adviseProxy(ctx context.Context, err error, to origin) {
 	}
 	e.proxyAdvice.Do(func() {
 		if advice := proxyenv.Advice(); advice != "" {
-			e.options.Logger.Warn("a connection failed. "+advice, zap.Stringer("to", to), zap.String("reason", sockerr.Reason(err)))
+			e.options.Logger.Warn("a connection failed. "+advice, zap.Stringer("to", destination), zap.String("reason", sockerr.Reason(err)))
 		}
 	})
 }

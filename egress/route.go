@@ -83,11 +83,11 @@ func (e *Egress) newRoute(policy checker, id *Identity) *route {
 // guardSocket returns a net.Dialer Control function that checks the address just before connecting.
 func guardSocket(policy checker) func(network, address string, _ syscall.RawConn) error {
 	return func(_, address string, _ syscall.RawConn) error {
-		to, err := netip.ParseAddrPort(address)
+		destination, err := netip.ParseAddrPort(address)
 		if err != nil {
 			return denied(err, "cannot dial an invalid address")
 		}
-		return checkAddress(policy, to.Addr())
+		return checkAddress(policy, destination.Addr())
 	}
 }
 

@@ -60,24 +60,24 @@ func (d *proxyDialer) dial(ctx context.Context, network, address string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	to, err := hostname.Parse(name)
+	destination, err := hostname.Parse(name)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	switch {
-	case d.bypasses(to, port):
+	case d.bypasses(destination, port):
 		return d.direct.DialContext(ctx, network, address)
-	case d.resolvesNames && to.Name != "":
-		if err := d.checkName(to.Name); err != nil {
+	case d.resolvesNames && destination.Name != "":
+		if err := d.checkName(destination.Name); err != nil {
 			return nil, err
 		}
-		return d.tunnel(ctx, net.JoinHostPort(to.Name, port))
-	case to.Name == "":
+		return d.tunnel(ctx, net.JoinHostPort(destination.Name, port))
+	case destination.Name == "":
 		// The host is an IP address, possibly in a short form such as 127.1. Use its standard form, because Go's
 		// resolver would look up the short form in DNS.
-		name = to.String()
+		name = destination.String()
 	}
 	allowed, err := d.resolve(ctx, name)
 	if err != nil {

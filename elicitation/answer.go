@@ -38,11 +38,11 @@ func Check(requests []Request, answer []byte) error {
 		return invalidAnswer("%v", err)
 	}
 	given := map[string]json.RawMessage{}
-	for _, one := range members {
-		if !slices.ContainsFunc(requests, func(request Request) bool { return request.Key == one.name }) {
-			return invalidAnswer("%q was not requested; the keys are %s", one.name, keys(requests))
+	for _, member := range members {
+		if !slices.ContainsFunc(requests, func(request Request) bool { return request.Key == member.name }) {
+			return invalidAnswer("%q was not requested; the keys are %s", member.name, keys(requests))
 		}
-		given[one.name] = one.value
+		given[member.name] = member.value
 	}
 	for _, request := range requests {
 		raw, there := given[request.Key]
@@ -88,13 +88,13 @@ func (r Request) check(raw json.RawMessage) error {
 	}
 	var chosen action
 	var content json.RawMessage
-	for _, one := range members {
+	for _, member := range members {
 		switch {
-		case one.name == "action" && json.Unmarshal(one.value, &chosen) == nil:
-		case one.name == "content":
-			content = one.value
+		case member.name == "action" && json.Unmarshal(member.value, &chosen) == nil:
+		case member.name == "content":
+			content = member.value
 		default:
-			return invalidAnswer("%q has %q, which is not part of an answer", r.Key, one.name)
+			return invalidAnswer("%q has %q, which is not part of an answer", r.Key, member.name)
 		}
 	}
 	switch {
@@ -116,17 +116,17 @@ func (r Request) checkContent(content json.RawMessage) error {
 	if err != nil {
 		return invalidAnswer("the content of %q cannot be read: %v", r.Key, err)
 	}
-	for _, one := range members {
-		at := slices.IndexFunc(r.Fields, func(field Field) bool { return field.Name == one.name })
+	for _, member := range members {
+		at := slices.IndexFunc(r.Fields, func(field Field) bool { return field.Name == member.name })
 		if at < 0 {
-			return invalidAnswer("%q has no field %q", r.Key, one.name)
+			return invalidAnswer("%q has no field %q", r.Key, member.name)
 		}
-		if why := r.Fields[at].validate(one.value); why != "" {
-			return invalidAnswer("the field %q of %q %s", one.name, r.Key, why)
+		if why := r.Fields[at].validate(member.value); why != "" {
+			return invalidAnswer("the field %q of %q %s", member.name, r.Key, why)
 		}
 	}
 	for _, field := range r.Fields {
-		if field.Required && !slices.ContainsFunc(members, func(one member) bool { return one.name == field.Name }) {
+		if field.Required && !slices.ContainsFunc(members, func(member member) bool { return member.name == field.Name }) {
 			return invalidAnswer("the field %q of %q is missing", field.Name, r.Key)
 		}
 	}

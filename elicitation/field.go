@@ -96,12 +96,12 @@ func parseSchema(raw json.RawMessage) (fields []Field, why string) {
 	if len(members) > maxFields {
 		return nil, fmt.Sprintf("has more than %d fields", maxFields)
 	}
-	for _, one := range members {
-		field, why := parseField(one)
+	for _, property := range members {
+		field, why := parseField(property)
 		if why != "" {
-			return nil, fmt.Sprintf("has a field %q that %s", one.name, why)
+			return nil, fmt.Sprintf("has a field %q that %s", property.name, why)
 		}
-		field.Required = slices.Contains(wire.Required, one.name)
+		field.Required = slices.Contains(wire.Required, property.name)
 		fields = append(fields, field)
 	}
 	for _, name := range wire.Required {
@@ -112,12 +112,12 @@ func parseSchema(raw json.RawMessage) (fields []Field, why string) {
 	return fields, ""
 }
 
-func parseField(one member) (Field, string) {
+func parseField(property member) (Field, string) {
 	var s schema
-	if err := json.Unmarshal(one.value, &s); err != nil {
+	if err := json.Unmarshal(property.value, &s); err != nil {
 		return Field{}, "cannot be read: " + describeJSONError(err)
 	}
-	field := Field{Name: one.name, Title: s.Title, Description: s.Description}
+	field := Field{Name: property.name, Title: s.Title, Description: s.Description}
 	if len(s.Default) > 0 && string(s.Default) != "null" {
 		field.Default = s.Default
 	}
@@ -185,11 +185,11 @@ func choicesOf(values, titles []string, titled []option) (options []Option, why 
 		}
 		options = append(options, Option{value, title})
 	}
-	for _, one := range titled {
-		if one.Const == nil {
+	for _, option := range titled {
+		if option.Const == nil {
 			return nil, "has a choice without a value"
 		}
-		options = append(options, Option{*one.Const, one.Title})
+		options = append(options, Option{*option.Const, option.Title})
 	}
 	if len(options) == 0 {
 		return nil, "has no choices"

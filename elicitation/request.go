@@ -91,8 +91,8 @@ func Parse(raw []byte) ([]Request, error) {
 	}
 	var requests []Request
 	var others []string
-	for _, one := range members {
-		request, method, err := parseRequest(one)
+	for _, member := range members {
+		request, method, err := parseRequest(member)
 		switch {
 		case err != nil:
 			return nil, err
@@ -109,8 +109,8 @@ func Parse(raw []byte) ([]Request, error) {
 	return requests, nil
 }
 
-func parseRequest(one member) (Request, string, error) {
-	malformed := func(why string) (Request, string, error) { return Request{}, "", &Malformed{one.name, why} }
+func parseRequest(member member) (Request, string, error) {
+	malformed := func(why string) (Request, string, error) { return Request{}, "", &Malformed{member.name, why} }
 	var wire struct {
 		Method string `json:"method"`
 		Params struct {
@@ -120,7 +120,7 @@ func parseRequest(one member) (Request, string, error) {
 			RequestedSchema json.RawMessage `json:"requestedSchema"`
 		} `json:"params"`
 	}
-	if err := json.Unmarshal(one.value, &wire); err != nil {
+	if err := json.Unmarshal(member.value, &wire); err != nil {
 		return malformed("cannot be read: " + describeJSONError(err))
 	}
 	switch wire.Method {
@@ -130,7 +130,7 @@ func parseRequest(one member) (Request, string, error) {
 	default:
 		return malformed("has an unknown method")
 	}
-	request := Request{Key: one.name, Message: wire.Params.Message}
+	request := Request{Key: member.name, Message: wire.Params.Message}
 	var why string
 	switch mode := wire.Params.Mode; {
 	case mode == nil, *mode == "form":
@@ -178,15 +178,15 @@ func membersOf(raw []byte) ([]member, error) {
 		if err != nil {
 			return nil, errNoObject
 		}
-		one := member{name: name.(string)} // the decoder guarantees that a key is a string
-		if err := decoder.Decode(&one.value); err != nil {
+		decoded := member{name: name.(string)} // the decoder guarantees that a key is a string
+		if err := decoder.Decode(&decoded.value); err != nil {
 			return nil, errNoObject
 		}
-		if seen[one.name] {
-			return nil, fmt.Errorf("it has %q twice", one.name)
+		if seen[decoded.name] {
+			return nil, fmt.Errorf("it has %q twice", decoded.name)
 		}
-		seen[one.name] = true
-		members = append(members, one)
+		seen[decoded.name] = true
+		members = append(members, decoded)
 	}
 	if _, err := decoder.Token(); err != nil || decoder.InputOffset() != int64(len(bytes.TrimRight(raw, " \t\r\n"))) {
 		return nil, errNoObject

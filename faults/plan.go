@@ -174,16 +174,16 @@ type Happened struct {
 func (p *Plan) Happened() []Happened {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var all []Happened
+	var happened []Happened
 	for kind, n := range p.happened {
 		if kind.layer == taking && kind.tenant == "" {
-			all = append(all, Happened{kind.where, kind.on, n})
+			happened = append(happened, Happened{kind.where, kind.on, n})
 		}
 	}
-	slices.SortFunc(all, func(a, b Happened) int {
+	slices.SortFunc(happened, func(a, b Happened) int {
 		return cmp.Or(strings.Compare(a.Where, b.Where), strings.Compare(a.On, b.On))
 	})
-	return all
+	return happened
 }
 
 // faulty reports whether the plan has any fault for a location.

@@ -29,13 +29,13 @@ func Forget(ctx context.Context, store tokenstore.Store, consents *Consents, own
 	if err != nil {
 		return nil, err
 	}
-	var all []Forgotten
+	var forgotten []Forgotten
 	var errs error
 	for _, key := range ownershipLast(keys) {
 		switch {
 		case isGrant(key):
 			deleted, err := forgetGrant(ctx, store, key)
-			all = append(all, deleted...)
+			forgotten = append(forgotten, deleted...)
 			errs = errors.Join(errs, err)
 		case isConsent(key):
 			errs = errors.Join(errs, endConsent(ctx, store, key))
@@ -44,7 +44,7 @@ func Forget(ctx context.Context, store tokenstore.Store, consents *Consents, own
 			errs = errors.Join(errs, store.Delete(ctx, key, 0))
 		}
 	}
-	return all, errs
+	return forgotten, errs
 }
 
 // forgetGrant deletes a grant's record, even if it is unreadable. Another process may store a refreshed token just then, which

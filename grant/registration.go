@@ -143,19 +143,19 @@ func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oa
 	// The new client also gets the old one's scopes. Otherwise two Specs with different scopes would replace each
 	// other's client forever. Grants of the old client keep working, because each has a copy of it.
 	var replaced uint64
-	all := requested
+	scopes := requested
 	if known != nil {
 		replaced = known.version
 		if len(known.Scopes) < maxRegisteredScopes {
-			all.Scopes = union(known.Scopes, requested.Scopes)
+			scopes.Scopes = union(known.Scopes, requested.Scopes)
 		}
 	}
-	made, err := oauthClient.Register(ctx, server, all)
-	if len(all.Scopes) > len(requested.Scopes) && mayRejectScopes(err) { // an old scope may no longer exist
-		all = requested
-		made, err = oauthClient.Register(ctx, server, all)
+	made, err := oauthClient.Register(ctx, server, scopes)
+	if len(scopes.Scopes) > len(requested.Scopes) && mayRejectScopes(err) { // an old scope may no longer exist
+		scopes = requested
+		made, err = oauthClient.Register(ctx, server, scopes)
 	}
-	if len(all.Scopes) > 0 && mayRejectScopes(err) { // some servers assign the scopes themselves
+	if len(scopes.Scopes) > 0 && mayRejectScopes(err) { // some servers assign the scopes themselves
 		unscoped := requested
 		unscoped.Scopes = nil
 		made, err = oauthClient.Register(ctx, server, unscoped)
@@ -172,7 +172,7 @@ func (r *Registrations) register(ctx context.Context, store tokenstore.Store, oa
 		Secret:       made.Secret.Reveal(),
 		Method:       made.Method,
 		Expires:      made.SecretExpires,
-		Scopes:       all.Scopes,
+		Scopes:       scopes.Scopes,
 		RedirectURIs: requested.RedirectURIs,
 	})
 	if err != nil {

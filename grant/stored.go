@@ -47,9 +47,9 @@ func List(ctx context.Context, store tokenstore.Store, owner tokenstore.Owner) (
 		if err == nil && value.Version == 0 {
 			continue // deleted since it was listed
 		}
-		one := describe(key, value)
-		if other, found := newest[key.Owner]; !found || one.ObtainedAt.After(other.ObtainedAt) {
-			newest[key.Owner] = one
+		stored := describe(key, value)
+		if other, found := newest[key.Owner]; !found || stored.ObtainedAt.After(other.ObtainedAt) {
+			newest[key.Owner] = stored
 		}
 	}
 	return slices.SortedFunc(maps.Values(newest), func(a, b Stored) int {
@@ -60,17 +60,17 @@ func List(ctx context.Context, store tokenstore.Store, owner tokenstore.Owner) (
 func describe(key tokenstore.Key, value tokenstore.Record) Stored {
 	id, _, _ := strings.Cut(strings.TrimPrefix(key.Name, grantPrefix), "/")
 	r, err := decode(value)
-	one := Stored{
+	stored := Stored{
 		ID:         id,
 		Scope:      messages.Scope{Tenant: key.Tenant, Principal: key.Principal},
 		URL:        key.URL,
 		Unreadable: err != nil,
 	}
 	if err == nil {
-		one.Issuer = r.server.Issuer
-		one.Scopes = r.scopes
-		one.ObtainedAt = r.obtained
-		one.ValidUntil = r.expires
+		stored.Issuer = r.server.Issuer
+		stored.Scopes = r.scopes
+		stored.ObtainedAt = r.obtained
+		stored.ValidUntil = r.expires
 	}
-	return one
+	return stored
 }

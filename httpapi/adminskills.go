@@ -128,8 +128,8 @@ func (d detachedSkills) detachSkill(entry jsonObject) error {
 
 // restore puts the detached skills back into a decoded Spec.
 func (d detachedSkills) restore(written *spec.Spec) {
-	for i, one := range written.Skills {
-		if skill, found := d[one.Digest]; found {
+	for i, edited := range written.Skills {
+		if skill, found := d[edited.Digest]; found {
 			written.Skills[i] = skill
 		}
 	}

@@ -22,9 +22,9 @@ func (a *API) listConnections(r request) (response, error) {
 	connections, err := a.Runtime.Connections(r.Context(), tenant)
 	mask := a.urlMask(r)
 	visible := []report.Connection{}
-	for _, one := range connections {
-		if r.caller.Sees(one.Scope) && (principal == "" || principal == one.Scope.Principal) {
-			visible = append(visible, mask.connection(report.ConnectionOf(one)))
+	for _, connection := range connections {
+		if r.caller.Sees(connection.Scope) && (principal == "" || principal == connection.Scope.Principal) {
+			visible = append(visible, mask.connection(report.ConnectionOf(connection)))
 		}
 	}
 	return listOf("connections", visible), err
@@ -46,29 +46,29 @@ func (a *API) ownConnection(r request, verb string) (psych.Connection, error) {
 		return psych.Connection{}, err
 	}
 	id := r.PathValue("connection")
-	for _, one := range connections {
+	for _, connection := range connections {
 		switch {
-		case one.ID != id || !r.caller.Sees(one.Scope):
-		case one.Scope != r.caller.Scope && !r.caller.Is(access.Operator):
+		case connection.ID != id || !r.caller.Sees(connection.Scope):
+		case connection.Scope != r.caller.Scope && !r.caller.Is(access.Operator):
 			return psych.Connection{}, forbidden("only an operator may " + verb + " the connections of others")
 		default:
-			return one, nil
+			return connection, nil
 		}
 	}
 	return psych.Connection{}, notFound("there is no connection " + id)
 }
 
 func (a *API) closeByID(r request, by func(context.Context, messages.Scope, string) (int, error)) (response, error) {
-	one, err := a.ownConnection(r, "close")
+	connection, err := a.ownConnection(r, "close")
 	if err != nil {
 		return response{}, err
 	}
-	if one.Scope.Principal == "" {
+	if connection.Scope.Principal == "" {
 		// This connection has no principal. Runtime.Reconnect and Runtime.Disconnect take that to mean all of the
 		// tenant's principals, and Disconnect would delete all their grants.
 		return response{}, forbidden("this connection belongs to the tenant as a whole; closing it would also close the connections of all its users")
 	}
-	count, err := by(r.Context(), one.Scope, one.URL)
+	count, err := by(r.Context(), connection.Scope, connection.URL)
 	return response{body: map[string]int{"closed": count}}, err
 }
 
@@ -90,7 +90,7 @@ func (a *API) admitListing(r request) error {
 
 // refresh fetches a connection's tool list again.
 func (a *API) refresh(r request) (response, error) {
-	one, err := a.ownConnection(r, "refresh")
+	connection, err := a.ownConnection(r, "refresh")
 	if err == nil {
 		err = a.admitListing(r)
 	}
@@ -99,6 +99,6 @@ func (a *API) refresh(r request) (response, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	tools, err := a.Runtime.RefreshConnection(ctx, one)
+	tools, err := a.Runtime.RefreshConnection(ctx, connection)
 	return response{body: map[string]int{"tools": tools}}, err
 }

@@ -88,7 +88,7 @@ func (a *API) conversationsOfThread(r request, filter journal.Filter, threads []
 		ids = append(ids, conversation.ThreadID(owner, filter.Spec, threads[0]))
 	}
 	seen := map[string]bool{}
-	one := filter
+	ofConversation := filter
 	for _, id := range ids {
 		filteredOut := filter.Conversation != "" && filter.Conversation != id
 		pageFull := len(found) >= cmp.Or(filter.Limit, journal.DefaultLimit)
@@ -96,8 +96,8 @@ func (a *API) conversationsOfThread(r request, filter journal.Filter, threads []
 			continue
 		}
 		seen[id] = true
-		one.Conversation = id
-		matches, err := a.Runtime.Runs().Conversations(r.Context(), one)
+		ofConversation.Conversation = id
+		matches, err := a.Runtime.Runs().Conversations(r.Context(), ofConversation)
 		if err != nil {
 			return nil, err
 		}

@@ -59,8 +59,8 @@ func (a *API) startDraft(r request) (response, error) {
 		return response{}, err
 	}
 	draft := agentrun.Draft{Version: version, Owner: r.managedTenant()}
-	to := a.draftTarget(r, draft)
-	if _, err := body.request(r, to); err != nil { // a bad message must not store skills
+	target := a.draftTarget(r, draft)
+	if _, err := body.request(r, target); err != nil { // a bad message must not store skills
 		return response{}, err
 	}
 	if draft.Owner != admin.Platform {
@@ -84,11 +84,11 @@ func (a *API) startDraft(r request) (response, error) {
 		return response{}, err
 	}
 	if body.Conversation == "" {
-		return a.admit(r, to, body.userInput, "")
+		return a.admit(r, target, body.userInput, "")
 	}
 	message := conversation.Message{Conversation: body.Conversation, Mode: body.Mode}
 	message.Choices = []string{"draft " + version.Hash()}
-	return a.deliver(r, to, body.userInput, message)
+	return a.deliver(r, target, body.userInput, message)
 }
 
 // parseDraft parses a definition that is a JSON object, or a string of YAML.
@@ -111,16 +111,16 @@ func (r request) parseDraft(definition json.RawMessage) (spec.Version, error) {
 }
 
 func (a *API) draftTarget(r request, draft agentrun.Draft) target {
-	to := target{version: draft.Version, draft: func(ctx context.Context, runID string) error {
+	forDraft := target{version: draft.Version, draft: func(ctx context.Context, runID string) error {
 		if err := a.admin(r).RecordDraft(ctx, draft.Version, runID); err != nil {
 			return err
 		}
 		return a.service(r).RecordAuthor(ctx, runID, r.token())
 	}}
 	if r.caller.Is(access.Operator) {
-		to.owner = draft.Owner
+		forDraft.owner = draft.Owner
 	}
-	return to
+	return forDraft
 }
 
 // label returns the metadata to store with a message. If an operator is trying a draft, it adds the tenant that owns

@@ -25,7 +25,7 @@ func (a *API) setFeedback(r request, found journal.Summary) (response, error) {
 func (a *API) listFeedback(r request, found journal.Summary) (response, error) {
 	given, err := a.Runtime.Runs().Feedback(r.Context(), found.RunID)
 	if !r.caller.Is(access.Approver) && !r.caller.Is(access.Operator) {
-		given = slices.DeleteFunc(given, func(one journal.Feedback) bool { return one.By != r.caller.Scope })
+		given = slices.DeleteFunc(given, func(feedback journal.Feedback) bool { return feedback.By != r.caller.Scope })
 	}
 	return listOf("feedback", given), err
 }

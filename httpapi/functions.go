@@ -33,16 +33,16 @@ func (f *functions) UnmarshalJSON(data []byte) (err error) {
 
 func (f functions) clientTools() []journal.ClientTool {
 	var tools []journal.ClientTool
-	for _, one := range f {
+	for _, function := range f {
 		// A message that steers a running Run must have the same tools as that Run. A store returns the Run's schemas
 		// without white space, so remove it here too, for that comparison.
 		var schema bytes.Buffer
-		_ = json.Compact(&schema, one.InputSchema) // it fails only if there is no schema
+		_ = json.Compact(&schema, function.InputSchema) // it fails only if there is no schema
 		tools = append(tools, journal.ClientTool{
-			Name:        one.Name,
-			Description: one.Description,
+			Name:        function.Name,
+			Description: function.Description,
 			InputSchema: schema.Bytes(),
-			ReadOnly:    one.ReadOnly,
+			ReadOnly:    function.ReadOnly,
 			Claimable:   true,
 		})
 	}

@@ -23,8 +23,8 @@ func (a *API) listGrants(r request) (response, error) {
 	grants, err := a.Runtime.Grants(r.Context(), grantOwners(r))
 	mask := a.urlMask(r)
 	listed := make([]report.StoredGrant, len(grants))
-	for i, one := range grants {
-		listed[i] = mask.grant(report.StoredGrantOf(one))
+	for i, grant := range grants {
+		listed[i] = mask.grant(report.StoredGrantOf(grant))
 	}
 	return listOf("grants", listed), err
 }
@@ -44,9 +44,9 @@ func (a *API) addGrantIDs(r request, servers []describedServer, declared []spec.
 		return err
 	}
 	ids := map[string]string{}
-	for _, one := range grants {
-		if one.Scope == r.caller.Scope { // an empty principal matches every user
-			ids[one.URL] = one.ID
+	for _, grant := range grants {
+		if grant.Scope == r.caller.Scope { // an empty principal matches every user
+			ids[grant.URL] = grant.ID
 		}
 	}
 	for i, server := range servers {
@@ -87,7 +87,7 @@ func (a *API) findGrant(r request, id string) (psych.StoredGrant, error) {
 		if err != nil {
 			return psych.StoredGrant{}, err
 		}
-		if at := slices.IndexFunc(grants, func(one psych.StoredGrant) bool { return one.ID == id }); at >= 0 {
+		if at := slices.IndexFunc(grants, func(grant psych.StoredGrant) bool { return grant.ID == id }); at >= 0 {
 			return grants[at], nil
 		}
 	}

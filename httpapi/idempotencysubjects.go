@@ -74,7 +74,7 @@ func feedbackSubject(a *API, r request, _ *idempotency.Receipt) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	own := slices.IndexFunc(given, func(one journal.Feedback) bool { return one.By == r.caller.Scope })
+	own := slices.IndexFunc(given, func(feedback journal.Feedback) bool { return feedback.By == r.caller.Scope })
 	if own < 0 {
 		return nil, notFound("the feedback has been deleted")
 	}

@@ -34,13 +34,13 @@ type userInput struct {
 	Tools        functions `json:"tools"`
 }
 
-// request validates the message, and converts it to the [admission.Request] that starts a Run of the Version in to.
-func (u userInput) request(r request, to target) (admission.Request, error) {
-	imported, err := u.checkContext(to.version)
+// request validates the message, and converts it to the [admission.Request] that starts a Run of the target's Version.
+func (u userInput) request(r request, target target) (admission.Request, error) {
+	imported, err := u.checkContext(target.version)
 	if err != nil {
 		return admission.Request{}, err
 	}
-	metadata, err := to.label(u.Metadata)
+	metadata, err := target.label(u.Metadata)
 	if err != nil {
 		return admission.Request{}, err
 	}
@@ -54,8 +54,8 @@ func (u userInput) request(r request, to target) (admission.Request, error) {
 		ClientTools:  u.Tools.clientTools(),
 		TimeZone:     u.TimeZone,
 		Key:          r.Header.Get("Idempotency-Key"),
-		Draft:        to.draft,
-		Repeats:      to.repeats,
+		Draft:        target.draft,
+		Repeats:      target.repeats,
 	}, err
 }
 

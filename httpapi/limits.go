@@ -52,15 +52,15 @@ func (l *limits) admit(tenant string) error {
 	defer l.mu.Unlock()
 	if now.Sub(l.swept) > bucketTTL {
 		l.swept = now
-		maps.DeleteFunc(l.buckets, func(_ string, one *bucket) bool { return now.Sub(one.used) > bucketTTL })
+		maps.DeleteFunc(l.buckets, func(_ string, bucket *bucket) bool { return now.Sub(bucket.used) > bucketTTL })
 	}
-	one, known := l.buckets[tenant]
+	tenantBucket, known := l.buckets[tenant]
 	if !known {
-		one = &bucket{Limiter: rate.NewLimiter(rate.Limit(l.rate), l.burst)}
-		l.buckets[tenant] = one
+		tenantBucket = &bucket{Limiter: rate.NewLimiter(rate.Limit(l.rate), l.burst)}
+		l.buckets[tenant] = tenantBucket
 	}
-	one.used = now
-	if one.AllowN(now, 1) {
+	tenantBucket.used = now
+	if tenantBucket.AllowN(now, 1) {
 		return nil
 	}
 	return tooMany("the tenant's rate limit is exceeded; try again later")

@@ -50,8 +50,8 @@ func (a *API) listMemory(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	all, err := memory.List(r.Context())
-	files := slices.DeleteFunc(append([]journal.MemoryFile{}, all...), func(file journal.MemoryFile) bool { return !strings.HasPrefix(file.Path, r.PathValue("path")) })
+	listed, err := memory.List(r.Context())
+	files := slices.DeleteFunc(append([]journal.MemoryFile{}, listed...), func(file journal.MemoryFile) bool { return !strings.HasPrefix(file.Path, r.PathValue("path")) })
 	return response{body: map[string]any{"files": files}}, err
 }
 

@@ -30,9 +30,9 @@ func (a *API) sendMessage(r request) (response, error) {
 	if newest.Draft || !a.service(r).Features().Has.Grouper { // an older custom store does not index drafts
 		draftID = newest.RunID
 	}
-	to, err := a.continued(r, draftID, newest.Spec)
+	target, err := a.continued(r, draftID, newest.Spec)
 	if err != nil {
-		to, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
+		target, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
 			return a.service(r).FirstMessage(r.Context(), newest.Conversation, key)
 		})
 	}
@@ -48,7 +48,7 @@ func (a *API) sendMessage(r request) (response, error) {
 			return response{}, err
 		}
 	}
-	return a.deliver(r, to, body.userInput, message)
+	return a.deliver(r, target, body.userInput, message)
 }
 
 // findOwnConversation returns the newest Run of a conversation to which the caller may send a message.
@@ -68,16 +68,16 @@ func (a *API) findOwnConversation(r request, id string) (*journal.RunInfo, error
 
 // deliver sends a message to a conversation or thread, and responds with the Run that receives it. The caller sets the
 // conversation, the mode, a branch and any choices in message, and deliver adds the validated input.
-func (a *API) deliver(r request, to target, input userInput, message conversation.Message) (_ response, err error) {
+func (a *API) deliver(r request, target target, input userInput, message conversation.Message) (_ response, err error) {
 	position := message.Request
-	if message.Request, err = input.request(r, to); err != nil {
+	if message.Request, err = input.request(r, target); err != nil {
 		return response{}, err
 	}
 	message.Choices = position.Choices
 	message.Follows = position.Follows
 	message.Supersede = position.Supersede
 	return a.launch(r, input.responseMode, func(ctx context.Context) (string, error) {
-		delivered, err := a.service(r).Agent(to.version).Send(ctx, message)
+		delivered, err := a.service(r).Agent(target.version).Send(ctx, message)
 		message = conversation.Message{} // free the attachments, because the request may wait for a long time
 		if errors.Is(err, conversation.ErrQueueFull) {
 			err = tooMany(err.Error())

@@ -52,9 +52,9 @@ func (a *API) startRun(r request) (response, error) {
 		return response{}, err
 	}
 	version, err := a.visibleSpec(r, body.Spec)
-	to := target{version: version}
+	published := target{version: version}
 	if err != nil {
-		to, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
+		published, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
 			return a.findFirstStart(r, body.Spec, body.Thread, key)
 		})
 	}
@@ -62,9 +62,9 @@ func (a *API) startRun(r request) (response, error) {
 		return response{}, err
 	}
 	if body.Thread != nil {
-		return a.startInThread(r, to, *body.Thread, body.userInput)
+		return a.startInThread(r, published, *body.Thread, body.userInput)
 	}
-	return a.admit(r, to, body.userInput, "")
+	return a.admit(r, published, body.userInput, "")
 }
 
 // findFirstStart returns the Run of the named Spec that an earlier start with the same idempotency key has created or
@@ -107,16 +107,16 @@ func (a *API) followUp(r request, before journal.Summary) (response, error) {
 	if err := r.readUpTo(&body, maxInputBody); err != nil {
 		return response{}, err
 	}
-	to, err := a.continued(r, before.RunID, before.Spec)
+	target, err := a.continued(r, before.RunID, before.Spec)
 	if err != nil {
-		to, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
+		target, err = targetOfRepeat(r, err, func(key string) (agentrun.FirstUse, error) {
 			return a.service(r).FirstStart(r.Context(), r.Pattern, key, true)
 		})
 	}
 	if err != nil {
 		return response{}, err
 	}
-	return a.admit(r, to, body, before.RunID)
+	return a.admit(r, target, body, before.RunID)
 }
 
 // retry starts a new Run that continues an earlier Run, the argument before. It uses the currently published Version of
@@ -134,13 +134,13 @@ func (a *API) retry(r request, before journal.Summary) (response, error) {
 	if err := r.readOptional(&mode); err != nil {
 		return response{}, err
 	}
-	to, err := a.ownDraft(r, before.RunID)
+	target, err := a.ownDraft(r, before.RunID)
 	if err != nil {
 		return response{}, err
 	}
-	if to.draft == nil {
+	if target.draft == nil {
 		var published bool
-		to.version, published, err = a.service(r).Engine.FindSpec(r.Context(), before.Scope.Tenant, before.Spec, a.Specs())
+		target.version, published, err = a.service(r).Engine.FindSpec(r.Context(), before.Scope.Tenant, before.Spec, a.Specs())
 		if err != nil {
 			return response{}, err
 		}
@@ -149,7 +149,7 @@ func (a *API) retry(r request, before journal.Summary) (response, error) {
 		}
 	}
 	return a.launch(r, mode, func(ctx context.Context) (string, error) {
-		return a.service(r).Agent(to.version).Retry(ctx, before.RunID, to.draft)
+		return a.service(r).Agent(target.version).Retry(ctx, before.RunID, target.draft)
 	})
 }
 
@@ -173,14 +173,14 @@ func (a *API) accepting() error {
 
 // admit validates a message, queues a Run for it in the caller's Scope, and responds with that Run. If follows is not
 // empty, it is the ID of the Run whose conversation the new one continues.
-func (a *API) admit(r request, to target, message userInput, follows string) (response, error) {
-	wanted, err := message.request(r, to)
+func (a *API) admit(r request, target target, message userInput, follows string) (response, error) {
+	wanted, err := message.request(r, target)
 	if err != nil {
 		return response{}, err
 	}
 	wanted.Follows = follows
 	return a.launch(r, message.responseMode, func(ctx context.Context) (string, error) {
 		defer func() { wanted = admission.Request{} }() // free the attachments before a long wait for the Run
-		return a.service(r).Agent(to.version).StartOnce(ctx, r.Pattern, wanted)
+		return a.service(r).Agent(target.version).StartOnce(ctx, r.Pattern, wanted)
 	})
 }

@@ -32,11 +32,11 @@ func ownURLs(client admin.Client, tenant string) map[string]bool {
 	urls := map[string]bool{}
 	for page := (admin.Page{}); ; {
 		specs, next, err := client.UsableSpecs(tenant, page)
-		for _, one := range specs {
-			if one.Tenant != tenant || tenant == admin.Platform {
+		for _, usable := range specs {
+			if usable.Tenant != tenant || tenant == admin.Platform {
 				continue
 			}
-			for _, member := range one.Version.Tree() {
+			for _, member := range usable.Version.Tree() {
 				for _, server := range report.ServersOf(member.Spec()) {
 					urls[server.URL] = true
 				}
@@ -76,25 +76,25 @@ func (m urlMask) servers(servers []report.Server) []report.Server {
 	return servers
 }
 
-func (m urlMask) connection(one report.Connection) report.Connection {
-	m.apply(&one.URL, append(grantTexts(one.Grant), &one.LastError)...)
-	return one
+func (m urlMask) connection(connection report.Connection) report.Connection {
+	m.apply(&connection.URL, append(grantTexts(connection.Grant), &connection.LastError)...)
+	return connection
 }
 
-func (m urlMask) grant(one report.StoredGrant) report.StoredGrant {
-	m.apply(&one.URL, &one.Issuer)
-	return one
+func (m urlMask) grant(grant report.StoredGrant) report.StoredGrant {
+	m.apply(&grant.URL, &grant.Issuer)
+	return grant
 }
 
-func (m urlMask) probe(one report.Probe) report.Probe {
-	texts := grantTexts(one.Grant)
-	if one.Error != nil {
-		texts = append(texts, &one.Error.Message)
+func (m urlMask) probe(probe report.Probe) report.Probe {
+	texts := grantTexts(probe.Grant)
+	if probe.Error != nil {
+		texts = append(texts, &probe.Error.Message)
 	}
-	one.Warnings = slices.Clone(one.Warnings)
-	for i := range one.Warnings {
-		texts = append(texts, &one.Warnings[i])
+	probe.Warnings = slices.Clone(probe.Warnings)
+	for i := range probe.Warnings {
+		texts = append(texts, &probe.Warnings[i])
 	}
-	m.apply(&one.URL, texts...)
-	return one
+	m.apply(&probe.URL, texts...)
+	return probe
 }

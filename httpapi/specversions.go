@@ -73,7 +73,7 @@ func (a *API) findVersion(c admin.Client, r request) (spec.Version, error) {
 func findPublished(ctx context.Context, c admin.Client, tenant, name, hash string) (*admin.Spec, error) {
 	for page := (admin.Page{}); ; {
 		versions, next, err := c.SpecVersions(ctx, tenant, name, page)
-		if i := slices.IndexFunc(versions, func(one admin.Spec) bool { return one.Version == hash }); i >= 0 {
+		if i := slices.IndexFunc(versions, func(published admin.Spec) bool { return published.Version == hash }); i >= 0 {
 			return &versions[i], nil
 		}
 		page.After = next
@@ -95,7 +95,7 @@ func (*API) readSpecVersion(_ request, version spec.Version) (response, error) {
 // dir is the skill's directory, with which each file's path starts.
 func (a *API) skillFiles(r request, version spec.Version) (root filetree.Root, files []journal.File, dir string, err error) {
 	skills := skillstore.All(version.Spec())
-	i := slices.IndexFunc(skills, func(one spec.Skill) bool { return one.Digest == r.PathValue("digest") })
+	i := slices.IndexFunc(skills, func(listed spec.Skill) bool { return listed.Digest == r.PathValue("digest") })
 	if i < 0 {
 		return nil, nil, "", notFound("the Version has no skill with that digest")
 	}

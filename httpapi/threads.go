@@ -69,7 +69,7 @@ func writeHistory(out *jsonStream, load historyLoader) error {
 }
 
 // startInThread queues a message in one of the caller's threads, which it creates if necessary.
-func (a *API) startInThread(r request, to target, thread string, input userInput) (response, error) {
+func (a *API) startInThread(r request, target target, thread string, input userInput) (response, error) {
 	label := labels{runindex.ThreadLabel: thread}
 	if thread == "" || len(thread) > maxThread || runmeta.Check(label) != nil {
 		return response{}, invalid("thread must be 1 to %d bytes of UTF-8 without NUL characters; omit it to start a conversation without one", maxThread)
@@ -77,16 +77,16 @@ func (a *API) startInThread(r request, to target, thread string, input userInput
 	if _, reserved := input.Metadata[runindex.ThreadLabel]; reserved {
 		return response{}, invalid("the metadata key %s is reserved", runindex.ThreadLabel)
 	}
-	id, err := a.chatService(r, to.version).ConversationOf(r.Context(), thread)
+	id, err := a.chatService(r, target.version).ConversationOf(r.Context(), thread)
 	if err != nil {
 		return response{}, err
 	}
 	if id == thread {
-		return a.deliver(r, to, input, conversation.Message{Conversation: id})
+		return a.deliver(r, target, input, conversation.Message{Conversation: id})
 	}
 	maps.Copy(label, input.Metadata)
 	input.Metadata = label
-	return a.deliver(r, to, input, conversation.Message{Thread: thread})
+	return a.deliver(r, target, input, conversation.Message{Thread: thread})
 }
 
 // cancelThread cancels the unfinished Run of one of the caller's threads, if it has one.

@@ -37,11 +37,11 @@ type StoredAt struct {
 // for a gap or a corrupt record.
 func (d *Decoder) Log(runID string, after int64, stored []StoredAt) ([]Record, error) {
 	var records []Record
-	for i, one := range stored {
-		if one.Seq != max(after, 0)+int64(i)+1 {
-			return nil, &Contradiction{RunID: runID, Seq: one.Seq, Why: "a record before it is missing"}
+	for i, storedRecord := range stored {
+		if storedRecord.Seq != max(after, 0)+int64(i)+1 {
+			return nil, &Contradiction{RunID: runID, Seq: storedRecord.Seq, Why: "a record before it is missing"}
 		}
-		record, err := d.Decode(runID, one.Seq, one.Stored)
+		record, err := d.Decode(runID, storedRecord.Seq, storedRecord.Stored)
 		if err != nil {
 			return nil, err
 		}

@@ -160,13 +160,13 @@ func (u UnknownWrite) merge(other UnknownWrite) UnknownWrite {
 		open, cleared := countCalls(calls)
 		ownOpen, ownCleared := u.count()
 		otherOpen, otherCleared := other.count()
-		all := max(ownOpen+ownCleared, otherOpen+otherCleared)
+		total := max(ownOpen+ownCleared, otherOpen+otherCleared)
 		if isNew := len(calls) == len(u.EarlierCalls())+len(other.EarlierCalls()); isNew {
-			all = ownOpen + ownCleared + otherOpen + otherCleared
+			total = ownOpen + ownCleared + otherOpen + otherCleared
 		}
 		allCleared := max(ownCleared, otherCleared, cleared)
 		merged.UnlistedCleared = allCleared - cleared
-		merged.UnlistedOpen = max(0, all-allCleared-open)
+		merged.UnlistedOpen = max(0, total-allCleared-open)
 	}
 	return merged.WithEarlierCalls(calls)
 }

@@ -143,10 +143,10 @@ func (d *Decoder) history(digest string) ([]model.Message, error) {
 		return nil, err
 	}
 	history := make([]model.Message, len(kept))
-	for i, one := range kept {
-		history[i] = one.Message
-		if one.Long != "" {
-			text, err := d.read(one.Long)
+	for i, message := range kept {
+		history[i] = message.Message
+		if message.Long != "" {
+			text, err := d.read(message.Long)
 			if err != nil {
 				return nil, err
 			}

@@ -168,11 +168,11 @@ func (s *State) Waiting() []Call {
 // All returns the current response's calls in request order, each followed by its program's
 // calls.
 func (s *State) All() []Call {
-	var all []Call
+	var calls []Call
 	for _, call := range s.Calls {
-		all = append(append(all, call), call.Nested...)
+		calls = append(append(calls, call), call.Nested...)
 	}
-	return all
+	return calls
 }
 
 // Call returns the current turn's call with the given ID, including programs' calls and [Call.ChildWaits], or nil.

@@ -140,18 +140,18 @@ func decodeWarnings(encoded JSON) []model.Warning {
 func (s *State) PrepareWarnings(entries []Entry, admit func(model.Warning) bool) {
 	var earlier []model.Warning
 	for i, entry := range entries {
-		all := s.warningsIn(entry)
-		if len(all) == 0 {
+		warnings := s.warningsIn(entry)
+		if len(warnings) == 0 {
 			continue
 		}
 		wait, _ := entry.(Suspended)
 		isInherited := entry.Type() == TypeChildFinished || wait.Origin != Origin{}
 		var kept []model.Warning
-		for _, one := range all {
-			isNew := (s.acceptsWarning(one) || s.hasOnlyInherited(one)) && !warning.Contains(earlier, one)
-			if isNew && (admit == nil || isInherited || admit(one)) {
-				kept = append(kept, one)
-				earlier = append(earlier, one)
+		for _, candidate := range warnings {
+			isNew := (s.acceptsWarning(candidate) || s.hasOnlyInherited(candidate)) && !warning.Contains(earlier, candidate)
+			if isNew && (admit == nil || isInherited || admit(candidate)) {
+				kept = append(kept, candidate)
+				earlier = append(earlier, candidate)
 			}
 		}
 		entries[i] = replaceWarnings(entry, kept)
@@ -212,28 +212,28 @@ func (s *State) isUnknownWrite(finished ToolCallFinished) bool {
 // hasOnlyInherited reports whether a warning is about a tool's unknown write, and the Run has only inherited such writes
 // of that tool from the Run that it retries. The metrics do not count an inherited warning. So if the Run loses a write
 // of its own, it must record the warning again.
-func (s *State) hasOnlyInherited(one model.Warning) bool {
-	if s.Started == nil || warning.Code(one.Code) != warning.WriteUnknown {
+func (s *State) hasOnlyInherited(candidate model.Warning) bool {
+	if s.Started == nil || warning.Code(candidate.Code) != warning.WriteUnknown {
 		return false
 	}
-	ofTool := func(call UnknownCall) bool { return call.Name == one.Subject }
+	ofTool := func(call UnknownCall) bool { return call.Name == candidate.Subject }
 	own := s.UnknownCalls[min(len(s.Started.UnknownCalls), len(s.UnknownCalls)):]
 	return slices.ContainsFunc(s.Started.UnknownCalls, ofTool) && !slices.ContainsFunc(own, ofTool)
 }
 
-func (s *State) acceptsWarning(one model.Warning) bool {
+func (s *State) acceptsWarning(candidate model.Warning) bool {
 	if len(s.WarningDetails) < maxWarnings {
-		return !warning.Contains(s.WarningDetails, one)
+		return !warning.Contains(s.WarningDetails, candidate)
 	}
-	return !slices.ContainsFunc(s.WarningDetails, func(known model.Warning) bool { return known.Code == one.Code })
+	return !slices.ContainsFunc(s.WarningDetails, func(known model.Warning) bool { return known.Code == candidate.Code })
 }
 
 // collectLosses adds the warnings of an entry that has just been applied.
 func (s *State) collectLosses(entry Entry) {
-	for _, one := range s.warningsIn(entry) {
-		if s.acceptsWarning(one) {
-			s.WarningDetails = append(s.WarningDetails, one)
-			s.Warnings = append(s.Warnings, one.Text)
+	for _, candidate := range s.warningsIn(entry) {
+		if s.acceptsWarning(candidate) {
+			s.WarningDetails = append(s.WarningDetails, candidate)
+			s.Warnings = append(s.Warnings, candidate.Text)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func (s *Server) checkMediaTypes(r Request) int {
 	}
 	accept := strings.Join(r.Header.Values("Accept"), ",")
 	for _, media := range wanted {
-		if !slices.ContainsFunc(strings.Split(accept, ","), func(one string) bool { return isMedia(one, media) }) {
+		if !slices.ContainsFunc(strings.Split(accept, ","), func(accepted string) bool { return isMedia(accepted, media) }) {
 			return http.StatusNotAcceptable
 		}
 	}

@@ -102,8 +102,8 @@ func repeated(form url.Values) string {
 }
 
 func redirectsTo(client Client, uri string) bool {
-	return slices.ContainsFunc(client.RedirectURIs, func(one string) bool {
-		return one == uri || (withoutPort(one) != "" && withoutPort(one) == withoutPort(uri))
+	return slices.ContainsFunc(client.RedirectURIs, func(registered string) bool {
+		return registered == uri || (withoutPort(registered) != "" && withoutPort(registered) == withoutPort(uri))
 	})
 }
 

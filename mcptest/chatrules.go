@@ -31,13 +31,13 @@ func hasImage(message gjson.Result) bool { return message.Get(`content.#(type=="
 
 // currentTurn returns the messages after the last user message.
 func currentTurn(body gjson.Result) []gjson.Result {
-	all := body.Get("messages").Array()
-	for i, m := range slices.Backward(all) {
+	messages := body.Get("messages").Array()
+	for i, m := range slices.Backward(messages) {
 		if m.Get("role").Str == "user" {
-			return all[i+1:]
+			return messages[i+1:]
 		}
 	}
-	return all
+	return messages
 }
 
 func unknownParameter(name string) *rejection {
@@ -153,14 +153,14 @@ func geminiSignatures(body gjson.Result, state signer) *rejection {
 // deepSeekMessages applies the strictest rules that users have reported for DeepSeek: in a request with tools,
 // every assistant message needs reasoning_content, which may be empty.
 func deepSeekMessages(body gjson.Result, _ signer) *rejection {
-	all := body.Get("messages").Array()
-	if i := slices.IndexFunc(all, hasImage); i >= 0 {
+	messages := body.Get("messages").Array()
+	if i := slices.IndexFunc(messages, hasImage); i >= 0 {
 		return badRequest("Failed to deserialize the JSON body into the target type: messages[%d]: unknown variant `image_url`, expected `text`", i)
 	}
 	if !body.Get("tools.0").Exists() || body.Get("thinking.type").Str == "disabled" {
 		return nil
 	}
-	for _, m := range all {
+	for _, m := range messages {
 		if m.Get("role").Str == "assistant" && m.Get("reasoning_content").Type != gjson.String {
 			return badRequest("The `reasoning_content` in the thinking mode must be passed back to the API.")
 		}

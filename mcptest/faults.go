@@ -30,11 +30,11 @@ func Stalls() []Behaviour {
 	}
 }
 
-func wrongStatus() (all []Behaviour) {
+func wrongStatus() (behaviours []Behaviour) {
 	for _, status := range []int{400, 403, 404, 405, 408, 409, 413, 418, 422, 429, 500, 501, 502, 503, 504} {
-		all = append(all, Status(status, "text/html", "<p>No.</p>"))
+		behaviours = append(behaviours, Status(status, "text/html", "<p>No.</p>"))
 	}
-	return append(all,
+	return append(behaviours,
 		Accepted(),
 		Status(http.StatusNoContent, "", "").Named("204"),
 		Unauthorized(`Bearer error="invalid_token"`),

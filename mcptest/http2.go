@@ -142,9 +142,9 @@ func (c *frameConn) Read(p []byte) (int, error) {
 func (c *frameConn) streamOf(body []byte) uint32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, one := range slices.Backward(c.streams) {
-		if bytes.Equal(one.body, body) {
-			return one.id
+	for _, stream := range slices.Backward(c.streams) {
+		if bytes.Equal(stream.body, body) {
+			return stream.id
 		}
 	}
 	return c.streams[len(c.streams)-1].id
@@ -184,7 +184,7 @@ func (c *frameConn) parseFrames(data []byte) {
 
 // appendBody appends payload to the body of the current frame's stream.
 func (c *frameConn) appendBody(payload []byte) {
-	if at := slices.IndexFunc(c.streams, func(one clientStream) bool { return one.id == c.data }); at >= 0 {
+	if at := slices.IndexFunc(c.streams, func(stream clientStream) bool { return stream.id == c.data }); at >= 0 {
 		c.streams[at].body = append(c.streams[at].body, payload...)
 	}
 }

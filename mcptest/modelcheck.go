@@ -38,8 +38,8 @@ func (r *ModelRequest) invalid() string {
 func lacksItems(schema any) bool {
 	object, _ := schema.(map[string]any)
 	properties, _ := object["properties"].(map[string]any)
-	for _, one := range properties {
-		if lacksItems(one) {
+	for _, property := range properties {
+		if lacksItems(property) {
 			return true
 		}
 	}

@@ -148,7 +148,7 @@ func (s *Server) checkToken(r Request) *reply {
 	if rejection := s.rejectProof(r, owner.DPoPKey); rejection != nil {
 		return rejection
 	}
-	missing := slices.DeleteFunc(slices.Clone(needed), func(one string) bool { return slices.Contains(owner.Scopes, one) })
+	missing := slices.DeleteFunc(slices.Clone(needed), func(scope string) bool { return slices.Contains(owner.Scopes, scope) })
 	if len(missing) == 0 {
 		return nil
 	}

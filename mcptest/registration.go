@@ -47,8 +47,8 @@ func (a *AuthorizationServer) register(x *Exchange) reply {
 // stringsOf returns the strings in a JSON array.
 func stringsOf(value any) (list []string) {
 	values, _ := value.([]any)
-	for _, one := range values {
-		if text, ok := one.(string); ok {
+	for _, element := range values {
+		if text, ok := element.(string); ok {
 			list = append(list, text)
 		}
 	}

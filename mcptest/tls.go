@@ -26,8 +26,8 @@ var rootPool = sync.OnceValue(func() *x509.CertPool { return selfSigned().Pool()
 var selfSigned = sync.OnceValue(func() certgen.Pair {
 	hosts := []string{"localhost", "127.0.0.1"}
 	found, _ := net.InterfaceAddrs()
-	for _, one := range found {
-		if network, ok := one.(*net.IPNet); ok {
+	for _, address := range found {
+		if network, ok := address.(*net.IPNet); ok {
 			hosts = append(hosts, network.IP.String())
 		}
 	}

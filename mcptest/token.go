@@ -201,8 +201,8 @@ func (a *AuthorizationServer) refreshGrant(client Client, form url.Values, key s
 	}
 	scopes := token.family.owner.Scopes
 	if requested := strings.Fields(form.Get("scope")); len(requested) > 0 {
-		for _, one := range requested {
-			if !slices.Contains(scopes, one) {
+		for _, scope := range requested {
+			if !slices.Contains(scopes, scope) {
 				return refused(http.StatusBadRequest, "invalid_scope", "a refresh cannot add scopes")
 			}
 		}

@@ -111,23 +111,23 @@ func (b *inbox) deliver(m *inbound, origin *heldCall, respond responder, redacti
 func (b *inbox) onProgress(params gjson.Result, redaction func() redactor) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	to := b.progress[params.Get("progressToken").Str]
+	listener := b.progress[params.Get("progressToken").Str]
 	progress := params.Get("progress")
 	total := params.Get("total").Num
-	if sum := progress.Num + total; to == nil || progress.Type != gjson.Number || math.IsInf(sum, 0) || math.IsNaN(sum) {
+	if sum := progress.Num + total; listener == nil || progress.Type != gjson.Number || math.IsInf(sum, 0) || math.IsNaN(sum) {
 		return
 	}
-	if to.limit == nil && to.verbatim {
-		to.limit = rate.NewLimiter(verbatimRate, verbatimBurst)
-	} else if to.limit == nil {
-		to.limit = rate.NewLimiter(progressRate, progressBurst)
+	if listener.limit == nil && listener.verbatim {
+		listener.limit = rate.NewLimiter(verbatimRate, verbatimBurst)
+	} else if listener.limit == nil {
+		listener.limit = rate.NewLimiter(progressRate, progressBurst)
 	}
-	if to.limit.Allow() {
+	if listener.limit.Allow() {
 		message := redaction().message(params.Get("message").Str)
-		if !to.verbatim || len(message) > maxProgressMessage || !utf8.ValidString(message) {
+		if !listener.verbatim || len(message) > maxProgressMessage || !utf8.ValidString(message) {
 			message = excerpt(message)
 		}
-		to.report(&messages.CallProgress{Progress: progress.Num, Total: total, Message: message})
+		listener.report(&messages.CallProgress{Progress: progress.Num, Total: total, Message: message})
 	}
 }
 

@@ -58,13 +58,13 @@ func (w *wire) redirectRequest(request *http.Request, response *http.Response) *
 	default:
 		return nil
 	}
-	to, err := request.URL.Parse(response.Header.Get("Location"))
-	if err != nil || response.Header.Get("Location") == "" || !hostname.SameOrigin(to, w.target) {
+	location, err := request.URL.Parse(response.Header.Get("Location"))
+	if err != nil || response.Header.Get("Location") == "" || !hostname.SameOrigin(location, w.target) {
 		return nil
 	}
 	next := request.Clone(request.Context())
-	next.URL = to
-	next.Host = to.Host
+	next.URL = location
+	next.Host = location.Host
 	next.Response = response
 	if request.GetBody != nil {
 		if next.Body, err = request.GetBody(); err != nil {

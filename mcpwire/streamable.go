@@ -218,11 +218,11 @@ func (s *streamable) readStream(x *httpExchange, response *http.Response, m *Mes
 
 // await reads events until the reply arrives or the stream fails.
 func (s *streamable) await(x *httpExchange, stream *eventstream.Reader, agreed *negotiated, id int64, m *Message) (outcome, error) {
-	var all outcome
+	var combined outcome
 	for {
 		event, err := stream.Next()
 		if err != nil {
-			return all, err
+			return combined, err
 		}
 		if len(event.Data) == 0 {
 			continue
@@ -232,7 +232,7 @@ func (s *streamable) await(x *httpExchange, stream *eventstream.Reader, agreed *
 			return f, nil
 		}
 		memory.From(x.ctx).RefundTo(chunk * memory.Copies) // only the read buffer remains
-		all.nonRPCError = all.nonRPCError || f.nonRPCError
+		combined.nonRPCError = combined.nonRPCError || f.nonRPCError
 		if err != nil {
 			s.Logger.Debug("skipped an event that is not a JSON-RPC message", zap.String("server", s.Server), zap.Error(err))
 		}

@@ -98,7 +98,7 @@ func hint(raw []byte) *bool {
 func audienceOf(tool *messages.Tool) (model, app bool) {
 	visibility := gjson.GetBytes(rawjson.Member(tool.GetOtherMembers(), "_meta"), "ui.visibility")
 	includes := func(name string) bool {
-		return visibility.Type == gjson.Null || slices.ContainsFunc(visibility.Array(), func(one gjson.Result) bool { return one.Str == name })
+		return visibility.Type == gjson.Null || slices.ContainsFunc(visibility.Array(), func(audience gjson.Result) bool { return audience.Str == name })
 	}
 	return includes("model"), includes("app")
 }

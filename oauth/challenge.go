@@ -52,13 +52,13 @@ func Bearer(fields []string) (Challenge, bool) {
 // ParseChallenges parses WWW-Authenticate fields leniently. It skips malformed parts and
 // truncates oversized input.
 func ParseChallenges(fields []string) []Challenge {
-	var all []Challenge
+	var challenges []Challenge
 	for _, field := range fields[:min(len(fields), maxFields)] {
 		reader := challengeReader{text: field[:min(len(field), maxFieldBytes)]}
 		reader.read()
-		all = append(all, reader.found...)
+		challenges = append(challenges, reader.found...)
 	}
-	return all[:min(len(all), maxChallenges)]
+	return challenges[:min(len(challenges), maxChallenges)]
 }
 
 // knownSchemes start a new challenge after an unquoted value even if the comma is missing.

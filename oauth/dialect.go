@@ -103,15 +103,15 @@ func TokenChallenge(fields []string) Challenge {
 		}
 	}
 	merged, _ := Bearer(fields)
-	for _, one := range ParseChallenges(fields) {
-		if one.Scheme != "bearer" && one.Scheme != "dpop" && one.ResourceMetadata() == "" {
+	for _, challenge := range ParseChallenges(fields) {
+		if challenge.Scheme != "bearer" && challenge.Scheme != "dpop" && challenge.ResourceMetadata() == "" {
 			continue
 		}
-		merged.Scheme = cmp.Or(merged.Scheme, one.Scheme)
+		merged.Scheme = cmp.Or(merged.Scheme, challenge.Scheme)
 		if merged.Params == nil {
 			merged.Params = map[string]string{}
 		}
-		for name, value := range one.Params {
+		for name, value := range challenge.Params {
 			merged.Params[name] = cmp.Or(merged.Params[name], value)
 		}
 	}

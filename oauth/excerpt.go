@@ -33,8 +33,8 @@ func excerpt(text string, limit int) string {
 // redact removes secrets from a server's text, in every encoding that a request may have used. Call it before
 // truncating, which could leave part of a secret.
 func redact(text string, secrets []secret.Text) string {
-	for _, one := range secrets {
-		value := one.Reveal()
+	for _, sensitive := range secrets {
+		value := sensitive.Reveal()
 		if value == "" {
 			continue
 		}

@@ -26,14 +26,14 @@ type Turns map[string][]scripted.Turn
 func Scripts(t testing.TB, version psych.Version, turns Turns) psych.Model {
 	t.Helper()
 	names := map[string]string{}
-	for _, one := range version.Tree() {
-		for _, agent := range one.Spec().Agents {
-			child, _ := one.Agent(agent.Name)
+	for _, subAgent := range version.Tree() {
+		for _, agent := range subAgent.Spec().Agents {
+			child, _ := subAgent.Agent(agent.Name)
 			names[agent.Name] = child.Name()
 		}
 	}
-	for _, one := range version.Tree() {
-		names[one.Name()] = one.Name()
+	for _, agent := range version.Tree() {
+		names[agent.Name()] = agent.Name()
 	}
 	s := &scripts{bySpec: map[string]*script{}}
 	for _, key := range slices.Sorted(maps.Keys(turns)) {
@@ -95,9 +95,9 @@ func (s *scripts) problems() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	problems := slices.Clone(s.errors)
-	for _, one := range s.bySpec {
-		if i := slices.Index(one.used, false); i >= 0 {
-			problems = append(problems, fmt.Sprintf("agent %q did not use turn %d of its %d", one.key, i+1, len(one.turns)))
+	for _, script := range s.bySpec {
+		if i := slices.Index(script.used, false); i >= 0 {
+			problems = append(problems, fmt.Sprintf("agent %q did not use turn %d of its %d", script.key, i+1, len(script.turns)))
 		}
 	}
 	slices.Sort(problems)

@@ -36,26 +36,26 @@ type Connection struct {
 }
 
 // ConnectionOf converts a connection's status.
-func ConnectionOf(one psych.Connection) Connection {
-	_, shown := displayURL(one.URL)
+func ConnectionOf(connection psych.Connection) Connection {
+	_, shown := displayURL(connection.URL)
 	return Connection{
-		ID:             one.ID,
-		Scope:          one.Scope,
-		Server:         one.Server,
+		ID:             connection.ID,
+		Scope:          connection.Scope,
+		Server:         connection.Server,
 		URL:            shown,
 		ServerID:       serverID(shown),
-		Transport:      string(one.Transport),
-		State:          one.State,
-		Revision:       one.Revision,
-		Tools:          one.Tools,
-		CatalogueAgeMS: one.CatalogueAge.Milliseconds(),
-		CatalogueTTLMS: one.CatalogueTTL.Milliseconds(),
-		Breaker:        one.Breaker,
-		LastError:      one.LastError,
-		CallsInFlight:  one.CallsInFlight,
-		CallsWaiting:   one.CallsWaiting,
-		Restarts:       one.Restarts,
-		Grant:          grantOf(one.Grant),
-		Node:           one.Node,
+		Transport:      string(connection.Transport),
+		State:          connection.State,
+		Revision:       connection.Revision,
+		Tools:          connection.Tools,
+		CatalogueAgeMS: connection.CatalogueAge.Milliseconds(),
+		CatalogueTTLMS: connection.CatalogueTTL.Milliseconds(),
+		Breaker:        connection.Breaker,
+		LastError:      connection.LastError,
+		CallsInFlight:  connection.CallsInFlight,
+		CallsWaiting:   connection.CallsWaiting,
+		Restarts:       connection.Restarts,
+		Grant:          grantOf(connection.Grant),
+		Node:           connection.Node,
 	}
 }

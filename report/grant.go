@@ -70,20 +70,20 @@ type StoredGrant struct {
 }
 
 // StoredGrantOf returns the JSON form of a stored grant.
-func StoredGrantOf(one psych.StoredGrant) StoredGrant {
+func StoredGrantOf(stored psych.StoredGrant) StoredGrant {
 	shown := StoredGrant{
-		ID:         one.ID,
-		Scope:      one.Scope,
-		Unreadable: one.Unreadable,
-		Issuer:     one.Issuer,
-		Scopes:     append([]string{}, one.Scopes...),
+		ID:         stored.ID,
+		Scope:      stored.Scope,
+		Unreadable: stored.Unreadable,
+		Issuer:     stored.Issuer,
+		Scopes:     append([]string{}, stored.Scopes...),
 	}
-	if strings.Contains(one.URL, "://") {
-		_, shown.URL = displayURL(one.URL)
+	if strings.Contains(stored.URL, "://") {
+		_, shown.URL = displayURL(stored.URL)
 		shown.ServerID = serverID(shown.URL)
 	}
-	if !one.ValidUntil.IsZero() {
-		shown.ValidUntil = new(one.ValidUntil.UTC().Truncate(time.Second))
+	if !stored.ValidUntil.IsZero() {
+		shown.ValidUntil = new(stored.ValidUntil.UTC().Truncate(time.Second))
 	}
 	return shown
 }

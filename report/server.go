@@ -30,13 +30,13 @@ func serverID(shown string) string {
 // ServersOf converts a Spec's servers.
 func ServersOf(definition spec.Spec) []Server {
 	servers := make([]Server, len(definition.MCPServers))
-	for i, one := range definition.MCPServers {
-		url, err := messages.CanonicalAddress(one.Address())
+	for i, server := range definition.MCPServers {
+		url, err := messages.CanonicalAddress(server.Address())
 		if err != nil {
-			url = one.URL
+			url = server.URL
 		}
 		_, shown := displayURL(url)
-		servers[i] = Server{Name: one.Name, URL: shown, ServerID: serverID(shown), Person: one.OAuth != nil && one.OAuth.Grant == spec.GrantAuthorizationCode}
+		servers[i] = Server{Name: server.Name, URL: shown, ServerID: serverID(shown), Person: server.OAuth != nil && server.OAuth.Grant == spec.GrantAuthorizationCode}
 	}
 	return servers
 }

@@ -51,8 +51,8 @@ func (p *parser) findSkills(dir string) ([]skill.Found, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, one := range found {
-		p.skillBytes += skill.Size(one.Files)
+	for _, parsed := range found {
+		p.skillBytes += skill.Size(parsed.Files)
 	}
 	if p.skills == nil {
 		p.skills = map[string][]skill.Found{}

@@ -53,14 +53,14 @@ var reasoningEfforts = []string{"none", "minimal", "low", "medium", "high", "xhi
 // Candidates returns the primary model followed by its fallbacks, with inherited fields
 // filled in. The default endpoint is "".
 func (m Model) Candidates() []Fallback {
-	all := append([]Fallback{{}}, m.fallbacks()...)
-	for i, one := range all {
-		all[i] = Fallback{Endpoint: cmp.Or(one.Endpoint, m.Endpoint), Model: cmp.Or(one.Model, m.Model)}
-		if all[i].Endpoint == defaultEndpoint {
-			all[i].Endpoint = ""
+	chain := append([]Fallback{{}}, m.fallbacks()...)
+	for i, fallback := range chain {
+		chain[i] = Fallback{Endpoint: cmp.Or(fallback.Endpoint, m.Endpoint), Model: cmp.Or(fallback.Model, m.Model)}
+		if chain[i].Endpoint == defaultEndpoint {
+			chain[i].Endpoint = ""
 		}
 	}
-	return all
+	return chain
 }
 
 func (m Model) fallbacks() []Fallback {
@@ -90,8 +90,8 @@ func (m Model) canonical() object {
 	put(o, "context_tokens", m.ContextTokens, 0)
 	put(o, "extra_body", cmp.Or(m.ExtraBody, "{}"), "{}")
 	var fallbacks []object
-	for _, one := range candidates[1:] {
-		fallbacks = append(fallbacks, object{"endpoint": cmp.Or(one.Endpoint, defaultEndpoint), "model": one.Model})
+	for _, candidate := range candidates[1:] {
+		fallbacks = append(fallbacks, object{"endpoint": cmp.Or(candidate.Endpoint, defaultEndpoint), "model": candidate.Model})
 	}
 	putList(o, "fallback", fallbacks)
 	return o
@@ -132,12 +132,12 @@ func (m Model) validate(found *document.Problems) {
 	if len(m.fallbacks()) > maxFallbacks {
 		found.Add("$.model.fallback", "fallback must have at most %d entries", maxFallbacks)
 	}
-	for i, one := range m.fallbacks() {
+	for i, fallback := range m.fallbacks() {
 		path := document.Index("$.model.fallback", i)
-		if one == (Fallback{}) {
+		if fallback == (Fallback{}) {
 			found.Add(path, "a fallback must name an endpoint, a model, or both")
 		}
-		one.validate(path, found)
+		fallback.validate(path, found)
 	}
 }
 

@@ -56,12 +56,12 @@ func (s Spec) grantsAny() func(pattern string) bool {
 	}
 	servers := narrow.Of(whole...)
 	tools := narrow.Of(listed...)
-	all := prefixset.Of(slices.Concat(whole, listed))
+	granted := prefixset.Of(slices.Concat(whole, listed))
 	return func(pattern string) bool {
 		stem, open := strings.CutSuffix(pattern, "*")
 		// The last byte is dropped because a server's bare prefix, such as shop__, names no tool.
 		isGranted := servers.Permits(pattern[:len(pattern)-1]) || tools.Permits(pattern)
-		coversGranted := open && len(all.WithPrefix(stem)) > 0
+		coversGranted := open && len(granted.WithPrefix(stem)) > 0
 		switches := s // narrowSwitches changes its receiver
 		return isGranted || coversGranted || switches.narrowSwitches(narrow.Of(pattern))
 	}

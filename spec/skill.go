@@ -68,12 +68,12 @@ type skillSet map[string]skill.Found
 
 // add appends the skills that are new. A directory that two paths include counts once.
 func (set skillSet) add(skills []Skill, found []skill.Found) ([]Skill, error) {
-	for _, one := range found {
-		if earlier, twice := set[one.Name]; !twice {
-			set[one.Name] = one
-			skills = append(skills, skillOf(one.Skill))
-		} else if earlier.Directory != one.Directory {
-			return nil, fmt.Errorf("two skills are named %q: %s and %s; rename or remove one", one.Name, earlier.Directory, one.Directory)
+	for _, listed := range found {
+		if earlier, twice := set[listed.Name]; !twice {
+			set[listed.Name] = listed
+			skills = append(skills, skillOf(listed.Skill))
+		} else if earlier.Directory != listed.Directory {
+			return nil, fmt.Errorf("two skills are named %q: %s and %s; rename or remove one", listed.Name, earlier.Directory, listed.Directory)
 		}
 	}
 	return skills, nil
@@ -112,8 +112,8 @@ func (s Spec) systemPrompt() string {
 		prompt.WriteString(strings.TrimRight(s.Instructions, "\n") + "\n\n")
 	}
 	prompt.WriteString(skillsHeading)
-	for _, one := range s.Skills {
-		fmt.Fprintf(&prompt, "\n- %s: %s", one.Name, one.Description)
+	for _, listed := range s.Skills {
+		fmt.Fprintf(&prompt, "\n- %s: %s", listed.Name, listed.Description)
 	}
 	return prompt.String()
 }
@@ -141,9 +141,9 @@ func (s Skill) parsed() (Skill, error) {
 // withParsedFiles returns a copy of skills in which all valid Files are parsed. Validation reports the others.
 func withParsedFiles(skills []Skill) []Skill {
 	skills = slices.Clone(skills)
-	for i, one := range skills {
-		if one.Files != nil {
-			skills[i], _ = one.parsed()
+	for i, listed := range skills {
+		if listed.Files != nil {
+			skills[i], _ = listed.parsed()
 		}
 	}
 	return skills
@@ -171,13 +171,13 @@ func (s Skill) check() error {
 
 func validateSkills(s Spec, found *document.Problems) {
 	seen := make(map[string]bool, len(s.Skills))
-	for i, one := range s.Skills {
-		if err := one.check(); err != nil {
+	for i, listed := range s.Skills {
+		if err := listed.check(); err != nil {
 			found.Add(document.Index("$.skills", i), "%v", err)
-		} else if seen[one.Name] {
-			found.Add(document.Index("$.skills", i), "two skills are named %q; rename or remove one", one.Name)
+		} else if seen[listed.Name] {
+			found.Add(document.Index("$.skills", i), "two skills are named %q; rename or remove one", listed.Name)
 		}
-		seen[one.Name] = true
+		seen[listed.Name] = true
 	}
 }
 
@@ -187,9 +187,9 @@ func checkSkillTotal(root Spec) error {
 	var bytes int64
 	var add func(Spec)
 	add = func(s Spec) {
-		for _, one := range s.Skills {
+		for _, listed := range s.Skills {
 			count = count + 1
-			bytes = bytes + skill.Size(one.content)
+			bytes = bytes + skill.Size(listed.content)
 		}
 		for _, agent := range s.Agents {
 			add(*agent.Spec)
@@ -204,8 +204,8 @@ func checkSkillTotal(root Spec) error {
 
 func canonicalSkills(skills []Skill) []object {
 	forms := make([]object, len(skills))
-	for i, one := range skills {
-		forms[i] = object{"name": one.Name, "description": one.Description, "digest": one.Digest}
+	for i, listed := range skills {
+		forms[i] = object{"name": listed.Name, "description": listed.Description, "digest": listed.Digest}
 	}
 	return forms
 }

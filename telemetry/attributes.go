@@ -49,9 +49,9 @@ func annotate(span *trace.Span, attributes ...attribute.KeyValue) {
 
 // encode converts attributes to OTLP. It omits empty strings.
 func encode(attributes ...attribute.KeyValue) (encoded []*common.KeyValue) {
-	for _, one := range attributes {
-		if value := one.Value.AsInterface(); value != "" {
-			encoded = append(encoded, &common.KeyValue{Key: string(one.Key), Value: encodeValue(value)})
+	for _, pair := range attributes {
+		if value := pair.Value.AsInterface(); value != "" {
+			encoded = append(encoded, &common.KeyValue{Key: string(pair.Key), Value: encodeValue(value)})
 		}
 	}
 	return encoded

@@ -122,11 +122,11 @@ func callContent(started journal.ToolCallStarted, finished journal.ToolCallFinis
 }
 
 // inputMessages returns the newest messages that fit in maxMessages, but at least one, and the number of the others.
-func inputMessages(all []model.Message) []attribute.KeyValue {
+func inputMessages(messages []model.Message) []attribute.KeyValue {
 	kept := []json.RawMessage{}
 	size := 0
-	for _, one := range slices.Backward(all) {
-		encoded := toJSON(message{Role: one.Role, Parts: partsOf(one)})
+	for _, current := range slices.Backward(messages) {
+		encoded := toJSON(message{Role: current.Role, Parts: partsOf(current)})
 		size += len(encoded)
 		if size > maxMessages && len(kept) > 0 {
 			break
@@ -135,7 +135,7 @@ func inputMessages(all []model.Message) []attribute.KeyValue {
 	}
 	slices.Reverse(kept)
 	attributes := []attribute.KeyValue{semconv.GenAIInputMessagesKey.String(toJSON(kept))}
-	if omitted := len(all) - len(kept); omitted > 0 {
+	if omitted := len(messages) - len(kept); omitted > 0 {
 		attributes = append(attributes, attribute.Int("psych.input.omitted_messages", omitted))
 	}
 	return attributes
@@ -146,16 +146,16 @@ func outputMessage(response model.Message, reason string) attribute.KeyValue {
 }
 
 // partsOf describes images and files without their data, and omits the provider's reasoning state.
-func partsOf(one model.Message) []part {
+func partsOf(message model.Message) []part {
 	parts := []part{}
-	if one.Role == model.RoleTool {
-		return append(parts, part{"type": "tool_call_response", "id": one.CallID, "response": shorten(one.Text)})
+	if message.Role == model.RoleTool {
+		return append(parts, part{"type": "tool_call_response", "id": message.CallID, "response": shorten(message.Text)})
 	}
 	// Text is the plain rendering of Parts.
-	if one.Text != "" && !slices.ContainsFunc(one.Parts, func(p model.Part) bool { return p.Type == model.PartText }) {
-		parts = append(parts, textPart(one.Text))
+	if message.Text != "" && !slices.ContainsFunc(message.Parts, func(p model.Part) bool { return p.Type == model.PartText }) {
+		parts = append(parts, textPart(message.Text))
 	}
-	for _, attached := range one.Parts {
+	for _, attached := range message.Parts {
 		switch {
 		case attached.Type == model.PartImage, attached.Type == model.PartFile:
 			parts = append(parts, part{"type": "attachment", "name": attached.Name, "mime_type": attached.MediaType})
@@ -163,7 +163,7 @@ func partsOf(one model.Message) []part {
 			parts = append(parts, textPart(attached.Text))
 		}
 	}
-	for _, call := range one.ToolCalls {
+	for _, call := range message.ToolCalls {
 		text := shortenArguments(call.Arguments)
 		var arguments any = text
 		if json.Valid([]byte(text)) {

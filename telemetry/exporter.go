@@ -93,8 +93,8 @@ func timeOf(nanoseconds uint64) time.Time {
 // decode is the inverse of encode.
 func decode(encoded []*common.KeyValue) []attribute.KeyValue {
 	attributes := make([]attribute.KeyValue, len(encoded))
-	for i, one := range encoded {
-		attributes[i] = attribute.KeyValue{Key: attribute.Key(one.GetKey()), Value: decodeValue(one.GetValue())}
+	for i, pair := range encoded {
+		attributes[i] = attribute.KeyValue{Key: attribute.Key(pair.GetKey()), Value: decodeValue(pair.GetValue())}
 	}
 	return attributes
 }

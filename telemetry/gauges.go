@@ -88,16 +88,16 @@ func (m *metrics) setConnections(held []psych.Connection, err error) {
 	waiting := 0
 	tools := 0
 	bytes := 0
-	for _, one := range held {
-		states[known(connectionStates, one.State)]++
-		breakers[known(breakerStates, one.Breaker)]++
-		if one.Grant != nil {
-			grants[known(grantStates, one.Grant.State)]++
+	for _, connection := range held {
+		states[known(connectionStates, connection.State)]++
+		breakers[known(breakerStates, connection.Breaker)]++
+		if connection.Grant != nil {
+			grants[known(grantStates, connection.Grant.State)]++
 		}
-		running += one.CallsInFlight
-		waiting += one.CallsWaiting
-		tools += one.Tools
-		bytes += int(one.CatalogueBytes)
+		running += connection.CallsInFlight
+		waiting += connection.CallsWaiting
+		tools += connection.Tools
+		bytes += int(connection.CatalogueBytes)
 	}
 	set(err, m.connections, states)
 	set(err, m.breakers, breakers)

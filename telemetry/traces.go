@@ -148,27 +148,27 @@ func (t *traces) recorded(runID string, records []journal.Record) {
 }
 
 // enqueue never blocks. It drops the segment if the queue is full.
-func (t *traces) enqueue(one segment) {
+func (t *traces) enqueue(segment segment) {
 	select {
-	case t.pending <- one:
+	case t.pending <- segment:
 	default:
-		t.content.reserve(one.tenant, -contentSize(one.content))
+		t.content.reserve(segment.tenant, -contentSize(segment.content))
 		t.lost.Inc()
 	}
 }
 
 // modelCalled queues the span of a model call. The span has no content if too much is already queued.
 func (t *traces) modelCalled(ctx context.Context, run tracecontext.Run, call *modelCall) {
-	one := segment{span: call.span(run), tenant: run.Started.Scope.Tenant}
-	t.identify(run.Started.Scope, one.span)
-	if t.content.includes(one.tenant) {
-		if content := modelContent(ctx, call); t.content.reserve(one.tenant, contentSize(content)) {
-			one.content = content
+	finished := segment{span: call.span(run), tenant: run.Started.Scope.Tenant}
+	t.identify(run.Started.Scope, finished.span)
+	if t.content.includes(finished.tenant) {
+		if content := modelContent(ctx, call); t.content.reserve(finished.tenant, contentSize(content)) {
+			finished.content = content
 		} else {
-			annotate(one.span, contentDropped)
+			annotate(finished.span, contentDropped)
 		}
 	}
-	t.enqueue(one)
+	t.enqueue(finished)
 }
 
 // endsSegment reports whether a record triggers the export of the finished spans.
@@ -193,8 +193,8 @@ func (t *traces) run(ctx context.Context) {
 	defer t.http.CloseIdleConnections()
 	for {
 		select {
-		case one := <-t.pending:
-			t.export(ctx, one)
+		case segment := <-t.pending:
+			t.export(ctx, segment)
 		case <-t.closing:
 			for ctx.Err() == nil && len(t.pending) > 0 {
 				t.export(ctx, <-t.pending)
@@ -206,10 +206,10 @@ func (t *traces) run(ctx context.Context) {
 }
 
 // export sends the spans of the given segment and of other pending segments, in as few requests as their size allows.
-func (t *traces) export(ctx context.Context, one segment) {
+func (t *traces) export(ctx context.Context, segment segment) {
 	ctx, cancel := context.WithTimeout(ctx, exportTimeout)
 	defer cancel()
-	spans := t.spans(ctx, one)
+	spans := t.spans(ctx, segment)
 	segments := 1
 	for size := sizeOf(spans...); len(spans) < maxBatchSpans && size < maxBatchBytes && len(t.pending) > 0; segments++ {
 		more := t.spans(ctx, <-t.pending)
@@ -264,20 +264,20 @@ func (t *traces) upload(ctx context.Context, spans []*trace.Span) error {
 }
 
 // spans returns the spans that finished after the previous segment of a Run and up to the end of this one.
-func (t *traces) spans(ctx context.Context, one segment) []*trace.Span {
-	if one.span != nil {
-		t.content.reserve(one.tenant, -contentSize(one.content))
-		if t.content.includes(one.tenant) { // the operator may have removed the tenant since
-			annotate(one.span, one.content...)
+func (t *traces) spans(ctx context.Context, segment segment) []*trace.Span {
+	if segment.span != nil {
+		t.content.reserve(segment.tenant, -contentSize(segment.content))
+		if t.content.includes(segment.tenant) { // the operator may have removed the tenant since
+			annotate(segment.span, segment.content...)
 		}
-		return []*trace.Span{one.span}
+		return []*trace.Span{segment.span}
 	}
 	records, err := panics.Call(t.Logger, func() ([]journal.Record, error) {
-		return runlog.Load(ctx, t.store, one.runID, 0, journal.DetailAbridged, math.MaxInt64)
+		return runlog.Load(ctx, t.store, segment.runID, 0, journal.DetailAbridged, math.MaxInt64)
 	})
-	if err != nil || int64(len(records)) < one.last {
+	if err != nil || int64(len(records)) < segment.last {
 		t.lost.Inc()
-		t.Logger.Warn("cannot read a Run's records for tracing", zap.String("run", one.runID), zap.Error(err))
+		t.Logger.Warn("cannot read a Run's records for tracing", zap.String("run", segment.runID), zap.Error(err))
 		return nil
 	}
 	run := runOf(records[0])
@@ -285,7 +285,7 @@ func (t *traces) spans(ctx context.Context, one segment) []*trace.Span {
 		return nil
 	}
 	exportedUpTo := int64(0)
-	for _, record := range records[:one.first-1] {
+	for _, record := range records[:segment.first-1] {
 		if endsSegment(record) {
 			exportedUpTo = record.Seq
 		}
@@ -294,7 +294,7 @@ func (t *traces) spans(ctx context.Context, one segment) []*trace.Span {
 	hasContent := t.content.includes(run.Started.Scope.Tenant)
 	builder.root.Links = t.link(ctx, cmp.Or(run.Started.Retries, run.Started.Follows))
 	var spans []*trace.Span
-	for _, record := range records[:one.last] {
+	for _, record := range records[:segment.last] {
 		builder.hasContent = hasContent && record.Seq > exportedUpTo
 		if span := builder.read(record); span != nil && record.Seq > exportedUpTo {
 			spans = append(spans, span)

@@ -36,8 +36,8 @@ type sealed struct {
 // Seal returns failure.SpecInvalid if a secret is shorter than 16 bytes.
 func Seal(store Store, key secret.Text, former ...secret.Text) (Store, error) {
 	keys := make([]sealKey, 0, 1+len(former))
-	for i, one := range append([]secret.Text{key}, former...) {
-		derived, err := deriveSealKey(one)
+	for i, secretKey := range append([]secret.Text{key}, former...) {
+		derived, err := deriveSealKey(secretKey)
 		if err != nil {
 			if i > 0 {
 				return nil, fmt.Errorf("former token key %d: %w", i, err)
@@ -118,8 +118,8 @@ func (s *sealed) Close() error { return s.store.Close() }
 // open decrypts a stored value, trying each key.
 func (s *sealed) open(key Key, stored []byte) (url string, value []byte, err error) {
 	at := storedKey(key)
-	for _, one := range s.keys {
-		if url, value, ok := one.open(at, stored); ok {
+	for _, key := range s.keys {
+		if url, value, ok := key.open(at, stored); ok {
 			return url, value, nil
 		}
 	}
@@ -133,11 +133,11 @@ func storedKey(key Key) Key {
 }
 
 func storedGuards(guards []Guard) []Guard {
-	all := make([]Guard, len(guards))
-	for i, one := range guards {
-		all[i] = Guard{storedKey(one.Key), one.Version}
+	stored := make([]Guard, len(guards))
+	for i, guard := range guards {
+		stored[i] = Guard{storedKey(guard.Key), guard.Version}
 	}
-	return all
+	return stored
 }
 
 // callerError replaces the stored key in a [*Conflict] with the caller's key or guard key.
@@ -146,9 +146,9 @@ func callerError(err error, key Key, guards []Guard) error {
 	if !errors.As(err, &conflict) {
 		return err
 	}
-	for _, one := range guards {
-		if conflict.Key == storedKey(one.Key) && conflict.Key != storedKey(key) {
-			key = one.Key
+	for _, guard := range guards {
+		if conflict.Key == storedKey(guard.Key) && conflict.Key != storedKey(key) {
+			key = guard.Key
 		}
 	}
 	return &Conflict{Key: key, Have: conflict.Have, Actual: conflict.Actual}

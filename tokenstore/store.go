@@ -51,8 +51,8 @@ type Guard struct {
 
 // Check returns [ErrKey] if the key or a guard's key is invalid. Stores call it first.
 func Check(key Key, guards []Guard) error {
-	for _, one := range guards {
-		if err := one.Key.Check(); err != nil {
+	for _, guard := range guards {
+		if err := guard.Key.Check(); err != nil {
 			return err
 		}
 	}

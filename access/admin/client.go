@@ -231,10 +231,10 @@ func (c Client) checkPut(key journal.ResourceKey, etag string) error {
 	case etag == "":
 		return rejected(ErrETagRequired, "%s %q exists; to change it, pass its current ETag as If-Match", key.Kind, name)
 	}
-	for one := range strings.SplitSeq(etag, ",") {
+	for tag := range strings.SplitSeq(etag, ",") {
 		// A compressing proxy marks the ETag as weak.
-		one = strings.Trim(strings.TrimPrefix(strings.TrimSpace(one), "W/"), `"`)
-		if etag == AnyETag || one == strconv.FormatInt(current.Revision, 10) {
+		tag = strings.Trim(strings.TrimPrefix(strings.TrimSpace(tag), "W/"), `"`)
+		if etag == AnyETag || tag == strconv.FormatInt(current.Revision, 10) {
 			return nil
 		}
 	}

@@ -54,7 +54,7 @@ func (c Client) export(ctx context.Context, scope messages.Scope, out io.Writer)
 func (c Client) isPublished(ctx context.Context, tenant, name, version string) bool {
 	for page := (Page{Limit: maxLimit}); ; {
 		found, next, err := c.SpecVersions(ctx, tenant, name, page)
-		if slices.ContainsFunc(found, func(one Spec) bool { return one.Version == version }) {
+		if slices.ContainsFunc(found, func(published Spec) bool { return published.Version == version }) {
 			return true
 		}
 		if err != nil || next == "" {

@@ -32,11 +32,11 @@ func (c Client) supplyFileSkills(ctx context.Context, tenant string, version spe
 		return nil
 	}
 	wanted := map[string]bool{}
-	for _, one := range skillstore.All(version.Spec()) {
-		wanted[one.Digest] = one.Content() == nil
+	for _, skill := range skillstore.All(version.Spec()) {
+		wanted[skill.Digest] = skill.Content() == nil
 	}
 	for _, file := range c.fileSpecs {
-		if file.HasSkills() && slices.ContainsFunc(skillstore.All(file.Spec()), func(one spec.Skill) bool { return wanted[one.Digest] }) {
+		if file.HasSkills() && slices.ContainsFunc(skillstore.All(file.Spec()), func(skill spec.Skill) bool { return wanted[skill.Digest] }) {
 			if err := c.data.Features.Skills.Publish(ctx, tenant, file, 0); err != nil {
 				return err
 			}

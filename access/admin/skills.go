@@ -61,10 +61,10 @@ type skillExport struct {
 // add writes the skills of a published Version.
 func (e skillExport) add(ctx context.Context, published Spec) error {
 	version, _ := spec.Parse("stored Spec", published.Definition) // a corrupt Spec must not prevent the export
-	for _, one := range skillstore.All(version.Spec()) {
-		if !e.written[one.Digest] {
-			e.written[one.Digest] = true
-			if err := e.addSkill(ctx, one); err != nil {
+	for _, skill := range skillstore.All(version.Spec()) {
+		if !e.written[skill.Digest] {
+			e.written[skill.Digest] = true
+			if err := e.addSkill(ctx, skill); err != nil {
 				return err
 			}
 		}
@@ -72,9 +72,9 @@ func (e skillExport) add(ctx context.Context, published Spec) error {
 	return nil
 }
 
-func (e skillExport) addSkill(ctx context.Context, one spec.Skill) error {
-	root := skillstore.Root{Store: e.store, Skills: []spec.Skill{one}}
-	dir := filename.Skills + one.Name + "/"
+func (e skillExport) addSkill(ctx context.Context, skill spec.Skill) error {
+	root := skillstore.Root{Store: e.store, Skills: []spec.Skill{skill}}
+	dir := filename.Skills + skill.Name + "/"
 	files, err := root.List(ctx, dir)
 	if _, removed := errors.AsType[*journal.UnknownDocument](err); removed {
 		return nil // the skills of an earlier Version made room for newer ones
@@ -87,8 +87,8 @@ func (e skillExport) addSkill(ctx context.Context, one spec.Skill) error {
 			return err
 		}
 		e.w.Line("skill_file", map[string]any{
-			"skill":  one.Name,
-			"digest": one.Digest,
+			"skill":  skill.Name,
+			"digest": skill.Digest,
 			"path":   strings.TrimPrefix(file.Path, dir),
 			"base64": append([]byte{}, data...),
 		})

@@ -30,8 +30,8 @@ func (c Client) checkSpec(tenant string, version spec.Version) (markers []journa
 	}
 	if !c.isOperator() {
 		author := c.authorOf(tenant)
-		err = checkTree(definition, func(one spec.Spec) (err error) {
-			markers, err = c.checkTenantAuthor(tenant, author, one, markers)
+		err = checkTree(definition, func(agent spec.Spec) (err error) {
+			markers, err = c.checkTenantAuthor(tenant, author, agent, markers)
 			return err
 		})
 		if err == nil && len(markers) > 0 {
@@ -66,7 +66,7 @@ func (c Client) checkPolicy(tenant string, definition spec.Spec) error {
 	if err := c.host.Planes.Policy().CheckSpec(tenant, definition.Name); err != nil {
 		return inField("name", err)
 	}
-	return checkTree(definition, func(one spec.Spec) error { return c.checkSpecPolicy(tenant, one) })
+	return checkTree(definition, func(agent spec.Spec) error { return c.checkSpecPolicy(tenant, agent) })
 }
 
 func (c Client) checkSpecPolicy(tenant string, definition spec.Spec) error {

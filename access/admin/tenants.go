@@ -157,8 +157,8 @@ func (c Client) checkPolicyChange(name string, settings policy.Tenant, data []by
 	if err != nil {
 		return nil, err
 	}
-	if all := slices.Concat(escalations.Widened, escalations.Other); len(all) > 0 && !c.isOperator() {
-		return nil, denied("widening a policy also needs the operator role: %s", strings.Join(all, "; "))
+	if changes := slices.Concat(escalations.Widened, escalations.Other); len(changes) > 0 && !c.isOperator() {
+		return nil, denied("widening a policy also needs the operator role: %s", strings.Join(changes, "; "))
 	}
 	return escalations.Widened, nil
 }

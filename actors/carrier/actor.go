@@ -107,8 +107,8 @@ func (c *carrier) receiveOwn(ctx actor.Context, own any) {
 		c.sweep(ctx)
 	case resendDue:
 		c.resending = false
-		for to, outbox := range c.outboxes {
-			c.sendChunks(ctx, to.pid(), outbox.Resend(c.machine.hasResponse))
+		for destination, outbox := range c.outboxes {
+			c.sendChunks(ctx, destination.pid(), outbox.Resend(c.machine.hasResponse))
 		}
 		c.scheduleResend()
 	}
@@ -157,9 +157,9 @@ type charge struct {
 
 // refund releases the memory of the results that are acknowledged or overdue.
 func (c *carrier) refund(now time.Time) {
-	for id, one := range c.charges {
-		if !c.machine.hasResponse(id) || !now.Before(one.until) {
-			one.release()
+	for id, charge := range c.charges {
+		if !c.machine.hasResponse(id) || !now.Before(charge.until) {
+			charge.release()
 			delete(c.charges, id)
 		}
 	}
@@ -175,18 +175,18 @@ func (c *carrier) sweep(ctx actor.Context) {
 			delete(c.inboxes, from)
 		}
 	}
-	for to, outbox := range c.outboxes {
-		c.sendChunks(ctx, to.pid(), outbox.Sweep(c.machine.hasResponse))
+	for destination, outbox := range c.outboxes {
+		c.sendChunks(ctx, destination.pid(), outbox.Sweep(c.machine.hasResponse))
 		if outbox.Empty() {
-			delete(c.outboxes, to)
+			delete(c.outboxes, destination)
 		}
 	}
 	c.work.After(sweepInterval, sweepDue{})
 }
 
-func (c *carrier) sendChunks(ctx actor.Context, to *actor.PID, chunks []*messages.Piece) {
+func (c *carrier) sendChunks(ctx actor.Context, destination *actor.PID, chunks []*messages.Piece) {
 	for _, piece := range chunks {
-		ctx.Request(to, piece)
+		ctx.Request(destination, piece)
 	}
 }
 
@@ -207,8 +207,8 @@ func (c *carrier) onResponse(ctx actor.Context, id string, answer *messages.Answ
 }
 
 func (c *carrier) apply(ctx actor.Context, effects []effect) {
-	for _, one := range effects {
-		switch e := one.(type) {
+	for _, effect := range effects {
+		switch e := effect.(type) {
 		case reply:
 			c.reply(ctx, e)
 		case sendToPool:
@@ -286,7 +286,7 @@ func (c *carrier) onPiece(ctx actor.Context, piece *messages.Piece) {
 }
 
 func (c *carrier) onPieceTaken(ctx actor.Context, taken *messages.PieceTaken) {
-	if to := ctx.Sender(); to != nil && c.outboxes[routerOf(to)] != nil {
-		c.sendChunks(ctx, to, c.outboxes[routerOf(to)].Taken(taken.GetWhole(), taken.GetIndex()))
+	if sender := ctx.Sender(); sender != nil && c.outboxes[routerOf(sender)] != nil {
+		c.sendChunks(ctx, sender, c.outboxes[routerOf(sender)].Taken(taken.GetWhole(), taken.GetIndex()))
 	}
 }

@@ -66,19 +66,19 @@ type targeted interface {
 
 // contentOf returns the request inside a Carry, with its ID set to the Carry's, or nil if there is none.
 func contentOf(carry *messages.Carry) proto.Message {
-	switch one := carry.GetContent().(type) {
+	switch content := carry.GetContent().(type) {
 	case *messages.Carry_GetCatalogue:
-		one.GetCatalogue.RequestId = carry.GetId()
-		return one.GetCatalogue
+		content.GetCatalogue.RequestId = carry.GetId()
+		return content.GetCatalogue
 	case *messages.Carry_CallTool:
-		one.CallTool.CallId = carry.GetId()
-		return one.CallTool
+		content.CallTool.CallId = carry.GetId()
+		return content.CallTool
 	case *messages.Carry_ListConnections:
-		one.ListConnections.RequestId = carry.GetId()
-		return one.ListConnections
+		content.ListConnections.RequestId = carry.GetId()
+		return content.ListConnections
 	case *messages.Carry_Disconnect:
-		one.Disconnect.RequestId = carry.GetId()
-		return one.Disconnect
+		content.Disconnect.RequestId = carry.GetId()
+		return content.Disconnect
 	default:
 		return nil
 	}
@@ -90,14 +90,14 @@ func (m *machine) onCarry(sender routerAddress, carry *messages.Carry, now time.
 		return m.onRequest(sender, carry, req, now)
 	}
 	forSelf := carry.GetTo() == m.deps.Self
-	switch one := carry.GetContent().(type) {
+	switch content := carry.GetContent().(type) {
 	case *messages.Carry_CancelCall:
 		if forSelf {
-			return m.onCancel(sender, one.CancelCall, now)
+			return m.onCancel(sender, content.CancelCall, now)
 		}
 	case *messages.Carry_ReleaseSession:
 		if forSelf {
-			return []effect{sendToPool{one.ReleaseSession, 0}}
+			return []effect{sendToPool{content.ReleaseSession, 0}}
 		}
 	default:
 		if carry.GetId() != "" { // an unsupported request, whose sender expects a reply
@@ -120,9 +120,9 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 		return m.reject(sender, id, messages.Refused_REASON_NOT_KNOWN, now)
 	}
 	tenant := ""
-	if to, isTargeted := content.(targeted); isTargeted {
-		tenant = to.GetTarget().GetKey().GetTenant()
-		key, err := messages.PoolKeyOf(to.GetTarget().GetKey())
+	if addressed, isTargeted := content.(targeted); isTargeted {
+		tenant = addressed.GetTarget().GetKey().GetTenant()
+		key, err := messages.PoolKeyOf(addressed.GetTarget().GetKey())
 		if err != nil || !m.holdsLease(carry.GetToEpoch()) || !m.deps.Owns(key.Digest()) {
 			return m.reject(sender, id, messages.Refused_REASON_NOT_OWNER, now)
 		}
@@ -257,22 +257,22 @@ func (m *machine) onResponse(id string, answer *messages.Answered, now time.Time
 func withoutTools(snapshot *messages.Snapshot) *messages.Snapshot {
 	bare := &messages.Snapshot{}
 	from := snapshot.ProtoReflect()
-	to := bare.ProtoReflect()
+	copied := bare.ProtoReflect()
 	from.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		if field.Name() != "tools" {
-			to.Set(field, value)
+			copied.Set(field, value)
 		}
 		return true
 	})
-	to.SetUnknown(from.GetUnknown())
+	copied.SetUnknown(from.GetUnknown())
 	return bare
 }
 
 // oldest returns the ID of the oldest stored response.
 func (m *machine) oldest() string {
 	found := ""
-	for id, one := range m.requests {
-		if one.response != nil && (found == "" || one.at.Before(m.requests[found].at)) {
+	for id, request := range m.requests {
+		if request.response != nil && (found == "" || request.at.Before(m.requests[found].at)) {
 			found = id
 		}
 	}
@@ -281,11 +281,11 @@ func (m *machine) oldest() string {
 
 // forget replaces a request with a tombstone, so that a duplicate does not run.
 func (m *machine) forget(id string, now time.Time) {
-	one := m.requests[id]
+	request := m.requests[id]
 	delete(m.requests, id)
-	if one.response == nil {
-		m.open.Add(one.from, -1)
-		one.files.Release()
+	if request.response == nil {
+		m.open.Add(request.from, -1)
+		request.files.Release()
 	} else {
 		m.answered--
 	}
@@ -293,15 +293,15 @@ func (m *machine) forget(id string, now time.Time) {
 }
 
 func (m *machine) tenantOf(id string) string {
-	if one, known := m.requests[id]; known {
-		return one.tenant
+	if request, known := m.requests[id]; known {
+		return request.tenant
 	}
 	return ""
 }
 
 func (m *machine) hasResponse(id string) bool {
-	one, known := m.requests[id]
-	return known && one.response != nil
+	request, known := m.requests[id]
+	return known && request.response != nil
 }
 
 func (m *machine) hasCallResponse(id string) bool {
@@ -321,10 +321,10 @@ func (m *machine) onSettled(ids []string, now time.Time) {
 // was handling one of those responses.
 func (m *machine) onRestart(now time.Time) []effect {
 	var effects []effect
-	for id, one := range m.requests {
-		if one.response == nil {
+	for id, request := range m.requests {
+		if request.response == nil {
 			m.forget(id, now)
-			effects = append(effects, reply{one.sender, m.finished.byID[id].reply(id, m.deps.Self)})
+			effects = append(effects, reply{request.sender, m.finished.byID[id].reply(id, m.deps.Self)})
 		}
 	}
 	return effects
@@ -332,8 +332,8 @@ func (m *machine) onRestart(now time.Time) []effect {
 
 // onSweep drops expired responses and tombstones.
 func (m *machine) onSweep(now time.Time) {
-	for id, one := range m.requests {
-		if one.response != nil && now.Sub(one.at) > retention {
+	for id, request := range m.requests {
+		if request.response != nil && now.Sub(request.at) > retention {
 			m.forget(id, now)
 		}
 	}

@@ -166,8 +166,8 @@ func (c *catalog) onRequest(ctx actor.Context, request *messages.GetCatalogue) {
 }
 
 func (c *catalog) apply(ctx actor.Context, effects []effect) {
-	for _, one := range effects {
-		switch e := one.(type) {
+	for _, effect := range effects {
+		switch e := effect.(type) {
 		case respondSnapshot:
 			if request := c.finish(e.asked); !request.GetUnreviewed() {
 				e.snapshot = c.deps.Review(request.GetTarget(), e.snapshot)

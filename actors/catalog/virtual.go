@@ -59,8 +59,8 @@ func (v *Virtual) SessionOpened(epoch uint64) {
 func (v *Virtual) Changed() { v.apply(v.machine.onChanged(v.world.Now())) }
 
 func (v *Virtual) apply(effects []effect) {
-	for _, one := range effects {
-		switch e := one.(type) {
+	for _, effect := range effects {
+		switch e := effect.(type) {
 		case respondSnapshot:
 			v.respond(e.asked, e.snapshot, nil)
 		case respondFailure:

@@ -40,8 +40,8 @@ func (c *connection) applyEach(ctx actor.Context, effects []effect) {
 	}
 }
 
-func (c *connection) apply(ctx actor.Context, one effect) (more []effect) {
-	switch e := one.(type) {
+func (c *connection) apply(ctx actor.Context, effect effect) (more []effect) {
+	switch e := effect.(type) {
 	case connect:
 		c.connect(e)
 	case openSlot:

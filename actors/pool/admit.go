@@ -88,15 +88,15 @@ func (p *pool) onCaughtUp(ctx actor.Context, err error) {
 	p.catchingUp = false
 	held := p.held
 	p.held = nil
-	for _, one := range held {
-		denial := p.admit(one.key, one.target)
+	for _, request := range held {
+		denial := p.admit(request.key, request.target)
 		switch {
-		case denial != nil && one.after == p.catchUps:
-			p.held = append(p.held, one)
+		case denial != nil && request.after == p.catchUps:
+			p.held = append(p.held, request)
 		case denial != nil && err != nil:
-			p.ledger.Fail(ctx, one.asked, errPolicyUnknown)
+			p.ledger.Fail(ctx, request.asked, errPolicyUnknown)
 		default:
-			p.routeOrDeny(ctx, one.key, one.envelope, denial)
+			p.routeOrDeny(ctx, request.key, request.envelope, denial)
 		}
 	}
 	p.startCatchUp()
@@ -130,10 +130,10 @@ func (p *pool) routeNotice(ctx actor.Context, message any, target *messages.Targ
 		message: message,
 		target:  target,
 	}
-	p.held = slices.DeleteFunc(p.held, func(one heldRequest) bool {
-		cancelled := one.key == key && notice.cancels(one.envelope)
+	p.held = slices.DeleteFunc(p.held, func(request heldRequest) bool {
+		cancelled := request.key == key && notice.cancels(request.envelope)
 		if cancelled {
-			p.ledger.Fail(ctx, one.asked, errCancelled)
+			p.ledger.Fail(ctx, request.asked, errCancelled)
 		}
 		return cancelled
 	})

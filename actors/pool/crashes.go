@@ -32,38 +32,38 @@ type closedConnection struct {
 }
 
 func (m *machine) onCrashed(id string, now time.Time) {
-	if one, known := m.byID[id]; known {
-		one.crashedAt = now
-		one.awaitsRestart = true
+	if connection, known := m.byID[id]; known {
+		connection.crashedAt = now
+		connection.awaitsRestart = true
 	}
 }
 
 func (m *machine) onRestarted(id string) {
-	if one, known := m.byID[id]; known {
-		one.restarts++
-		one.awaitsRestart = false
+	if connection, known := m.byID[id]; known {
+		connection.restarts++
+		connection.awaitsRestart = false
 	}
 }
 
 // onGaveUp records the final status of a connection that the supervisor is stopping because it crashed too often. If
 // the pool was already stopping the connection, as for an erasure, it records nothing.
 func (m *machine) onGaveUp(id string, now time.Time) {
-	one, known := m.byID[id]
-	if !known || one.state == Stopping {
+	connection, known := m.byID[id]
+	if !known || connection.state == Stopping {
 		return
 	}
-	m.becomeStopping(one)
+	m.becomeStopping(connection)
 	status := &messages.ConnectionStatus{
 		Id:        id,
-		Key:       one.key.Message(),
+		Key:       connection.key.Message(),
 		State:     "closed",
-		Server:    one.status.GetServer(),
-		Breaker:   one.status.GetBreaker(),
-		Restarts:  one.restarts,
+		Server:    connection.status.GetServer(),
+		Breaker:   connection.status.GetBreaker(),
+		Restarts:  connection.restarts,
 		LastError: repeatedCrashes,
 	}
 	m.expireClosed(now)
-	m.closed = append(m.closed, closedConnection{key: one.key, status: status, crashedAt: now})
+	m.closed = append(m.closed, closedConnection{key: connection.key, status: status, crashedAt: now})
 	if len(m.closed) > maxClosed {
 		m.closed = slices.Delete(m.closed, 0, 1)
 	}
@@ -73,7 +73,7 @@ func (m *machine) onGaveUp(id string, now time.Time) {
 // immediately, so the new connection keeps the time of the last crash. Otherwise the key would look healthy just after its
 // worst failure.
 func (m *machine) replaceClosed(made *entry) {
-	i := slices.IndexFunc(m.closed, func(one closedConnection) bool { return one.key == made.key })
+	i := slices.IndexFunc(m.closed, func(closed closedConnection) bool { return closed.key == made.key })
 	if i >= 0 {
 		made.crashedAt = m.closed[i].crashedAt
 		m.closed = slices.Delete(m.closed, i, i+1)
@@ -81,7 +81,7 @@ func (m *machine) replaceClosed(made *entry) {
 }
 
 func (m *machine) expireClosed(now time.Time) {
-	m.closed = slices.DeleteFunc(m.closed, func(one closedConnection) bool { return now.Sub(one.crashedAt) >= closedShownFor })
+	m.closed = slices.DeleteFunc(m.closed, func(closed closedConnection) bool { return now.Sub(closed.crashedAt) >= closedShownFor })
 }
 
 // shownStatus returns the connection's status for a listing. A crashed actor reports nothing, and its replacement

@@ -32,22 +32,22 @@ func tenantOf(key messages.PoolKey) string { return key.Scope().Tenant }
 // enqueue queues a message until its key has a connection that can take it, or rejects the message if the queues are
 // full. A message that needs no response, such as a cancellation, is not worth a new connection, so it is dropped
 // unless a request is already queued for the key.
-func (m *machine) enqueue(key messages.PoolKey, one envelope, now time.Time) []effect {
+func (m *machine) enqueue(key messages.PoolKey, incoming envelope, now time.Time) []effect {
 	w := m.waiters[key]
 	tenant := tenantOf(key)
 	switch {
-	case w == nil && !one.isRequest:
+	case w == nil && !incoming.isRequest:
 		return nil
 	case w != nil && len(w.queued) >= maxQueued, !m.queued.Fits(tenant, 1, maxQueuedTotal):
-		return []effect{reject{one.asked, failure.New(failure.KindBusy, fmt.Sprintf(
-			"too many requests are waiting for a connection to %q; retry later", one.target.GetServer()), nil)}}
+		return []effect{reject{incoming.asked, failure.New(failure.KindBusy, fmt.Sprintf(
+			"too many requests are waiting for a connection to %q; retry later", incoming.target.GetServer()), nil)}}
 	case w == nil:
 		w = &waiter{key: key, since: now}
 		m.waiters[key] = w
 		m.waitersByTenant[tenant] = append(m.waitersByTenant[tenant], w)
 	}
-	one.expires = now.Add(waitLimit(one.message, now))
-	w.queued = append(w.queued, one)
+	incoming.expires = now.Add(waitLimit(incoming.message, now))
+	w.queued = append(w.queued, incoming)
 	m.queued.Add(tenant, 1)
 	return nil
 }
@@ -82,14 +82,14 @@ func waitLimit(message any, now time.Time) time.Duration {
 func (m *machine) dequeue(w *waiter, matches func(envelope) bool) (removed []envelope) {
 	tenant := tenantOf(w.key)
 	before := len(w.queued)
-	w.queued = slices.DeleteFunc(w.queued, func(one envelope) bool {
-		if matches(one) {
-			removed = append(removed, one)
+	w.queued = slices.DeleteFunc(w.queued, func(queued envelope) bool {
+		if matches(queued) {
+			removed = append(removed, queued)
 			return true
 		}
 		return false
 	})
-	hasRequest := slices.ContainsFunc(w.queued, func(one envelope) bool { return one.isRequest })
+	hasRequest := slices.ContainsFunc(w.queued, func(queued envelope) bool { return queued.isRequest })
 	if !hasRequest {
 		w.queued = nil
 		delete(m.waiters, w.key)
@@ -103,13 +103,13 @@ func (m *machine) dequeue(w *waiter, matches func(envelope) bool) (removed []env
 }
 
 // flush forwards all messages that are queued for the key of the given connection to that connection, oldest first.
-func (m *machine) flush(to *entry, now time.Time) (effects []effect) {
-	if w := m.waiters[to.key]; w != nil {
-		for _, one := range m.dequeue(w, func(envelope) bool { return true }) {
-			if one.reported {
-				effects = append(effects, reportQueue{one.asked, false})
+func (m *machine) flush(connection *entry, now time.Time) (effects []effect) {
+	if w := m.waiters[connection.key]; w != nil {
+		for _, queued := range m.dequeue(w, func(envelope) bool { return true }) {
+			if queued.reported {
+				effects = append(effects, reportQueue{queued.asked, false})
 			}
-			effects = append(effects, routeTo(to, one, now))
+			effects = append(effects, routeTo(connection, queued, now))
 		}
 	}
 	return effects
@@ -117,8 +117,8 @@ func (m *machine) flush(to *entry, now time.Time) (effects []effect) {
 
 // rejectQueued removes the waiter's requests for which matches returns true, and fails them with the error why.
 func (m *machine) rejectQueued(w *waiter, why error, matches func(envelope) bool) (effects []effect) {
-	for _, one := range m.dequeue(w, func(one envelope) bool { return one.isRequest && matches(one) }) {
-		effects = append(effects, reject{one.asked, why})
+	for _, queued := range m.dequeue(w, func(queued envelope) bool { return queued.isRequest && matches(queued) }) {
+		effects = append(effects, reject{queued.asked, why})
 	}
 	return effects
 }
@@ -156,7 +156,7 @@ func (e envelope) cancels(other envelope) bool {
 // It then picks busy connections to drain for the tenants that still wait; see [machine.rebalance].
 func (m *machine) onDispatchDue(now time.Time) []effect {
 	effects := m.dispatch(now)
-	overdue := func(one envelope) bool { return one.isRequest && !now.Before(one.expires) }
+	overdue := func(queued envelope) bool { return queued.isRequest && !now.Before(queued.expires) }
 	for key, w := range m.waiters {
 		if slices.ContainsFunc(w.queued, overdue) {
 			effects = append(effects, m.rejectQueued(w, m.fullError(tenantOf(key)), overdue)...)

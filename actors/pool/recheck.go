@@ -36,7 +36,7 @@ func (m *machine) recheckQueued(check Recheck) (effects []effect) {
 	for key, w := range m.waiters {
 		// Fail these requests as if their connection had closed, and not with the policy's error. A Run retries after
 		// such a failure, and the retry is then handled like any new request under the new policy.
-		effects = append(effects, m.rejectQueued(w, errDisconnected, func(one envelope) bool { return check.Admit(key, one.target) != nil })...)
+		effects = append(effects, m.rejectQueued(w, errDisconnected, func(queued envelope) bool { return check.Admit(key, queued.target) != nil })...)
 	}
 	return effects
 }
@@ -44,8 +44,8 @@ func (m *machine) recheckQueued(check Recheck) (effects []effect) {
 // onRecheck marks each connection as forbidden if the new policy rejects a target that it has served, or if it has
 // served too many targets to remember them all. onRetireDue stops these connections once their calls have finished.
 func (m *machine) onRecheck(check Recheck) {
-	for key, one := range m.entries {
-		one.forbidden = len(one.targets) == maxTargets || slices.ContainsFunc(one.targets, func(target *messages.Target) bool {
+	for key, connection := range m.entries {
+		connection.forbidden = len(connection.targets) == maxTargets || slices.ContainsFunc(connection.targets, func(target *messages.Target) bool {
 			return check.Admit(key, target) != nil
 		})
 	}

@@ -81,16 +81,16 @@ func (m *machine) dispatch(now time.Time) (effects []effect) {
 
 // evictable returns the connections that can be stopped without failing a request.
 func (m *machine) evictable(now time.Time) (found []*entry) {
-	for _, one := range m.entries {
+	for _, connection := range m.entries {
 		idle := minIdle
 		switch {
-		case one.status.GetOwnSession() && !m.yielding[one]:
+		case connection.status.GetOwnSession() && !m.yielding[connection]:
 			idle = minPrivateIdle
-		case one.uncounted:
+		case connection.uncounted:
 			idle = statusLag
 		}
-		if one.unused(idle, now) {
-			found = append(found, one)
+		if connection.unused(idle, now) {
+			found = append(found, connection)
 		}
 	}
 	return found
@@ -100,13 +100,13 @@ func (m *machine) evictable(now time.Time) (found []*entry) {
 // tenant that already has maxPerTenant connections may evict only a connection of its own.
 func (m *machine) victimFor(tenant string, unused []*entry) (best *entry) {
 	atQuota := m.running[tenant] >= m.maxPerTenant
-	for _, one := range unused {
-		mayEvict := !atQuota || tenantOf(one.key) == tenant
-		if one.state != Running || !mayEvict {
+	for _, connection := range unused {
+		mayEvict := !atQuota || tenantOf(connection.key) == tenant
+		if connection.state != Running || !mayEvict {
 			continue
 		}
-		if best == nil || one.evictsBefore(best, tenant) {
-			best = one
+		if best == nil || connection.evictsBefore(best, tenant) {
+			best = connection
 		}
 	}
 	return best
@@ -148,18 +148,18 @@ func (m *machine) rebalance(now time.Time) (effects []effect) {
 		if now.Sub(w.since) < yieldAfter || counts[tenant] >= m.maxPerTenant {
 			continue
 		}
-		one := m.toYield(counts[tenant], counts, previous)
-		if one == nil || len(m.yielding) == maxYielding {
+		connection := m.toYield(counts[tenant], counts, previous)
+		if connection == nil || len(m.yielding) == maxYielding {
 			break
 		}
-		m.yielding[one] = true
-		counts[tenantOf(one.key)]--
+		m.yielding[connection] = true
+		counts[tenantOf(connection.key)]--
 	}
-	for one := range previous {
-		if !m.yielding[one] && !one.forbidden {
-			effects = append(effects, m.flush(one, now)...)
-		} else if !m.yielding[one] && m.waiters[one.key] != nil {
-			effects = append(effects, m.becomeStopping(one)...)
+	for connection := range previous {
+		if !m.yielding[connection] && !connection.forbidden {
+			effects = append(effects, m.flush(connection, now)...)
+		} else if !m.yielding[connection] && m.waiters[connection.key] != nil {
+			effects = append(effects, m.becomeStopping(connection)...)
 		}
 	}
 	return effects
@@ -173,24 +173,24 @@ func (m *machine) rebalance(now time.Time) (effects []effect) {
 // moving a slot would only reverse the imbalance, and the two would take it from each other forever. As an exception, a
 // tenant with no connection at all may take any connection that has no private session.
 func (m *machine) toYield(has int, counts map[string]int, previous map[*entry]bool) (best *entry) {
-	for _, one := range m.entries {
-		count := counts[tenantOf(one.key)]
+	for _, connection := range m.entries {
+		count := counts[tenantOf(connection.key)]
 		hasSurplus := count >= has+2
-		givesFirstSlot := has <= 0 && !one.status.GetOwnSession()
+		givesFirstSlot := has <= 0 && !connection.status.GetOwnSession()
 		mayYield := hasSurplus || givesFirstSlot
-		if one.state != Running || m.yielding[one] || !mayYield {
+		if connection.state != Running || m.yielding[connection] || !mayYield {
 			continue
 		}
 		// Prefer a connection without a private session, then one of the tenant that has the most, then one that is
 		// already yielding. Among the rest, prefer the most recently used: a connection that is busy although its last
 		// request was long ago is in a long call, and would take long to drain.
 		if best == nil || cmp.Or(
-			compareBools(one.status.GetOwnSession(), best.status.GetOwnSession()),
+			compareBools(connection.status.GetOwnSession(), best.status.GetOwnSession()),
 			cmp.Compare(counts[tenantOf(best.key)], count),
-			compareBools(previous[best], previous[one]),
-			best.lastUsed.Compare(one.lastUsed),
+			compareBools(previous[best], previous[connection]),
+			best.lastUsed.Compare(connection.lastUsed),
 		) < 0 {
-			best = one
+			best = connection
 		}
 	}
 	return best

@@ -133,8 +133,8 @@ func (r *router) tick(ctx actor.Context) {
 	}
 	if now.Sub(r.resent) >= pieces.ResendInterval {
 		r.resent = now
-		for to, outbox := range r.outboxes {
-			r.sendChunks(ctx, r.carrier(to), outbox.Resend(r.machine.isOpen))
+		for destination, outbox := range r.outboxes {
+			r.sendChunks(ctx, r.carrier(destination), outbox.Resend(r.machine.isOpen))
 		}
 	}
 	r.apply(ctx, r.machine.onTick(now))
@@ -150,18 +150,18 @@ func (r *router) sweep(ctx actor.Context) {
 			delete(r.inboxes, from)
 		}
 	}
-	for to, outbox := range r.outboxes {
-		r.sendChunks(ctx, r.carrier(to), outbox.Sweep(r.machine.isOpen))
+	for destination, outbox := range r.outboxes {
+		r.sendChunks(ctx, r.carrier(destination), outbox.Sweep(r.machine.isOpen))
 		if outbox.Empty() {
-			delete(r.outboxes, to)
+			delete(r.outboxes, destination)
 		}
 	}
 	r.work.After(sweepInterval, sweepDue{})
 }
 
-func (r *router) sendChunks(ctx actor.Context, to *actor.PID, chunks []*messages.Piece) {
+func (r *router) sendChunks(ctx actor.Context, destination *actor.PID, chunks []*messages.Piece) {
 	for _, piece := range chunks {
-		ctx.Request(to, piece)
+		ctx.Request(destination, piece)
 	}
 }
 
@@ -220,8 +220,8 @@ func (r *router) onMembers(ctx actor.Context, changed MembersChanged) {
 }
 
 func (r *router) apply(ctx actor.Context, effects []effect) {
-	for _, one := range effects {
-		switch e := one.(type) {
+	for _, effect := range effects {
+		switch e := effect.(type) {
 		case locate:
 			r.locateAfter(e)
 		case forward:
@@ -246,9 +246,9 @@ func (r *router) carrier(address string) *actor.PID { return actor.NewPID(addres
 
 // send sends a request, in chunks if it is large.
 func (r *router) send(ctx actor.Context, e sendRequest) {
-	to := r.carrier(e.to.Address)
+	carrier := r.carrier(e.to.Address)
 	if e.to.Address == ctx.Self().GetAddress() || proto.Size(e.carry) <= pieces.Size {
-		ctx.Request(to, e.carry)
+		ctx.Request(carrier, e.carry)
 		return
 	}
 	data, err := proto.Marshal(&messages.Parcel{Content: &messages.Parcel_Carry{Carry: e.carry}})
@@ -258,7 +258,7 @@ func (r *router) send(ctx actor.Context, e sendRequest) {
 		}
 		var chunks []*messages.Piece
 		if chunks, err = r.outboxes[e.to.Address].PutFor(r.machine.open[e.carry.GetId()].tenant(), e.carry.GetId(), data); err == nil {
-			r.sendChunks(ctx, to, chunks)
+			r.sendChunks(ctx, carrier, chunks)
 			return
 		}
 	}
@@ -288,12 +288,12 @@ func (r *router) onAnswered(ctx actor.Context, answered *messages.Answered) {
 	const large = 64 << 10
 	result := answered.GetCallDone().GetResult()
 	delayed := r.deps.Memory != nil && r.machine.isOpen(answered.GetId()) && proto.Size(result) > large
-	effects := slices.DeleteFunc(r.machine.onAnswered(answered, r.deps.Clock()), func(one effect) bool {
-		settled, ok := one.(sendMessage)
+	effects := slices.DeleteFunc(r.machine.onAnswered(answered, r.deps.Clock()), func(effect effect) bool {
+		settled, ok := effect.(sendMessage)
 		if ok && delayed {
 			root := ctx.ActorSystem().Root
-			to := r.carrier(settled.to.Address)
-			r.deps.Memory.HandOff(result, func() { root.Send(to, settled.message) })
+			carrier := r.carrier(settled.to.Address)
+			r.deps.Memory.HandOff(result, func() { root.Send(carrier, settled.message) })
 		}
 		return ok && delayed
 	})

@@ -33,27 +33,27 @@ func (m *machine) onGather(asked supervision.Asked, message messages.Question, n
 	id := m.nextID()
 	m.gathers[id] = made
 	var effects []effect
-	for _, to := range m.peers {
-		if to.departed {
+	for _, peer := range m.peers {
+		if peer.departed {
 			continue
 		}
-		part := id + "/" + to.ID
-		made.pending[part] = to
-		effects = append(effects, m.sendPart(part, to, message))
+		part := id + "/" + peer.ID
+		made.pending[part] = peer
+		effects = append(effects, m.sendPart(part, peer, message))
 	}
 	return append(effects, m.finishGather(id)...)
 }
 
 // sendPart returns the effect that sends one node its part of a gather.
-func (m *machine) sendPart(part string, to *peer, message messages.Question) effect {
-	carry := &messages.Carry{Id: part, To: to.ID, From: m.deps.Self.ID}
+func (m *machine) sendPart(part string, peer *peer, message messages.Question) effect {
+	carry := &messages.Carry{Id: part, To: peer.ID, From: m.deps.Self.ID}
 	switch req := message.(type) {
 	case *messages.ListConnections:
 		carry.Content = &messages.Carry_ListConnections{ListConnections: proto.CloneOf(req)}
 	case *messages.Disconnect:
 		carry.Content = &messages.Carry_Disconnect{Disconnect: proto.CloneOf(req)}
 	}
-	return sendRequest{to.Peer, carry}
+	return sendRequest{peer.Peer, carry}
 }
 
 // gatherAgain repeats each gather for the nodes that have not responded. A link drops its queued messages when it fails
@@ -61,13 +61,13 @@ func (m *machine) sendPart(part string, to *peer, message messages.Question) eff
 // it too, even on this node. The ID stays the same, so a node that has the request already only repeats its reply.
 func (m *machine) gatherAgain(now time.Time) []effect {
 	var effects []effect
-	for _, one := range m.gathers {
-		if now.Sub(one.sent) < inquireAfter {
+	for _, gathering := range m.gathers {
+		if now.Sub(gathering.sent) < inquireAfter {
 			continue
 		}
-		one.sent = now
-		for part, to := range one.pending {
-			effects = append(effects, m.sendPart(part, to, one.message))
+		gathering.sent = now
+		for part, peer := range gathering.pending {
+			effects = append(effects, m.sendPart(part, peer, gathering.message))
 		}
 	}
 	return effects
@@ -87,17 +87,17 @@ func (m *machine) gatherAnswered(from *messages.Answered) ([]effect, bool) {
 	if found == nil {
 		return nil, false
 	}
-	to, pending := found.pending[from.GetId()]
+	peer, pending := found.pending[from.GetId()]
 	if !pending {
 		return nil, true
 	}
 	delete(found.pending, from.GetId())
 	if from.GetContent() == nil {
-		found.why = unreachable("the response from node %s was lost", to)
+		found.why = unreachable("the response from node %s was lost", peer)
 	}
 	for _, status := range from.GetConnections().GetConnections() {
 		located := proto.CloneOf(status)
-		located.Node = to.Node
+		located.Node = peer.Node
 		found.connections = append(found.connections, located)
 	}
 	found.closed += from.GetDisconnected().GetClosed()
@@ -114,13 +114,13 @@ func (m *machine) gatherRefused(refused *messages.Refused) ([]effect, bool) {
 	if found == nil {
 		return nil, false
 	}
-	if to, pending := found.pending[refused.GetId()]; pending {
+	if peer, pending := found.pending[refused.GetId()]; pending {
 		delete(found.pending, refused.GetId())
 		switch refused.GetReason() {
 		case messages.Refused_REASON_BUSY:
-			found.why = messages.FailureOf(failure.New(failure.KindBusy, fmt.Sprintf("node %s is overloaded", to.Node), nil))
+			found.why = messages.FailureOf(failure.New(failure.KindBusy, fmt.Sprintf("node %s is overloaded", peer.Node), nil))
 		case messages.Refused_REASON_NOT_KNOWN:
-			found.why = messages.FailureOf(unsupportedError(to))
+			found.why = messages.FailureOf(unsupportedError(peer))
 		}
 	}
 	return m.finishGather(id), true
@@ -130,8 +130,8 @@ func (m *machine) gatherRefused(refused *messages.Refused) ([]effect, bool) {
 // connections to report.
 func (m *machine) gatherGone(peerID string) []effect {
 	var effects []effect
-	for id, one := range m.gathers {
-		delete(one.pending, id+"/"+peerID)
+	for id, gathering := range m.gathers {
+		delete(gathering.pending, id+"/"+peerID)
 		effects = append(effects, m.finishGather(id)...)
 	}
 	return effects
@@ -141,13 +141,13 @@ func (m *machine) gatherGone(peerID string) []effect {
 // respond.
 func (m *machine) gatherOverdue(now time.Time) []effect {
 	var effects []effect
-	for id, one := range m.gathers {
-		if now.Sub(one.since) <= m.deps.Budget {
+	for id, gathering := range m.gathers {
+		if now.Sub(gathering.since) <= m.deps.Budget {
 			continue
 		}
-		for part, to := range one.pending {
-			one.why = unreachable("node %s is not responding", to)
-			delete(one.pending, part)
+		for part, peer := range gathering.pending {
+			gathering.why = unreachable("node %s is not responding", peer)
+			delete(gathering.pending, part)
 		}
 		effects = append(effects, m.finishGather(id)...)
 	}
@@ -160,17 +160,17 @@ func unreachable(why string, from *peer) *messages.Failure {
 
 // finishGather sends the merged response once no node is pending.
 func (m *machine) finishGather(id string) []effect {
-	one := m.gathers[id]
-	if one == nil || len(one.pending) > 0 {
+	gathering := m.gathers[id]
+	if gathering == nil || len(gathering.pending) > 0 {
 		return nil
 	}
 	delete(m.gathers, id)
-	if _, list := one.message.(*messages.ListConnections); list {
-		return []effect{respond{one.asked, &messages.Connections{
-			RequestId:   one.message.QuestionID(),
-			Connections: one.connections,
-			Failure:     one.why,
+	if _, list := gathering.message.(*messages.ListConnections); list {
+		return []effect{respond{gathering.asked, &messages.Connections{
+			RequestId:   gathering.message.QuestionID(),
+			Connections: gathering.connections,
+			Failure:     gathering.why,
 		}}}
 	}
-	return []effect{respond{one.asked, &messages.Disconnected{RequestId: one.message.QuestionID(), Closed: one.closed, Failure: one.why}}}
+	return []effect{respond{gathering.asked, &messages.Disconnected{RequestId: gathering.message.QuestionID(), Closed: gathering.closed, Failure: gathering.why}}}
 }

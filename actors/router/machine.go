@@ -141,7 +141,7 @@ func (m *machine) onRequest(asked supervision.Asked, digest string, message mess
 	if _, twice := m.asked[asked]; twice {
 		return nil
 	}
-	one := &request{
+	opened := &request{
 		id:      m.nextID(),
 		asked:   asked,
 		digest:  digest,
@@ -150,14 +150,14 @@ func (m *machine) onRequest(asked supervision.Asked, digest string, message mess
 		size:    proto.Size(message),
 	}
 	if unix := deadlineOf(message); unix > 0 {
-		one.deadline = time.UnixMilli(unix)
+		opened.deadline = time.UnixMilli(unix)
 		if listing, _ := message.(*messages.GetCatalogue); listing.GetRetries() {
-			one.sendBy = now.Add(one.deadline.Sub(now) / 2)
+			opened.sendBy = now.Add(opened.deadline.Sub(now) / 2)
 		}
 	}
-	m.open[one.id] = one
-	m.asked[asked] = one.id
-	return m.enqueue(one, now)
+	m.open[opened.id] = opened
+	m.asked[asked] = opened.id
+	return m.enqueue(opened, now)
 }
 
 func deadlineOf(message proto.Message) int64 {
@@ -171,19 +171,19 @@ var errCancelled = failure.New(failure.KindCancelled, "the call was cancelled be
 
 // onCancel fails an unsent call, or passes the cancellation to the node that has it.
 func (m *machine) onCancel(asked supervision.Asked, message *messages.CancelCall) []effect {
-	one, open := m.open[m.asked[asked]]
+	request, open := m.open[m.asked[asked]]
 	switch {
 	case !open:
 		return []effect{notify{notice{asked, message}}}
-	case one.state == Seeking:
-		m.dequeue(one)
-		return m.fail(one, errCancelled)
+	case request.state == Seeking:
+		m.dequeue(request)
+		return m.fail(request, errCancelled)
 	}
-	one.cancelled = true
-	return []effect{sendMessage{one.peer.Peer, &messages.Carry{
-		To:      one.peer.ID,
+	request.cancelled = true
+	return []effect{sendMessage{request.peer.Peer, &messages.Carry{
+		To:      request.peer.ID,
 		From:    m.deps.Self.ID,
-		Content: &messages.Carry_CancelCall{CancelCall: &messages.CancelCall{CallId: one.id, Target: message.GetTarget()}},
+		Content: &messages.Carry_CancelCall{CancelCall: &messages.CancelCall{CallId: request.id, Target: message.GetTarget()}},
 	}}}
 }
 
@@ -199,47 +199,47 @@ func (m *machine) onRelease(asked supervision.Asked, digest string, message *mes
 }
 
 // enqueue queues a request on its route.
-func (m *machine) enqueue(one *request, now time.Time) []effect {
-	to := m.routes[one.digest]
-	if to == nil {
-		to = &route{digest: one.digest, tenant: one.tenant()}
-		m.routes[one.digest] = to
+func (m *machine) enqueue(request *request, now time.Time) []effect {
+	keyRoute := m.routes[request.digest]
+	if keyRoute == nil {
+		keyRoute = &route{digest: request.digest, tenant: request.tenant()}
+		m.routes[request.digest] = keyRoute
 	}
-	to.used = now
-	switch full := len(to.waiting) >= maxWaiting; {
-	case full && one.notice:
+	keyRoute.used = now
+	switch full := len(keyRoute.waiting) >= maxWaiting; {
+	case full && request.notice:
 		return nil
 	case full:
-		return m.fail(one, failure.New(failure.KindBusy, fmt.Sprintf(
-			"too many requests are queued for the node that owns the connection to %q", serverOf(one)), nil))
+		return m.fail(request, failure.New(failure.KindBusy, fmt.Sprintf(
+			"too many requests are queued for the node that owns the connection to %q", serverOf(request)), nil))
 	}
-	to.waiting = append(to.waiting, one)
-	return m.advance(to, now)
+	keyRoute.waiting = append(keyRoute.waiting, request)
+	return m.advance(keyRoute, now)
 }
 
 // advance sends a route's queued requests if the owner is known and responsive.
-func (m *machine) advance(to *route, now time.Time) []effect {
-	if len(to.waiting) == 0 {
+func (m *machine) advance(route *route, now time.Time) []effect {
+	if len(route.waiting) == 0 {
 		return nil
 	}
 	if !m.deps.Valid() {
-		return m.rejectWaiting(to)
+		return m.rejectWaiting(route)
 	}
-	if to.owner == m.deps.Self.Address && to.owner != "" {
-		return m.toPool(to, now)
+	if route.owner == m.deps.Self.Address && route.owner != "" {
+		return m.toPool(route, now)
 	}
-	found := m.at(to.owner)
+	found := m.at(route.owner)
 	switch {
 	case found == nil || found.departed:
-		return m.locate(to)
+		return m.locate(route)
 	case found.silent:
 		return nil
 	}
 	var effects []effect
-	waiting := to.waiting
-	to.waiting = nil
-	for _, one := range waiting {
-		effects = append(effects, m.send(one, found, now)...)
+	waiting := route.waiting
+	route.waiting = nil
+	for _, request := range waiting {
+		effects = append(effects, m.send(request, found, now)...)
 	}
 	return effects
 }
@@ -249,14 +249,14 @@ var errFenced = failure.New(failure.KindMcpServerUnreachable,
 
 // rejectWaiting fails the requests queued for a route, because this node has lost its lease. One-way messages
 // stay queued, because no caller waits for a response to them.
-func (m *machine) rejectWaiting(to *route) []effect {
+func (m *machine) rejectWaiting(route *route) []effect {
 	var effects []effect
-	for _, one := range to.waiting {
-		if !one.notice {
-			effects = append(effects, m.fail(one, errFenced)...)
+	for _, request := range route.waiting {
+		if !request.notice {
+			effects = append(effects, m.fail(request, errFenced)...)
 		}
 	}
-	to.waiting = slices.DeleteFunc(to.waiting, func(one *request) bool { return !one.notice })
+	route.waiting = slices.DeleteFunc(route.waiting, func(request *request) bool { return !request.notice })
 	return effects
 }
 
@@ -264,92 +264,92 @@ func (m *machine) rejectWaiting(to *route) []effect {
 //
 // The pool responds directly to the caller, and does not know that a write may already have run on a node that was lost.
 // Such a repeat therefore goes through this node's carrier, so that its response passes [machine.onAnswered].
-func (m *machine) toPool(to *route, now time.Time) []effect {
+func (m *machine) toPool(route *route, now time.Time) []effect {
 	var effects []effect
 	self := m.peers[m.deps.Self.ID]
-	for _, one := range to.waiting {
+	for _, request := range route.waiting {
 		switch {
-		case one.notice:
-			effects = append(effects, notify{notice{one.asked, one.message}})
-		case !one.isRepeatedWrite():
-			m.forget(one)
-			effects = append(effects, forward{one.asked})
+		case request.notice:
+			effects = append(effects, notify{notice{request.asked, request.message}})
+		case !request.isRepeatedWrite():
+			m.forget(request)
+			effects = append(effects, forward{request.asked})
 		case self == nil || self.departed:
-			effects = append(effects, m.fail(one, errFenced)...)
+			effects = append(effects, m.fail(request, errFenced)...)
 		default:
-			effects = append(effects, m.send(one, self, now)...)
+			effects = append(effects, m.send(request, self, now)...)
 		}
 	}
-	to.waiting = nil
+	route.waiting = nil
 	return effects
 }
 
 // locate starts a lookup of a route's owner, with backoff after failures.
-func (m *machine) locate(to *route) []effect {
-	to.owner = ""
-	if to.locating {
+func (m *machine) locate(route *route) []effect {
+	route.owner = ""
+	if route.locating {
 		return nil
 	}
-	to.locating = true
+	route.locating = true
 	pause := time.Duration(0)
-	if to.failures > 0 {
-		pause = locateBackoff.Wait(min(to.failures, 16))
+	if route.failures > 0 {
+		pause = locateBackoff.Wait(min(route.failures, 16))
 	}
-	return []effect{locate{to.digest, to.tenant, pause}}
+	return []effect{locate{route.digest, route.tenant, pause}}
 }
 
 var locateBackoff = supervision.Backoff{Base: 10 * time.Millisecond, Cap: time.Second}
 
 // onLocated handles the result of an owner lookup.
 func (m *machine) onLocated(digest, address string, err error, now time.Time) []effect {
-	to := m.routes[digest]
-	if to == nil {
+	route := m.routes[digest]
+	if route == nil {
 		return nil
 	}
-	to.locating = false
+	route.locating = false
 	found := err == nil && address != ""
 	reachable := found && (address == m.deps.Self.Address || m.hasMemberAt(address))
 	if !reachable {
-		to.failures++
-		if len(to.waiting) == 0 {
+		route.failures++
+		if len(route.waiting) == 0 {
 			return nil
 		}
-		return m.locate(to)
+		return m.locate(route)
 	}
-	to.owner = address
-	return m.advance(to, now)
+	route.owner = address
+	return m.advance(route, now)
 }
 
-func (m *machine) send(one *request, to *peer, now time.Time) []effect {
-	if one.notice {
-		return []effect{sendMessage{to.Peer, &messages.Carry{
-			To:      to.ID,
+func (m *machine) send(request *request, peer *peer, now time.Time) []effect {
+	if request.notice {
+		return []effect{sendMessage{peer.Peer, &messages.Carry{
+			To:      peer.ID,
 			From:    m.deps.Self.ID,
-			Content: &messages.Carry_ReleaseSession{ReleaseSession: proto.CloneOf(one.message.(*messages.ReleaseSession))},
+			Content: &messages.Carry_ReleaseSession{ReleaseSession: proto.CloneOf(request.message.(*messages.ReleaseSession))},
 		}}}
 	}
-	if field := unsupportedField(one, to); field != "" {
-		return m.fail(one, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
+	if field := unsupportedField(request, peer); field != "" {
+		return m.fail(request, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
 			"the call was not sent: node %s owns the connection to %q, and its release does not support %s; upgrade that node",
-			to.Node, serverOf(one), field), nil))
+			peer.Node, serverOf(request), field), nil))
 	}
-	if !to.open.Fits(one.tenant(), 1, m.deps.MaxOpen) || !to.bytes.Fits(one.tenant(), one.size, m.deps.MaxBytes) {
-		return m.fail(one, failure.New(failure.KindBusy, fmt.Sprintf("too many requests to node %s are in flight", to.Node), nil))
+	if !peer.open.Fits(request.tenant(), 1, m.deps.MaxOpen) || !peer.bytes.Fits(request.tenant(), request.size, m.deps.MaxBytes) {
+		return m.fail(request, failure.New(failure.KindBusy, fmt.Sprintf("too many requests to node %s are in flight", peer.Node), nil))
 	}
-	one.state = Carried
-	one.peer = to
-	one.heard = now
-	to.open.Add(one.tenant(), 1)
-	to.bytes.Add(one.tenant(), one.size)
-	return []effect{sendRequest{to.Peer, m.carryOf(one, now)}}
+	request.state = Carried
+	request.peer = peer
+	request.heard = now
+	peer.open.Add(request.tenant(), 1)
+	peer.bytes.Add(request.tenant(), request.size)
+	return []effect{sendRequest{peer.Peer, m.carryOf(request, now)}}
 }
 
 // unsupportedField returns the Spec field that a request uses and that a node's release would ignore, or "".
-func unsupportedField(one *request, to *peer) string {
-	switch call, _ := one.message.(*messages.CallTool); {
-	case len(call.GetMetadata()) > 0 && release.Precedes(to.ID, runmeta.SendSince):
+func unsupportedField(request *request, peer *peer) string {
+	switch call, _ := request.message.(*messages.CallTool); {
+	case len(call.GetMetadata()) > 0 && release.Precedes(peer.ID, runmeta.SendSince):
 		return "send_metadata"
-	case len(call.GetFiles()) > 0 && release.Precedes(to.ID, fileref.Since):
+	case len(call.GetFiles()) > 0 && release.Precedes(peer.ID, fileref.Since):
 		return "send_files"
 	default:
 		return ""
@@ -357,21 +357,21 @@ func unsupportedField(one *request, to *peer) string {
 }
 
 // carryOf builds the Carry for a request. It sends the deadline as a duration, because clocks may differ.
-func (m *machine) carryOf(one *request, now time.Time) *messages.Carry {
+func (m *machine) carryOf(request *request, now time.Time) *messages.Carry {
 	made := &messages.Carry{
-		Id:         one.id,
-		To:         one.peer.ID,
-		ToEpoch:    one.peer.Epoch,
+		Id:         request.id,
+		To:         request.peer.ID,
+		ToEpoch:    request.peer.Epoch,
 		From:       m.deps.Self.ID,
 		SentUnixMs: now.UnixMilli(),
 	}
-	if !one.deadline.IsZero() {
-		made.RemainingMs = max(1, one.deadline.Sub(now).Milliseconds())
+	if !request.deadline.IsZero() {
+		made.RemainingMs = max(1, request.deadline.Sub(now).Milliseconds())
 	}
-	switch message := one.message.(type) {
+	switch message := request.message.(type) {
 	case *messages.GetCatalogue:
 		made.Content = &messages.Carry_GetCatalogue{GetCatalogue: proto.CloneOf(message)}
-		made.HaveEtag = m.cache.etag(cacheKey(one))
+		made.HaveEtag = m.cache.etag(cacheKey(request))
 	case *messages.CallTool:
 		made.Content = &messages.Carry_CallTool{CallTool: proto.CloneOf(message)}
 	}
@@ -380,34 +380,34 @@ func (m *machine) carryOf(one *request, now time.Time) *messages.Carry {
 
 // fail responds to a request with an error. A call is reported as sent only if an earlier attempt went to a
 // node that was then lost.
-func (m *machine) fail(one *request, why error) []effect {
-	m.forget(one)
-	if call, isCall := one.message.(*messages.CallTool); isCall && one.lost {
+func (m *machine) fail(request *request, why error) []effect {
+	m.forget(request)
+	if call, isCall := request.message.(*messages.CallTool); isCall && request.lost {
 		done := &messages.CallDone{CallId: call.GetCallId(), Sent: true, Failure: messages.FailureOf(why)}
-		return []effect{respond{one.asked, toolcall.AfterRepeat(call, done)}}
+		return []effect{respond{request.asked, toolcall.AfterRepeat(call, done)}}
 	}
-	return []effect{reject{one.asked, why}}
+	return []effect{reject{request.asked, why}}
 }
 
 // forget removes a request from the pending tables.
-func (m *machine) forget(one *request) {
-	m.release(one)
-	delete(m.open, one.id)
-	delete(m.asked, one.asked)
+func (m *machine) forget(request *request) {
+	m.release(request)
+	delete(m.open, request.id)
+	delete(m.asked, request.asked)
 }
 
 // release removes a request from its peer's counters.
-func (m *machine) release(one *request) {
-	if one.peer != nil {
-		one.peer.open.Add(one.tenant(), -1)
-		one.peer.bytes.Add(one.tenant(), -one.size)
-		one.peer = nil
+func (m *machine) release(request *request) {
+	if request.peer != nil {
+		request.peer.open.Add(request.tenant(), -1)
+		request.peer.bytes.Add(request.tenant(), -request.size)
+		request.peer = nil
 	}
 }
 
 // dequeue removes a request from its route's queue.
-func (m *machine) dequeue(one *request) {
-	if to := m.routes[one.digest]; to != nil {
-		to.waiting = slices.DeleteFunc(to.waiting, func(w *request) bool { return w == one })
+func (m *machine) dequeue(queued *request) {
+	if route := m.routes[queued.digest]; route != nil {
+		route.waiting = slices.DeleteFunc(route.waiting, func(w *request) bool { return w == queued })
 	}
 }

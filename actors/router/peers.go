@@ -30,9 +30,9 @@ type peer struct {
 // that responded most recently.
 func (m *machine) at(address string) *peer {
 	var found *peer
-	for _, one := range m.peers {
-		if one.Address == address && (found == nil || one.heard.After(found.heard)) {
-			found = one
+	for _, peer := range m.peers {
+		if peer.Address == address && (found == nil || peer.heard.After(found.heard)) {
+			found = peer
 		}
 	}
 	return found
@@ -40,8 +40,8 @@ func (m *machine) at(address string) *peer {
 
 // hasMemberAt reports whether a node at an address holds a lease.
 func (m *machine) hasMemberAt(address string) bool {
-	for _, one := range m.peers {
-		if one.Address == address && !one.departed {
+	for _, peer := range m.peers {
+		if peer.Address == address && !peer.departed {
 			return true
 		}
 	}
@@ -65,17 +65,17 @@ func (m *machine) onMembers(members []Peer, now time.Time) []effect {
 		known.Peer = member
 		m.peers[member.ID] = known
 	}
-	for id, one := range m.peers {
-		one.departed = !present[id]
+	for id, peer := range m.peers {
+		peer.departed = !present[id]
 	}
-	for _, to := range m.routes {
-		to.owner = ""
-		to.failures = 0
-		effects = append(effects, m.advance(to, now)...)
+	for _, route := range m.routes {
+		route.owner = ""
+		route.failures = 0
+		effects = append(effects, m.advance(route, now)...)
 	}
-	for _, one := range m.peers {
-		if one.departed {
-			effects = append(effects, m.resolveDeparted(one, now)...)
+	for _, peer := range m.peers {
+		if peer.departed {
+			effects = append(effects, m.resolveDeparted(peer, now)...)
 		}
 	}
 	return effects
@@ -87,9 +87,9 @@ func (m *machine) onMembers(members []Peer, now time.Time) []effect {
 func (m *machine) resolveDeparted(from *peer, now time.Time) []effect {
 	exited := m.hasMemberAt(from.Address) || (from.disconnected && now.Sub(from.heard) > m.deps.Budget/reconnectShare)
 	var effects []effect
-	for _, one := range m.open {
-		if one.peer == from && (exited || one.repeatable()) {
-			effects = append(effects, m.onLost(one, now)...)
+	for _, request := range m.open {
+		if request.peer == from && (exited || request.repeatable()) {
+			effects = append(effects, m.onLost(request, now)...)
 		}
 	}
 	if from.open.Total() == 0 {
@@ -105,17 +105,17 @@ const reconnectShare = 3
 // onResumed restarts the silence timeout of each responsive peer after this process was paused, because it
 // could not receive responses during the pause.
 func (m *machine) onResumed(now time.Time) {
-	for _, one := range m.peers {
-		if !one.silent {
-			one.heard = now
+	for _, peer := range m.peers {
+		if !peer.silent {
+			peer.heard = now
 		}
 	}
 }
 
 // onMoved invalidates a route that points to this node.
 func (m *machine) onMoved(digest string) {
-	if to := m.routes[digest]; to != nil && to.owner == m.deps.Self.Address {
-		to.owner = ""
+	if route := m.routes[digest]; route != nil && route.owner == m.deps.Self.Address {
+		route.owner = ""
 	}
 }
 
@@ -134,9 +134,9 @@ func (m *machine) onHeard(id string, now time.Time) []effect {
 		return effects
 	}
 	by.silent = false
-	for _, to := range m.routes {
-		if to.owner == by.Address {
-			effects = append(effects, m.advance(to, now)...)
+	for _, route := range m.routes {
+		if route.owner == by.Address {
+			effects = append(effects, m.advance(route, now)...)
 		}
 	}
 	return effects
@@ -161,8 +161,8 @@ func (m *machine) onUnreachable(address string, now time.Time) []effect {
 func (m *machine) inquire(of *peer, now time.Time) []effect {
 	of.inquired = now
 	inquiry := &messages.Inquire{To: of.ID, From: m.deps.Self.ID}
-	for id, one := range m.open {
-		if one.peer == of && now.Sub(one.heard) >= inquireAfter && len(inquiry.GetIds()) < maxInquiryIDs {
+	for id, request := range m.open {
+		if request.peer == of && now.Sub(request.heard) >= inquireAfter && len(inquiry.GetIds()) < maxInquiryIDs {
 			inquiry.Ids = append(inquiry.Ids, id)
 		}
 	}
@@ -172,27 +172,27 @@ func (m *machine) inquire(of *peer, now time.Time) []effect {
 // onTick sends inquiries and enforces timeouts.
 func (m *machine) onTick(now time.Time) []effect {
 	var effects []effect
-	for _, one := range m.peers {
-		if one.Address == m.deps.Self.Address {
+	for _, peer := range m.peers {
+		if peer.Address == m.deps.Self.Address {
 			// This node needs no heartbeat, but its carrier can lose a request in a restart like any other.
-			if one.open.Total() > 0 && now.Sub(one.inquired) >= inquireAfter {
-				effects = append(effects, m.inquire(one, now)...)
+			if peer.open.Total() > 0 && now.Sub(peer.inquired) >= inquireAfter {
+				effects = append(effects, m.inquire(peer, now)...)
 			}
 			continue
 		}
-		if !one.silent && now.Sub(one.heard) > silenceTimeout {
-			one.silent = true
-			effects = append(effects, reached{one.ID, false})
+		if !peer.silent && now.Sub(peer.heard) > silenceTimeout {
+			peer.silent = true
+			effects = append(effects, reached{peer.ID, false})
 		}
-		if now.Sub(one.inquired) >= inquireAfter {
-			effects = append(effects, m.inquire(one, now)...)
+		if now.Sub(peer.inquired) >= inquireAfter {
+			effects = append(effects, m.inquire(peer, now)...)
 		}
-		if one.departed {
-			effects = append(effects, m.resolveDeparted(one, now)...)
+		if peer.departed {
+			effects = append(effects, m.resolveDeparted(peer, now)...)
 		}
 	}
-	for _, one := range m.open {
-		effects = append(effects, m.overdue(one, now)...)
+	for _, request := range m.open {
+		effects = append(effects, m.overdue(request, now)...)
 	}
 	effects = append(effects, m.gatherOverdue(now)...)
 	effects = append(effects, m.gatherAgain(now)...)
@@ -201,22 +201,22 @@ func (m *machine) onTick(now time.Time) []effect {
 }
 
 // overdue fails a request that has waited too long.
-func (m *machine) overdue(one *request, now time.Time) []effect {
-	late := !one.deadline.IsZero() && now.After(one.deadline.Add(deadlineGrace))
+func (m *machine) overdue(request *request, now time.Time) []effect {
+	late := !request.deadline.IsZero() && now.After(request.deadline.Add(deadlineGrace))
 	switch {
-	case one.state == Seeking && (late || m.searchExpired(one, now)):
-		m.dequeue(one)
-		return m.fail(one, noOwnerError(one))
-	case one.state == Seeking:
+	case request.state == Seeking && (late || m.searchExpired(request, now)):
+		m.dequeue(request)
+		return m.fail(request, noOwnerError(request))
+	case request.state == Seeking:
 		return nil
-	case late, one.peer.silent && now.Sub(one.peer.heard) > m.deps.Budget:
-		call, isCall := one.message.(*messages.CallTool)
-		m.forget(one)
+	case late, request.peer.silent && now.Sub(request.peer.heard) > m.deps.Budget:
+		call, isCall := request.message.(*messages.CallTool)
+		m.forget(request)
 		if isCall {
-			return []effect{respond{one.asked, unknownOutcome(call)}}
+			return []effect{respond{request.asked, unknownOutcome(call)}}
 		}
-		return []effect{reject{one.asked, failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
-			"the node that owns the connection to %q is not responding", serverOf(one)), messages.ErrOwnFault)}}
+		return []effect{reject{request.asked, failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
+			"the node that owns the connection to %q is not responding", serverOf(request)), messages.ErrOwnFault)}}
 	default:
 		return nil
 	}
@@ -235,7 +235,7 @@ func (q *request) target() *messages.Target {
 
 func (q *request) tenant() string { return q.target().GetKey().GetTenant() }
 
-func serverOf(one *request) string { return one.target().GetServer() }
+func serverOf(request *request) string { return request.target().GetServer() }
 
 // sweep removes unused routes, and drops the one-way messages for which no owner was found within Deps.Budget.
 func (m *machine) sweep(now time.Time) {
@@ -243,9 +243,9 @@ func (m *machine) sweep(now time.Time) {
 		return
 	}
 	m.swept = now
-	for digest, to := range m.routes {
-		to.waiting = slices.DeleteFunc(to.waiting, func(w *request) bool { return w.notice && now.Sub(w.since) > m.deps.Budget })
-		if len(to.waiting) == 0 && !to.locating && now.Sub(to.used) > routeTTL {
+	for digest, route := range m.routes {
+		route.waiting = slices.DeleteFunc(route.waiting, func(w *request) bool { return w.notice && now.Sub(w.since) > m.deps.Budget })
+		if len(route.waiting) == 0 && !route.locating && now.Sub(route.used) > routeTTL {
 			delete(m.routes, digest)
 		}
 	}

@@ -15,21 +15,21 @@ import (
 
 // onAccepted records that a node accepted a request.
 func (m *machine) onAccepted(id string, now time.Time) {
-	if one, open := m.open[id]; open && one.state != Seeking {
-		if one.state == Carried {
-			one.state = Taken
-			if to := m.routes[one.digest]; to != nil {
-				to.failures = 0
+	if request, open := m.open[id]; open && request.state != Seeking {
+		if request.state == Carried {
+			request.state = Taken
+			if route := m.routes[request.digest]; route != nil {
+				route.failures = 0
 			}
 		}
-		one.heard = now
+		request.heard = now
 	}
 }
 
 // onProgress records that a chunk of a request or of its response was transferred.
 func (m *machine) onProgress(id string, now time.Time) {
-	if one, open := m.open[id]; open {
-		one.heard = now
+	if request, open := m.open[id]; open {
+		request.heard = now
 	}
 }
 
@@ -38,26 +38,26 @@ func (m *machine) onRefused(refused *messages.Refused, now time.Time) []effect {
 	if effects, gathered := m.gatherRefused(refused); gathered {
 		return effects
 	}
-	one, open := m.open[refused.GetId()]
-	if !open || one.state == Seeking {
+	request, open := m.open[refused.GetId()]
+	if !open || request.state == Seeking {
 		return nil
 	}
 	isOwner := refused.GetReason() == messages.Refused_REASON_BUSY || refused.GetReason() == messages.Refused_REASON_NOT_KNOWN
-	if to := m.routes[one.digest]; to != nil && !isOwner {
-		to.owner = ""
-		to.failures++
+	if route := m.routes[request.digest]; route != nil && !isOwner {
+		route.owner = ""
+		route.failures++
 	}
 	switch {
-	case one.state == Taken || refused.GetBy() != one.peer.ID:
-		return m.onLost(one, now)
+	case request.state == Taken || refused.GetBy() != request.peer.ID:
+		return m.onLost(request, now)
 	case refused.GetReason() == messages.Refused_REASON_BUSY:
-		return m.fail(one, failure.New(failure.KindBusy, "the node that owns the connection is overloaded", nil))
+		return m.fail(request, failure.New(failure.KindBusy, "the node that owns the connection is overloaded", nil))
 	case refused.GetReason() == messages.Refused_REASON_NOT_KNOWN:
-		return m.fail(one, unsupportedError(one.peer))
-	case one.cancelled:
-		return m.fail(one, errCancelled)
+		return m.fail(request, unsupportedError(request.peer))
+	case request.cancelled:
+		return m.fail(request, errCancelled)
 	}
-	return m.retry(one, now)
+	return m.retry(request, now)
 }
 
 // unsupportedError is the error for a request that a node's earlier release does not support.
@@ -67,40 +67,40 @@ func unsupportedError(of *peer) error {
 }
 
 // onLost retries a request whose node was lost, or reports an unknown outcome if it is not repeatable.
-func (m *machine) onLost(one *request, now time.Time) []effect {
-	if call, isCall := one.message.(*messages.CallTool); isCall && !one.repeatable() {
-		m.forget(one)
-		return []effect{respond{one.asked, unknownOutcome(call)}}
+func (m *machine) onLost(request *request, now time.Time) []effect {
+	if call, isCall := request.message.(*messages.CallTool); isCall && !request.repeatable() {
+		m.forget(request)
+		return []effect{respond{request.asked, unknownOutcome(call)}}
 	}
-	one.lost = true
-	if one.state == Taken {
-		one.since = now
+	request.lost = true
+	if request.state == Taken {
+		request.since = now
 	}
-	return m.retry(one, now)
+	return m.retry(request, now)
 }
 
 // searchExpired reports whether it is too late to send a request to a node.
-func (m *machine) searchExpired(one *request, now time.Time) bool {
-	return now.Sub(one.since) > m.deps.Budget || (!one.sendBy.IsZero() && now.After(one.sendBy))
+func (m *machine) searchExpired(request *request, now time.Time) bool {
+	return now.Sub(request.since) > m.deps.Budget || (!request.sendBy.IsZero() && now.After(request.sendBy))
 }
 
 // retry routes a request again under a new ID, unless it is too late for that.
-func (m *machine) retry(one *request, now time.Time) []effect {
-	if m.searchExpired(one, now) {
-		return m.fail(one, noOwnerError(one))
+func (m *machine) retry(request *request, now time.Time) []effect {
+	if m.searchExpired(request, now) {
+		return m.fail(request, noOwnerError(request))
 	}
-	m.forget(one)
-	one.id = m.nextID()
-	one.state = Seeking
-	m.open[one.id] = one
-	m.asked[one.asked] = one.id
-	return m.enqueue(one, now)
+	m.forget(request)
+	request.id = m.nextID()
+	request.state = Seeking
+	m.open[request.id] = request
+	m.asked[request.asked] = request.id
+	return m.enqueue(request, now)
 }
 
 // noOwnerError is the error for a request for which no node was found.
-func noOwnerError(one *request) error {
+func noOwnerError(request *request) error {
 	return failure.New(failure.KindMcpServerUnreachable, fmt.Sprintf(
-		"no cluster node is available for the connection to %q", serverOf(one)), messages.ErrOwnFault)
+		"no cluster node is available for the connection to %q", serverOf(request)), messages.ErrOwnFault)
 }
 
 // unknownOutcome is the response to a call whose node was lost after the call was sent.
@@ -119,34 +119,34 @@ func (m *machine) onAnswered(from *messages.Answered, now time.Time) []effect {
 	if gathered, ok := m.gatherAnswered(from); ok {
 		return append(effects, gathered...)
 	}
-	one, open := m.open[from.GetId()]
-	if !open || one.state == Seeking {
+	request, open := m.open[from.GetId()]
+	if !open || request.state == Seeking {
 		return effects
 	}
-	switch message := one.message.(type) {
+	switch message := request.message.(type) {
 	case *messages.GetCatalogue:
-		if catalogue, complete := m.cache.update(cacheKey(one), from, now); complete {
+		if catalogue, complete := m.cache.update(cacheKey(request), from, now); complete {
 			catalogue.RequestId = message.GetRequestId()
 			if m.deps.Review != nil && !message.GetUnreviewed() {
 				catalogue.Snapshot = m.deps.Review(message.GetTarget(), catalogue.GetSnapshot())
 			}
-			m.forget(one)
-			return append(effects, respond{one.asked, catalogue})
+			m.forget(request)
+			return append(effects, respond{request.asked, catalogue})
 		}
 	case *messages.CallTool:
 		if done := from.GetCallDone(); done != nil {
 			done.CallId = message.GetCallId()
-			if one.lost && done.GetNewSession() != "" {
+			if request.lost && done.GetNewSession() != "" {
 				done.Sent = true // the node that was lost may have sent the call in the old session
 			}
-			if one.lost {
+			if request.lost {
 				done = toolcall.AfterRepeat(message, done)
 			}
-			m.forget(one)
-			return append(effects, respond{one.asked, done})
+			m.forget(request)
+			return append(effects, respond{request.asked, done})
 		}
 	}
-	return append(effects, m.onLost(one, now)...)
+	return append(effects, m.onLost(request, now)...)
 }
 
 func (m *machine) isOpen(id string) bool {
@@ -157,11 +157,11 @@ func (m *machine) isOpen(id string) bool {
 // onEnd returns the response to a request that is pending when the router stops. It returns nil if the request
 // cannot have had any effect.
 func (m *machine) onEnd(asked supervision.Asked) proto.Message {
-	one, open := m.open[m.asked[asked]]
-	if !open || (one.state == Seeking && !one.lost) {
+	request, open := m.open[m.asked[asked]]
+	if !open || (request.state == Seeking && !request.lost) {
 		return nil
 	}
-	if call, isCall := one.message.(*messages.CallTool); isCall {
+	if call, isCall := request.message.(*messages.CallTool); isCall {
 		return unknownOutcome(call)
 	}
 	return nil

@@ -44,10 +44,10 @@ func newToolCache(limit int) *toolCache {
 }
 
 // cacheKey identifies the tool list for a request's connection, session and view.
-func cacheKey(one *request) string {
-	req, _ := one.message.(*messages.GetCatalogue)
+func cacheKey(request *request) string {
+	req, _ := request.message.(*messages.GetCatalogue)
 	key := req.GetTarget().GetKey()
-	return scopePrefix(key.GetTenant(), key.GetPrincipal()) + one.digest + "/" + req.GetTarget().GetSession() + "/" + req.GetView().Digest()
+	return scopePrefix(key.GetTenant(), key.GetPrincipal()) + request.digest + "/" + req.GetTarget().GetSession() + "/" + req.GetView().Digest()
 }
 
 // scopePrefix returns how the keys of a Scope start. A Scope has no control characters. The prefix of a tenant without

@@ -82,22 +82,22 @@ func (l *listings) isDone(index int) bool { return l.entries[index].done }
 
 // allDone reports whether every listing has succeeded, failed or been postponed.
 func (l *listings) allDone() bool {
-	return !slices.ContainsFunc(l.entries, func(one listing) bool { return !one.done })
+	return !slices.ContainsFunc(l.entries, func(listing listing) bool { return !listing.done })
 }
 
 // newRequest starts an attempt, and returns its ID.
 func (l *listings) newRequest(runID string, turn, index int) string {
-	one := &l.entries[index]
-	one.requestID = fmt.Sprintf("%s/%d/%d", runID, turn, index)
-	if one.retries > 0 {
-		one.requestID += fmt.Sprintf("/again%d", one.retries)
+	listing := &l.entries[index]
+	listing.requestID = fmt.Sprintf("%s/%d/%d", runID, turn, index)
+	if listing.retries > 0 {
+		listing.requestID += fmt.Sprintf("/again%d", listing.retries)
 	}
-	return one.requestID
+	return listing.requestID
 }
 
 // awaiting returns the index of the listing that waits for the response to a request, if there is one.
 func (l *listings) awaiting(requestID string) (index int, found bool) {
-	index = slices.IndexFunc(l.entries, func(one listing) bool { return one.requestID == requestID && !one.done })
+	index = slices.IndexFunc(l.entries, func(listing listing) bool { return listing.requestID == requestID && !listing.done })
 	return index, index >= 0
 }
 
@@ -107,12 +107,12 @@ func (l *listings) noteConnected(index int, connected bool) {
 
 // finish stores a server's tools, or the reason why the turn has none.
 func (l *listings) finish(index int, snapshot *messages.Snapshot, err error) {
-	one := &l.entries[index]
-	one.snapshot = snapshot
-	one.err = err
-	one.done = true
+	listing := &l.entries[index]
+	listing.snapshot = snapshot
+	listing.err = err
+	listing.done = true
 	if ondemand.IsLeftOut(err) {
-		delete(l.loginErrors, one.server.Name)
+		delete(l.loginErrors, listing.server.Name)
 	}
 }
 
@@ -129,11 +129,11 @@ func (l *listings) retries(index int) int { return l.entries[index].retries }
 
 // noteFailure notes a retryable failure, and returns the time since the listing's first one.
 func (l *listings) noteFailure(index int, now time.Time) time.Duration {
-	one := &l.entries[index]
-	if one.failingSince.IsZero() {
-		one.failingSince = now
+	listing := &l.entries[index]
+	if listing.failingSince.IsZero() {
+		listing.failingSince = now
 	}
-	return now.Sub(one.failingSince)
+	return now.Sub(listing.failingSince)
 }
 
 func (l *listings) noteStaleKey(index int) { l.entries[index].rekeys++ }
@@ -163,23 +163,23 @@ func (l *listings) takeLoginError(index int) error {
 
 // hold keeps the request to a stdio server until [listings.takeHeld] returns it.
 func (l *listings) hold(index int, request getCatalogue) {
-	one := &l.entries[index]
-	one.process = request.target
-	one.held = &request
-	one.lacksSlot = false
+	listing := &l.entries[index]
+	listing.process = request.target
+	listing.held = &request
+	listing.lacksSlot = false
 }
 
 // takeHeld returns the held requests and their indexes, once every stdio server has a target or has failed.
 func (l *listings) takeHeld() (requests []getCatalogue, indexes []int) {
-	awaitsTarget := func(one listing) bool { return one.isStdio() && !one.done && one.requestID == "" }
+	awaitsTarget := func(listing listing) bool { return listing.isStdio() && !listing.done && listing.requestID == "" }
 	if slices.ContainsFunc(l.entries, awaitsTarget) {
 		return nil, nil
 	}
 	for i := range l.entries {
-		if one := &l.entries[i]; one.held != nil {
-			requests = append(requests, *one.held)
+		if listing := &l.entries[i]; listing.held != nil {
+			requests = append(requests, *listing.held)
 			indexes = append(indexes, i)
-			one.held = nil
+			listing.held = nil
 		}
 	}
 	return requests, indexes
@@ -187,31 +187,31 @@ func (l *listings) takeHeld() (requests []getCatalogue, indexes []int) {
 
 // lacksProcessTarget reports whether a stdio server's listing was postponed before its target was known.
 func (l *listings) lacksProcessTarget() bool {
-	return slices.ContainsFunc(l.entries, func(one listing) bool {
-		hasResult := one.snapshot != nil || one.err != nil
-		return one.isStdio() && one.process == nil && !hasResult
+	return slices.ContainsFunc(l.entries, func(listing listing) bool {
+		hasResult := listing.snapshot != nil || listing.err != nil
+		return listing.isStdio() && listing.process == nil && !hasResult
 	})
 }
 
 // awaitsProcesses reports whether a stdio server has yet to list its tools.
 func (l *listings) awaitsProcesses() bool {
-	return slices.ContainsFunc(l.entries, func(one listing) bool { return one.process != nil && !one.done })
+	return slices.ContainsFunc(l.entries, func(listing listing) bool { return listing.process != nil && !listing.done })
 }
 
 // noteCapacity notes whether an attempt, which has ended with err, found no slot for its process.
 func (l *listings) noteCapacity(index int, err error) {
-	one := &l.entries[index]
-	one.lacksSlot = one.isStdio() && lacksCapacity(err)
+	listing := &l.entries[index]
+	listing.lacksSlot = listing.isStdio() && lacksCapacity(err)
 }
 
 // partialProcesses returns the targets of the stdio servers that got a slot, if another got none.
 func (l *listings) partialProcesses() (targets []*messages.Target) {
-	if !slices.ContainsFunc(l.entries, func(one listing) bool { return one.lacksSlot }) {
+	if !slices.ContainsFunc(l.entries, func(listing listing) bool { return listing.lacksSlot }) {
 		return nil
 	}
-	for _, one := range l.entries {
-		if one.process != nil && !one.lacksSlot {
-			targets = append(targets, one.process)
+	for _, listing := range l.entries {
+		if listing.process != nil && !listing.lacksSlot {
+			targets = append(targets, listing.process)
 		}
 	}
 	return targets

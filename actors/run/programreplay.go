@@ -184,10 +184,10 @@ func (r *replay) divergence() string {
 func changedArguments(before, after []byte) (names []string) {
 	old, _ := rawjson.Decode(before).(map[string]any)
 	current, _ := rawjson.Decode(after).(map[string]any)
-	all := map[string]any{}
-	maps.Copy(all, old)
-	maps.Copy(all, current)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	merged := map[string]any{}
+	maps.Copy(merged, old)
+	maps.Copy(merged, current)
+	for _, name := range slices.Sorted(maps.Keys(merged)) {
 		a, wasGiven := old[name]
 		b, isGiven := current[name]
 		if wasGiven != isGiven || !reflect.DeepEqual(a, b) {

@@ -37,7 +37,7 @@ func (s *sessions) add(target *messages.Target) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !slices.ContainsFunc(s.known, func(one *messages.Target) bool { return proto.Equal(one.GetKey(), target.GetKey()) }) {
+	if !slices.ContainsFunc(s.known, func(known *messages.Target) bool { return proto.Equal(known.GetKey(), target.GetKey()) }) {
 		s.known = append(s.known, target)
 	}
 }

@@ -126,8 +126,8 @@ func (d *requestTracker) middleware(delivery []actor.ReceiverMiddleware) actor.R
 	return func(next actor.ReceiverFunc) actor.ReceiverFunc {
 		d.received = next
 		d.delivered = d.receive
-		for _, one := range slices.Backward(delivery) {
-			d.delivered = one(d.delivered)
+		for _, layer := range slices.Backward(delivery) {
+			d.delivered = layer(d.delivered)
 		}
 		return d.take
 	}

@@ -53,10 +53,10 @@ func (l *Ledger) Amend(asked Asked, request messages.Question) {
 }
 
 // Forward passes a pending request to another actor, which must then respond to it.
-func (l *Ledger) Forward(ctx actor.Context, asked Asked, to *actor.PID) {
+func (l *Ledger) Forward(ctx actor.Context, asked Asked, recipient *actor.PID) {
 	if pending, ok := l.pending[asked]; ok {
 		delete(l.pending, asked)
-		ctx.RequestWithCustomSender(to, pending.request, pending.sender)
+		ctx.RequestWithCustomSender(recipient, pending.request, pending.sender)
 	}
 }
 

@@ -41,10 +41,10 @@ const registryShards = 32
 // shrinkRegistry reduces a new system's registry to registryShards. It moves the entries by name, because
 // searching for them would take each of the 32,768 locks.
 func shrinkRegistry(names *actor.SliceMap) {
-	all := *names
-	names.LocalPIDs = slices.Clone(all.LocalPIDs[:registryShards])
+	registered := *names
+	names.LocalPIDs = slices.Clone(registered.LocalPIDs[:registryShards])
 	for _, id := range []string{"deadletter", "eventstream"} {
-		process, _ := all.GetBucket(id).Get(id)
+		process, _ := registered.GetBucket(id).Get(id)
 		names.GetBucket(id).Set(id, process)
 	}
 }

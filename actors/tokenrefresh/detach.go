@@ -34,8 +34,8 @@ func (m *machine) onDetached(number uint64) []effect {
 	why := failure.New(failure.KindAuthorizationRequired,
 		fmt.Sprintf("server %q requires user authorization: the user has not finished logging in", m.rules.server), nil)
 	var effects []effect
-	for _, one := range m.takeWaiters(number) {
-		effects = append(effects, respondFailure{one.asked, why})
+	for _, waiter := range m.takeWaiters(number) {
+		effects = append(effects, respondFailure{waiter.asked, why})
 	}
 	return effects
 }

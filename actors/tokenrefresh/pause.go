@@ -35,12 +35,12 @@ func (p *issuerPause) remaining(now time.Time) time.Duration { return max(p.unti
 
 // requestToken starts a flight that sends a request to the token endpoint for a caller. If the issuer has requested a
 // pause, the flight starts when that ends. If that would take too long, requestToken fails the request instead.
-func (m *machine) requestToken(one waiter, next flight, now time.Time) []effect {
+func (m *machine) requestToken(waiter waiter, next flight, now time.Time) []effect {
 	next.paused = m.pause.remaining(now)
 	if next.paused > maxAwaitedPause {
-		return []effect{respondFailure{one.asked, m.pause.why}}
+		return []effect{respondFailure{waiter.asked, m.pause.why}}
 	}
-	start := m.beginFlight(&one, next)
+	start := m.beginFlight(&waiter, next)
 	if next.paused > 0 {
 		return []effect{retryAfter{number: m.flight.number, requested: next.paused}}
 	}

@@ -26,30 +26,30 @@ const (
 // stepUp handles a request that the server rejected for insufficient scope. It requests a token with the current scopes
 // plus those that the server's challenge names. If those have been requested recently, the user has withheld them, or
 // the challenge names none, it fails the request instead.
-func (m *machine) stepUp(one waiter, now time.Time) []effect {
-	named := m.rules.scopes(one.need.refusal.Challenge)
-	step := one.need.operation + "\n" + strings.Join(named, " ")
+func (m *machine) stepUp(waiter waiter, now time.Time) []effect {
+	named := m.rules.scopes(waiter.need.refusal.Challenge)
+	step := waiter.need.operation + "\n" + strings.Join(named, " ")
 	denied := failure.New(failure.KindInsufficientScope, fmt.Sprintf(
 		"server %q requires additional scopes%s", m.rules.server, scopeSuffix(named)), nil)
-	if m.consent != nil && !one.need.background && covers(m.consent.scopes, named) {
-		m.join(one, m.consent)
+	if m.consent != nil && !waiter.need.background && covers(m.consent.scopes, named) {
+		m.join(waiter, m.consent)
 		return nil
 	}
 	maps.DeleteFunc(m.stepUps, func(_ string, at time.Time) bool { return now.Sub(at) >= stepUpMemory })
 	_, isRecent := m.stepUps[step]
-	requested := isRecent && !one.need.needsConsent
+	requested := isRecent && !waiter.need.needsConsent
 	if len(named) == 0 || m.tried(named, now) || requested || len(m.stepUps) >= maxStepUps {
-		return []effect{respondFailure{one.asked, denied}}
+		return []effect{respondFailure{waiter.asked, denied}}
 	}
-	wanted := flight{kind: obtain, refusal: one.need.refusal, scopes: union(m.token.Scopes, named), step: step, stepStarted: now}
+	wanted := flight{kind: obtain, refusal: waiter.need.refusal, scopes: union(m.token.Scopes, named), step: step, stepStarted: now}
 	if !m.rules.interactive {
-		return m.requestToken(one, wanted, now)
+		return m.requestToken(waiter, wanted, now)
 	}
-	if !m.rules.reachable || one.need.background {
+	if !m.rules.reachable || waiter.need.background {
 		denied = failure.New(failure.KindAuthorizationRequired, fmt.Sprintf(
 			"server %q requires additional scopes%s; the user must authorize them", m.rules.server, scopeSuffix(named)), nil)
 	}
-	return m.needConsent(one, wanted, denied)
+	return m.needConsent(waiter, wanted, denied)
 }
 
 // rememberStepUp starts the stepUpMemory of a finished flight, if it was a step-up. A user may ignore a prompt for minutes,
@@ -86,8 +86,8 @@ func isGranted(scope string, granted []string) bool {
 	if slices.Contains([]string{"offline_access", "openid", "email", "profile"}, scope) || withoutResource == ".default" {
 		return true
 	}
-	return slices.ContainsFunc(granted, func(one string) bool {
-		return strings.EqualFold(one, scope) || strings.EqualFold(one, withoutResource)
+	return slices.ContainsFunc(granted, func(grantedScope string) bool {
+		return strings.EqualFold(grantedScope, scope) || strings.EqualFold(grantedScope, withoutResource)
 	})
 }
 
@@ -99,9 +99,9 @@ func scopeSuffix(scopes []string) string {
 }
 
 // covers reports whether the first slice contains every element of the second.
-func covers(all, some []string) bool {
-	for _, one := range some {
-		if !slices.Contains(all, one) {
+func covers(granted, wanted []string) bool {
+	for _, scope := range wanted {
+		if !slices.Contains(granted, scope) {
 			return false
 		}
 	}

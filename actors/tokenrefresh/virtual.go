@@ -51,8 +51,8 @@ func (v *Virtual) Need(have uint64, answer func(version uint64, why error)) {
 }
 
 func (v *Virtual) apply(effects []effect) {
-	for _, one := range effects {
-		switch e := one.(type) {
+	for _, effect := range effects {
+		switch e := effect.(type) {
 		case startFlight:
 			v.runFlight(e.flight)
 		case retryAfter:

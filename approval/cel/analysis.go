@@ -92,16 +92,16 @@ func ofType(t *types.Type) origins {
 	case t.Kind() == types.DynKind, t.Kind() == types.TypeParamKind:
 		return fromCaller()
 	}
-	one := &origin{types: typeNamed(t.TypeName())}
-	if parameters := t.Parameters(); one.types&(listType|mapType) != 0 {
-		one.elements = ofType(parameters[0])
-		one.others = one.elements
-		if one.types == mapType { // visiting a list's type twice would take exponential time
-			one.others = ofType(parameters[1])
+	typed := &origin{types: typeNamed(t.TypeName())}
+	if parameters := t.Parameters(); typed.types&(listType|mapType) != 0 {
+		typed.elements = ofType(parameters[0])
+		typed.others = typed.elements
+		if typed.types == mapType { // visiting a list's type twice would take exponential time
+			typed.others = ofType(parameters[1])
 		}
-		one.hasCallerParts = one.elements.dependOnCaller() || one.others.dependOnCaller()
+		typed.hasCallerParts = typed.elements.dependOnCaller() || typed.others.dependOnCaller()
 	}
-	return origins{one}
+	return origins{typed}
 }
 
 func (a *analysis) visitIdent(e ast.Expr, vars scope) origins {
@@ -141,22 +141,22 @@ func (a *analysis) selectMember(e ast.Expr, operand origins, key any, optional b
 }
 
 func (a *analysis) visitList(list ast.ListExpr, vars scope) origins {
-	one := &origin{types: listType}
+	listOrigin := &origin{types: listType}
 	var sets []origins
 	for i, element := range list.Elements() {
 		sets = append(sets, a.visit(element, vars))
-		one.setMember(types.Int(i), sets[i])
+		listOrigin.setMember(types.Int(i), sets[i])
 	}
-	one.elements = a.union(sets...)
+	listOrigin.elements = a.union(sets...)
 	if len(list.OptionalIndices()) > 0 { // the indexes are not known
-		one.members = nil
-		one.others = one.elements
+		listOrigin.members = nil
+		listOrigin.others = listOrigin.elements
 	}
-	return origins{one}
+	return origins{listOrigin}
 }
 
 func (a *analysis) visitMap(literal ast.MapExpr, vars scope) origins {
-	one := &origin{types: mapType}
+	mapOrigin := &origin{types: mapType}
 	var keys, others []origins
 	for _, entry := range literal.Entries() {
 		key := a.visit(entry.AsMapEntry().Key(), vars)
@@ -165,13 +165,13 @@ func (a *analysis) visitMap(literal ast.MapExpr, vars scope) origins {
 		if _, computed := key.key().(*origin); computed {
 			others = append(others, value)
 		} else {
-			one.setMember(key.key(), a.union(one.members[key.key()], value))
+			mapOrigin.setMember(key.key(), a.union(mapOrigin.members[key.key()], value))
 		}
 	}
-	one.elements = a.union(keys...)
-	one.others = a.union(others...)
-	one.hasCallerParts = one.hasCallerParts || one.elements.dependOnCaller() || one.others.dependOnCaller()
-	return origins{one}
+	mapOrigin.elements = a.union(keys...)
+	mapOrigin.others = a.union(others...)
+	mapOrigin.hasCallerParts = mapOrigin.hasCallerParts || mapOrigin.elements.dependOnCaller() || mapOrigin.others.dependOnCaller()
+	return origins{mapOrigin}
 }
 
 func (a *analysis) visitLoop(loop ast.ComprehensionExpr, vars scope) origins {
@@ -282,12 +282,12 @@ func (a *analysis) compare(value, with origins) {
 			continue
 		}
 		value.use(other.types)
-		for _, one := range value {
-			if text, ok := other.literal.(types.String); ok && one.variable != "" {
-				a.compared[one.variable] = append(a.compared[one.variable], string(text))
+		for _, origin := range value {
+			if text, ok := other.literal.(types.String); ok && origin.variable != "" {
+				a.compared[origin.variable] = append(a.compared[origin.variable], string(text))
 			}
-			if one.types == otherType && other.types == otherType && other.variable != "" { // type(args.x) == string
-				one.others.use(typeNamed(other.variable))
+			if origin.types == otherType && other.types == otherType && other.variable != "" { // type(args.x) == string
+				origin.others.use(typeNamed(other.variable))
 			}
 		}
 		for key, member := range other.members {

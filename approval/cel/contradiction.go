@@ -39,8 +39,8 @@ func contradicts(e ast.Expr) bool {
 	}
 	byPath := map[string][]constraint{}
 	collectConstraints(e, byPath)
-	for _, all := range byPath {
-		if !satisfiable(all) {
+	for _, constraints := range byPath {
+		if !satisfiable(constraints) {
 			return true
 		}
 	}
@@ -60,22 +60,22 @@ func collectConstraints(e ast.Expr, byPath map[string][]constraint) {
 }
 
 // satisfiable reports whether a value may meet all constraints. If one does, so does a literal or a number next to one.
-func satisfiable(all []constraint) bool {
+func satisfiable(constraints []constraint) bool {
 	var candidates []ref.Val
-	for _, one := range all {
-		candidates = append(candidates, one.literal)
-		if n, ok := one.literal.ConvertToType(types.DoubleType).(types.Double); ok && typeNamed(one.literal.Type().TypeName()) == numberType {
-			if math.Abs(float64(n)) >= 1<<53 && one.operator != operators.Equals {
+	for _, check := range constraints {
+		candidates = append(candidates, check.literal)
+		if n, ok := check.literal.ConvertToType(types.DoubleType).(types.Double); ok && typeNamed(check.literal.Type().TypeName()) == numberType {
+			if math.Abs(float64(n)) >= 1<<53 && check.operator != operators.Equals {
 				return true // there are integers between such doubles
 			}
 			candidates = append(candidates, types.Double(math.Nextafter(float64(n), math.Inf(1))), types.Double(math.Nextafter(float64(n), math.Inf(-1))))
-		} else if !slices.ContainsFunc(all, func(other constraint) bool { return other.operator == operators.Equals }) {
+		} else if !slices.ContainsFunc(constraints, func(other constraint) bool { return other.operator == operators.Equals }) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(candidates, func(value ref.Val) bool {
-		for _, one := range all {
-			if !one.holds(value) {
+		for _, constraint := range constraints {
+			if !constraint.holds(value) {
 				return false
 			}
 		}

@@ -71,7 +71,7 @@ const maxCallerOrigins = 32
 
 // union returns the distinct origins. Beyond the limit, one new origin replaces those from the caller, which can only
 // make a comparison stricter.
-func (a *analysis) union(sets ...origins) (all origins) {
+func (a *analysis) union(sets ...origins) (merged origins) {
 	for _, set := range sets {
 		a.visited += 1 + len(set)
 	}
@@ -80,53 +80,53 @@ func (a *analysis) union(sets ...origins) (all origins) {
 	}
 	seen := map[*origin]bool{}
 	callers := 0
-	for _, one := range slices.Concat(sets...) {
-		if seen[one] {
+	for _, origin := range slices.Concat(sets...) {
+		if seen[origin] {
 			continue
 		}
-		seen[one] = true
-		all = append(all, one)
-		if one.fromCaller {
+		seen[origin] = true
+		merged = append(merged, origin)
+		if origin.fromCaller {
 			callers++
 		}
 	}
 	if callers > maxCallerOrigins {
-		all = append(slices.DeleteFunc(all, func(one *origin) bool { return one.fromCaller }), fromCaller()...)
+		merged = append(slices.DeleteFunc(merged, func(origin *origin) bool { return origin.fromCaller }), fromCaller()...)
 	}
-	return all
+	return merged
 }
 
 func (o origins) dependOnCaller() bool {
-	return slices.ContainsFunc(o, func(one *origin) bool { return one.fromCaller || one.hasCallerParts })
+	return slices.ContainsFunc(o, func(origin *origin) bool { return origin.fromCaller || origin.hasCallerParts })
 }
 
 // use notes that the condition uses the value with the given types.
 func (o origins) use(with typeSet) {
-	for _, one := range o {
-		if one.fromCaller {
-			one.types |= with
+	for _, origin := range o {
+		if origin.fromCaller {
+			origin.types |= with
 		}
 	}
 }
 
 // fixedTypes returns the types of the origins that are not from the caller.
-func (o origins) fixedTypes() (all typeSet) {
-	for _, one := range o {
-		if !one.fromCaller {
-			all |= one.types
+func (o origins) fixedTypes() (fixed typeSet) {
+	for _, origin := range o {
+		if !origin.fromCaller {
+			fixed |= origin.types
 		}
 	}
-	return all
+	return fixed
 }
 
 // elements returns the origins of what a loop over a value visits.
 func (a *analysis) elements(o origins) origins {
 	var sets []origins
-	for _, one := range o {
-		if one.fromCaller && one.elements == nil {
-			one.elements = fromCaller()
+	for _, origin := range o {
+		if origin.fromCaller && origin.elements == nil {
+			origin.elements = fromCaller()
 		}
-		sets = append(sets, one.elements)
+		sets = append(sets, origin.elements)
 	}
 	return a.union(sets...)
 }
@@ -135,14 +135,14 @@ func (a *analysis) elements(o origins) origins {
 func (a *analysis) member(o origins, key any) origins {
 	_, computed := key.(*origin)
 	var sets []origins
-	for _, one := range o {
+	for _, origin := range o {
 		switch {
-		case one.fromCaller && one.members[key] == nil:
-			one.setMember(key, fromCaller())
-		case !one.fromCaller && computed:
-			sets = slices.AppendSeq(sets, maps.Values(one.members))
+		case origin.fromCaller && origin.members[key] == nil:
+			origin.setMember(key, fromCaller())
+		case !origin.fromCaller && computed:
+			sets = slices.AppendSeq(sets, maps.Values(origin.members))
 		}
-		sets = append(sets, one.members[key], one.others)
+		sets = append(sets, origin.members[key], origin.others)
 	}
 	return a.union(sets...)
 }
@@ -171,8 +171,8 @@ func (o origins) key() any {
 // expect reports whether the condition is prepared for a value with the actual type at a path of keys below the origins.
 // It does not modify them, so evaluations can call it concurrently.
 func (o origins) expect(path []ref.Val, actual typeSet, m *meter) bool {
-	for _, one := range o {
-		if !one.expects(path, actual, m) {
+	for _, origin := range o {
+		if !origin.expects(path, actual, m) {
 			return false
 		}
 	}

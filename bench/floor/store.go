@@ -56,10 +56,10 @@ func (s *store) receive(ctx context.Context, id, key, input string) (*chat, erro
 }
 
 // add appends a message to a chat. The primary key makes it fail if another request has already continued the chat.
-func (s *store) add(ctx context.Context, to *chat, next message) error {
+func (s *store) add(ctx context.Context, conversation *chat, next message) error {
 	body := encode(next)
-	to.messages = append(to.messages, body)
-	to.last = next
-	_, err := s.pool.Exec(ctx, `INSERT INTO messages (chat, seq, body) VALUES ($1, $2, $3)`, to.id, len(to.messages), body)
+	conversation.messages = append(conversation.messages, body)
+	conversation.last = next
+	_, err := s.pool.Exec(ctx, `INSERT INTO messages (chat, seq, body) VALUES ($1, $2, $3)`, conversation.id, len(conversation.messages), body)
 	return err
 }

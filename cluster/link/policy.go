@@ -62,8 +62,8 @@ func isProtoActorType(name string) bool {
 // kindsFor returns all allowed kinds by type name.
 func kindsFor(types []protoreflect.FullName) map[string]kind {
 	table := make(map[string]kind, len(protoActorKinds)+len(types))
-	for _, one := range protoActorKinds {
-		table[string(one.message.Descriptor().FullName())] = one
+	for _, kind := range protoActorKinds {
+		table[string(kind.message.Descriptor().FullName())] = kind
 	}
 	for _, name := range types {
 		if found, err := protoregistry.GlobalTypes.FindMessageByName(name); err == nil {

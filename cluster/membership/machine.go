@@ -79,7 +79,7 @@ func (m *machine) onRenewed(sent, now moment, members []Member) []effect {
 	if now >= m.fence {
 		return m.onTime(now)
 	}
-	at := slices.IndexFunc(members, func(one Member) bool { return one.ID == m.rules.id })
+	at := slices.IndexFunc(members, func(member Member) bool { return member.ID == m.rules.id })
 	if at < 0 {
 		return m.becomeFenced(&Lost{ID: m.rules.id}, false)
 	}
@@ -128,7 +128,7 @@ func (m *machine) onChange() { m.due = min(m.due, m.sent+m.rules.gap()) }
 
 // onReached records whether a peer is reachable. It ignores non-members.
 func (m *machine) onReached(id string, ok bool, now moment) {
-	if ok || !slices.ContainsFunc(m.members, func(one Member) bool { return one.ID == id }) {
+	if ok || !slices.ContainsFunc(m.members, func(member Member) bool { return member.ID == id }) {
 		delete(m.failing, id)
 		return
 	}
@@ -139,7 +139,7 @@ func (m *machine) onReached(id string, ok bool, now moment) {
 
 func (m *machine) pruneFailing() {
 	for id := range m.failing {
-		if !slices.ContainsFunc(m.members, func(one Member) bool { return one.ID == id }) {
+		if !slices.ContainsFunc(m.members, func(member Member) bool { return member.ID == id }) {
 			delete(m.failing, id)
 		}
 	}
@@ -148,10 +148,10 @@ func (m *machine) pruneFailing() {
 // reached returns all members except those that had been unreachable for longer than the partition timeout
 // when the renewal was sent.
 func (m *machine) reached(sent moment) (reached []Member) {
-	for _, one := range m.members {
-		since, failing := m.failing[one.ID]
-		if !failing || one.ID == m.rules.id || sent-since <= m.rules.partitionTimeout() {
-			reached = append(reached, one)
+	for _, member := range m.members {
+		since, failing := m.failing[member.ID]
+		if !failing || member.ID == m.rules.id || sent-since <= m.rules.partitionTimeout() {
+			reached = append(reached, member)
 		}
 	}
 	return reached

@@ -174,9 +174,9 @@ func (m *Membership) Valid() bool {
 
 // extend postpones the time at which the member stops being valid. It fails if Valid has already returned
 // false.
-func (m *Membership) extend(to moment) bool {
+func (m *Membership) extend(until moment) bool {
 	fence := m.fence.Load()
-	return fence != 0 && m.fence.CompareAndSwap(fence, int64(to))
+	return fence != 0 && m.fence.CompareAndSwap(fence, int64(until))
 }
 
 // Reached records whether a peer is reachable.

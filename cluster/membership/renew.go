@@ -47,20 +47,20 @@ func (m *Membership) renewed(got result, now moment) []effect {
 func (m *Membership) step(decide func(now moment) []effect) {
 	m.mu.Lock()
 	effects := decide(m.now())
-	for _, one := range effects {
-		if extending, ok := one.(extend); ok && !m.extend(extending.fence) {
+	for _, effect := range effects {
+		if extending, ok := effect.(extend); ok && !m.extend(extending.fence) {
 			effects = m.machine.onExtendTooLate()
 			break
 		}
 	}
 	m.mu.Unlock()
-	for _, one := range effects {
-		m.apply(one)
+	for _, effect := range effects {
+		m.apply(effect)
 	}
 }
 
-func (m *Membership) apply(one effect) {
-	switch wanted := one.(type) {
+func (m *Membership) apply(effect effect) {
+	switch wanted := effect.(type) {
 	case renew:
 		m.working.Go(func() { m.renew(wanted) })
 	case publish:
@@ -85,9 +85,9 @@ func (m *Membership) renew(wanted renew) {
 
 func (m *Membership) publish(members []Member) {
 	var draining []string
-	for _, one := range members {
-		if one.Draining {
-			draining = append(draining, one.Node)
+	for _, member := range members {
+		if member.Draining {
+			draining = append(draining, member.Node)
 		}
 	}
 	m.log.Info("the members of the cluster changed",
@@ -107,9 +107,9 @@ func (m *Membership) publish(members []Member) {
 // nodesOnlyIn returns the node names of those members that are not among others. A restarted node is a new member.
 func nodesOnlyIn(members, others []Member) []string {
 	var names []string
-	for _, one := range members {
-		if !slices.ContainsFunc(others, func(other Member) bool { return other.ID == one.ID }) {
-			names = append(names, one.Node)
+	for _, member := range members {
+		if !slices.ContainsFunc(others, func(other Member) bool { return other.ID == member.ID }) {
+			names = append(names, member.Node)
 		}
 	}
 	return names

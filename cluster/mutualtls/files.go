@@ -62,8 +62,8 @@ func (f Files) validate(read *identity, now time.Time) error {
 	leaf := read.own.Leaf
 	intermediates := x509.NewCertPool()
 	for _, raw := range read.own.Certificate[1:] {
-		if one, err := x509.ParseCertificate(raw); err == nil {
-			intermediates.AddCert(one)
+		if intermediate, err := x509.ParseCertificate(raw); err == nil {
+			intermediates.AddCert(intermediate)
 		}
 	}
 	switch {

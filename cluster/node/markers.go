@@ -93,14 +93,14 @@ func (s *markers) removeMoved(isOwn func(kind, identity string) bool) []itemKey 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var left []itemKey
-	for at, one := range s.owned {
+	for at, marker := range s.owned {
 		if isOwn(at.kind, at.identity) {
 			continue
 		}
 		delete(s.owned, at)
 		left = append(left, at)
-		if one.pid != nil {
-			s.node.system.Root.Poison(one.pid)
+		if marker.pid != nil {
+			s.node.system.Root.Poison(marker.pid)
 		}
 	}
 	return left
@@ -109,14 +109,14 @@ func (s *markers) removeMoved(isOwn func(kind, identity string) bool) []itemKey 
 func (s *markers) list() []cluster.Seat {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var all []cluster.Seat
-	for _, one := range s.owned {
-		all = append(all, one.Seat)
+	var seats []cluster.Seat
+	for _, marker := range s.owned {
+		seats = append(seats, marker.Seat)
 	}
-	slices.SortFunc(all, func(a, b cluster.Seat) int {
+	slices.SortFunc(seats, func(a, b cluster.Seat) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Identity, b.Identity))
 	})
-	return all
+	return seats
 }
 
 func (s *markers) kind(name string) *protoactor.Kind {

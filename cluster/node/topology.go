@@ -16,31 +16,31 @@ import (
 // onMembers passes a new member list to Proto.Actor and to the node's callbacks. A draining member is
 // published without actor kinds, so that no virtual actor is placed on it.
 func (n *Node) onMembers(members []membership.Member) {
-	all := make(protoactor.Members, 0, len(members))
+	topology := make(protoactor.Members, 0, len(members))
 	var owners []placement.Node
 	var fingerprint strings.Builder
-	for _, one := range members {
-		host, port, err := split(one.Address)
+	for _, joined := range members {
+		host, port, err := split(joined.Address)
 		if err != nil {
-			n.options.Logger.Error("a member has an invalid address", zap.String("node", one.Node), zap.Error(err))
+			n.options.Logger.Error("a member has an invalid address", zap.String("node", joined.Node), zap.Error(err))
 			continue
 		}
 		// Proto.Actor never readmits an ID, so the epoch is appended to make each lease look like a new
 		// member.
-		member := &protoactor.Member{Id: one.ID + "@" + strconv.FormatInt(one.Epoch, 10), Host: host, Port: port}
-		if !one.Draining {
+		member := &protoactor.Member{Id: joined.ID + "@" + strconv.FormatInt(joined.Epoch, 10), Host: host, Port: port}
+		if !joined.Draining {
 			member.Kinds = []string{cluster.KindConnection, cluster.KindRun}
-			owners = append(owners, placement.Node{ID: one.ID, Address: one.Address})
+			owners = append(owners, placement.Node{ID: joined.ID, Address: joined.Address})
 		}
-		all = append(all, member)
-		fingerprint.WriteString(member.GetId() + strconv.FormatBool(one.Draining) + "\n")
+		topology = append(topology, member)
+		fingerprint.WriteString(member.GetId() + strconv.FormatBool(joined.Draining) + "\n")
 	}
 	n.placing.Store(placement.Among(owners))
-	n.protoactor.MemberList.UpdateClusterTopology(all)
+	n.protoactor.MemberList.UpdateClusterTopology(topology)
 	if fingerprint.String() != n.published {
 		// Proto.Actor publishes joins and departures, but not that a member is draining.
 		n.published = fingerprint.String()
-		n.system.EventStream.Publish(&protoactor.ClusterTopology{TopologyHash: protoactor.TopologyHash(all), Members: all})
+		n.system.EventStream.Publish(&protoactor.ClusterTopology{TopologyHash: protoactor.TopologyHash(topology), Members: topology})
 	}
 	for _, at := range n.markers.removeMoved(func(kind, identity string) bool { return n.Locate(kind, identity) == n.system.Address() }) {
 		n.moved(at)

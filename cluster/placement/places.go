@@ -20,8 +20,8 @@ func Among(nodes []Node) *Places {
 	// On equal scores, the greater ID wins.
 	sorted := slices.SortedFunc(slices.Values(nodes), func(a, b Node) int { return cmp.Compare(b.ID, a.ID) })
 	places := &Places{addresses: make([]string, len(sorted))}
-	for i, one := range sorted {
-		places.addresses[i] = one.Address
+	for i, member := range sorted {
+		places.addresses[i] = member.Address
 	}
 	return places
 }

@@ -116,17 +116,17 @@ func (c *chartReader) name(element *node) string {
 }
 
 func (c *chartReader) classicSeries(plot *node) []series {
-	var all []series
+	var plotted []series
 	for _, element := range plot.descendants("ser") {
 		name := c.name(element.child("tx"))
 		categories := c.points(cmp.Or(element.child("cat"), element.child("xVal")))
 		values := cmp.Or(element.child("val"), element.child("yVal"))
-		all = append(all, series{name, categories, c.points(values), values.child("numRef", "f").text()})
+		plotted = append(plotted, series{name, categories, c.points(values), values.child("numRef", "f").text()})
 		if sizes := element.child("bubbleSize"); sizes != nil {
-			all = append(all, series{name + " (size)", categories, c.points(sizes), sizes.child("numRef", "f").text()})
+			plotted = append(plotted, series{name + " (size)", categories, c.points(sizes), sizes.child("numRef", "f").text()})
 		}
 	}
-	return all
+	return plotted
 }
 
 // newerSeries returns the series of a type that Office 2016 added, such as a waterfall chart.
@@ -137,7 +137,7 @@ func (c *chartReader) newerSeries(plot, chartData *node) []series {
 			names[data.val()] = c.name(element.child("tx"))
 		}
 	}
-	var all []series
+	var plotted []series
 	for _, data := range chartData.all("data") {
 		categories := c.points(data.child("strDim"))
 		dimensions := data.all("numDim")
@@ -145,10 +145,10 @@ func (c *chartReader) newerSeries(plot, chartData *node) []series {
 			c.fail(errTooComplex)
 		}
 		for _, values := range dimensions {
-			all = append(all, series{c.hold(names[data.attr("id")]), categories, c.points(values), values.child("f").text()})
+			plotted = append(plotted, series{c.hold(names[data.attr("id")]), categories, c.points(values), values.child("f").text()})
 		}
 	}
-	return all
+	return plotted
 }
 
 // points returns the stored points within an element. Categories may have several levels, the innermost first, which
@@ -181,34 +181,34 @@ func (c *chartReader) points(element *node) points {
 }
 
 // plot returns the series of one type of chart. Adjacent series with the same categories share a table.
-func (c *chartReader) plot(kind string, all []series) []block {
+func (c *chartReader) plot(kind string, plotted []series) []block {
 	blocks := blockOf("Type: " + kind)
-	for len(all) > 0 && c.err == nil {
-		if len(all[0].values) == 0 {
-			blocks = append(blocks, c.seriesWithoutValues(all[0])...)
-			all = all[1:]
+	for len(plotted) > 0 && c.err == nil {
+		if len(plotted[0].values) == 0 {
+			blocks = append(blocks, c.seriesWithoutValues(plotted[0])...)
+			plotted = plotted[1:]
 			continue
 		}
 		count := 1
-		for count < len(all) && len(all[count].values) > 0 && maps.Equal(all[count].categories, all[0].categories) {
+		for count < len(plotted) && len(plotted[count].values) > 0 && maps.Equal(plotted[count].categories, plotted[0].categories) {
 			count++
 		}
-		blocks = append(blocks, c.seriesTable(all[:count])...)
-		all = all[count:]
+		blocks = append(blocks, c.seriesTable(plotted[:count])...)
+		plotted = plotted[count:]
 	}
 	return blocks
 }
 
 // seriesWithoutValues describes a series whose values were not copied into the chart, as openpyxl leaves them. In a
 // workbook, the model can look them up.
-func (c *chartReader) seriesWithoutValues(one series) []block {
+func (c *chartReader) seriesWithoutValues(series series) []block {
 	switch {
-	case one.source == "":
-		return blockOf(strings.TrimSpace("Empty series " + one.name))
+	case series.source == "":
+		return blockOf(strings.TrimSpace("Empty series " + series.name))
 	case c.part.isIn("xl"):
-		return blockOf(oneLine("Series " + one.name + ": the cells " + one.source))
+		return blockOf(oneLine("Series " + series.name + ": the cells " + series.source))
 	}
-	return blockOf(c.omit(emptyChart, "the values of", one.name, one.source))
+	return blockOf(c.omit(emptyChart, "the values of", series.name, series.source))
 }
 
 func (c *chartReader) seriesTable(group []series) []block {
@@ -217,10 +217,10 @@ func (c *chartReader) seriesTable(group []series) []block {
 	for index, category := range group[0].categories {
 		rows[index] = []tableCell{{span: 1, text: category}}
 	}
-	for i, one := range group {
+	for i, series := range group {
 		column := i + 1
-		header = append(header, tableCell{column: column, span: 1, text: cmp.Or(one.name, "Series "+strconv.Itoa(column))})
-		for index, value := range one.values {
+		header = append(header, tableCell{column: column, span: 1, text: cmp.Or(series.name, "Series "+strconv.Itoa(column))})
+		for index, value := range series.values {
 			rows[index] = append(rows[index], tableCell{column: column, span: 1, text: value})
 		}
 	}

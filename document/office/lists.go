@@ -70,12 +70,12 @@ func readLists(main *part) lists {
 		}
 		definitions := listDefinitions(root)
 		for _, element := range root.all("num") {
-			one := list{counts: new([listLevels]levelCount)}
+			numbered := list{counts: new([listLevels]levelCount)}
 			if definition := definitions[element.child("abstractNumId").val()]; definition != nil {
-				one = *definition
+				numbered = *definition
 			}
 			for _, override := range element.all("lvlOverride") {
-				level := &one.levels[integer(override.attr("ilvl"), 0, listLevels-1)]
+				level := &numbered.levels[integer(override.attr("ilvl"), 0, listLevels-1)]
 				if replacement := override.child("lvl"); replacement != nil {
 					*level = readLevel(replacement)
 				}
@@ -84,7 +84,7 @@ func readLists(main *part) lists {
 					level.restarts = true
 				}
 			}
-			byID[element.attr("numId")] = &one
+			byID[element.attr("numId")] = &numbered
 		}
 	})
 	return byID
@@ -95,12 +95,12 @@ func listDefinitions(root *node) lists {
 	byID := lists{}
 	byStyle := lists{}
 	for _, element := range root.all("abstractNum") {
-		one := &list{counts: new([listLevels]levelCount)}
+		numbered := &list{counts: new([listLevels]levelCount)}
 		for _, level := range element.all("lvl") {
-			one.levels[integer(level.attr("ilvl"), 0, listLevels-1)] = readLevel(level)
+			numbered.levels[integer(level.attr("ilvl"), 0, listLevels-1)] = readLevel(level)
 		}
-		byID[element.attr("abstractNumId")] = one
-		byStyle[element.child("styleLink").val()] = one
+		byID[element.attr("abstractNumId")] = numbered
+		byStyle[element.child("styleLink").val()] = numbered
 	}
 	for _, element := range root.all("abstractNum") { // a definition may only refer to that of a style
 		if style := element.child("numStyleLink").val(); style != "" {
@@ -137,8 +137,8 @@ func levelFormat(element *node) string {
 
 // levelOf returns the level of a paragraph in its list. A style need not name its level if the level names the style.
 func (l lists) levelOf(format wordFormat) int {
-	if one := l[format.list]; one != nil && format.listLevel == "" && format.listStyle != "" {
-		for i, level := range one.levels {
+	if list := l[format.list]; list != nil && format.listLevel == "" && format.listStyle != "" {
+		for i, level := range list.levels {
 			if level.style == format.listStyle {
 				return i
 			}
@@ -167,23 +167,23 @@ func (w *wordReader) nextLabel(id string, depth int) string {
 	if id == "" || id == "0" { // the list 0 removes the numbering of a style
 		return ""
 	}
-	one := w.lists[id]
-	if one == nil || one.levels[depth] == (listLevel{}) {
+	list := w.lists[id]
+	if list == nil || list.levels[depth] == (listLevel{}) {
 		return bullet
 	}
-	one.count(depth)
-	level := one.levels[depth]
+	list.count(depth)
+	level := list.levels[depth]
 	if level.format == "bullet" {
 		return level.label
 	}
 	label := level.label
-	for i, outer := range one.levels[:depth+1] {
-		one.counts[i].items = max(one.counts[i].items, 1) // "1.1" without an item "1" is followed by "2"
+	for i, outer := range list.levels[:depth+1] {
+		list.counts[i].items = max(list.counts[i].items, 1) // "1.1" without an item "1" is followed by "2"
 		if level.isLegal {
 			outer.format = "decimal"
 		}
 		if place := "%" + strconv.Itoa(i+1); strings.Contains(label, place) {
-			label = strings.ReplaceAll(label, place, w.itemNumber(outer.format, one.counts[i].number(outer.start)))
+			label = strings.ReplaceAll(label, place, w.itemNumber(outer.format, list.counts[i].number(outer.start)))
 		}
 	}
 	label = strings.TrimSpace(label)

@@ -59,11 +59,11 @@ func item(depth int, label, text string) block {
 // joinBlocks returns the text of blocks.
 func joinBlocks(blocks []block) string {
 	var text strings.Builder
-	for i, one := range blocks {
+	for i, block := range blocks {
 		if i > 0 {
-			text.WriteString(one.separator(blocks[i-1].isItem))
+			text.WriteString(block.separator(blocks[i-1].isItem))
 		}
-		text.WriteString(one.text)
+		text.WriteString(block.text)
 	}
 	return text.String()
 }
@@ -71,11 +71,11 @@ func joinBlocks(blocks []block) string {
 // joinLines returns the text of blocks without empty lines between them, as for a cell or a comment.
 func joinLines(blocks []block) string {
 	var text strings.Builder
-	for i, one := range blocks {
-		if i > 0 && !one.continues {
+	for i, block := range blocks {
+		if i > 0 && !block.continues {
 			text.WriteByte('\n')
 		}
-		text.WriteString(one.text)
+		text.WriteString(block.text)
 	}
 	return text.String()
 }
@@ -149,17 +149,17 @@ const (
 type marks [layers]mark
 
 // with returns m with one more mark. The zero mark changes nothing.
-func (m marks) with(layer int, one mark) marks {
-	if one != (mark{}) {
-		m[layer] = one
+func (m marks) with(layer int, added mark) marks {
+	if added != (mark{}) {
+		m[layer] = added
 	}
 	return m
 }
 
 // over returns m with the marks of outer in its empty layers.
 func (m marks) over(outer marks) marks {
-	for layer, one := range m {
-		outer = outer.with(layer, one)
+	for layer, mark := range m {
+		outer = outer.with(layer, mark)
 	}
 	return outer
 }
@@ -224,8 +224,8 @@ func (l *line) switchTo(m marks) {
 	}
 	l.append(string(l.space))
 	l.space = l.space[:0]
-	for _, one := range m[shared:] {
-		l.append(one.open)
+	for _, mark := range m[shared:] {
+		l.append(mark.open)
 	}
 	l.open = m
 }

@@ -116,11 +116,11 @@ func parseNumberFormat(code string) *numberFormat {
 	}
 	format := &numberFormat{}
 	for i, tokens := range sections[:min(len(sections), maxSections)] {
-		one := parseSection(tokens)
-		if i == maxSections-1 || (one.hasText && !one.hasNumber) {
-			format.forText = &one
+		section := parseSection(tokens)
+		if i == maxSections-1 || (section.hasText && !section.hasNumber) {
+			format.forText = &section
 		} else {
-			format.numbers = append(format.numbers, one)
+			format.numbers = append(format.numbers, section)
 		}
 	}
 	return format
@@ -248,12 +248,12 @@ func (p *sectionParser) addBracket(token string) {
 
 // sectionFor returns the section that applies to a value.
 func (f *numberFormat) sectionFor(value float64) section {
-	for i, one := range f.numbers {
+	for i, section := range f.numbers {
 		isLast := i == len(f.numbers)-1
 		var applies bool
 		switch {
-		case one.operator != "":
-			applies = one.accepts(value)
+		case section.operator != "":
+			applies = section.accepts(value)
 		case isLast:
 			applies = true
 		case i == 0:
@@ -262,7 +262,7 @@ func (f *numberFormat) sectionFor(value float64) section {
 			applies = value < 0
 		}
 		if applies {
-			return one
+			return section
 		}
 	}
 	return section{hasNumber: true}

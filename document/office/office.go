@@ -199,12 +199,12 @@ func (r *reader) writeText(text string) {
 
 // write appends blocks to the text.
 func (r *reader) write(blocks ...block) {
-	for _, one := range blocks {
+	for _, block := range blocks {
 		if len(r.text) > 0 {
-			r.writeText(one.separator(r.afterItem))
+			r.writeText(block.separator(r.afterItem))
 		}
-		r.writeText(one.text)
-		r.afterItem = one.isItem
+		r.writeText(block.text)
+		r.afterItem = block.isItem
 	}
 }
 

@@ -100,17 +100,17 @@ func (p *part) readLinks() {
 	}
 	source.visit(func(root *node) {
 		for _, element := range root.all("Relationship") {
-			one := link{
+			parsed := link{
 				kind:       path.Base(element.attr("Type")),
 				target:     element.attr("Target"),
 				isExternal: element.attr("TargetMode") == "External",
 			}
-			if !one.isExternal && !path.IsAbs(one.target) && !strings.HasPrefix(one.target, "#") {
-				one.target = path.Join(directory, one.target)
+			if !parsed.isExternal && !path.IsAbs(parsed.target) && !strings.HasPrefix(parsed.target, "#") {
+				parsed.target = path.Join(directory, parsed.target)
 			}
 			id := element.attr("Id")
-			p.reader.retain(mapEntryBytes + len(id) + len(element.attr("Type")) + len(one.target))
-			p.links[id] = one
+			p.reader.retain(mapEntryBytes + len(id) + len(element.attr("Type")) + len(parsed.target))
+			p.links[id] = parsed
 			p.ids = append(p.ids, id)
 		}
 	})
@@ -124,11 +124,11 @@ func (p *part) link(id string) link {
 // follow returns the part to which a link leads.
 func (p *part) follow(id string) *part {
 	const maxName = 1 << 10
-	one := p.link(id)
-	if one.target == "" || one.isExternal || len(one.target) > maxName {
+	link := p.link(id)
+	if link.target == "" || link.isExternal || len(link.target) > maxName {
 		return p.reader.part(missingPart)
 	}
-	return p.reader.part(partName(one.target))
+	return p.reader.part(partName(link.target))
 }
 
 // allLinked returns the parts to which links of one kind lead.
@@ -153,8 +153,8 @@ func (p *part) linked(kind string) *part {
 
 // url returns the URL of a hyperlink, or "" if it leads to a place in the same file.
 func (p *part) url(id string) string {
-	if one := p.link(id); one.isExternal {
-		return one.target
+	if link := p.link(id); link.isExternal {
+		return link.target
 	}
 	return ""
 }

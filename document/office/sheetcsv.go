@@ -35,8 +35,8 @@ func (s *sheetReader) writeHiddenColumns(columns *node) {
 
 func (s *sheetReader) usedColumns() []int {
 	columns := make([]int, len(s.cells))
-	for i, one := range s.cells {
-		columns[i] = one.column
+	for i, cell := range s.cells {
+		columns[i] = cell.column
 	}
 	slices.Sort(columns)
 	return columns
@@ -76,20 +76,20 @@ func (s *sheetReader) writeRow(cells []cell, widestRow int) {
 		s.writeText(hiddenRowMark)
 	}
 	column := 1
-	for i, one := range cells {
-		text := one.text
-		commas := one.column - column
-		isDistant := commas > maxGap && one.column > min(widestRow, maxTableWidth)
+	for i, cell := range cells {
+		text := cell.text
+		commas := cell.column - column
+		isDistant := commas > maxGap && cell.column > min(widestRow, maxTableWidth)
 		isRepeated := commas == 0 && i > 0 // only a damaged file has two cells at one address
 		if isDistant || isRepeated {
-			text = note(one.String()) + " " + text
+			text = note(cell.String()) + " " + text
 			commas = min(i, 1)
 		}
 		if strings.ContainsAny(text, ",\"\r\n") {
 			text = `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 		}
-		s.writeField(strings.Repeat(",", commas)+text, one.inHiddenRow)
-		column = one.column
+		s.writeField(strings.Repeat(",", commas)+text, cell.inHiddenRow)
+		column = cell.column
 	}
 }
 

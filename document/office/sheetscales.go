@@ -60,8 +60,8 @@ func (r cellRange) String() string {
 func (s *sheetReader) writeScales() {
 	const maxRanges = 50
 	byScale := s.scaledColumns()
-	for _, one := range slices.Sorted(maps.Keys(byScale)) {
-		ranges := joinColumns(byScale[one])
+	for _, scale := range slices.Sorted(maps.Keys(byScale)) {
+		ranges := joinColumns(byScale[scale])
 		var names []string
 		for _, named := range ranges[:min(len(ranges), maxRanges)] {
 			names = append(names, named.String())
@@ -70,7 +70,7 @@ func (s *sheetReader) writeScales() {
 		if len(ranges) > maxRanges {
 			list += " and further cells"
 		}
-		s.writeText("\n" + note("the sheet displays the numbers in "+list+" "+one.String()+"; the values below are not scaled"))
+		s.writeText("\n" + note("the sheet displays the numbers in "+list+" "+scale.String()+"; the values below are not scaled"))
 	}
 }
 
@@ -82,18 +82,18 @@ func (s *sheetReader) scaledColumns() map[scale][]cellRange {
 	}
 	byScale := map[scale][]cellRange{}
 	byColumn := map[int]openRange{}
-	for _, one := range s.cells {
-		open, isOpen := byColumn[one.column]
+	for _, cell := range s.cells {
+		open, isOpen := byColumn[cell.column]
 		switch {
-		case one.scale == anyScale:
-		case one.scale == unscaled:
-			delete(byColumn, one.column)
-		case isOpen && open.scale == one.scale:
-			byScale[one.scale][open.index].last = one.address
+		case cell.scale == anyScale:
+		case cell.scale == unscaled:
+			delete(byColumn, cell.column)
+		case isOpen && open.scale == cell.scale:
+			byScale[cell.scale][open.index].last = cell.address
 		default:
 			s.charge(&s.usage.unwritten, cellBytes)
-			byColumn[one.column] = openRange{one.scale, len(byScale[one.scale])}
-			byScale[one.scale] = append(byScale[one.scale], cellRange{one.address, one.address})
+			byColumn[cell.column] = openRange{cell.scale, len(byScale[cell.scale])}
+			byScale[cell.scale] = append(byScale[cell.scale], cellRange{cell.address, cell.address})
 		}
 	}
 	return byScale

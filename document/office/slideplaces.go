@@ -65,24 +65,24 @@ func (d *drawingReader) boxes(parent *node, x, y axis) []box {
 		placeholder := onSlide.child("ph")
 		style := shapeStyle{transform: ownTransform(shape)}.over(d.layout.inherited(placeholder))
 		start, size := style.transform.child("off"), style.transform.child("ext")
-		one := box{
+		placed := box{
 			shape: shape,
 			x:     x.span(coordinate(start, "x"), coordinate(size, "cx")),
 			y:     y.span(coordinate(start, "y"), coordinate(size, "cy")),
 		}
-		hasPlace := one.x.start < one.x.end && one.y.start < one.y.end
+		hasPlace := placed.x.start < placed.x.end && placed.y.start < placed.y.end
 		switch {
 		case isTrue(general.attr("hidden")), placeholderType(placeholder) != "body":
 		case shape.name == "grpSp":
 			innerX, innerY := x, y
 			if hasPlace {
 				start, size = style.transform.child("chOff"), style.transform.child("chExt")
-				innerX = x.inGroup(one.x, coordinate(start, "x"), coordinate(size, "cx"), isTrue(style.transform.attr("flipH")))
-				innerY = y.inGroup(one.y, coordinate(start, "y"), coordinate(size, "cy"), isTrue(style.transform.attr("flipV")))
+				innerX = x.inGroup(placed.x, coordinate(start, "x"), coordinate(size, "cx"), isTrue(style.transform.attr("flipH")))
+				innerY = y.inGroup(placed.y, coordinate(start, "y"), coordinate(size, "cy"), isTrue(style.transform.attr("flipV")))
 			}
 			found = append(found, d.boxes(shape, innerX, innerY)...)
 		case hasPlace && (shape.name == "graphicFrame" || shape.child("txBody").words() != ""):
-			found = append(found, one)
+			found = append(found, placed)
 		}
 	}
 	return found
@@ -93,9 +93,9 @@ func inReadingOrder(boxes []box) bool {
 	if len(boxes) > maxCompared {
 		return false
 	}
-	for i, one := range boxes {
+	for i, box := range boxes {
 		for _, earlier := range boxes[:i] {
-			if one.precedes(earlier) {
+			if box.precedes(earlier) {
 				return false
 			}
 		}
@@ -116,8 +116,8 @@ func (d *drawingReader) findPlaces(size *node) map[*node]string {
 		return nil
 	}
 	places := map[*node]string{}
-	for _, one := range boxes {
-		places[one.shape] = d.hold(fmt.Sprintf("[x %v, y %v]", one.x, one.y))
+	for _, box := range boxes {
+		places[box.shape] = d.hold(fmt.Sprintf("[x %v, y %v]", box.x, box.y))
 	}
 	return places
 }

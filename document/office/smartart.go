@@ -10,9 +10,9 @@ import (
 // connections from each parent to its children.
 func (d *drawingReader) smartArt(source *part, root *node) []block {
 	own := &drawingReader{reader: d.reader, part: source}
-	all := root.child("ptLst").all("pt")
+	points := root.child("ptLst").all("pt")
 	unwritten := map[string]*node{}
-	for _, point := range all {
+	for _, point := range points {
 		unwritten[point.attr("modelId")] = point
 	}
 	connections := root.child("cxnLst").all("cxn")
@@ -42,12 +42,12 @@ func (d *drawingReader) smartArt(source *part, root *node) []block {
 			add(child, depth, recursion+1)
 		}
 	}
-	for _, point := range all {
+	for _, point := range points {
 		if point.attr("type") == "doc" {
 			add(point.attr("modelId"), 0, 0)
 		}
 	}
-	for _, point := range all { // such as the label of an arrow, which is not in the tree
+	for _, point := range points { // such as the label of an arrow, which is not in the tree
 		add(point.attr("modelId"), 0, 0)
 		if point.child("spPr", "blipFill") != nil {
 			blocks = append(blocks, blockOf(d.omit(picture))...)

@@ -128,13 +128,13 @@ func (w *wordReader) writeComments(root *node) {
 			w.write(blockOf(w.other(element))...)
 			continue
 		}
-		one := w.comment(element.attr("id"))
+		comment := w.comment(element.attr("id"))
 		var state commentState
 		if paragraphs := element.descendants("p"); len(paragraphs) > 0 {
 			state = w.notes.states[paragraphs[len(paragraphs)-1].attr("paraId")]
 		}
-		title := state.title() + " " + one.label + by(element.attr("author"))
-		if text := w.quotationText(one.quotation); text != "" {
+		title := state.title() + " " + comment.label + by(element.attr("author"))
+		if text := w.quotationText(comment.quotation); text != "" {
 			title += ` on "` + text + `"`
 		}
 		w.write(block{text: note(title) + " " + joinLines(w.blocks(element, marks{}))})

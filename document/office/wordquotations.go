@@ -31,8 +31,8 @@ func (w *wordReader) quote(text string, m marks) {
 	}
 	m = m.over(w.notes.boxMarks)
 	m[linkLayer] = mark{} // a link does not change how its text reads
-	for one := range w.notes.quoting {
-		q := &one.quotation
+	for note := range w.notes.quoting {
+		q := &note.quotation
 		q.text = truncate.MarkedBytes(q.text+truncate.Bytes(text, 2*maxQuotation), maxQuotation)
 		if len(q.spans) == 0 || q.spans[len(q.spans)-1].marks != m {
 			w.retain(spanBytes)
@@ -40,7 +40,7 @@ func (w *wordReader) quote(text string, m marks) {
 		}
 		q.spans[len(q.spans)-1].end = len(q.text)
 		if len(q.text) >= maxQuotation {
-			delete(w.notes.quoting, one)
+			delete(w.notes.quoting, note)
 		}
 	}
 }

@@ -40,9 +40,9 @@ type attribute struct{ name, value string }
 
 func (n *node) attr(name string) string {
 	if n != nil {
-		for _, one := range n.attributes {
-			if one.name == name {
-				return one.value
+		for _, attribute := range n.attributes {
+			if attribute.name == name {
+				return attribute.value
 			}
 		}
 	}
@@ -240,13 +240,13 @@ func (b *treeBuilder) attach(element *node) bool {
 func newNode(start xml.StartElement) (element *node, size int) {
 	element = &node{name: start.Name.Local, attributes: make([]attribute, len(start.Attr))}
 	size = nodeBytes + len(element.name)
-	for i, one := range start.Attr {
-		name := one.Name.Local
-		if strings.HasSuffix(one.Name.Space, "/relationships") {
+	for i, attr := range start.Attr {
+		name := attr.Name.Local
+		if strings.HasSuffix(attr.Name.Space, "/relationships") {
 			name = "r:" + name
 		}
-		element.attributes[i] = attribute{name, one.Value}
-		size += attributeBytes + len(name) + len(one.Value)
+		element.attributes[i] = attribute{name, attr.Value}
+		size += attributeBytes + len(name) + len(attr.Value)
 	}
 	return element, size
 }

@@ -53,10 +53,10 @@ func say(text string) message { return message{Role: "assistant", Content: text}
 
 func call(tool string, arguments any) message {
 	encoded, _ := json.Marshal(arguments) // they are strings and numbers
-	one := toolCall{ID: "call_" + rand.Text(), Type: "function"}
-	one.Function.Name = tool
-	one.Function.Arguments = string(encoded)
-	return message{Role: "assistant", ToolCalls: []toolCall{one}}
+	call := toolCall{ID: "call_" + rand.Text(), Type: "function"}
+	call.Function.Name = tool
+	call.Function.Arguments = string(encoded)
+	return message{Role: "assistant", ToolCalls: []toolCall{call}}
 }
 
 // conversation is all that the scripted model knows. It has no clock and no access to the tickets or to any file.
@@ -87,18 +87,18 @@ func read(in request) *conversation {
 		c.tools = append(c.tools, tool.Function.Name)
 	}
 	calls := map[string]toolCall{}
-	for _, one := range in.Messages {
-		switch one.Role {
+	for _, message := range in.Messages {
+		switch message.Role {
 		case "system":
-			c.system = one.Content
+			c.system = message.Content
 		case "user":
-			c.readUserMessage(one.Content)
+			c.readUserMessage(message.Content)
 		case "assistant":
-			for _, made := range one.ToolCalls {
+			for _, made := range message.ToolCalls {
 				calls[made.ID] = made
 			}
 		case "tool":
-			c.readResult(calls[one.CallID], one.Content)
+			c.readResult(calls[message.CallID], message.Content)
 		}
 	}
 	return c

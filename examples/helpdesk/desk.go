@@ -166,10 +166,10 @@ func (q *queue) list(_ context.Context, _ *mcp.CallToolRequest, in period) (*mcp
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, one := range q.tickets {
-		one = q.dated(one)
-		if in.From <= one.Opened && one.Opened <= in.To {
-			found.Tickets = append(found.Tickets, one)
+	for _, ticket := range q.tickets {
+		ticket = q.dated(ticket)
+		if in.From <= ticket.Opened && ticket.Opened <= in.To {
+			found.Tickets = append(found.Tickets, ticket)
 		}
 	}
 	return nil, found, nil
@@ -214,7 +214,7 @@ func (q *queue) refund(_ context.Context, _ *mcp.CallToolRequest, in refundReque
 
 // find returns a ticket. The caller holds q.mu.
 func (q *queue) find(id int) (*ticket, error) {
-	i := slices.IndexFunc(q.tickets, func(one ticket) bool { return one.ID == id })
+	i := slices.IndexFunc(q.tickets, func(ticket ticket) bool { return ticket.ID == id })
 	if i < 0 {
 		return nil, fmt.Errorf("you have no ticket %d", id)
 	}
@@ -222,8 +222,8 @@ func (q *queue) find(id int) (*ticket, error) {
 }
 
 // dated returns the ticket with the date that its age gives today.
-func (q *queue) dated(one ticket) ticket {
+func (q *queue) dated(ticket ticket) ticket {
 	year, month, day := time.Now().In(q.zone).Date()
-	one.Opened = time.Date(year, month, day-one.age, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
-	return one
+	ticket.Opened = time.Date(year, month, day-ticket.age, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
+	return ticket
 }

@@ -107,7 +107,7 @@ func summarize(c *conversation) message {
 	}
 }
 
-func notOpen(one ticket) bool { return one.Status != "open" }
+func notOpen(ticket ticket) bool { return ticket.Status != "open" }
 
 // report returns tickets as CSV with the given columns, such as "id,subject". It applies the preferences that it finds in memory.
 func report(tickets []ticket, columns, memory string) string {
@@ -124,14 +124,14 @@ func report(tickets []ticket, columns, memory string) string {
 		slices.SortStableFunc(tickets, func(a, b ticket) int { return cmp.Compare(b.Amount, a.Amount) })
 	}
 	rows := [][]string{strings.Split(strings.ReplaceAll(columns, " ", ""), ",")}
-	for _, one := range tickets {
+	for _, ticket := range tickets {
 		fields := map[string]string{
-			"id":       strconv.Itoa(one.ID),
-			"opened":   one.Opened,
-			"customer": one.Customer,
-			"subject":  one.Subject,
-			"status":   one.Status,
-			"amount":   fmt.Sprintf("%.2f", one.Amount),
+			"id":       strconv.Itoa(ticket.ID),
+			"opened":   ticket.Opened,
+			"customer": ticket.Customer,
+			"subject":  ticket.Subject,
+			"status":   ticket.Status,
+			"amount":   fmt.Sprintf("%.2f", ticket.Amount),
 		}
 		var row []string
 		for _, column := range rows[0] {

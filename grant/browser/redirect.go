@@ -75,10 +75,10 @@ func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
 
 // Callback implements [grant.Redirection].
 func (f *flow) Callback(ctx context.Context) (url.Values, error) {
-	found, err := f.await(ctx, func(one record) bool { return one.Back != nil || one.Detached })
+	found, err := f.await(ctx, func(stored record) bool { return stored.Back != nil || stored.Detached })
 	if err == nil && found.Back == nil {
 		webconsent.Detach(ctx)
-		found, err = f.await(ctx, func(one record) bool { return one.Back != nil })
+		found, err = f.await(ctx, func(stored record) bool { return stored.Back != nil })
 	}
 	if errors.Is(err, errFlowGone) {
 		return nil, context.DeadlineExceeded // the user restarted or abandoned the flow

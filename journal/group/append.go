@@ -45,24 +45,24 @@ type Append struct {
 }
 
 func newAppend(ctx context.Context, encoder *journal.Encoder, runID string, expected int64, records []journal.Record) (*Append, error) {
-	one := &Append{RunID: runID, Expected: expected, Server: storeext.Server(ctx), Memory: memories.Changes(records)}
-	one.Records = make([]journal.Stored, 0, len(records))
-	one.Types = make([]string, 0, len(records))
+	pending := &Append{RunID: runID, Expected: expected, Server: storeext.Server(ctx), Memory: memories.Changes(records)}
+	pending.Records = make([]journal.Stored, 0, len(records))
+	pending.Types = make([]string, 0, len(records))
 	for _, record := range records {
 		stored, err := encoder.EncodeContext(ctx, record)
 		if err != nil {
 			return nil, err
 		}
-		one.Records = append(one.Records, stored)
-		one.Types = append(one.Types, journalformat.Tag(record.Entry, stored.Body))
+		pending.Records = append(pending.Records, stored)
+		pending.Types = append(pending.Types, journalformat.Tag(record.Entry, stored.Body))
 	}
 	if started, ok := records[0].Entry.(journal.RunStarted); ok && expected == 0 {
-		one.First = new(started)
+		pending.First = new(started)
 	}
-	one.Standing, one.Changed = journal.Standing{}.After(records)
-	one.KeepsOwner = journal.KeepsOwner(records)
-	one.Files = fileBytesOf(records)
-	return one, nil
+	pending.Standing, pending.Changed = journal.Standing{}.After(records)
+	pending.KeepsOwner = journal.KeepsOwner(records)
+	pending.Files = fileBytesOf(records)
+	return pending, nil
 }
 
 // Last returns the sequence number of the last record.

@@ -55,35 +55,35 @@ func (q *Queue) Append(ctx context.Context, runID string, expected int64, record
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	one, err := newAppend(ctx, &q.encoder, runID, expected, records)
+	pending, err := newAppend(ctx, &q.encoder, runID, expected, records)
 	if err != nil {
 		return err
 	}
-	one.tenant = fair.Tenant(ctx)
-	one.abandoned = ctx.Err
-	one.done = q.replies.Get().(chan error)
-	if err := q.enqueue(ctx, one); err != nil {
+	pending.tenant = fair.Tenant(ctx)
+	pending.abandoned = ctx.Err
+	pending.done = q.replies.Get().(chan error)
+	if err := q.enqueue(ctx, pending); err != nil {
 		return err
 	}
 	select {
-	case err := <-one.done:
+	case err := <-pending.done:
 		// The channel can be reused only after its reply has been received. If ctx is done first, the reply may still
 		// arrive, and would be taken for that of another append.
-		q.replies.Put(one.done)
+		q.replies.Put(pending.done)
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (q *Queue) enqueue(ctx context.Context, one *Append) error {
+func (q *Queue) enqueue(ctx context.Context, pending *Append) error {
 	q.closeMu.RLock()
 	defer q.closeMu.RUnlock()
 	if q.closed {
 		return journal.ErrClosed
 	}
 	select {
-	case q.waiting <- one:
+	case q.waiting <- pending:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -117,18 +117,18 @@ func (q *Queue) work() {
 		}
 		// Skip the appends whose callers have stopped waiting. Such appends accumulate during an outage, as
 		// callers retry.
-		backlog = slices.DeleteFunc(q.gather(backlog), func(one *Append) bool { return one.abandoned() != nil })
+		backlog = slices.DeleteFunc(q.gather(backlog), func(pending *Append) bool { return pending.abandoned() != nil })
 		if len(backlog) == 0 {
 			continue
 		}
 		group := nextGroup(backlog)
 		refused, err := q.commit(group)
 		q.expected = min(len(backlog)+len(q.waiting), Most)
-		for i, one := range group {
+		for i, pending := range group {
 			if err != nil {
-				one.done <- err
+				pending.done <- err
 			} else {
-				one.done <- refused[i]
+				pending.done <- refused[i]
 			}
 		}
 		backlog = slices.Delete(backlog, 0, len(group))
@@ -143,9 +143,9 @@ func nextGroup(backlog []*Append) []*Append {
 		return backlog
 	}
 	turns := map[string]int{}
-	for _, one := range backlog {
-		one.turn = turns[one.tenant]
-		turns[one.tenant]++
+	for _, pending := range backlog {
+		pending.turn = turns[pending.tenant]
+		turns[pending.tenant]++
 	}
 	slices.SortStableFunc(backlog, func(a, b *Append) int { return cmp.Compare(a.turn, b.turn) })
 	return backlog[:Most:Most]

@@ -64,8 +64,8 @@ func (s *Store) FeedbackBy(ctx context.Context, by messages.Scope, page string, 
 	defer s.mu.Unlock()
 	given := s.feedbackBy(by)
 	for _, key := range slices.Sorted(maps.Keys(given)) {
-		if one := given[key]; key > page && len(found) < limit && !isWithin(s.runs[one.RunID].started().Scope, by) {
-			found = append(found, one)
+		if feedback := given[key]; key > page && len(found) < limit && !isWithin(s.runs[feedback.RunID].started().Scope, by) {
+			found = append(found, feedback)
 			if len(found) == limit {
 				next = key
 			}
@@ -81,9 +81,9 @@ func (s *Store) DeleteFeedbackBy(ctx context.Context, by messages.Scope, limit i
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.feedbackBy(by) {
+	for _, feedback := range s.feedbackBy(by) {
 		if deleted < int64(limit) {
-			delete(s.runs[one.RunID].feedback, one.By)
+			delete(s.runs[feedback.RunID].feedback, feedback.By)
 			deleted++
 		}
 	}
@@ -94,9 +94,9 @@ func (s *Store) DeleteFeedbackBy(ctx context.Context, by messages.Scope, limit i
 func (s *Store) feedbackBy(by messages.Scope) map[string]journal.Feedback {
 	given := map[string]journal.Feedback{}
 	for _, run := range s.runs {
-		for author, one := range run.feedback {
+		for author, feedback := range run.feedback {
 			if isWithin(author, by) {
-				given[fmt.Sprintf("%s\x00%020d", author.Principal, run.nth)] = one
+				given[fmt.Sprintf("%s\x00%020d", author.Principal, run.nth)] = feedback
 			}
 		}
 	}
@@ -109,8 +109,8 @@ func isWithin(scope, outer messages.Scope) bool {
 }
 
 func (l *log) feedbackCounts() (counts journal.FeedbackCounts) {
-	for _, one := range l.feedback {
-		if one.Score > 0 {
+	for _, feedback := range l.feedback {
+		if feedback.Score > 0 {
 			counts.Positive++
 		} else {
 			counts.Negative++

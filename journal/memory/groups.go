@@ -55,10 +55,10 @@ func (s *Store) Groups(ctx context.Context, filter journal.Filter, by journal.Gr
 		return cmp.Or(order, slices.Compare(a.key[:], b.key[:]))
 	})
 	var found []journal.Group
-	for _, one := range sorted[:min(len(sorted), filter.Limit)] {
-		one.key.Name(&one.Group, by)
-		one.P50MS, one.P95MS = one.durations.Percentiles()
-		found = append(found, one.Group)
+	for _, group := range sorted[:min(len(sorted), filter.Limit)] {
+		group.key.Name(&group.Group, by)
+		group.P50MS, group.P95MS = group.durations.Percentiles()
+		found = append(found, group.Group)
 	}
 	return found, nil
 }

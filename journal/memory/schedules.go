@@ -13,28 +13,28 @@ import (
 var _ journal.ScheduleStore = (*Store)(nil)
 
 // PutSchedule implements [journal.ScheduleStore]. The store has no outbox, so it drops the events.
-func (s *Store) PutSchedule(_ context.Context, one journal.StoredSchedule, _ ...journal.Delivery) error {
+func (s *Store) PutSchedule(_ context.Context, schedule journal.StoredSchedule, _ ...journal.Delivery) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.schedules[one.ID].Revision+1 != one.Revision {
+	if s.schedules[schedule.ID].Revision+1 != schedule.Revision {
 		return journal.ErrScheduleChanged
 	}
-	s.schedules[one.ID] = cloneSchedule(one)
+	s.schedules[schedule.ID] = cloneSchedule(schedule)
 	return nil
 }
 
-func cloneSchedule(one journal.StoredSchedule) journal.StoredSchedule {
-	one.Holds = slices.Clone(one.Holds)
-	one.Body = slices.Clone(one.Body)
-	return one
+func cloneSchedule(schedule journal.StoredSchedule) journal.StoredSchedule {
+	schedule.Holds = slices.Clone(schedule.Holds)
+	schedule.Body = slices.Clone(schedule.Body)
+	return schedule
 }
 
 // Schedule implements [journal.ScheduleStore].
 func (s *Store) Schedule(_ context.Context, id string) (*journal.StoredSchedule, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if one, found := s.schedules[id]; found {
-		return new(cloneSchedule(one)), nil
+	if schedule, found := s.schedules[id]; found {
+		return new(cloneSchedule(schedule)), nil
 	}
 	return nil, nil
 }
@@ -43,9 +43,9 @@ func (s *Store) Schedule(_ context.Context, id string) (*journal.StoredSchedule,
 func (s *Store) findSchedules(matches func(journal.StoredSchedule) bool) (found []journal.StoredSchedule) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.schedules {
-		if matches(one) {
-			found = append(found, cloneSchedule(one))
+	for _, schedule := range s.schedules {
+		if matches(schedule) {
+			found = append(found, cloneSchedule(schedule))
 		}
 	}
 	slices.SortFunc(found, func(a, b journal.StoredSchedule) int { return cmp.Compare(a.ID, b.ID) })
@@ -54,21 +54,21 @@ func (s *Store) findSchedules(matches func(journal.StoredSchedule) bool) (found 
 
 // Schedules implements [journal.ScheduleStore].
 func (s *Store) Schedules(_ context.Context, scope messages.Scope, after string, limit int) ([]journal.StoredSchedule, error) {
-	found := s.findSchedules(func(one journal.StoredSchedule) bool {
-		inScope := one.Scope.Tenant == scope.Tenant && (scope.Principal == "" || one.Scope == scope)
-		return inScope && one.ID > after
+	found := s.findSchedules(func(schedule journal.StoredSchedule) bool {
+		inScope := schedule.Scope.Tenant == scope.Tenant && (scope.Principal == "" || schedule.Scope == scope)
+		return inScope && schedule.ID > after
 	})
 	return found[:min(len(found), limit)], nil
 }
 
-func isDue(one journal.StoredSchedule, now time.Time) bool {
-	return !one.DueAt.IsZero() && !one.DueAt.After(now)
+func isDue(schedule journal.StoredSchedule, now time.Time) bool {
+	return !schedule.DueAt.IsZero() && !schedule.DueAt.After(now)
 }
 
 // DueTenants implements [journal.ScheduleStore].
 func (s *Store) DueTenants(_ context.Context, now time.Time) (tenants []string, _ error) {
-	for _, one := range s.findSchedules(func(one journal.StoredSchedule) bool { return isDue(one, now) }) {
-		tenants = append(tenants, one.Scope.Tenant)
+	for _, schedule := range s.findSchedules(func(schedule journal.StoredSchedule) bool { return isDue(schedule, now) }) {
+		tenants = append(tenants, schedule.Scope.Tenant)
 	}
 	slices.Sort(tenants)
 	return slices.Compact(tenants), nil
@@ -76,12 +76,12 @@ func (s *Store) DueTenants(_ context.Context, now time.Time) (tenants []string, 
 
 // DueSchedules implements [journal.ScheduleStore].
 func (s *Store) DueSchedules(_ context.Context, tenant string, now time.Time, limit int) (ids []string, _ error) {
-	found := s.findSchedules(func(one journal.StoredSchedule) bool {
-		return one.Scope.Tenant == tenant && isDue(one, now)
+	found := s.findSchedules(func(schedule journal.StoredSchedule) bool {
+		return schedule.Scope.Tenant == tenant && isDue(schedule, now)
 	})
 	slices.SortStableFunc(found, func(a, b journal.StoredSchedule) int { return a.DueAt.Compare(b.DueAt) })
-	for _, one := range found[:min(len(found), limit)] {
-		ids = append(ids, one.ID)
+	for _, schedule := range found[:min(len(found), limit)] {
+		ids = append(ids, schedule.ID)
 	}
 	return ids, nil
 }
@@ -97,8 +97,8 @@ func (s *Store) DeleteSchedule(_ context.Context, id string) error {
 // DeleteSchedules implements [journal.ScheduleStore].
 func (s *Store) DeleteSchedules(ctx context.Context, scope messages.Scope, limit int) (int64, error) {
 	found, err := s.Schedules(ctx, scope, "", limit)
-	for _, one := range found {
-		err = cmp.Or(err, s.DeleteSchedule(ctx, one.ID))
+	for _, schedule := range found {
+		err = cmp.Or(err, s.DeleteSchedule(ctx, schedule.ID))
 	}
 	return int64(len(found)), err
 }

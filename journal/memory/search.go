@@ -59,24 +59,24 @@ func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]jou
 	}
 	members := s.conversations()
 	latest := slices.DeleteFunc(runs, func(run *log) bool {
-		all := members[run.conversation]
-		return run.started().Client != "" || run.isChild() || all[slices.IndexFunc(all, func(l *log) bool { return !l.isChild() })] != run
+		runs := members[run.conversation]
+		return run.started().Client != "" || run.isChild() || runs[slices.IndexFunc(runs, func(l *log) bool { return !l.isChild() })] != run
 	})
 	var found []journal.Conversation
 	for _, last := range page(latest, filter) {
-		one := runindex.Conversation(last.info())
-		for _, run := range members[one.ID] {
+		conversation := runindex.Conversation(last.info())
+		for _, run := range members[conversation.ID] {
 			info := run.info()
-			one.Tokens += info.Tokens
-			one.Cost += info.Cost
+			conversation.Tokens += info.Tokens
+			conversation.Cost += info.Cost
 			if !run.isChild() {
-				one.InputPreview = info.InputPreview
-				one.StartedAt = info.StartedAt
-				one.RunCount++
-				one.Thread = cmp.Or(one.Thread, info.Metadata[runindex.ThreadLabel])
+				conversation.InputPreview = info.InputPreview
+				conversation.StartedAt = info.StartedAt
+				conversation.RunCount++
+				conversation.Thread = cmp.Or(conversation.Thread, info.Metadata[runindex.ThreadLabel])
 			}
 		}
-		found = append(found, one)
+		found = append(found, conversation)
 	}
 	return found, nil
 }
@@ -153,10 +153,10 @@ func (s *Store) Stats(ctx context.Context, filter journal.Filter, step time.Dura
 func (s *Store) search(filter journal.Filter) (_ []*log, err error) {
 	filter.Version, err = runindex.ExpandVersion(filter.Version, func(previous string) (next string, _ error) {
 		for _, run := range s.runs {
-			one := run.started()
-			isNearer := one.Version > previous && (next == "" || one.Version < next)
-			if isNearer && accepts(filter.Tenant, one.Scope.Tenant) {
-				next = one.Version
+			started := run.started()
+			isNearer := started.Version > previous && (next == "" || started.Version < next)
+			if isNearer && accepts(filter.Tenant, started.Scope.Tenant) {
+				next = started.Version
 			}
 		}
 		return next, nil

@@ -188,9 +188,9 @@ func (s *Store) Orphans(ctx context.Context, now time.Time, limit int, except ..
 	slices.SortFunc(found, s.byAge)
 	turns := map[string]int{}
 	seen := map[string]int{}
-	for _, one := range found {
-		seen[one.Tenant]++
-		turns[one.RunID] = seen[one.Tenant]
+	for _, orphan := range found {
+		seen[orphan.Tenant]++
+		turns[orphan.RunID] = seen[orphan.Tenant]
 	}
 	slices.SortStableFunc(found, func(a, b journal.Orphan) int { return cmp.Compare(turns[a.RunID], turns[b.RunID]) })
 	return found[:min(len(found), max(limit, 0))], nil

@@ -18,7 +18,7 @@ import (
 type appender struct {
 	shared, isolated *group.Queue
 	// checkWritten is [writer.checkWritten], with retries.
-	checkWritten func(ctx context.Context, one *group.Append, at int64) error
+	checkWritten func(ctx context.Context, pending *group.Append, at int64) error
 
 	mu sync.RWMutex
 	// locked counts each tenant's appends that are waiting for a lock.
@@ -39,10 +39,10 @@ func newAppender(database *pgdatabase.Database, features *features, compression 
 	return &appender{
 		shared:   group.NewQueue(newWriter(database, features, compression).commit),
 		isolated: group.NewQueue(isolated.commit),
-		checkWritten: func(ctx context.Context, one *group.Append, at int64) error {
+		checkWritten: func(ctx context.Context, pending *group.Append, at int64) error {
 			var refused error
 			err := database.Patiently(ctx, func(ctx context.Context) (err error) {
-				refused, err = isolated.checkWritten(ctx, one, at)
+				refused, err = isolated.checkWritten(ctx, pending, at)
 				return err
 			})
 			if err != nil {

@@ -15,19 +15,19 @@ import (
 func (r *rows) queueReferences(batch *pgx.Batch) {
 	var runs, roots, sources, targets []string
 	supplied := map[string]bool{}
-	for _, one := range r.records {
-		for _, record := range one.Records {
+	for _, row := range r.records {
+		for _, record := range row.Records {
 			for _, document := range record.Documents {
 				supplied[document.Digest] = true
 			}
 			for _, digest := range sqljournal.Roots(record) {
-				if offer, tracked := r.offers[one.RunID]; tracked && record.Type == journal.TypeTurnStarted {
-					r.offers[one.RunID] = digest
+				if offer, tracked := r.offers[row.RunID]; tracked && record.Type == journal.TypeTurnStarted {
+					r.offers[row.RunID] = digest
 					if offer == digest {
 						continue
 					}
 				}
-				runs = append(runs, one.RunID)
+				runs = append(runs, row.RunID)
 				roots = append(roots, digest)
 			}
 		}

@@ -40,33 +40,33 @@ type standing struct {
 	format int
 }
 
-func (r *rows) add(one *group.Append) {
-	r.records = append(r.records, one)
-	for _, record := range one.Records {
+func (r *rows) add(pending *group.Append) {
+	r.records = append(r.records, pending)
+	for _, record := range pending.Records {
 		r.addDocuments(record)
 	}
 	switch {
-	case one.First != nil:
-		r.first = append(r.first, one)
-		delete(r.offers, one.RunID)
-		if one.First.Client == "" && !one.Rests() {
-			r.offers[one.RunID] = ""
+	case pending.First != nil:
+		r.first = append(r.first, pending)
+		delete(r.offers, pending.RunID)
+		if pending.First.Client == "" && !pending.Rests() {
+			r.offers[pending.RunID] = ""
 		}
-	case one.Changed:
-		delete(r.offers, one.RunID)
+	case pending.Changed:
+		delete(r.offers, pending.RunID)
 		now := standing{
-			Standing:  one.Standing,
-			runID:     one.RunID,
-			changedAt: one.ChangedAt(),
-			format:    r.standings[one.RunID].format,
+			Standing:  pending.Standing,
+			runID:     pending.RunID,
+			changedAt: pending.ChangedAt(),
+			format:    r.standings[pending.RunID].format,
 		}
-		if one.KeepsOwner {
-			now.owner = r.standings[one.RunID].owner
+		if pending.KeepsOwner {
+			now.owner = r.standings[pending.RunID].owner
 		} else {
-			now.owner = &one.Standing.Owner
-			now.format = max(now.format, journalformat.Column(one.Standing.Status, one.Types))
+			now.owner = &pending.Standing.Owner
+			now.format = max(now.format, journalformat.Column(pending.Standing.Status, pending.Types))
 		}
-		r.standings[one.RunID] = now
+		r.standings[pending.RunID] = now
 	}
 }
 
@@ -110,20 +110,20 @@ func (r *rows) queueRuns(batch *pgx.Batch) {
 	standings := make([]standing, n)
 	started := make([]int64, n)
 	var derived [6][]string
-	for i, one := range r.first {
-		for column, value := range sqljournal.StartValues(one.First) {
+	for i, pending := range r.first {
+		for column, value := range sqljournal.StartValues(pending.First) {
 			derived[column] = append(derived[column], value)
 		}
-		tenants[i] = one.First.Scope.Tenant
-		principals[i] = one.First.Scope.Principal
-		specs[i] = one.First.Spec
-		versions[i] = one.First.Version
-		started[i] = one.Records[0].At
+		tenants[i] = pending.First.Scope.Tenant
+		principals[i] = pending.First.Scope.Principal
+		specs[i] = pending.First.Spec
+		versions[i] = pending.First.Version
+		started[i] = pending.Records[0].At
 		standings[i] = standing{
-			Standing:  one.Standing,
-			runID:     one.RunID,
-			owner:     &one.Standing.Owner,
-			changedAt: one.ChangedAt(),
+			Standing:  pending.Standing,
+			runID:     pending.RunID,
+			owner:     &pending.Standing.Owner,
+			changedAt: pending.ChangedAt(),
 			format:    journalformat.Current,
 		}
 	}
@@ -147,8 +147,8 @@ func (r *rows) queueDocuments(batch *pgx.Batch) {
 
 func (r *rows) queueRecords(batch *pgx.Batch) {
 	n := 0
-	for _, one := range r.records {
-		n += len(one.Records)
+	for _, row := range r.records {
+		n += len(row.Records)
 	}
 	ids := make([]string, 0, n)
 	types := make([]string, 0, n)
@@ -157,12 +157,12 @@ func (r *rows) queueRecords(batch *pgx.Batch) {
 	// For plain slices of the next two types, pgx would use reflection.
 	bodies := make(pgtype.FlatArray[[]byte], 0, n)
 	continues := make(pgtype.FlatArray[bool], 0, n)
-	for _, one := range r.records {
-		for i, record := range one.Records {
-			continues = append(continues, one.Expected > 0 && (len(ids) == 0 || ids[len(ids)-1] != one.RunID))
-			ids = append(ids, one.RunID)
-			seqs = append(seqs, one.Expected+int64(i)+1)
-			tag := one.Types[i]
+	for _, row := range r.records {
+		for i, record := range row.Records {
+			continues = append(continues, row.Expected > 0 && (len(ids) == 0 || ids[len(ids)-1] != row.RunID))
+			ids = append(ids, row.RunID)
+			seqs = append(seqs, row.Expected+int64(i)+1)
+			tag := row.Types[i]
 			body := record.Body
 			if r.compression.Histories {
 				tag = journalformat.TagHistory(tag, record)
@@ -198,18 +198,18 @@ func standingArguments(standings []standing) []any {
 	expires := make([]int64, n)
 	retries := make([]int64, n)
 	changed := make([]int64, n)
-	for i, one := range standings {
-		ids[i] = one.runID
-		statuses[i] = string(one.Status)
-		reasons[i] = string(one.Reason)
-		dependencies[i] = string(one.WaitsFor)
-		expires[i] = group.Nanoseconds(one.ExpiresAt)
-		retries[i] = group.Nanoseconds(one.RetryAt)
-		changed[i] = one.changedAt
-		formats[i] = one.format
-		if one.owner != nil {
-			owners[i] = new(journalformat.OwnerColumn(one.Status))
-			executors[i] = one.owner
+	for i, standing := range standings {
+		ids[i] = standing.runID
+		statuses[i] = string(standing.Status)
+		reasons[i] = string(standing.Reason)
+		dependencies[i] = string(standing.WaitsFor)
+		expires[i] = group.Nanoseconds(standing.ExpiresAt)
+		retries[i] = group.Nanoseconds(standing.RetryAt)
+		changed[i] = standing.changedAt
+		formats[i] = standing.format
+		if standing.owner != nil {
+			owners[i] = new(journalformat.OwnerColumn(standing.Status))
+			executors[i] = standing.owner
 		}
 	}
 	return []any{formats, ids, statuses, reasons, owners, executors, expires, dependencies, retries, changed}

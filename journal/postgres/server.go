@@ -41,8 +41,8 @@ func (w *writer) loadServer(ctx context.Context, appends []*group.Append) error 
 	return w.database.Pool().QueryRow(ctx, `SELECT `+pgprimary.ServerID).Scan(&w.server)
 }
 
-func (w *writer) isForOtherServer(one *group.Append) bool {
-	return one.Server != 0 && one.Server != w.server
+func (w *writer) isForOtherServer(pending *group.Append) bool {
+	return pending.Server != 0 && pending.Server != w.server
 }
 
 // isOtherServer reports whether err comes from requireServer.

@@ -61,9 +61,9 @@ func (w *writer) split(appends []*group.Append, inDoubt []bool) (refused []error
 	return refused, nil
 }
 
-func newLockedError(one *group.Append, inDoubt bool) error {
+func newLockedError(pending *group.Append, inDoubt bool) error {
 	if inDoubt {
-		return &lockedError{inDoubt: one}
+		return &lockedError{inDoubt: pending}
 	}
 	return &lockedError{}
 }
@@ -93,10 +93,10 @@ func (w *writer) commitPart(indexes []int, appends []*group.Append, inDoubt []bo
 func (w *writer) byTenant(appends []*group.Append) ([][]int, error) {
 	ids := make([]string, len(appends))
 	tenantOf := map[string]string{}
-	for i, one := range appends {
-		ids[i] = one.RunID
-		if one.First != nil {
-			tenantOf[one.RunID] = one.First.Scope.Tenant
+	for i, pending := range appends {
+		ids[i] = pending.RunID
+		if pending.First != nil {
+			tenantOf[pending.RunID] = pending.First.Scope.Tenant
 		}
 	}
 	err := w.database.Patiently(context.Background(), func(ctx context.Context) error {

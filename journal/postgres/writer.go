@@ -164,9 +164,9 @@ func (w *writer) writeGroup(appends []*group.Append, inDoubt []bool) (refused []
 // assumeNew saves the query for the logs of new root Runs, which rarely exist. If one does, the commit fails on its
 // primary key and is retried; [repeats] keeps that rare.
 func (w *writer) assumeNew(appends []*group.Append) {
-	for _, one := range appends {
-		if _, known := w.seqs[one.RunID]; !known && one.First != nil && one.First.Parent == nil {
-			w.seqs[one.RunID] = 0
+	for _, pending := range appends {
+		if _, known := w.seqs[pending.RunID]; !known && pending.First != nil && pending.First.Parent == nil {
+			w.seqs[pending.RunID] = 0
 		}
 	}
 }
@@ -179,9 +179,9 @@ func (w *writer) forget(appends []*group.Append, err error) {
 	}
 	// One of the group's logs was longer than expected. That says nothing about other logs or about documents, and
 	// without the caches, every tenant's next append would need a query and send its whole history again.
-	for _, one := range appends {
-		delete(w.seqs, one.RunID)
-		delete(w.offers, one.RunID)
+	for _, pending := range appends {
+		delete(w.seqs, pending.RunID)
+		delete(w.offers, pending.RunID)
 	}
 }
 
@@ -217,23 +217,23 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	refused = make([]error, len(appends))
 	var accepted []int
 	var changes []journal.MemoryChange
-	for i, one := range appends {
-		switch at := w.seqs[one.RunID]; {
-		case w.isForOtherServer(one) && !(inDoubt[i] && at >= one.Last()):
+	for i, pending := range appends {
+		switch at := w.seqs[pending.RunID]; {
+		case w.isForOtherServer(pending) && !(inDoubt[i] && at >= pending.Last()):
 			refused[i] = storeext.ErrServerChanged
-		case at == one.Expected:
-			refused[i] = versions.Accept(one.Memory)
+		case at == pending.Expected:
+			refused[i] = versions.Accept(pending.Memory)
 			if refused[i] == nil {
-				w.seqs[one.RunID] = one.Last()
+				w.seqs[pending.RunID] = pending.Last()
 				accepted = append(accepted, i)
-				changes = append(changes, one.Memory...)
+				changes = append(changes, pending.Memory...)
 			}
-		case inDoubt[i] && at >= one.Last():
-			if refused[i], err = w.checkWritten(ctx, one, at); err != nil {
+		case inDoubt[i] && at >= pending.Last():
+			if refused[i], err = w.checkWritten(ctx, pending, at); err != nil {
 				return nil, err
 			}
 		default:
-			refused[i] = one.Conflict(at)
+			refused[i] = pending.Conflict(at)
 		}
 	}
 	if len(accepted) == 0 {
@@ -280,15 +280,15 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 func (w *writer) loadSeqs(ctx context.Context, appends []*group.Append) error {
 	at := make(map[string]int64, len(appends))
 	var unknown []string
-	for _, one := range appends {
-		seq, known := at[one.RunID]
+	for _, pending := range appends {
+		seq, known := at[pending.RunID]
 		if !known {
-			seq, known = w.seqs[one.RunID]
+			seq, known = w.seqs[pending.RunID]
 		}
-		if !known || seq != one.Expected {
-			unknown = append(unknown, one.RunID)
+		if !known || seq != pending.Expected {
+			unknown = append(unknown, pending.RunID)
 		}
-		at[one.RunID] = one.Last()
+		at[pending.RunID] = pending.Last()
 	}
 	if len(unknown) == 0 {
 		return nil
@@ -311,8 +311,8 @@ func (w *writer) loadSeqs(ctx context.Context, appends []*group.Append) error {
 
 // checkWritten compares the log with an append whose commit got no response. It returns a conflict if the
 // stored records differ.
-func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) (refused, err error) {
-	rows, err := w.database.Pool().Query(ctx, findRecords, one.RunID, one.Expected, one.Last())
+func (w *writer) checkWritten(ctx context.Context, pending *group.Append, at int64) (refused, err error) {
+	rows, err := w.database.Pool().Query(ctx, findRecords, pending.RunID, pending.Expected, pending.Last())
 	if err != nil {
 		return nil, err
 	}
@@ -322,11 +322,11 @@ func (w *writer) checkWritten(ctx context.Context, one *group.Append, at int64) 
 	if err != nil {
 		return nil, err
 	}
-	same := slices.EqualFunc(stored, one.Records, func(a, b journal.Stored) bool {
+	same := slices.EqualFunc(stored, pending.Records, func(a, b journal.Stored) bool {
 		return a.Type == b.Type && a.At == b.At && bytes.Equal(bytes.TrimRight(journalformat.Expand(a.Body), " "), b.Body)
 	})
 	if !same {
-		return one.Conflict(at), nil
+		return pending.Conflict(at), nil
 	}
 	return nil, nil
 }

@@ -181,9 +181,9 @@ func (s *Store) Renew(ctx context.Context, owner string, lease time.Duration) (c
 }
 
 func (s *Store) endUnchangedLeases(ctx context.Context, tx sqljournal.Tx, now time.Time, ownPeriod time.Duration) error {
-	leases, err := sqljournal.Collect(ctx, tx, func(row sqljournal.Row) (one sqljournal.Lease, err error) {
-		err = row.Scan(&one.Owner, &one.Until, &one.Period)
-		return one, err
+	leases, err := sqljournal.Collect(ctx, tx, func(row sqljournal.Row) (lease sqljournal.Lease, err error) {
+		err = row.Scan(&lease.Owner, &lease.Until, &lease.Period)
+		return lease, err
 	}, `SELECT owner, until, period FROM owners WHERE until > ? AND owner <> 'newer-version'`, now.UnixMilli())
 	if err != nil {
 		return err

@@ -114,11 +114,11 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 		}
 		accepted := make([]*group.Append, 0, len(appends))
 		var changes []journal.MemoryChange
-		for i, one := range appends {
-			refused[i] = w.append(ctx, tx, one, versions)
+		for i, pending := range appends {
+			refused[i] = w.append(ctx, tx, pending, versions)
 			if refused[i] == nil {
-				accepted = append(accepted, one)
-				changes = append(changes, one.Memory...)
+				accepted = append(accepted, pending)
+				changes = append(changes, pending.Memory...)
 			} else if !isConflict(refused[i]) {
 				return refused[i]
 			}
@@ -134,9 +134,9 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 		w.clearCaches() // the caches describe rows that were rolled back
 		return refused, err
 	}
-	for _, one := range appends {
-		if one.Rests() {
-			delete(w.runs, one.RunID) // it may be suspended for days, and is looked up again then
+	for _, pending := range appends {
+		if pending.Rests() {
+			delete(w.runs, pending.RunID) // it may be suspended for days, and is looked up again then
 		}
 	}
 	return refused, nil
@@ -153,30 +153,30 @@ func isConflict(err error) bool {
 }
 
 // append prepares one append, or fails with a conflict and changes nothing.
-func (w *writer) append(ctx context.Context, tx *session, one *group.Append, versions memories.Versions) error {
-	if len(one.Memory) > 0 && one.First != nil { // a conflict must be found before the Run's row is added
-		if err := maps.Clone(versions).Accept(one.Memory); err != nil {
+func (w *writer) append(ctx context.Context, tx *session, pending *group.Append, versions memories.Versions) error {
+	if len(pending.Memory) > 0 && pending.First != nil { // a conflict must be found before the Run's row is added
+		if err := maps.Clone(versions).Accept(pending.Memory); err != nil {
 			return err
 		}
 	}
-	at, err := w.findOrAddRun(ctx, tx, one)
+	at, err := w.findOrAddRun(ctx, tx, pending)
 	if err != nil {
 		return err
 	}
-	if at.seq != one.Expected {
-		return one.Conflict(at.seq)
+	if at.seq != pending.Expected {
+		return pending.Conflict(at.seq)
 	}
-	if err := versions.Accept(one.Memory); err != nil {
+	if err := versions.Accept(pending.Memory); err != nil {
 		return err
 	}
-	for i, record := range one.Records {
-		if err := w.addRecord(ctx, tx, at.id, one.Expected+int64(i)+1, one.Types[i], record); err != nil {
+	for i, record := range pending.Records {
+		if err := w.addRecord(ctx, tx, at.id, pending.Expected+int64(i)+1, pending.Types[i], record); err != nil {
 			return err
 		}
 	}
-	at.seq = one.Last()
-	w.runs[one.RunID] = at
-	return w.update(ctx, tx, one, at)
+	at.seq = pending.Last()
+	w.runs[pending.RunID] = at
+	return w.update(ctx, tx, pending, at)
 }
 
 func (w *writer) addRecord(ctx context.Context, tx *session, run, seq int64, tagged string, record journal.Stored) error {
@@ -192,15 +192,15 @@ func (w *writer) addRecord(ctx context.Context, tx *session, run, seq int64, tag
 }
 
 // findOrAddRun returns the Run's row ID and last sequence number. It inserts the Run's row if the Run is new.
-func (w *writer) findOrAddRun(ctx context.Context, tx *session, one *group.Append) (cachedRun, error) {
-	seen, found := w.runs[one.RunID]
-	if found && seen.seq == one.Expected {
+func (w *writer) findOrAddRun(ctx context.Context, tx *session, pending *group.Append) (cachedRun, error) {
+	seen, found := w.runs[pending.RunID]
+	if found && seen.seq == pending.Expected {
 		return seen, nil
 	}
-	if one.First != nil {
-		f := one.First
-		values := append(w.arguments[:0], one.RunID, f.Scope.Tenant, f.Scope.Principal, f.Spec, f.Version, one.Records[0].At)
-		values = append(appendStanding(values, one), journalformat.Current)
+	if pending.First != nil {
+		f := pending.First
+		values := append(w.arguments[:0], pending.RunID, f.Scope.Tenant, f.Scope.Principal, f.Spec, f.Version, pending.Records[0].At)
+		values = append(appendStanding(values, pending), journalformat.Current)
 		for _, value := range sqljournal.StartValues(f) {
 			values = append(values, value)
 		}
@@ -214,7 +214,7 @@ func (w *writer) findOrAddRun(ctx context.Context, tx *session, one *group.Appen
 		}
 	}
 	var at cachedRun
-	err := tx.Query(ctx, sqljournal.Into(&at.id, &at.seq), findRun, one.RunID)
+	err := tx.Query(ctx, sqljournal.Into(&at.id, &at.seq), findRun, pending.RunID)
 	// The query misses the records of this transaction, which are still buffered.
 	at.seq = max(at.seq, seen.seq)
 	return at, err
@@ -237,14 +237,14 @@ func (w *writer) addDocuments(ctx context.Context, tx *session, documents []jour
 }
 
 // update writes the Run's scheduling state and totals with at most one statement.
-func (w *writer) update(ctx context.Context, tx *session, one *group.Append, at cachedRun) (err error) {
+func (w *writer) update(ctx context.Context, tx *session, pending *group.Append, at cachedRun) (err error) {
 	var totals runindex.Totals
-	totals.Add(one.Records...)
+	totals.Add(pending.Records...)
 	if at.agent {
 		totals.Outcome = ""
 		totals.CallError = ""
 	}
-	changed := one.Changed && one.First == nil
+	changed := pending.Changed && pending.First == nil
 	if !changed && totals == (runindex.Totals{}) {
 		return nil
 	}
@@ -252,10 +252,10 @@ func (w *writer) update(ctx context.Context, tx *session, one *group.Append, at 
 	switch {
 	case !changed:
 		_, err = tx.Exec(ctx, addTotals, values...)
-	case one.KeepsOwner:
-		_, err = tx.Exec(ctx, setStatus, append(values, string(one.Standing.Status), one.ChangedAt())...)
+	case pending.KeepsOwner:
+		_, err = tx.Exec(ctx, setStatus, append(values, string(pending.Standing.Status), pending.ChangedAt())...)
 	default:
-		_, err = tx.Exec(ctx, setStanding, append(appendStanding(values, one), journalformat.Column(one.Standing.Status, one.Types))...)
+		_, err = tx.Exec(ctx, setStanding, append(appendStanding(values, pending), journalformat.Column(pending.Standing.Status, pending.Types))...)
 	}
 	return err
 }
@@ -267,11 +267,11 @@ const (
 )
 
 // appendStanding appends the arguments of standingValues.
-func appendStanding(values []any, one *group.Append) []any {
-	s := one.Standing
+func appendStanding(values []any, pending *group.Append) []any {
+	s := pending.Standing
 	return append(values,
 		string(s.Status), string(s.Reason), journalformat.OwnerColumn(s.Status), s.Owner, group.Nanoseconds(s.ExpiresAt),
-		string(s.WaitsFor), group.Nanoseconds(s.RetryAt), one.ChangedAt(),
+		string(s.WaitsFor), group.Nanoseconds(s.RetryAt), pending.ChangedAt(),
 	)
 }
 

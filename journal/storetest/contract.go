@@ -303,8 +303,8 @@ func testCancelledContext(t *testing.T, store journal.Store) {
 
 func idsOf(summaries []journal.Summary) []string {
 	ids := []string{}
-	for _, one := range summaries {
-		ids = append(ids, one.RunID)
+	for _, summary := range summaries {
+		ids = append(ids, summary.RunID)
 	}
 	return ids
 }
@@ -439,8 +439,8 @@ func testOrphans(t *testing.T, store journal.Store) {
 }
 
 func orphansOf(found []journal.Orphan) (ids []string) {
-	for _, one := range found {
-		ids = append(ids, one.RunID)
+	for _, orphan := range found {
+		ids = append(ids, orphan.RunID)
 	}
 	return ids
 }

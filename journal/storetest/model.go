@@ -95,9 +95,9 @@ func (m *storeModel) list(t *rapid.T) {
 	found, err := m.store(t).Runs(t.Context(), journal.Query{Status: status, Limit: 1 << 30})
 	testfail.On(t, err)
 	var got, want []string
-	for _, one := range found {
-		if _, mine := m.logs[one.RunID]; mine {
-			got = append(got, fmt.Sprint(one.RunID, one.Standing))
+	for _, summary := range found {
+		if _, mine := m.logs[summary.RunID]; mine {
+			got = append(got, fmt.Sprint(summary.RunID, summary.Standing))
 		}
 	}
 	for _, id := range slices.Backward(m.admitted) {

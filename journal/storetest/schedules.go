@@ -38,8 +38,8 @@ func schedules(t *testing.T, plain journal.Store) {
 		t.Helper()
 		found, err := store.Schedules(ctx, scope, after, 2)
 		var ids []string
-		for _, one := range found {
-			ids = append(ids, one.ID)
+		for _, schedule := range found {
+			ids = append(ids, schedule.ID)
 		}
 		expect("the schedules of "+scope.String(), ids, err, want...)
 	}

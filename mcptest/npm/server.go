@@ -238,7 +238,7 @@ func (s *Server) recordRequest(report string) {
 		return
 	}
 	for name, value := range wire.Header {
-		if text, one := value.(string); one {
+		if text, isText := value.(string); isText {
 			request.Header.Set(name, text)
 		}
 	}

@@ -73,11 +73,11 @@ func (c *calls) add(d callDelta, meter *client.Meter) {
 	updateExtra(&target.extra, d.Extra, meter)
 }
 
-func remember(calls *map[string]*call, key string, one *call) {
+func remember(calls *map[string]*call, key string, seen *call) {
 	if *calls == nil {
 		*calls = make(map[string]*call)
 	}
-	(*calls)[key] = one
+	(*calls)[key] = seen
 }
 
 // find returns the call that a delta probably continues, or nil. OpenAI identifies a call by its index, but other servers
@@ -87,8 +87,8 @@ func (c *calls) find(d callDelta) *call {
 	if d.Index != "" {
 		return c.byIndex[string(d.Index)]
 	}
-	if one := c.byID[string(d.ID)]; one != nil {
-		return one
+	if call := c.byID[string(d.ID)]; call != nil {
+		return call
 	}
 	namesNew := d.ID != "" && d.Function.Name != ""
 	if namesNew || len(c.started) == 0 {

@@ -60,9 +60,9 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 
 // checkGuards returns a conflict for the first guard that fails. The caller holds s.mu.
 func (s *Store) checkGuards(guards []tokenstore.Guard) error {
-	for _, one := range guards {
-		if actual := s.records[one.Key].Version; actual != one.Version {
-			return &tokenstore.Conflict{Key: one.Key, Have: one.Version, Actual: actual}
+	for _, guard := range guards {
+		if actual := s.records[guard.Key].Version; actual != guard.Version {
+			return &tokenstore.Conflict{Key: guard.Key, Have: guard.Version, Actual: actual}
 		}
 	}
 	return nil

@@ -118,14 +118,14 @@ func translate(err error) error {
 // order to prevent deadlocks.
 func lock(ctx context.Context, tx pgx.Tx, key tokenstore.Key, guards []tokenstore.Guard) error {
 	ids := []int64{lockID(key)}
-	for _, one := range guards {
-		ids = append(ids, lockID(one.Key))
+	for _, guard := range guards {
+		ids = append(ids, lockID(guard.Key))
 	}
 	slices.Sort(ids)
 	locks := &pgx.Batch{}
 	locks.Queue(`SELECT set_config('lock_timeout', '` + connshare.LockTimeout + `', true)`)
-	for _, one := range slices.Compact(ids) {
-		locks.Queue(`SELECT pg_advisory_xact_lock($1)`, one)
+	for _, id := range slices.Compact(ids) {
+		locks.Queue(`SELECT pg_advisory_xact_lock($1)`, id)
 	}
 	return tx.SendBatch(ctx, locks).Close()
 }

@@ -97,8 +97,8 @@ func (s *Store) find(ctx context.Context, id string) (*entry, error) {
 
 func members(entries []entry) []membership.Member {
 	list := make([]membership.Member, len(entries))
-	for i, one := range entries {
-		list[i] = one.member
+	for i, entry := range entries {
+		list[i] = entry.member
 	}
 	return list
 }

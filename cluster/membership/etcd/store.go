@@ -141,9 +141,9 @@ func (s *Store) Renew(ctx context.Context, id string, lease time.Duration) ([]me
 	if err != nil {
 		return nil, s.translate(ctx, "read", err)
 	}
-	for _, one := range entries {
-		if one.member.ID == id {
-			err := s.keepAlive(ctx, one, lease)
+	for _, entry := range entries {
+		if entry.member.ID == id {
+			err := s.keepAlive(ctx, entry, lease)
 			return members(entries), s.translate(ctx, "written", err)
 		}
 	}

@@ -34,11 +34,11 @@ func testWatch(t *testing.T, open func() membership.Leases) {
 			select {
 			case <-notified:
 				var names []string
-				for _, one := range list(t, store) {
-					if one.Draining {
-						one.Node += "!"
+				for _, member := range list(t, store) {
+					if member.Draining {
+						member.Node += "!"
 					}
-					names = append(names, one.Node)
+					names = append(names, member.Node)
 				}
 				if strings.Join(names, " ") == want {
 					return
@@ -114,8 +114,8 @@ func testUnusualNames(t *testing.T, open func() membership.Leases) {
 		want = append(want, join(t, store, named(name), long))
 	}
 	checkMembers(t, store, want...)
-	for i, one := range want {
-		testfail.On(t, store.Leave(testContext(t), one.ID))
+	for i, member := range want {
+		testfail.On(t, store.Leave(testContext(t), member.ID))
 		checkMembers(t, store, want[i+1:]...)
 	}
 }

@@ -105,7 +105,7 @@ func await(t *testing.T, what string, is func() bool) {
 func awaitGone(t *testing.T, store membership.Leases, id string) {
 	t.Helper()
 	await(t, id+" is gone", func() bool {
-		return !slices.ContainsFunc(list(t, store), func(one membership.Member) bool { return one.ID == id })
+		return !slices.ContainsFunc(list(t, store), func(member membership.Member) bool { return member.ID == id })
 	})
 }
 
@@ -143,12 +143,12 @@ func testJoin(t *testing.T, open func() membership.Leases) {
 	if a.Epoch >= b.Epoch || b.Epoch >= c.Epoch {
 		t.Errorf("the epochs are %d, %d and %d", a.Epoch, b.Epoch, c.Epoch)
 	}
-	all := []membership.Member{a, b, c}
+	members := []membership.Member{a, b, c}
 	for _, store := range []membership.Leases{first, second, open()} {
-		checkMembers(t, store, all...)
+		checkMembers(t, store, members...)
 	}
-	if got, err := first.Renew(testContext(t), b.ID, long); err != nil || !slices.Equal(got, all) {
-		t.Errorf("Renew = %+v, %v, want %+v", got, err, all)
+	if got, err := first.Renew(testContext(t), b.ID, long); err != nil || !slices.Equal(got, members) {
+		t.Errorf("Renew = %+v, %v, want %+v", got, err, members)
 	}
 }
 

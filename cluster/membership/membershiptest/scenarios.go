@@ -71,8 +71,8 @@ func (s *localNode) lost() error {
 
 func nodes(members []membership.Member) string {
 	text := ""
-	for _, one := range members {
-		text += one.Node + " "
+	for _, member := range members {
+		text += member.Node + " "
 	}
 	return text
 }
@@ -81,11 +81,11 @@ func nodes(members []membership.Member) string {
 // recorded.
 func (s Store) mustStart(t *testing.T, address, node string, lease time.Duration, see func([]membership.Member)) *localNode {
 	t.Helper()
-	one, err := s.start(t, address, node, lease, see)
+	started, err := s.start(t, address, node, lease, see)
 	if err != nil {
 		t.Fatalf("%s cannot start: %v", node, err)
 	}
-	return one
+	return started
 }
 
 // start is like mustStart, but returns the error, so that any goroutine can call it.
@@ -97,8 +97,8 @@ func (s Store) start(t *testing.T, address, node string, lease time.Duration, se
 	t.Cleanup(func() {
 		testfail.Note(t, leases.Close())
 	})
-	one := &localNode{}
-	one.Membership, err = membership.Start(t.Context(), membership.Options{
+	started := &localNode{}
+	started.Membership, err = membership.Start(t.Context(), membership.Options{
 		Self:   named(node),
 		Leases: leases,
 		Lease:  lease,
@@ -106,21 +106,21 @@ func (s Store) start(t *testing.T, address, node string, lease time.Duration, se
 			if see != nil {
 				see(members)
 			}
-			one.mu.Lock()
-			defer one.mu.Unlock()
-			one.list = members
+			started.mu.Lock()
+			defer started.mu.Unlock()
+			started.list = members
 		},
 		Lost: func(why error) {
-			one.mu.Lock()
-			defer one.mu.Unlock()
-			one.why = why
+			started.mu.Lock()
+			defer started.mu.Unlock()
+			started.why = why
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(one.Stop)
-	return one, nil
+	t.Cleanup(started.Stop)
+	return started, nil
 }
 
 func (s Store) open(t *testing.T, address string) membership.Leases {
@@ -138,16 +138,16 @@ func staysValid(t *testing.T, lease time.Duration, want string, started ...*loca
 	t.Helper()
 	began := time.Now()
 	await(t, "a lease passes", func() bool {
-		for _, one := range started {
-			if !one.Valid() {
-				t.Fatalf("%s is not valid: %v", one.Self().Node, one.lost())
+		for _, started := range started {
+			if !started.Valid() {
+				t.Fatalf("%s is not valid: %v", started.Self().Node, started.lost())
 			}
 		}
 		return time.Since(began) > lease
 	})
-	for _, one := range started {
-		if one.members() != want {
-			t.Errorf("%s has the list %q, want %q", one.Self().Node, one.members(), want)
+	for _, started := range started {
+		if started.members() != want {
+			t.Errorf("%s has the list %q, want %q", started.Self().Node, started.members(), want)
 		}
 	}
 }
@@ -163,8 +163,8 @@ func (s Store) restart(t *testing.T) {
 	s.Resume()
 	staysValid(t, scenarioLease, "a b c ", started...)
 	started = append(started, s.mustStart(t, address, "d", scenarioLease, nil))
-	for _, one := range started {
-		await(t, one.Self().Node+" sees who joins after the restart", func() bool { return one.members() == "a b c d " })
+	for _, started := range started {
+		await(t, started.Self().Node+" sees who joins after the restart", func() bool { return started.members() == "a b c d " })
 	}
 	first := started[0].Self().Epoch
 	last := started[3].Self().Epoch
@@ -268,10 +268,10 @@ func (s Store) concurrentStarts(t *testing.T) {
 	starting.Wait()
 	testfail.On(t, errors.Join(errs...))
 	want := nodes(list(t, s.open(t, address)))
-	for _, one := range started {
-		await(t, "all have one list", func() bool { return one.members() == want })
-		if members := one.Members(); len(members) != many || !one.Valid() {
-			t.Errorf("%s is one of %d", one.Self().Node, len(members))
+	for _, started := range started {
+		await(t, "all have one list", func() bool { return started.members() == want })
+		if members := started.Members(); len(members) != many || !started.Valid() {
+			t.Errorf("%s is one of %d", started.Self().Node, len(members))
 		}
 	}
 }
@@ -289,13 +289,13 @@ func (s Store) gracefulLeave(t *testing.T) {
 	others := []*localNode{s.mustStart(t, address, "b", long, see), s.mustStart(t, address, "c", long, see)}
 	await(t, "all have the list", func() bool { return leaves.members() == "a b c " && others[0].members() == "a b c " })
 	testfail.Note(t, leaves.Drain(testContext(t)))
-	for _, one := range others {
-		await(t, "all see that it drains", func() bool { return one.Members()[0].Draining })
+	for _, started := range others {
+		await(t, "all see that it drains", func() bool { return started.Members()[0].Draining })
 	}
 	began := time.Now()
 	testfail.Note(t, leaves.Leave(testContext(t)))
-	for _, one := range others {
-		await(t, "all see that it is gone", func() bool { return one.members() == "b c " })
+	for _, started := range others {
+		await(t, "all see that it is gone", func() bool { return started.members() == "b c " })
 	}
 	if took := time.Since(began); took > long/2 || leaves.lost() != nil {
 		t.Errorf("peers saw the leave after %v; loss reason = %v", took, leaves.lost())

@@ -54,7 +54,7 @@ func (s *Store) begin(ctx context.Context) error {
 	c.mu.Lock()
 	before := len(c.leases)
 	now := time.Now()
-	c.leases = slices.DeleteFunc(c.leases, func(one lease) bool { return !now.Before(one.until) })
+	c.leases = slices.DeleteFunc(c.leases, func(lease lease) bool { return !now.Before(lease.until) })
 	if len(c.leases) < before {
 		c.notify()
 	}
@@ -69,20 +69,20 @@ func (c *Cluster) notify() {
 }
 
 func (c *Cluster) find(is func(membership.Member) bool) *lease {
-	if at := slices.IndexFunc(c.leases, func(one lease) bool { return is(one.member) }); at >= 0 {
+	if at := slices.IndexFunc(c.leases, func(lease lease) bool { return is(lease.member) }); at >= 0 {
 		return &c.leases[at]
 	}
 	return nil
 }
 
 func (c *Cluster) withID(id string) *lease {
-	return c.find(func(one membership.Member) bool { return one.ID == id })
+	return c.find(func(member membership.Member) bool { return member.ID == id })
 }
 
 func (c *Cluster) members() []membership.Member {
 	members := make([]membership.Member, len(c.leases))
-	for i, one := range c.leases {
-		members[i] = one.member
+	for i, lease := range c.leases {
+		members[i] = lease.member
 	}
 	return members
 }
@@ -95,7 +95,7 @@ func (s *Store) Join(ctx context.Context, m membership.Member, lasts time.Durati
 	c := s.cluster
 	defer c.mu.Unlock()
 	now := time.Now()
-	held := c.find(func(one membership.Member) bool { return one.ID == m.ID || one.Node == m.Node })
+	held := c.find(func(member membership.Member) bool { return member.ID == m.ID || member.Node == m.Node })
 	switch {
 	case held == nil:
 	case held.member.ID == m.ID && held.member.Node == m.Node:
@@ -163,7 +163,7 @@ func (s *Store) Leave(ctx context.Context, id string) error {
 	c := s.cluster
 	defer c.mu.Unlock()
 	before := len(c.leases)
-	c.leases = slices.DeleteFunc(c.leases, func(one lease) bool { return one.member.ID == id })
+	c.leases = slices.DeleteFunc(c.leases, func(lease lease) bool { return lease.member.ID == id })
 	if len(c.leases) < before {
 		c.notify()
 	}

@@ -142,8 +142,8 @@ func (s *Store) Renew(ctx context.Context, id string, lease time.Duration) ([]me
 	if err != nil {
 		return nil, translate(s.database.Told(ctx, "written", err))
 	}
-	for _, one := range members {
-		if one.ID == id {
+	for _, member := range members {
+		if member.ID == id {
 			return members, nil
 		}
 	}

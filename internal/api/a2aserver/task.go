@@ -47,19 +47,19 @@ func taskOf(run *agentrun.Snapshot, historyLength *int) *a2a.Task {
 			history = slices.Concat(history[:i], history[i+1:]) // the artifact has it
 		}
 	}
-	history = slices.DeleteFunc(slices.Clone(history), func(one agentrun.Message) bool { return one.Text == "" }) // beyond the limit
+	history = slices.DeleteFunc(slices.Clone(history), func(message agentrun.Message) bool { return message.Text == "" }) // beyond the limit
 	if historyLength != nil {
 		history = history[max(len(history)-*historyLength, 0):]
 	}
-	for _, one := range history {
-		message := newMessage(info, fmt.Sprint(one.Seq), a2a.NewTextPart(one.Text))
-		if one.FromUser {
+	for _, entry := range history {
+		message := newMessage(info, fmt.Sprint(entry.Seq), a2a.NewTextPart(entry.Text))
+		if entry.FromUser {
 			message.Role = a2a.MessageRoleUser
 		}
-		if id, ok := strings.CutPrefix(one.Key, messageKey(run.Started.Spec, "")); ok {
+		if id, ok := strings.CutPrefix(entry.Key, messageKey(run.Started.Spec, "")); ok {
 			message.ID = id
 		}
-		if one.Incomplete {
+		if entry.Incomplete {
 			message.Metadata = map[string]any{"psych/incomplete": true}
 		}
 		task.History = append(task.History, message)

@@ -35,8 +35,8 @@ type Draft struct {
 // passes.
 func (s Service) CheckGrants(version spec.Version, confirmed []string) error {
 	var needed []string
-	for _, one := range version.Tree() {
-		for _, server := range one.Spec().MCPServers {
+	for _, agent := range version.Tree() {
+		for _, server := range agent.Spec().MCPServers {
 			actsAsUser := server.OAuth != nil || server.Identity
 			if actsAsUser && !slices.Contains(needed, server.Address()) {
 				needed = append(needed, server.Address())

@@ -64,9 +64,9 @@ func (k Key) digestOf(value []byte) []byte {
 
 // Stored returns the text of a storable member of the outlined response, or "".
 func (r *Receipt) Stored(name string) string {
-	for _, one := range r.Outline {
-		if one.Name == name {
-			return rawjson.Text(one.Value)
+	for _, field := range r.Outline {
+		if field.Name == name {
+			return rawjson.Text(field.Value)
 		}
 	}
 	return ""
@@ -79,16 +79,16 @@ func (r *Receipt) Stored(name string) string {
 // clients treat any other status as its failure, so the body then has the current value.
 func (k Key) Restore(receipt *Receipt, current, request []byte) json.RawMessage {
 	body := []byte{'{'}
-	for _, one := range receipt.Outline {
-		value := []byte(one.Value)
-		if one.Digest != nil {
-			digest := k.Sealer.OpenDigest(one.Digest)
-			candidates := [][]byte{rawjson.Member(current, one.Name), rawjson.Member(request, one.Name), request}
+	for _, field := range receipt.Outline {
+		value := []byte(field.Value)
+		if field.Digest != nil {
+			digest := k.Sealer.OpenDigest(field.Digest)
+			candidates := [][]byte{rawjson.Member(current, field.Name), rawjson.Member(request, field.Name), request}
 			i := slices.IndexFunc(candidates, func(candidate []byte) bool { return bytes.Equal(k.digestOf(candidate), digest) })
 			value = candidates[max(i, 0)]
 		}
 		if value != nil {
-			body = rawjson.AppendMember(body, one.Name, value)
+			body = rawjson.AppendMember(body, field.Name, value)
 		}
 	}
 	return append(body, '}')

@@ -114,8 +114,8 @@ func (p *program) listCluster(ctx context.Context, d *deployment.Deployment, _ [
 	}
 	nodes := make([]control.Member, len(members))
 	var queries sync.WaitGroup
-	for i, one := range members {
-		queries.Go(func() { nodes[i] = d.NodeStatus(ctx, one) })
+	for i, member := range members {
+		queries.Go(func() { nodes[i] = d.NodeStatus(ctx, member) })
 	}
 	queries.Wait()
 	if p.asJSON {
@@ -173,11 +173,11 @@ func (p *program) drainNode(ctx context.Context, d *deployment.Deployment, args 
 	if err != nil {
 		return err
 	}
-	for _, one := range members {
-		if one.Node != name {
+	for _, member := range members {
+		if member.Node != name {
 			continue
 		}
-		client, err := d.Dial(one)
+		client, err := d.Dial(member)
 		if err != nil {
 			return err
 		}

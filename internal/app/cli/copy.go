@@ -19,7 +19,7 @@ import (
 const progressInterval = 2 * time.Second
 
 func (p *program) copyCommand() *cobra.Command {
-	var to string
+	var destination string
 	cmd := &cobra.Command{
 		Use:   "copy --to URL",
 		Short: "Move from SQLite to PostgreSQL",
@@ -39,16 +39,16 @@ PGPASSFILE. See docs/guides/postgresql.md.`,
 			return nil
 		},
 		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
-			return p.copyStores(ctx, d, to)
+			return p.copyStores(ctx, d, destination)
 		}),
 	}
-	cmd.Flags().StringVar(&to, "to", "", "copy into the PostgreSQL database at `URL`")
+	cmd.Flags().StringVar(&destination, "to", "", "copy into the PostgreSQL database at `URL`")
 	return p.configurable(cmd)
 }
 
-func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, to string) error {
+func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, destination string) error {
 	var target config.Store
-	err := target.UnmarshalText([]byte(to))
+	err := target.UnmarshalText([]byte(destination))
 	if errors.Is(err, pgurl.ErrUnencoded) {
 		return usageError("--to: "+err.Error(), err)
 	}

@@ -103,8 +103,8 @@ func (p *program) doctor(ctx context.Context) error {
 	if text := d.DescribeKeys(ctx); text != "" {
 		found.Store = append(found.Store, diagnosisStep{"token key", true, text})
 	}
-	for _, one := range d.Sandbox().Findings(ctx) {
-		found.Sandbox = append(found.Sandbox, diagnosisStep{one.What, !one.Missing, one.Text})
+	for _, finding := range d.Sandbox().Findings(ctx) {
+		found.Sandbox = append(found.Sandbox, diagnosisStep{finding.What, !finding.Missing, finding.Text})
 	}
 	return p.reportDiagnosis(found, "missing")
 }
@@ -145,14 +145,14 @@ func (p *program) reportDiagnosis(found diagnosis, failureLabel string) (err err
 
 func (p *program) printDiagnosed(steps []diagnosisStep, failureLabel string) error {
 	table := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	for _, one := range steps {
+	for _, step := range steps {
 		label := "ok"
-		if !one.OK {
+		if !step.OK {
 			label = failureLabel
-		} else if strings.HasPrefix(one.Text, "warning: ") { // the step passed, but needs the user's attention
+		} else if strings.HasPrefix(step.Text, "warning: ") { // the step passed, but needs the user's attention
 			label = "review"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\n", label, one.What, terminal.Printable(one.Text))
+		fmt.Fprintf(table, "%s\t%s\t%s\n", label, step.What, terminal.Printable(step.Text))
 	}
 	return table.Flush()
 }

@@ -65,7 +65,7 @@ func (p *program) saveFiles(ctx context.Context, w *worker, id string) error {
 
 // saveFile saves /files/a/b.csv as a/b.csv in root, or as a/b-2.csv if that has other content. If root cannot have the
 // directory a, it saves b.csv in root itself. A new name is never that of another of the Run's files.
-func (p *program) saveFile(ctx context.Context, runs psych.Runs, id string, root *os.Root, original string, all []journal.File) error {
+func (p *program) saveFile(ctx context.Context, runs psych.Runs, id string, root *os.Root, original string, files []journal.File) error {
 	file, err := runs.ReadFile(ctx, id, original)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (p *program) saveFile(ctx context.Context, runs psych.Runs, id string, root
 	if dir != path.Dir(wanted) || isTaken(root, name, file.Data) {
 		inDir := func(candidate string) string { return path.Join(dir, path.Base(candidate)) }
 		name = inDir(filename.Unique(wanted, file.MediaType, func(candidate string) bool {
-			_, reserved := journal.FindFile(all, filename.Files+inDir(candidate))
+			_, reserved := journal.FindFile(files, filename.Files+inDir(candidate))
 			return reserved || isTaken(root, inDir(candidate), file.Data)
 		}))
 	}

@@ -88,8 +88,8 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 		return nil, err
 	}
 	var servers []spec.Server
-	for _, one := range version.Tree() {
-		servers = append(servers, one.Spec().MCPServers...)
+	for _, agent := range version.Tree() {
+		servers = append(servers, agent.Spec().MCPServers...)
 	}
 	if len(servers) == 0 {
 		return nil, usageError(selectSpec(args)+" has no MCP servers to pin", nil)

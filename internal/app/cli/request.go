@@ -85,20 +85,20 @@ func formatRequest(request *rebuild.Turn, onlyChanges bool, color terminal.Color
 		t.heading("Changes since turn %d", request.Turn-1)
 		t.body(describeChange(request))
 	}
-	all := !onlyChanges || change == nil
-	if all || change.PreviousInstructions != nil {
+	showsAll := !onlyChanges || change == nil
+	if showsAll || change.PreviousInstructions != nil {
 		t.heading("Instructions")
 		t.body(request.Instructions)
 	}
 	changed := map[string]bool{}
-	if !all {
+	if !showsAll {
 		from = change.KeptMessages
 		for _, name := range append(change.AddedTools, change.ChangedTools...) {
 			changed[name] = true
 		}
 	}
 	for _, tool := range request.Tools {
-		if all || changed[tool.Name] {
+		if showsAll || changed[tool.Name] {
 			t.heading("Tool %s", tool.Name)
 			t.body(tool.Description)
 			t.body(string(tool.InputSchema))

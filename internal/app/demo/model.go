@@ -105,8 +105,8 @@ func respond(history []model.Message) model.Response {
 
 func callTool(text, tool string, arguments ...string) model.Response {
 	response := model.Response{Text: text}
-	for _, one := range arguments {
-		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: "call_" + rand.Text(), Name: "desk__" + tool, Arguments: one})
+	for _, argument := range arguments {
+		response.ToolCalls = append(response.ToolCalls, model.ToolCall{ID: "call_" + rand.Text(), Name: "desk__" + tool, Arguments: argument})
 	}
 	return response
 }

@@ -31,25 +31,25 @@ func (d *Deployment) Members(ctx context.Context) ([]membership.Member, error) {
 const queryTimeout = 5 * time.Second
 
 // NodeStatus queries a node, and reports it as unreachable if that fails.
-func (d *Deployment) NodeStatus(ctx context.Context, one membership.Member) control.Member {
-	node, err := d.queryNode(ctx, one)
+func (d *Deployment) NodeStatus(ctx context.Context, member membership.Member) control.Member {
+	node, err := d.queryNode(ctx, member)
 	if err != nil {
 		return control.Member{
-			Name:    one.Node,
-			ID:      one.ID,
-			Release: release.Of(one.ID),
-			Address: one.Address,
+			Name:    member.Node,
+			ID:      member.ID,
+			Release: release.Of(member.ID),
+			Address: member.Address,
 			State:   control.StateUnreachable,
 			Why:     err.Error(),
-			Epoch:   one.Epoch,
-			Joined:  one.Joined,
+			Epoch:   member.Epoch,
+			Joined:  member.Joined,
 		}
 	}
 	return node
 }
 
-func (d *Deployment) queryNode(ctx context.Context, one membership.Member) (control.Member, error) {
-	client, err := d.Dial(one)
+func (d *Deployment) queryNode(ctx context.Context, member membership.Member) (control.Member, error) {
+	client, err := d.Dial(member)
 	if err != nil {
 		return control.Member{}, err
 	}
@@ -61,19 +61,19 @@ func (d *Deployment) queryNode(ctx context.Context, one membership.Member) (cont
 		return control.Member{}, err
 	}
 	for _, node := range answer.Nodes {
-		if node.ID == one.ID {
+		if node.ID == member.ID {
 			return node, nil
 		}
 	}
-	return control.Member{}, &control.NotANode{Address: one.Control, Reason: "its member list lacks node " + one.Node + ", which advertises this address"}
+	return control.Member{}, &control.NotANode{Address: member.Control, Reason: "its member list lacks node " + member.Node + ", which advertises this address"}
 }
 
 // Dial returns a client for a node's control endpoint.
-func (d *Deployment) Dial(one membership.Member) (*control.Client, error) {
-	if one.Control == "" {
-		return nil, failure.New(failure.KindInternal, fmt.Sprintf("node %s has no control endpoint; set cluster.control or pass serve --control", one.Node), nil)
+func (d *Deployment) Dial(member membership.Member) (*control.Client, error) {
+	if member.Control == "" {
+		return nil, failure.New(failure.KindInternal, fmt.Sprintf("node %s has no control endpoint; set cluster.control or pass serve --control", member.Node), nil)
 	}
-	return control.Dial(one.Control, filesOf(*d.Config.Cluster))
+	return control.Dial(member.Control, filesOf(*d.Config.Cluster))
 }
 
 func (d *Deployment) openLeases(ctx context.Context) (membership.Leases, error) {

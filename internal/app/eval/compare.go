@@ -59,15 +59,15 @@ func compare(c *Case, o *observed) (result comparison) {
 	o.player.mu.Lock()
 	defer o.player.mu.Unlock()
 	for _, call := range o.calls {
-		one := comparedCall{call, o.player.log[callKey{call.RunID, call.Turn, call.CallID}]}
-		if one.outcome == journal.OutcomeUnknown {
-			one.Outcome = one.outcome // the journal records a host tool's unknown outcome as an error
+		compared := comparedCall{call, o.player.log[callKey{call.RunID, call.Turn, call.CallID}]}
+		if compared.outcome == journal.OutcomeUnknown {
+			compared.Outcome = compared.outcome // the journal records a host tool's unknown outcome as an error
 		}
-		result.calls = append(result.calls, one)
-		if one.isWrite() {
-			result.writes = append(result.writes, one)
-			if one.unrecorded || one.repeated {
-				result.extra = append(result.extra, one)
+		result.calls = append(result.calls, compared)
+		if compared.isWrite() {
+			result.writes = append(result.writes, compared)
+			if compared.unrecorded || compared.repeated {
+				result.extra = append(result.extra, compared)
 			}
 		}
 	}

@@ -73,12 +73,12 @@ func (c comparedCall) repeatsExactly(earlier comparedCall) bool {
 
 // describeDuplicates returns one line for each entry that was repeated, with its last repetition.
 func describeDuplicates(duplicates []duplicate) (lines []string) {
-	for i, one := range duplicates {
+	for i, repeated := range duplicates {
 		sameEntry := func(later duplicate) bool {
-			return later.entry == one.entry && later.unrecorded == one.unrecorded
+			return later.entry == repeated.entry && later.unrecorded == repeated.unrecorded
 		}
 		if !slices.ContainsFunc(duplicates[i+1:], sameEntry) {
-			lines = append(lines, one.describe())
+			lines = append(lines, repeated.describe())
 		}
 	}
 	return lines

@@ -116,7 +116,7 @@ func transcriptOf(c *Case, o *observed, compared comparison) string {
 	addCallsBefore := func(turn int) {
 		for ; len(calls) > 0 && (calls[0].RunID != o.id || calls[0].Turn < turn); calls = calls[1:] {
 			call := calls[0]
-			one := event{
+			transcribed := event{
 				Type:     "tool_call",
 				Tool:     call.Tool,
 				Outcome:  string(call.Outcome),
@@ -125,9 +125,9 @@ func transcriptOf(c *Case, o *observed, compared comparison) string {
 				SubAgent: call.RunID != o.id,
 			}
 			if json.Valid([]byte(call.Arguments)) {
-				one.Arguments = json.RawMessage(call.Arguments)
+				transcribed.Arguments = json.RawMessage(call.Arguments)
 			}
-			events = append(events, one)
+			events = append(events, transcribed)
 		}
 	}
 	for _, record := range o.records {

@@ -48,7 +48,7 @@ func (r Report) JUnit() ([]byte, error) {
 	for _, t := range r.Trials {
 		details := t.Details()
 		usage := fmt.Sprintf("turns %d, tokens %d, cost %s", t.Turns, t.Tokens, formatCost(t.Cost))
-		one := junitCase{
+		testCase := junitCase{
 			Class:  r.Spec + "." + t.Case.Name,
 			Name:   t.Name(),
 			File:   t.Case.File,
@@ -57,18 +57,18 @@ func (r Report) JUnit() ([]byte, error) {
 		}
 		switch {
 		case t.Status == Failed && checks[slices.IndexFunc(checks, t.belongsTo)].Met:
-			one.Flaky = &junitMessage{details[0], "", strings.Join(details, "\n")}
+			testCase.Flaky = &junitMessage{details[0], "", strings.Join(details, "\n")}
 		case t.Status == Failed:
-			one.Failure = &junitMessage{details[0], "", strings.Join(details, "\n")}
+			testCase.Failure = &junitMessage{details[0], "", strings.Join(details, "\n")}
 			suite.Failures++
 		case t.Status == Errored, t.Status == Inconclusive:
-			one.Error = &junitMessage{details[0], string(t.Status), strings.Join(details, "\n")}
+			testCase.Error = &junitMessage{details[0], string(t.Status), strings.Join(details, "\n")}
 			suite.Errors++
 		case t.Status == Skipped:
-			one.Skipped = &junitMessage{Message: details[len(details)-1]}
+			testCase.Skipped = &junitMessage{Message: details[len(details)-1]}
 			suite.Skipped++
 		}
-		suite.Cases = append(suite.Cases, one)
+		suite.Cases = append(suite.Cases, testCase)
 		seconds += t.Duration.Seconds()
 	}
 	for _, warning := range r.Warnings {

@@ -98,11 +98,11 @@ func Parse(file string, data []byte) (*Case, error) {
 	var found document.Problems
 	compileAll := func(path string, texts []evalcase.Expectation) (compiled []expectation) {
 		for i, text := range texts {
-			one, err := compile(text)
+			parsed, err := compile(text)
 			if err != nil {
 				found.Add(document.Index(path, i), "%v", err)
 			}
-			compiled = append(compiled, one)
+			compiled = append(compiled, parsed)
 		}
 		return compiled
 	}

@@ -145,7 +145,7 @@ func (r Report) Document() *Document {
 		d.Cases = append(d.Cases, r.summarize(name))
 	}
 	for _, t := range r.Trials {
-		one := trialDocument{
+		trialEntry := trialDocument{
 			Case:        t.Case.Name,
 			File:        t.Case.File,
 			Name:        t.Name(),
@@ -159,9 +159,9 @@ func (r Report) Document() *Document {
 			DurationMS:  t.Duration.Milliseconds(),
 		}
 		if t.Fault.Outcome != "" {
-			one.Fault = &faultDocument{t.Fault.Call + 1, t.Case.Calls[t.Fault.Call].Tool, string(t.Fault.Outcome)}
+			trialEntry.Fault = &faultDocument{t.Fault.Call + 1, t.Case.Calls[t.Fault.Call].Tool, string(t.Fault.Outcome)}
 		}
-		d.Trials = append(d.Trials, one)
+		d.Trials = append(d.Trials, trialEntry)
 	}
 	return d
 }

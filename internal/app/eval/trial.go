@@ -170,19 +170,19 @@ func withContext(started journal.RunStarted, version spec.Version, c *evalcase.C
 func steeringOf(version spec.Version, c *evalcase.Case) (messages []steeringMessage) {
 	started := journal.RunStarted{Scope: psych.Scope{Tenant: c.Tenant, Principal: c.Principal}, Metadata: c.Metadata}
 	zone := c.TimeZone
-	for _, one := range c.Steering {
-		zone = cmp.Or(one.TimeZone, zone)
+	for _, message := range c.Steering {
+		zone = cmp.Or(message.TimeZone, zone)
 		var key string
-		if one.Untrusted {
+		if message.Untrusted {
 			key = trust.A2AKeyPrefix
 		}
-		messages = append(messages, steeringMessage{one.AfterTurn, journal.MessageReceived{
+		messages = append(messages, steeringMessage{message.AfterTurn, journal.MessageReceived{
 			Key:         key,
-			Input:       one.Input,
-			TypedFrom:   evalcase.TypedFrom(one.Input, one.Typed),
-			Attachments: evalcase.ModelParts(one.Attachments),
-			TimeZone:    messagecontext.Zone(version, one.TimeZone),
-			Context:     messagecontext.Text(version, &started, evalcase.SentAt(one.Time, c.Time), zone),
+			Input:       message.Input,
+			TypedFrom:   evalcase.TypedFrom(message.Input, message.Typed),
+			Attachments: evalcase.ModelParts(message.Attachments),
+			TimeZone:    messagecontext.Zone(version, message.TimeZone),
+			Context:     messagecontext.Text(version, &started, evalcase.SentAt(message.Time, c.Time), zone),
 		}})
 	}
 	return messages

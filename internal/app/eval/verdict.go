@@ -127,8 +127,8 @@ func (s Suite) requireFaults(c *Case, trials []Trial) []Trial {
 
 // warningsOf returns the problems of a case that its trials have shown, and that do not affect their statuses.
 func warningsOf(c *Case, trials []Trial) []string {
-	warnings := c.warnings(func(one ignored) bool {
-		return slices.ContainsFunc(trials, func(t Trial) bool { return slices.Contains(t.compared.ignored, one) })
+	warnings := c.warnings(func(ignored ignored) bool {
+		return slices.ContainsFunc(trials, func(t Trial) bool { return slices.Contains(t.compared.ignored, ignored) })
 	})
 	if slices.ContainsFunc(trials, func(t Trial) bool { return t.budgeted }) {
 		warnings = append(warnings, fmt.Sprintf("%s: the budget of tenant %s was neither enforced nor charged", c.File, c.Tenant))

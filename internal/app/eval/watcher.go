@@ -69,11 +69,11 @@ func (w *watcher) recordUndefined(what string) {
 func (w *watcher) observe(runID string, entry journal.Entry) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, one := range journal.WarningsOf(entry) {
+	for _, recorded := range journal.WarningsOf(entry) {
 		// The name of a trial that injects an unknown outcome already says so.
-		isInjected := w.fault.Outcome == journal.OutcomeUnknown && warning.Code(one.Code) == warning.WriteUnknown
+		isInjected := w.fault.Outcome == journal.OutcomeUnknown && warning.Code(recorded.Code) == warning.WriteUnknown
 		if !isInjected {
-			addOnce(&w.notes, "warning: %s (%s)", truncate.Line(one.Text, 300), one.Code)
+			addOnce(&w.notes, "warning: %s (%s)", truncate.Line(recorded.Text, 300), recorded.Code)
 		}
 	}
 	switch entry := entry.(type) {
@@ -98,11 +98,11 @@ func (w *watcher) observe(runID string, entry journal.Entry) {
 }
 
 func (w *watcher) checkHostTools(name string) {
-	for _, one := range w.version.Tree() {
-		if one.Name() != name {
+	for _, agent := range w.version.Tree() {
+		if agent.Name() != name {
 			continue
 		}
-		if err := checkHostTools(one.Spec(), w.c); err != nil {
+		if err := checkHostTools(agent.Spec(), w.c); err != nil {
 			w.incomplete = true
 			addOnce(&w.notes, "sub-agent %s: %v", name, err)
 		}

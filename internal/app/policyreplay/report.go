@@ -128,9 +128,9 @@ func (r *Report) Lines() (lines []string) {
 			was = append(was, fmt.Sprintf("%d %s -> %s", group.Was[verdict], verdict, group.Verdict))
 		}
 		add("%s: %s (%s)", group.Rule, terminal.Plural(group.Count, "call"), strings.Join(was, ", "))
-		for _, one := range group.Examples {
-			add("  %s  %s  %s call %s  %s", one.At.Local().Format(time.DateTime), one.Scope, one.RunID, one.CallID, one.details())
-			add("    %s %s", one.Tool, one.Arguments)
+		for _, example := range group.Examples {
+			add("  %s  %s  %s call %s  %s", example.At.Local().Format(time.DateTime), example.Scope, example.RunID, example.CallID, example.details())
+			add("    %s %s", example.Tool, example.Arguments)
 		}
 		if more := group.Count - len(group.Examples); more > 0 && len(group.Examples) > 0 {
 			add("  and %d more", more)

@@ -111,7 +111,7 @@ func (c *checker) hasInvalidFile() bool {
 
 // checkConfigs returns the deployment that Specs are checked against, or nil.
 func (c *checker) checkConfigs(inputs []input, configFile string) *deployment.Deployment {
-	var all []*deployment.Deployment
+	var deployments []*deployment.Deployment
 	if configFile != "" {
 		inputs = append([]input{{path: configFile, kind: deployment.ConfigFile}}, inputs...)
 	}
@@ -119,14 +119,14 @@ func (c *checker) checkConfigs(inputs []input, configFile string) *deployment.De
 		if in.kind == deployment.ConfigFile && c.visit(in.path) {
 			deployed, err := c.checkConfig(in.path)
 			c.Results = append(c.Results, Result{Path: in.path, Err: err})
-			all = append(all, deployed)
+			deployments = append(deployments, deployed)
 		}
 	}
-	if configFile != "" || len(all) == 1 {
-		return all[0]
+	if configFile != "" || len(deployments) == 1 {
+		return deployments[0]
 	}
-	if len(all) > 1 {
-		c.warn("found %d configurations; select one with --config to check Specs against it", len(all))
+	if len(deployments) > 1 {
+		c.warn("found %d configurations; select one with --config to check Specs against it", len(deployments))
 	} else if c.options.DefaultConfig != "" {
 		return c.loadDefaultConfig()
 	}
@@ -232,11 +232,11 @@ func (c *checker) parseSpec(in input, d *deployment.Deployment, result *Result) 
 	for _, warning := range version.Warnings() {
 		c.warn("%s: %s", in.path, warning)
 	}
-	for _, one := range members("", version, 0) {
-		c.warnAboutSpec(strings.TrimSuffix(in.path+": "+one.prefix, ": "), one.Spec)
-		c.suggestOnDemand(in.path+": "+one.prefix, one.MCPServers)
-		if one.prefix != "" && one.ClientTools {
-			c.warn("%s: %sclient_tools has no effect in a sub-agent, which never gets the caller's tools; offer them on an MCP server", in.path, one.prefix)
+	for _, member := range members("", version, 0) {
+		c.warnAboutSpec(strings.TrimSuffix(in.path+": "+member.prefix, ": "), member.Spec)
+		c.suggestOnDemand(in.path+": "+member.prefix, member.MCPServers)
+		if member.prefix != "" && member.ClientTools {
+			c.warn("%s: %sclient_tools has no effect in a sub-agent, which never gets the caller's tools; offer them on an MCP server", in.path, member.prefix)
 		}
 	}
 	result.Conflicts = missingHostTools(version, c.options.Host.ToolNames())
@@ -273,10 +273,10 @@ func (c *checker) suggestOnDemand(prefix string, servers []spec.Server) {
 // missingHostTools describes the host tools of a Spec that are not registered. A command without any cannot tell,
 // because another program may run the Spec.
 func missingHostTools(version spec.Version, registered []string) (conflicts []string) {
-	for _, one := range members("", version, 0) {
-		for _, name := range one.Tools {
+	for _, member := range members("", version, 0) {
+		for _, name := range member.Tools {
 			if len(registered) > 0 && !slices.Contains(registered, name) {
-				conflicts = append(conflicts, fmt.Sprintf("%sthis program has no host tool %q; it has %s", one.prefix, name, strings.Join(registered, ", ")))
+				conflicts = append(conflicts, fmt.Sprintf("%sthis program has no host tool %q; it has %s", member.prefix, name, strings.Join(registered, ", ")))
 			}
 		}
 	}

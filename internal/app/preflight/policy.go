@@ -37,12 +37,12 @@ type member struct {
 func members(prefix string, version spec.Version, maxCost float64) []member {
 	definition := version.Spec()
 	definition.Limits.MaxCost = cmp.Or(definition.Limits.MaxCost, maxCost)
-	all := []member{{definition, prefix}}
+	found := []member{{definition, prefix}}
 	for _, agent := range definition.Agents {
 		child, _ := version.Agent(agent.Name)
-		all = append(all, members(prefix+"agent "+agent.Name+": ", child, definition.Limits.MaxCost)...)
+		found = append(found, members(prefix+"agent "+agent.Name+": ", child, definition.Limits.MaxCost)...)
 	}
-	return all
+	return found
 }
 
 // checkPolicy checks a Spec and its sub-agents against a configuration, without DNS lookups.
@@ -72,11 +72,11 @@ func checkPolicy(version spec.Version, d *deployment.Deployment) (findings, erro
 		}
 		tenants = append(tenants, name)
 	}
-	for _, one := range members("", version, 0) {
-		found.prefix = one.prefix
-		found.checkPrices(one.Spec, options, tenants)
-		found.checkServers(one.MCPServers, d, out, rules, tenants)
-		for _, model := range one.Model.Candidates() {
+	for _, member := range members("", version, 0) {
+		found.prefix = member.prefix
+		found.checkPrices(member.Spec, options, tenants)
+		found.checkServers(member.MCPServers, d, out, rules, tenants)
+		for _, model := range member.Model.Candidates() {
 			if _, known := d.Config.Models[model.Endpoint]; model.Endpoint != "" && !known {
 				found.conflict("model endpoint %q is not defined under models", model.Endpoint)
 			}

@@ -133,17 +133,17 @@ func RuleWarnings(deployed config.Config, specs []spec.Version) []string {
 
 func ruleWarnings(deployed config.Config, files []spec.Version, found stored) []string {
 	process := deployed.ApprovalRules()
-	all := slices.Clone(files)
+	specs := slices.Clone(files)
 	for _, name := range keys(found.specs) {
-		all = append(all, found.specs[name]...)
+		specs = append(specs, found.specs[name]...)
 	}
 	specsOf := func(tenant string) []spec.Version {
 		if tenant == registry.All {
-			return all
+			return specs
 		}
 		return slices.Concat(files, found.specs[registry.All], found.specs[tenant])
 	}
-	warnings := rulecheck.Process(process, all)
+	warnings := rulecheck.Process(process, specs)
 	for _, name := range keys(deployed.Tenants) {
 		settings := registry.TenantSettings(deployed.Tenants[name])
 		warnings = append(warnings, rulecheck.Tenant("tenants."+name+".rules", name, settings, process, specsOf(name))...)

@@ -28,10 +28,10 @@ func (c *checker) warnAboutWebSearch(path string, version spec.Version, deployed
 	if len(deployed.Labels) == 0 {
 		return
 	}
-	for _, one := range members("", version, 0) {
-		for _, cause := range webSearches(one.Model, deployed) {
+	for _, member := range members("", version, 0) {
+		for _, cause := range webSearches(member.Model, deployed) {
 			c.warn("%s: %s%s may make the provider search the web, which passes neither rules nor labels; use a server's search tool instead",
-				path, one.prefix, cause)
+				path, member.prefix, cause)
 		}
 	}
 }
@@ -79,8 +79,8 @@ func isOff(value any) bool {
 	case map[string]any:
 		return value["mode"] == "off" || value["enabled"] == false || value["enable"] == false
 	case []any:
-		for _, one := range value {
-			if !isOff(one) {
+		for _, element := range value {
+			if !isOff(element) {
 				return false
 			}
 		}

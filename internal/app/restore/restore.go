@@ -74,16 +74,16 @@ func (s Store) Pending(ctx context.Context, discard bool) ([]Item, error) {
 
 // runs returns the unfinished Runs, oldest first.
 func (s Store) runs(ctx context.Context) (items []Item, _ error) {
-	var all []journal.Summary
+	var summaries []journal.Summary
 	for _, status := range []journal.Status{journal.StatusRunning, journal.StatusSuspended, journal.StatusCancelling} {
 		found, err := s.journal.Runs(ctx, journal.Query{Status: status, Limit: -1})
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, found...)
+		summaries = append(summaries, found...)
 	}
-	slices.SortStableFunc(all, func(a, b journal.Summary) int { return a.StartedAt.Compare(b.StartedAt) })
-	for _, run := range all {
+	slices.SortStableFunc(summaries, func(a, b journal.Summary) int { return a.StartedAt.Compare(b.StartedAt) })
+	for _, run := range summaries {
 		item := Item{"run", run.RunID, run.Scope, fmt.Sprintf("%s, %s since %s", run.Spec, run.Status, format(run.ChangedAt))}
 		if run.WaitsFor == journal.DependencyConversation {
 			item.Kind = "message"
@@ -184,11 +184,11 @@ func (s Store) webhooks(ctx context.Context, discard bool) (items []Item, _ erro
 	for _, tenant := range slices.Compact(tenants) {
 		for after, more := "", true; more; {
 			page, err := s.features.Outbox.Deliveries(ctx, messages.Scope{Tenant: tenant}, after, pageSize)
-			for _, one := range page {
-				after = one.ID
-				items = append(items, Item{"webhook", one.ID, one.Event.Data.Scope, fmt.Sprintf("%s to %s, from %s", one.Event.Type, one.Webhook, format(one.Event.Timestamp))})
+			for _, delivery := range page {
+				after = delivery.ID
+				items = append(items, Item{"webhook", delivery.ID, delivery.Event.Data.Scope, fmt.Sprintf("%s to %s, from %s", delivery.Event.Type, delivery.Webhook, format(delivery.Event.Timestamp))})
 				if discard {
-					err = cmp.Or(err, s.features.Outbox.RemoveDelivery(ctx, one))
+					err = cmp.Or(err, s.features.Outbox.RemoveDelivery(ctx, delivery))
 				}
 			}
 			more = len(page) == pageSize

@@ -128,7 +128,7 @@ func (p *Project) ChooseProvider(name string, getenv func(string) string) (reaso
 			p.Notes = append(p.Notes, fmt.Sprintf("chose %s instead of OpenAI %s; for OpenAI, pass --provider openai", p.Provider.Title, reason))
 		}
 	} else {
-		named, found := findProvider(func(one Provider) bool { return strings.EqualFold(one.Name, name) })
+		named, found := findProvider(func(provider Provider) bool { return strings.EqualFold(provider.Name, name) })
 		if !found {
 			return "", fmt.Errorf("unknown provider %.40q; use one of %s; for another server with OpenAI's API, use openai and set OPENAI_BASE_URL",
 				name, strings.Join(ProviderNames(), ", "))
@@ -153,14 +153,14 @@ func (p *Project) ChooseProvider(name string, getenv func(string) string) (reaso
 func isSet(name string, getenv func(string) string) bool { return name != "" && getenv(name) != "" }
 
 func providerOfModel(model string) (Provider, bool) {
-	return findProvider(func(one Provider) bool { return one.models.MatchString(model) })
+	return findProvider(func(provider Provider) bool { return provider.models.MatchString(model) })
 }
 
 // inferProvider chooses by the model ID, or by the environment if the ID is "".
 func inferProvider(model string, getenv func(string) string) (_ Provider, reason string) {
 	openAI := providers[0]
-	hasKey := func(one Provider) bool { return isSet(one.Key, getenv) }
-	hasOtherKey := func(one Provider) bool { return isSet(one.otherKey, getenv) }
+	hasKey := func(provider Provider) bool { return isSet(provider.Key, getenv) }
+	hasOtherKey := func(provider Provider) bool { return isSet(provider.otherKey, getenv) }
 	// A gateway such as LiteLLM serves every vendor's models through OpenAI's API. A user who has set its URL means that
 	// gateway, unless they also have the key of the model's own vendor.
 	hasGateway := getenv(openAI.urlVariable) != ""

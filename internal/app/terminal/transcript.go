@@ -93,10 +93,10 @@ func (s *Transcript) LinesAndWarnings(record journal.Record) (lines, warnings []
 	// repeats its warnings in every turn.
 	entries := []journal.Entry{record.Entry}
 	new(journal.State).PrepareWarnings(entries, nil)
-	for _, one := range journal.WarningsOf(entries[0]) {
-		if !warning.Contains(s.warnings, one) {
-			s.warnings = append(s.warnings, one)
-			warnings = append(warnings, s.labelled(s.paint.warning, "warning", fmt.Sprintf("%s (%s)", one.Text, one.Code))...)
+	for _, recorded := range journal.WarningsOf(entries[0]) {
+		if !warning.Contains(s.warnings, recorded) {
+			s.warnings = append(s.warnings, recorded)
+			warnings = append(warnings, s.labelled(s.paint.warning, "warning", fmt.Sprintf("%s (%s)", recorded.Text, recorded.Code))...)
 		}
 	}
 	return s.withEarlierAnswer(record), warnings

@@ -131,9 +131,9 @@ func shapeOfIdent(name string, vars map[string]shape) shape {
 }
 
 // visitAll returns the shape of the common type of some expressions.
-func (s *estimator) visitAll(all []ast.Expr, vars map[string]shape) shape {
-	common := shape{size: 1, open: len(all) == 0}
-	for _, e := range all {
+func (s *estimator) visitAll(expressions []ast.Expr, vars map[string]shape) shape {
+	common := shape{size: 1, open: len(expressions) == 0}
+	for _, e := range expressions {
 		common = common.join(s.visit(e, vars))
 	}
 	return common

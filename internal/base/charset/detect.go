@@ -123,27 +123,27 @@ func readingsOf(sample []byte) (readings []reading) {
 		text, _ := lookup(name).NewDecoder().Bytes(sample) // it replaces invalid bytes
 		return bytes.Runes(text)
 	}
-	for _, one := range alphabets {
-		r := reading{one.encoding, decode(one.encoding), math.Inf(1)}
-		for _, letters := range one.languages {
-			r.cost = min(r.cost, one.rarity+costOf(r.text, alphabet([]rune(letters)).cost))
+	for _, script := range alphabets {
+		r := reading{script.encoding, decode(script.encoding), math.Inf(1)}
+		for _, letters := range script.languages {
+			r.cost = min(r.cost, script.rarity+costOf(r.text, alphabet([]rune(letters)).cost))
 		}
 		readings = append(readings, r)
 	}
-	for _, one := range multiByte {
-		text := decode(one.encoding)
-		encoder := lookup(one.encoding).NewEncoder()
-		readings = append(readings, reading{one.encoding, text, 1 + costOf(text, func(before, r, after rune) float64 {
+	for _, candidate := range multiByte {
+		text := decode(candidate.encoding)
+		encoder := lookup(candidate.encoding).NewEncoder()
+		readings = append(readings, reading{candidate.encoding, text, 1 + costOf(text, func(before, r, after rune) float64 {
 			cost := 2.0 * (costForeign - 4)
 			code := codeOf(encoder, r)
-			secondByteFits := code&0xff >= 0xa1 || one.first&0xff < 0xa1
+			secondByteFits := code&0xff >= 0xa1 || candidate.first&0xff < 0xa1
 			switch {
-			case r >= 'ぁ' && r <= 'ー' && one.hasKana, r >= '\u3000' && r <= '】', r >= '！' && r <= '～', r >= '‘' && r <= '”':
+			case r >= 'ぁ' && r <= 'ー' && candidate.hasKana, r >= '\u3000' && r <= '】', r >= '！' && r <= '～', r >= '‘' && r <= '”':
 				cost = 7
-			case r >= 'ｦ' && r <= 'ﾟ' && one.encoding == "shift_jis": // one byte each
+			case r >= 'ｦ' && r <= 'ﾟ' && candidate.encoding == "shift_jis": // one byte each
 				cost = 6
-			case code >= one.first && code <= one.last && secondByteFits:
-				cost = one.frequentCost
+			case code >= candidate.first && code <= candidate.last && secondByteFits:
+				cost = candidate.frequentCost
 			case unicode.Is(unicode.Han, r):
 				cost = 17
 			}

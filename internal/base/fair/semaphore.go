@@ -161,7 +161,7 @@ func (h *Hold) Delay() (delay Delay) {
 // waitsForTotal reports whether a request waits for other tenants, and not for a hold of its own tenant.
 func (s *Semaphore) waitsForTotal(w *waiter) bool {
 	a := s.accounts[w.hold.tenant]
-	if slices.ContainsFunc(s.overdrawn, func(one *Hold) bool { return one.tenant == w.hold.tenant }) ||
+	if slices.ContainsFunc(s.overdrawn, func(hold *Hold) bool { return hold.tenant == w.hold.tenant }) ||
 		(a.lasting > 0 && s.crowds(a, w.hold, w.amount)) {
 		return false
 	}
@@ -301,7 +301,7 @@ func (s *Semaphore) shrink(h *Hold, amount int64) {
 	if (h.amount == 0 && a.overdrawn == h) || a.used <= s.limits.PerTenant {
 		a.overdrawn = nil
 	}
-	s.overdrawn = slices.DeleteFunc(s.overdrawn, func(one *Hold) bool { return one.amount == 0 || (!one.lasting && s.used <= s.limits.Total) })
+	s.overdrawn = slices.DeleteFunc(s.overdrawn, func(hold *Hold) bool { return hold.amount == 0 || (!hold.lasting && s.used <= s.limits.Total) })
 	s.forgetIfIdle(h.tenant, a)
 	s.dispatch()
 }
@@ -357,9 +357,9 @@ func (s *Semaphore) grantBrief(a *account) bool {
 // lastingFree returns the part of Total that no lasting hold has.
 func (s *Semaphore) lastingFree() int64 {
 	free := s.limits.Total - s.lasting
-	for _, one := range s.overdrawn {
-		if one.lasting {
-			free += one.amount
+	for _, hold := range s.overdrawn {
+		if hold.lasting {
+			free += hold.amount
 		}
 	}
 	return free
@@ -379,9 +379,9 @@ func (s *Semaphore) leavesEnough(a *account, amount int64) bool {
 func (s *Semaphore) take(a *account, h *Hold, amount int64) bool {
 	used := s.used
 	mayOverdraw := len(s.overdrawn) < maxOverdrawn
-	for _, one := range s.overdrawn {
-		used -= one.amount
-		mayOverdraw = mayOverdraw && one.tenant != h.tenant && (!one.lasting || !h.lasting)
+	for _, hold := range s.overdrawn {
+		used -= hold.amount
+		mayOverdraw = mayOverdraw && hold.tenant != h.tenant && (!hold.lasting || !h.lasting)
 	}
 	beyondShare := a.used+amount > s.limits.PerTenant
 	beyondTotal := used+amount > s.limits.Total

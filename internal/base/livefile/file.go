@@ -169,14 +169,14 @@ func LoadStable(ctx context.Context, list func() []string, load func() error) er
 // fingerprint returns a string that changes when one of the files does, and whether one of
 // them is open for writing.
 func fingerprint(paths []string) (state string, writing bool) {
-	var all strings.Builder
+	var stamps strings.Builder
 	for _, path := range paths {
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-			fmt.Fprintln(&all, path, info.Size(), info.ModTime().UnixNano())
+			fmt.Fprintln(&stamps, path, info.Size(), info.ModTime().UnixNano())
 			writing = writing || hasWriter(path)
 		}
 	}
-	return all.String(), writing
+	return stamps.String(), writing
 }
 
 // ReadLimited reads a file once. It reads at most one byte more than limit, so that the caller can reject a larger file.

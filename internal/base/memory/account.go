@@ -283,8 +283,8 @@ func (a *Account) Reset() {
 func (a *Account) reset() {
 	a.allowance = freeBytes
 	a.shrink(0)
-	for _, one := range a.adopted {
-		one.release()
+	for _, adopted := range a.adopted {
+		adopted.release()
 	}
 	a.adopted = nil
 }

@@ -67,7 +67,7 @@ func (c Cache[K, V]) Put(scope Scope, key K, value V, bytes int64) {
 	if old := h.cache.entries[e.key]; old != nil {
 		h.cache.remove(old)
 	}
-	if all, ofTenant := b.cacheLimits(scope.Tenant); e.bytes > min(all, ofTenant) {
+	if overall, ofTenant := b.cacheLimits(scope.Tenant); e.bytes > min(overall, ofTenant) {
 		h.cache.release(value)
 		return
 	}
@@ -127,7 +127,7 @@ func (b *Budget) deleteCached(tenant string, del func(*cacheEntry) bool) {
 }
 
 // cacheLimits returns how many bytes may be cached now, in total and for a tenant. The caller holds the lock.
-func (b *Budget) cacheLimits(tenant string) (all, ofTenant int64) {
+func (b *Budget) cacheLimits(tenant string) (overall, ofTenant int64) {
 	h := &b.histories
 	return max(b.total/2-h.total, b.total/reservedShare), max(b.total/4-h.byTenant[tenant], b.total/reservedShare/2)
 }
@@ -135,11 +135,11 @@ func (b *Budget) cacheLimits(tenant string) (all, ofTenant int64) {
 // trimCache evicts entries after a tenant's use of memory has grown. The caller holds the lock.
 func (b *Budget) trimCache(tenant string) {
 	c := &b.histories.cache
-	all, ofTenant := b.cacheLimits(tenant)
+	overall, ofTenant := b.cacheLimits(tenant)
 	for own := c.tenants[tenant]; own != nil && own.bytes > ofTenant; {
 		c.remove(own.oldest())
 	}
-	for c.all.bytes > all {
+	for c.all.bytes > overall {
 		c.remove(c.all.oldest())
 	}
 }
@@ -189,7 +189,7 @@ func (r *recency) oldest() *cacheEntry {
 }
 
 // reserved returns the cached bytes that histories cannot evict, in total and of a tenant.
-func (c *cached) reserved(tenant string, budget int64) (all, ofTenant int64) {
+func (c *cached) reserved(tenant string, budget int64) (overall, ofTenant int64) {
 	if own := c.tenants[tenant]; own != nil {
 		ofTenant = min(own.bytes, budget/reservedShare/2)
 	}

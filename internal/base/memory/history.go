@@ -48,8 +48,8 @@ func (b *Budget) HasRoom(tenant string, own int64) bool {
 	h := &b.histories
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all, ofTenant := h.cache.reserved(tenant, b.total)
-	return h.byTenant[tenant]+ofTenant-own <= b.total/4 && h.shared+all-own <= b.total/2
+	overall, ofTenant := h.cache.reserved(tenant, b.total)
+	return h.byTenant[tenant]+ofTenant-own <= b.total/4 && h.shared+overall-own <= b.total/2
 }
 
 // HistoryLimit returns the bytes that one Run may hold.

@@ -143,9 +143,9 @@ func (a *Account) delay() (delay fair.Delay) {
 			delay = max(delay, hold.Delay())
 		}
 	}
-	for _, one := range a.adopted {
-		if one.account != nil {
-			delay = max(delay, one.account.delay())
+	for _, adopted := range a.adopted {
+		if adopted.account != nil {
+			delay = max(delay, adopted.account.delay())
 		}
 	}
 	return delay

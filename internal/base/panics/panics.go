@@ -95,11 +95,11 @@ func WithLogger(ctx context.Context, logger *zap.Logger, owner zap.Field) contex
 
 // LoggerFrom returns the logger of a context, or nil if it has none; see [WithLogger].
 func LoggerFrom(ctx context.Context) *zap.Logger {
-	to, ok := ctx.Value(destinationKey{}).(*destination)
-	if !ok || to.logger == nil {
+	logging, ok := ctx.Value(destinationKey{}).(*destination)
+	if !ok || logging.logger == nil {
 		return nil
 	}
-	return to.logger.WithLazy(to.owner)
+	return logging.logger.WithLazy(logging.owner)
 }
 
 // LogTo is like [Log], with the logger of a context. It does nothing if the context has none.

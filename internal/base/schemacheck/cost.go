@@ -88,7 +88,7 @@ func (b *budget) visitAll(schemas []*jsonschema.Schema, value any, level int) bo
 
 // inPlace returns the subschemas that apply to the same value as s. followed is false if s uses a reference
 // that cannot be resolved here.
-func (b *budget) inPlace(s *jsonschema.Schema) (all []*jsonschema.Schema, followed bool) {
+func (b *budget) inPlace(s *jsonschema.Schema) (schemas []*jsonschema.Schema, followed bool) {
 	if s.DynamicRef != "" || (s != b.root && s.ID != "") {
 		return nil, false
 	}
@@ -97,18 +97,18 @@ func (b *budget) inPlace(s *jsonschema.Schema) (all []*jsonschema.Schema, follow
 		if target == nil {
 			return nil, false
 		}
-		all = append(all, target)
+		schemas = append(schemas, target)
 	}
-	all = slices.Concat(all, s.AllOf, s.AnyOf, s.OneOf)
+	schemas = slices.Concat(schemas, s.AllOf, s.AnyOf, s.OneOf)
 	for _, inner := range [...]*jsonschema.Schema{s.Not, s.If, s.Then, s.Else} {
 		if inner != nil {
-			all = append(all, inner)
+			schemas = append(schemas, inner)
 		}
 	}
 	for _, named := range []map[string]*jsonschema.Schema{s.DependentSchemas, s.DependencySchemas} {
-		all = slices.AppendSeq(all, maps.Values(named))
+		schemas = slices.AppendSeq(schemas, maps.Values(named))
 	}
-	return all, true
+	return schemas, true
 }
 
 func (b *budget) elements(s *jsonschema.Schema, values []any, level int) bool {

@@ -65,17 +65,17 @@ func requiredOf(root *jsonschema.Schema) (names []string) {
 
 // reachable returns root and the schemas that references and next lead to from there.
 func reachable(root *jsonschema.Schema, next func(*jsonschema.Schema) []*jsonschema.Schema) []*jsonschema.Schema {
-	all := []*jsonschema.Schema{root}
+	schemas := []*jsonschema.Schema{root}
 	seen := map[*jsonschema.Schema]bool{root: true, nil: true}
-	for i := 0; i < len(all); i++ {
-		for _, s := range append(slices.Clip(next(all[i])), (&budget{root: root}).find(all[i].Ref)) {
+	for i := 0; i < len(schemas); i++ {
+		for _, s := range append(slices.Clip(next(schemas[i])), (&budget{root: root}).find(schemas[i].Ref)) {
 			if !seen[s] {
-				all = append(all, s)
+				schemas = append(schemas, s)
 				seen[s] = true
 			}
 		}
 	}
-	return all
+	return schemas
 }
 
 // validateAlone validates objects that each hold one member of a value, so it ignores which other members the schema

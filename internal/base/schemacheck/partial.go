@@ -36,9 +36,9 @@ func (s *Schema) validatePartly(value any) error {
 // removeUnsupported removes the references and patterns that the validator cannot evaluate. It also removes the
 // keywords under which a weaker subschema could reject more values, so the result accepts every valid value.
 func removeUnsupported(root *jsonschema.Schema) {
-	all := subschemas(root)
-	rebased := slices.ContainsFunc(all[1:], func(s *jsonschema.Schema) bool { return s.ID != "" })
-	for _, s := range all {
+	schemas := subschemas(root)
+	rebased := slices.ContainsFunc(schemas[1:], func(s *jsonschema.Schema) bool { return s.ID != "" })
+	for _, s := range schemas {
 		s.Not = nil
 		s.If = nil
 		s.Then = nil
@@ -66,7 +66,7 @@ func removeUnsupported(root *jsonschema.Schema) {
 			}
 		}
 	}
-	for _, s := range all {
+	for _, s := range schemas {
 		if s.Ref != "" && !(&budget{root: root, steps: maxReferenceSteps}).visit(s, nil, 0) {
 			s.Ref = ""
 		}

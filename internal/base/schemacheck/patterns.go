@@ -47,13 +47,13 @@ func spendOnPatterns(root *jsonschema.Schema, left int) int {
 // resolvedSchemas returns the schemas whose patterns the validator compiles. They include those under contentSchema,
 // which it never applies.
 func resolvedSchemas(root *jsonschema.Schema) []*jsonschema.Schema {
-	all := subschemas(root)
-	for i := 0; i < len(all); i++ {
-		if content := all[i].ContentSchema; content != nil {
-			all = append(all, subschemas(content)...)
+	schemas := subschemas(root)
+	for i := 0; i < len(schemas); i++ {
+		if content := schemas[i].ContentSchema; content != nil {
+			schemas = append(schemas, subschemas(content)...)
 		}
 	}
-	return all
+	return schemas
 }
 
 // removePatterns removes all patterns, so that the result accepts every valid value.

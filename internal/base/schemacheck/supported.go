@@ -28,9 +28,9 @@ func checkSupported(root *jsonschema.Schema) error {
 
 // subschemas returns a schema and all schemas nested in it, without following references.
 func subschemas(root *jsonschema.Schema) []*jsonschema.Schema {
-	all := []*jsonschema.Schema{root}
-	for i := 0; i < len(all); i++ {
-		s := all[i]
+	schemas := []*jsonschema.Schema{root}
+	for i := 0; i < len(schemas); i++ {
+		s := schemas[i]
 		children := slices.Concat(s.AllOf, s.AnyOf, s.OneOf, s.PrefixItems, s.ItemsArray, []*jsonschema.Schema{
 			s.Not, s.If, s.Then, s.Else, s.Items, s.AdditionalItems, s.Contains, s.UnevaluatedItems,
 			s.PropertyNames, s.AdditionalProperties, s.UnevaluatedProperties,
@@ -38,7 +38,7 @@ func subschemas(root *jsonschema.Schema) []*jsonschema.Schema {
 		for _, named := range []map[string]*jsonschema.Schema{s.Defs, s.Definitions, s.Properties, s.PatternProperties, s.DependentSchemas, s.DependencySchemas} {
 			children = slices.AppendSeq(children, maps.Values(named))
 		}
-		all = append(all, slices.DeleteFunc(children, func(child *jsonschema.Schema) bool { return child == nil })...)
+		schemas = append(schemas, slices.DeleteFunc(children, func(child *jsonschema.Schema) bool { return child == nil })...)
 	}
-	return all
+	return schemas
 }

@@ -114,11 +114,11 @@ func (d *deriver) quoted(plain *jsonschema.Schema, t reflect.Type) *jsonschema.S
 
 // fieldsOf returns the fields of a struct in their order, by the rules in the documentation of [json.Marshal].
 func fieldsOf(t reflect.Type) []field {
-	all := collectFields([]reflect.Type{t}, false)
+	candidates := collectFields([]reflect.Type{t}, false)
 	var visible []field
-	for i, f := range all {
+	for i, f := range candidates {
 		hidden := false
-		for j, other := range all {
+		for j, other := range candidates {
 			if i != j && other.jsonName == f.jsonName && !f.dominates(other) {
 				hidden = true
 			}

@@ -121,7 +121,7 @@ func (m *Member) reachesMajority(members []membership.Member) bool {
 func (m *Member) reachable(members []membership.Member) []membership.Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(members), func(one membership.Member) bool { return m.unreachable[one.ID] })
+	return slices.DeleteFunc(slices.Clone(members), func(member membership.Member) bool { return m.unreachable[member.ID] })
 }
 
 // awaitPeers waits briefly for the previous members to rejoin too. Otherwise the first node to rejoin after a
@@ -131,7 +131,7 @@ func (m *Member) awaitPeers(previous []membership.Member) {
 	defer cancel()
 	for sleep(ctx, peerInterval) {
 		members := m.Members()
-		isMissing := func(one membership.Member) bool { return !one.Draining && !contains(members, one.ID) }
+		isMissing := func(member membership.Member) bool { return !member.Draining && !contains(members, member.ID) }
 		if !slices.ContainsFunc(previous, isMissing) {
 			return
 		}

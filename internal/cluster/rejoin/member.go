@@ -147,5 +147,5 @@ func (m *Member) onMembers(members []membership.Member) {
 }
 
 func contains(members []membership.Member, id string) bool {
-	return slices.ContainsFunc(members, func(one membership.Member) bool { return one.ID == id })
+	return slices.ContainsFunc(members, func(member membership.Member) bool { return member.ID == id })
 }

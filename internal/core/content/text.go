@@ -121,13 +121,13 @@ func (w *Warnings) AddGuess(part model.Part, text charset.Text) {
 	}
 }
 
-func (w *Warnings) add(one model.Warning) {
+func (w *Warnings) add(added model.Warning) {
 	switch {
-	case len(*w) > maxWarnings, slices.Contains(*w, one):
+	case len(*w) > maxWarnings, slices.Contains(*w, added):
 	case len(*w) == maxWarnings:
 		*w = append(*w, warning.FileOmitted.New("further files", "the model did not get further images or files"))
 	default:
-		*w = append(*w, one)
+		*w = append(*w, added)
 	}
 }
 

@@ -119,9 +119,9 @@ func compareObjects(path string, before, after map[string]any) (changes []change
 		}
 		return absent{}
 	}
-	all := maps.Clone(before)
-	maps.Copy(all, after)
-	for _, name := range slices.Sorted(maps.Keys(all)) {
+	merged := maps.Clone(before)
+	maps.Copy(merged, after)
+	for _, name := range slices.Sorted(maps.Keys(merged)) {
 		changes = append(changes, compare(path+"."+name, member(before, name), member(after, name))...)
 	}
 	return changes

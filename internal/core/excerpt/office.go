@@ -94,8 +94,8 @@ func (t *markTracker) before(text string, offset int) string {
 	if t.isHidden {
 		marks.WriteString(hiddenRow)
 	}
-	for _, one := range t.open {
-		marks.WriteString(one.text)
+	for _, mark := range t.open {
+		marks.WriteString(mark.text)
 	}
 	if t.isStruck {
 		marks.WriteString(struck)
@@ -115,7 +115,7 @@ func (t *markTracker) read(rest string) {
 		t.depth++
 	case ']':
 		t.depth--
-		t.open = slices.DeleteFunc(t.open, func(one openMark) bool { return one.depth >= t.depth })
+		t.open = slices.DeleteFunc(t.open, func(mark openMark) bool { return mark.depth >= t.depth })
 	case '~':
 		if strings.HasPrefix(rest, struck) {
 			t.isStruck = !t.isStruck

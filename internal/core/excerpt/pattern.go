@@ -49,8 +49,8 @@ func Compile(grep string) (*Pattern, error) {
 	}
 	core := withoutPadding(parsed).String()
 	pattern := &Pattern{instructions: len(program.Inst), word: beyondASCII.FindString(grep)}
-	isBoundary := func(one syntax.Inst) bool {
-		return one.Op == syntax.InstEmptyWidth && one.Arg&uint32(syntax.EmptyWordBoundary) != 0
+	isBoundary := func(instruction syntax.Inst) bool {
+		return instruction.Op == syntax.InstEmptyWidth && instruction.Arg&uint32(syntax.EmptyWordBoundary) != 0
 	}
 	hasOtherLetters := strings.Contains(grep, `\p`) || pattern.word != ""
 	pattern.misusesBoundary = hasOtherLetters && slices.ContainsFunc(program.Inst, isBoundary)

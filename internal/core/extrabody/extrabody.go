@@ -30,8 +30,8 @@ func fold(name string) string {
 func Check(name string, value json.RawMessage) error {
 	folded := fold(name)
 	for what, names := range reserved {
-		for one := range strings.FieldsSeq(names) {
-			if one == folded {
+		for reserved := range strings.FieldsSeq(names) {
+			if reserved == folded {
 				return fmt.Errorf("extra_body cannot set %.40q, which controls %s", name, what)
 			}
 		}

@@ -110,13 +110,13 @@ func compileList(path string, rules []approval.Rule, compile conditionCompiler) 
 	return list, found
 }
 
-func (l *List) add(one rule) {
-	if one.Total != nil {
-		l.totals = append(l.totals, one)
+func (l *List) add(added rule) {
+	if added.Total != nil {
+		l.totals = append(l.totals, added)
 	} else {
-		l.byVerdict[one.Then] = append(l.byVerdict[one.Then], one)
+		l.byVerdict[added.Then] = append(l.byVerdict[added.Then], added)
 	}
-	for _, compiled := range [...]Condition{one.condition, one.amount} {
+	for _, compiled := range [...]Condition{added.condition, added.amount} {
 		if compiled == nil {
 			continue
 		}
@@ -124,13 +124,13 @@ func (l *List) add(one rule) {
 		l.usesTrust = l.usesTrust || compiled.UsesTrust()
 		l.usesUnknown = l.usesUnknown || compiled.UsesUnknown()
 		if _, reads := compiled.Labels(); reads {
-			l.labelReaders = append(l.labelReaders, one)
+			l.labelReaders = append(l.labelReaders, added)
 		}
 	}
 }
 
 func compileRule(path string, source approval.Rule, compile conditionCompiler, found *document.Problems) rule {
-	one := rule{Rule: source}
+	result := rule{Rule: source}
 	what := fmt.Sprintf("the rule %.80q", source.Name)
 	if source.Name == "" {
 		found.Add(path, "each rule needs a name, which the journal records")
@@ -165,12 +165,12 @@ func compileRule(path string, source approval.Rule, compile conditionCompiler, f
 		}
 		return compiled
 	}
-	one.condition = compileField(".when", source.When, false)
+	result.condition = compileField(".when", source.When, false)
 	if source.Total != nil {
 		checkTotal(path, what, source, found)
-		one.amount = compileField(".total.of", source.Total.Of, true)
+		result.amount = compileField(".total.of", source.Total.Of, true)
 	}
-	return one
+	return result
 }
 
 // LabelProblems validates the configuration's top-level field "labels", which maps each label's name to the patterns of

@@ -82,7 +82,7 @@ func (r Rules) Checks(tool Tool) bool {
 	if !tool.ByName() || r.Denied != nil {
 		return true
 	}
-	return r.anyRule(func(one rule) bool { return one.covers(&tool) })
+	return r.anyRule(func(rule rule) bool { return rule.covers(&tool) })
 }
 
 // anyRule reports whether selects is true for any custom rule.
@@ -220,12 +220,12 @@ func (r Rules) LabelsOf(tool Tool) (names []string) {
 // ReadsLabels reports whether the verdict for a call of the tool, direct or through call_tool, can depend on labels.
 func (r Rules) ReadsLabels(tool Tool) bool {
 	mayImply := tool.Kind == toolkind.Skill || tool.Kind == toolkind.SubAgent
-	covers := func(one rule) bool {
-		if one.covers(&tool) {
+	covers := func(rule rule) bool {
+		if rule.covers(&tool) {
 			return true
 		}
-		viaCallTool := tool.Server != "" && one.covers(&callTool)
-		viaReadFile := mayImply && one.covers(&readFile)
+		viaCallTool := tool.Server != "" && rule.covers(&callTool)
+		viaReadFile := mayImply && rule.covers(&readFile)
 		return viaCallTool || viaReadFile
 	}
 	for _, list := range [...]*List{r.Process.custom, r.Tenant} {

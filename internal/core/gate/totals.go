@@ -31,7 +31,7 @@ const (
 
 // HasTotal reports whether any of the rules has a total.
 func HasTotal(rules []approval.Rule) bool {
-	return slices.ContainsFunc(rules, func(one approval.Rule) bool { return one.Total != nil })
+	return slices.ContainsFunc(rules, func(rule approval.Rule) bool { return rule.Total != nil })
 }
 
 // CloneRules returns a copy of rules that shares no memory with them.

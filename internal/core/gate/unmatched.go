@@ -29,11 +29,11 @@ func (r Rules) Unmatched(servers []journal.OfferedServer, isHostTool func(name s
 		if list == nil {
 			continue
 		}
-		for _, one := range slices.Concat(list.byVerdict[journal.VerdictDeny], list.byVerdict[journal.VerdictAsk], list.totals) {
-			c.checkRestriction("the rule "+one.Name, one.Tools)
+		for _, rule := range slices.Concat(list.byVerdict[journal.VerdictDeny], list.byVerdict[journal.VerdictAsk], list.totals) {
+			c.checkRestriction("the rule "+rule.Name, rule.Tools)
 		}
-		for _, one := range list.byVerdict[journal.VerdictAllow] {
-			c.checkPrefixes("the rule "+one.Name, one.Tools)
+		for _, rule := range list.byVerdict[journal.VerdictAllow] {
+			c.checkPrefixes("the rule "+rule.Name, rule.Tools)
 		}
 	}
 	for _, name := range r.Process.labels {

@@ -22,13 +22,13 @@ var brokenHTTP = regexp.MustCompile(
 // been sent. A failed dial or DNS lookup does not count, because nothing was sent then. inRequest means that err is a
 // cause of an HTTP client's error.
 func hasBrokenConnection(err error, inRequest bool) bool {
-	switch one := err.(type) { //nolint:errorlint // this function walks the chain itself, in order to stop at a dial
+	switch cause := err.(type) { //nolint:errorlint // this function walks the chain itself, in order to stop at a dial
 	case nil, *net.DNSError:
 		return false
 	case *net.OpError:
-		return !slices.Contains([]string{"dial", "listen", "proxyconnect", "socks connect", "remote error"}, one.Op)
+		return !slices.Contains([]string{"dial", "listen", "proxyconnect", "socks connect", "remote error"}, cause.Op)
 	case *url.Error:
-		return one.Op != "parse" && hasBrokenConnection(one.Err, true)
+		return cause.Op != "parse" && hasBrokenConnection(cause.Err, true)
 	}
 	if slices.ContainsFunc(brokenErrors, func(broken error) bool { return err == broken }) { //nolint:errorlint // as above
 		return true

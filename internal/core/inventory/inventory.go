@@ -134,14 +134,14 @@ func Sweep() []ExpireStep {
 	return steps(messages.Scope{}, func(row Row) Rule[ExpireStep] { return row.Expire })
 }
 
-func steps[S ~int](scope messages.Scope, ruleOf func(Row) Rule[S]) (all []S) {
+func steps[S ~int](scope messages.Scope, ruleOf func(Row) Rule[S]) (ordered []S) {
 	for _, row := range Rows {
 		if rule := ruleOf(row); rule.Applies(scope) {
-			all = append(all, rule.Step)
+			ordered = append(ordered, rule.Step)
 		}
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	slices.Sort(ordered)
+	return slices.Compact(ordered)
 }
 
 // Resources returns the kinds of resources that a step erases.

@@ -98,13 +98,13 @@ func SplitOwner(owner string) (tenant, principal string, isPrincipal bool) {
 }
 
 // Quotas returns the quotas that the rows name.
-func Quotas() (all []*Quota) {
+func Quotas() (quotas []*Quota) {
 	for _, row := range Rows {
-		if quota := row.Limit.Quota; quota != nil && !slices.Contains(all, quota) {
-			all = append(all, quota)
+		if quota := row.Limit.Quota; quota != nil && !slices.Contains(quotas, quota) {
+			quotas = append(quotas, quota)
 		}
 	}
-	return all
+	return quotas
 }
 
 // Setting returns the operator's setting for a tenant, or nil. A field that the tenant's entry omits comes from the

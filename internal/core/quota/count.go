@@ -102,11 +102,11 @@ func (m *Meter) due() (due []key, more bool) {
 	var found []candidate
 	now := time.Now()
 	m.mu.Lock()
-	for of, one := range m.entries {
-		if next := one.next(m.limit(of), of.quota.PerCheck(), now); next == drop {
+	for of, entry := range m.entries {
+		if next := entry.next(m.limit(of), of.quota.PerCheck(), now); next == drop {
 			delete(m.entries, of)
 		} else if next != keep {
-			found = append(found, candidate{of, next, one.at})
+			found = append(found, candidate{of, next, entry.at})
 		}
 	}
 	more = len(m.entries) > 0
@@ -116,8 +116,8 @@ func (m *Meter) due() (due []key, more bool) {
 	}
 	m.mu.Unlock()
 	slices.SortFunc(found, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.step, b.step), a.at.Compare(b.at)) })
-	for _, one := range found {
-		due = append(due, one.key)
+	for _, entry := range found {
+		due = append(due, entry.key)
 	}
 	return due, more
 }

@@ -120,9 +120,9 @@ func holdOf(tenant string, version spec.Version) journal.SkillHold {
 		Definition: version.Canonical(),
 		Skills:     map[string]func() []journal.Document{},
 	}
-	for _, one := range All(version.Spec()) {
-		name := manifestPrefix + one.Digest
-		if content := one.Content(); content != nil {
+	for _, listed := range All(version.Spec()) {
+		name := manifestPrefix + listed.Digest
+		if content := listed.Content(); content != nil {
 			hold.Skills[name] = func() []journal.Document { return documentsOf(maps.Collect(content)) }
 		} else if hold.Skills[name] == nil {
 			hold.Skills[name] = nil

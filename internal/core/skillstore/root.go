@@ -27,7 +27,7 @@ type Root struct {
 
 // Find returns the skill with a name.
 func (r Root) Find(name string) (spec.Skill, bool) {
-	i, found := slices.BinarySearchFunc(r.Skills, name, func(one spec.Skill, name string) int { return strings.Compare(one.Name, name) })
+	i, found := slices.BinarySearchFunc(r.Skills, name, func(listed spec.Skill, name string) int { return strings.Compare(listed.Name, name) })
 	if !found {
 		return spec.Skill{}, false
 	}
@@ -36,11 +36,11 @@ func (r Root) Find(name string) (spec.Skill, bool) {
 
 // filesOf lists the files of the skill with a name, if there is one.
 func (r Root) filesOf(ctx context.Context, name string) (filetree.Snapshot, error) {
-	one, found := r.Find(name)
+	listed, found := r.Find(name)
 	if !found {
 		return filetree.Snapshot{}, nil
 	}
-	manifest, err := r.Store.ReadDocument(ctx, manifestPrefix+one.Digest)
+	manifest, err := r.Store.ReadDocument(ctx, manifestPrefix+listed.Digest)
 	if _, missing := errors.AsType[*journal.UnknownDocument](err); missing {
 		err = failure.New(failure.KindInternal, fmt.Sprintf("the files of the skill %q are no longer in the store", name), err)
 	}
@@ -75,7 +75,7 @@ func (r Root) Stat(ctx context.Context, path string) (journal.File, bool, error)
 const listedBytes = 1 << 10
 
 // List implements [filetree.Root].
-func (r Root) List(ctx context.Context, dir string) (all []journal.File, err error) {
+func (r Root) List(ctx context.Context, dir string) (entries []journal.File, err error) {
 	if dir != filename.Skills {
 		files, err := r.filesOf(ctx, nameIn(dir))
 		if err != nil {
@@ -83,18 +83,18 @@ func (r Root) List(ctx context.Context, dir string) (all []journal.File, err err
 		}
 		return files.List(ctx, dir)
 	}
-	for _, one := range r.Skills {
-		files, err := r.filesOf(ctx, one.Name)
+	for _, listed := range r.Skills {
+		files, err := r.filesOf(ctx, listed.Name)
 		if err == nil {
 			err = memory.Charge(ctx, int64(len(files.Files))*listedBytes)
 		}
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, files.Files...)
+		entries = append(entries, files.Files...)
 	}
-	slices.SortFunc(all, func(a, b journal.File) int { return strings.Compare(a.Path, b.Path) }) // "a-b/" precedes "a/"
-	return all, nil
+	slices.SortFunc(entries, func(a, b journal.File) int { return strings.Compare(a.Path, b.Path) }) // "a-b/" precedes "a/"
+	return entries, nil
 }
 
 // Read implements [filetree.Root]. The caller must not modify the result.

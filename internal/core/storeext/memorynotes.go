@@ -104,17 +104,17 @@ func (m *memoryNotes) DeleteNote(_ context.Context, scope messages.Scope, name s
 }
 
 // list returns the scopes and names of a tenant's notes, or of all notes for the empty tenant.
-func (m *memoryNotes) list(tenant string) (all []journal.Note) {
+func (m *memoryNotes) list(tenant string) (listed []journal.Note) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for owner, notes := range m.byTenant {
 		if tenant == "" || owner == tenant {
 			for key := range notes {
-				all = append(all, journal.Note{Scope: key.scope, Name: key.name})
+				listed = append(listed, journal.Note{Scope: key.scope, Name: key.name})
 			}
 		}
 	}
-	return all
+	return listed
 }
 
 // withPrefix implements [Notes.NotesWithPrefix].

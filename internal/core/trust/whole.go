@@ -70,13 +70,13 @@ func formsOf(text string, isNumber bool) (forms []form) {
 	if typed := withoutHTTPS(text); typed != text {
 		forms = append(forms, form{text: typed, locator: true})
 	}
-	for _, one := range spellings {
+	for _, spelling := range spellings {
 		forms = append(forms, form{
 			mail:    isMail,
-			text:    one,
-			number:  decimal.MatchString(one),
-			locator: oneWord && (strings.Contains(one, "@") || strings.Contains(one, "://")),
-			address: oneWord && strings.Contains(one, "@") && !strings.ContainsAny(one, "/,;"),
+			text:    spelling,
+			number:  decimal.MatchString(spelling),
+			locator: oneWord && (strings.Contains(spelling, "@") || strings.Contains(spelling, "://")),
+			address: oneWord && strings.Contains(spelling, "@") && !strings.ContainsAny(spelling, "/,;"),
 		})
 	}
 	return forms

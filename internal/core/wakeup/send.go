@@ -22,9 +22,9 @@ func Send(ctx context.Context, store journal.Store, hint Hint) {
 	if local := storeext.Find[Waker](store); local != nil {
 		local.Wake(hint)
 	} else if channel := storeext.Find[Channel](store); channel != nil {
-		var one backlog
-		one.add(hint)
-		_ = notify(context.WithoutCancel(ctx), channel, "", one.take()) // polling finds the records
+		var single backlog
+		single.add(hint)
+		_ = notify(context.WithoutCancel(ctx), channel, "", single.take()) // polling finds the records
 	}
 }
 

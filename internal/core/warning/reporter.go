@@ -111,11 +111,11 @@ func (r *Reporter) Count(code Code) int64 {
 
 // Admit reports whether a Run of a tenant should record a warning. That is always so, unless the code is [Row.Lasting] and
 // Admit has accepted the same warning for that tenant within the last day.
-func (r *Reporter) Admit(tenant string, one model.Warning) bool {
-	if row, _ := Find(one.Code); r == nil || !row.Lasting {
+func (r *Reporter) Admit(tenant string, warning model.Warning) bool {
+	if row, _ := Find(warning.Code); r == nil || !row.Lasting {
 		return true
 	}
-	key := sha256.Sum256([]byte(tenant + "\x00" + string(one.Code) + "\x00" + one.Subject))
+	key := sha256.Sum256([]byte(tenant + "\x00" + string(warning.Code) + "\x00" + warning.Subject))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.lasting[key]) < lastingInterval {

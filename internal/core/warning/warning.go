@@ -74,9 +74,9 @@ func Merge(texts []string, details []model.Warning) []model.Warning {
 // Of returns the warnings of a model client's response. A custom client may have invented a code, which becomes [Other].
 func Of(response model.Response) []model.Warning {
 	warnings := slices.Clone(Merge(response.Warnings, response.WarningDetails))
-	for i, one := range warnings {
-		if row, known := Find(one.Code); !known || row.Outside {
-			warnings[i] = uncoded(one.Text)
+	for i, warning := range warnings {
+		if row, known := Find(warning.Code); !known || row.Outside {
+			warnings[i] = uncoded(warning.Text)
 		}
 	}
 	return warnings
@@ -87,14 +87,14 @@ func uncoded(text string) model.Warning {
 }
 
 // Contains reports whether a list has a warning with the same code and subject as one.
-func Contains(list []model.Warning, one model.Warning) bool {
-	return slices.ContainsFunc(list, func(known model.Warning) bool { return known.Code == one.Code && known.Subject == one.Subject })
+func Contains(list []model.Warning, warning model.Warning) bool {
+	return slices.ContainsFunc(list, func(known model.Warning) bool { return known.Code == warning.Code && known.Subject == warning.Subject })
 }
 
 // Texts returns the texts of warnings, or nil if there are none.
 func Texts(warnings []model.Warning) (texts []string) {
-	for _, one := range warnings {
-		texts = append(texts, one.Text)
+	for _, warning := range warnings {
+		texts = append(texts, warning.Text)
 	}
 	return texts
 }
@@ -102,9 +102,9 @@ func Texts(warnings []model.Warning) (texts []string) {
 // Codes returns the distinct codes of warnings, in order, or nil if there are none. Unlike subjects and texts, they
 // contain no tenant's data.
 func Codes(warnings []model.Warning) (codes []string) {
-	for _, one := range warnings {
-		if !slices.Contains(codes, string(one.Code)) {
-			codes = append(codes, string(one.Code))
+	for _, warning := range warnings {
+		if !slices.Contains(codes, string(warning.Code)) {
+			codes = append(codes, string(warning.Code))
 		}
 	}
 	return codes

@@ -79,12 +79,12 @@ func (c *Node) Lost() <-chan struct{} { return c.node.Lost() }
 // messageTypes lists the messages that routers, carriers and relays send.
 func messageTypes() []protoreflect.FullName {
 	var names []protoreflect.FullName
-	for _, one := range []proto.Message{
+	for _, message := range []proto.Message{
 		&messages.Carry{}, &messages.Taken{}, &messages.Refused{}, &messages.Answered{}, &messages.Settled{},
 		&messages.Inquire{}, &messages.Heard{}, &messages.Piece{}, &messages.PieceTaken{}, &messages.CallProgress{},
 		&messages.WatchRun{}, &messages.RunUpdate{},
 	} {
-		names = append(names, one.ProtoReflect().Descriptor().FullName())
+		names = append(names, message.ProtoReflect().Descriptor().FullName())
 	}
 	return names
 }
@@ -94,16 +94,16 @@ func (c *Node) Err() error {
 	return failure.New(failure.KindInternal, fmt.Sprintf("this node cannot rejoin its cluster: %v", c.node.Why()), c.node.Why())
 }
 
-func (c *Node) send(to *atomic.Pointer[actor.PID], message any) {
-	if pid := to.Load(); pid != nil {
+func (c *Node) send(recipient *atomic.Pointer[actor.PID], message any) {
+	if pid := recipient.Load(); pid != nil {
 		c.system.Root.Send(pid, message)
 	}
 }
 
 func (c *Node) notifyMembers(members []membership.Member) {
 	peers := make([]router.Peer, len(members))
-	for i, one := range members {
-		peers[i] = router.Peer{ID: one.ID, Node: one.Node, Address: one.Address, Epoch: one.Epoch}
+	for i, member := range members {
+		peers[i] = router.Peer{ID: member.ID, Node: member.Node, Address: member.Address, Epoch: member.Epoch}
 	}
 	c.send(&c.router, router.MembersChanged{Peers: peers})
 }
@@ -217,8 +217,8 @@ func (c *Node) pollCarrier(ctx context.Context, query, wanted any) error {
 
 // Leave stops the node's actors and releases its lease.
 func (c *Node) Leave(ctx context.Context) {
-	for _, one := range []*atomic.Pointer[actor.PID]{&c.relay, &c.router, &c.carrier} {
-		if pid := one.Swap(nil); pid != nil {
+	for _, holder := range []*atomic.Pointer[actor.PID]{&c.relay, &c.router, &c.carrier} {
+		if pid := holder.Swap(nil); pid != nil {
 			_ = c.system.Root.StopFuture(pid).Wait()
 		}
 	}

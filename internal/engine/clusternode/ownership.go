@@ -42,20 +42,20 @@ func (c *Node) UnmarkRun(id string) { c.node.Disown(cluster.KindRun, runIdentity
 func (c *Node) Status(executing int, lastErrors map[string]string) control.Cluster {
 	var status control.Cluster
 	self := c.node.Self()
-	for _, one := range c.node.Members() {
+	for _, member := range c.node.Members() {
 		node := control.Member{
-			Name:    one.Node,
-			ID:      one.ID,
-			Release: release.Of(one.ID),
-			Address: one.Address,
+			Name:    member.Node,
+			ID:      member.ID,
+			Release: release.Of(member.ID),
+			Address: member.Address,
 			State:   control.StateMember,
-			Epoch:   one.Epoch,
-			Joined:  one.Joined,
+			Epoch:   member.Epoch,
+			Joined:  member.Joined,
 		}
-		if one.Draining {
+		if member.Draining {
 			node.State = control.StateDraining
 		}
-		if one.ID == self.ID {
+		if member.ID == self.ID {
 			node.Runs = executing
 			c.addOwned(&node, lastErrors)
 		}

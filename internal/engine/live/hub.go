@@ -109,7 +109,7 @@ func (h *Hub) subscribe(id string, notify func(mayWait bool)) *subscription {
 
 func (h *Hub) unsubscribe(s *subscription) {
 	s.mu.Lock()
-	s.listeners = slices.DeleteFunc(s.listeners, func(one *subscription) bool { return one == s })
+	s.listeners = slices.DeleteFunc(s.listeners, func(listener *subscription) bool { return listener == s })
 	s.mu.Unlock()
 	h.release(s.topic)
 }

@@ -36,8 +36,8 @@ func (s *Scheduler) ReserveBatch(drive run.Drive, handle Handle) (*BatchReservat
 	drive.Begun = true
 	drive.Store = b
 	drive.Buffer = b.Buffer
-	to := make(request, 1)
-	if got := s.call(context.Background(), to, launch{to, drive, handle}); got.err != nil {
+	replyTo := make(request, 1)
+	if got := s.call(context.Background(), replyTo, launch{replyTo, drive, handle}); got.err != nil {
 		b.resolve(got.err)
 		return nil, got.err
 	}

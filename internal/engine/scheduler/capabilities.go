@@ -43,8 +43,8 @@ func (c *Capabilities) Check(version spec.Version) error {
 	if _, known := c.accepted.Get(version.Hash()); known {
 		return nil
 	}
-	for _, one := range version.Tree() {
-		if err := c.provided.check(one.Spec()); err != nil {
+	for _, agent := range version.Tree() {
+		if err := c.provided.check(agent.Spec()); err != nil {
 			return err
 		}
 	}

@@ -18,8 +18,8 @@ type drop struct {
 // [Handle] with the error err. Use it when the records in memory no longer match the store, as after a database
 // failover that lost commits. If the stored Run is unfinished, the next reconciliation finds it.
 func (s *Scheduler) Drop(ctx context.Context, id string, err error) {
-	to := make(request, 1)
-	s.call(ctx, to, drop{to, id, err})
+	replyTo := make(request, 1)
+	s.call(ctx, replyTo, drop{replyTo, id, err})
 }
 
 func (m *machine) onDrop(e drop) {

@@ -188,8 +188,8 @@ func (m *machine) endDueDelays() {
 
 // endDelay sends a Run's delayed hint to the other processes now, if there is one.
 func (m *machine) endDelay(id string) {
-	if one, found := m.delayed[id]; found {
+	if delayed, found := m.delayed[id]; found {
 		delete(m.delayed, id)
-		m.emit(announce{one.Hint})
+		m.emit(announce{delayed.Hint})
 	}
 }

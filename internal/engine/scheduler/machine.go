@@ -147,7 +147,7 @@ func (m *machine) step(event any, current conditions) {
 
 func (m *machine) emit(effect any) { m.effects = append(m.effects, effect) }
 
-func (m *machine) reply(to request, with response) { m.emit(reply{to, with}) }
+func (m *machine) reply(replyTo request, with response) { m.emit(reply{replyTo, with}) }
 
 // onReserve takes a slot for a new Run, or returns why it cannot. The event's flags select the limits that apply.
 func (m *machine) onReserve(e reserve) error {

@@ -197,12 +197,12 @@ func (m *machine) onOwned(e ownedListed) {
 		return
 	}
 	owned := make(map[string]bool, len(e.runs))
-	for _, one := range e.runs {
-		owned[one.RunID] = true
-		if m.starting[one.RunID] > 0 {
+	for _, ownedRun := range e.runs {
+		owned[ownedRun.RunID] = true
+		if m.starting[ownedRun.RunID] > 0 {
 			continue
 		}
-		if r := m.entry(one); r.phase == waiting && !m.now.Before(r.claimAt) {
+		if r := m.entry(ownedRun); r.phase == waiting && !m.now.Before(r.claimAt) {
 			r.tracked = true
 			r.cancel = r.cancel || m.withdrawn[r.id] > 0
 		}

@@ -72,8 +72,8 @@ func (s *Scheduler) reserve(event reserve, onFailure OnFailure) (*Reservation, e
 func (r *Reservation) Execute(drive run.Drive, handle Handle) (Handle, error) {
 	r.ended = true
 	drive.Begun = true
-	to := make(request, 1)
-	got := r.scheduler.call(context.Background(), to, started{to, drive, handle})
+	replyTo := make(request, 1)
+	got := r.scheduler.call(context.Background(), replyTo, started{replyTo, drive, handle})
 	return got.handle, got.err
 }
 

@@ -126,10 +126,10 @@ func New(deps Deps) *Scheduler {
 
 // call posts an event to the actor, and waits for the response, for ctx to be done, or for the scheduler to close. The
 // response arrives on the channel in the second parameter, which must be the event's own request field.
-func (s *Scheduler) call(ctx context.Context, to request, event any) response {
+func (s *Scheduler) call(ctx context.Context, replyTo request, event any) response {
 	s.post(event)
 	select {
-	case got := <-to:
+	case got := <-replyTo:
 		return got
 	case <-ctx.Done():
 		return response{err: ctx.Err()}
@@ -156,8 +156,8 @@ func (s *Scheduler) Resume(ctx context.Context, id string, handle Handle, client
 			return handle, nil
 		}
 		found.snapshot.drive.Client = client
-		to := make(request, 1)
-		got := s.call(context.WithoutCancel(ctx), to, resume{to, found.snapshot, handle})
+		replyTo := make(request, 1)
+		got := s.call(context.WithoutCancel(ctx), replyTo, resume{replyTo, found.snapshot, handle})
 		next.takeover = (takeover{})
 		if got.takeOver {
 			next.takeover = found.snapshot.takeover
@@ -179,8 +179,8 @@ func (s *Scheduler) Resume(ctx context.Context, id string, handle Handle, client
 // Lookup returns the open handle of a Run in this process, or nil. Set hold if a caller will keep the handle. It then
 // stays open while the Run waits between executions, as if that caller had started the Run.
 func (s *Scheduler) Lookup(ctx context.Context, id string, hold bool) Handle {
-	to := make(request, 1)
-	return s.call(ctx, to, lookup{to, id, hold}).handle
+	replyTo := make(request, 1)
+	return s.call(ctx, replyTo, lookup{replyTo, id, hold}).handle
 }
 
 // Cancel aborts a Run that executes or waits in this process. It does not block.
@@ -207,8 +207,8 @@ func (s *Scheduler) Drain(ctx context.Context) error { return s.DrainAfter(ctx, 
 // DrainAfter is like [Scheduler.Drain], but unless finish is nil, a Run is released only once it has no model request
 // in flight, and the Runs in finish.Except keep executing here. A later call replaces finish.
 func (s *Scheduler) DrainAfter(ctx context.Context, finish *run.FinishAnswers) error {
-	to := make(request, 1)
-	if err := s.call(ctx, to, drain{to, finish}).err; !errors.Is(err, runstore.ErrClosed) {
+	replyTo := make(request, 1)
+	if err := s.call(ctx, replyTo, drain{replyTo, finish}).err; !errors.Is(err, runstore.ErrClosed) {
 		return err
 	}
 	return nil
@@ -224,15 +224,15 @@ func (s *Scheduler) Leave(ctx context.Context) {
 	defer s.deps.Lease.Release(ctx)
 	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer stop()
-	to := make(request, 1)
-	withdrawn := s.call(ctx, to, listWithdrawn{to}).ids
+	replyTo := make(request, 1)
+	withdrawn := s.call(ctx, replyTo, listWithdrawn{replyTo}).ids
 	if len(withdrawn) == 0 {
 		return
 	}
 	runs, err := s.deps.owned(ctx)
-	for _, one := range runs {
-		if _, found := slices.BinarySearch(withdrawn, one.RunID); found {
-			err = errors.Join(err, s.inspect(ctx, inspect{id: one.RunID, cancel: true}).err)
+	for _, executing := range runs {
+		if _, found := slices.BinarySearch(withdrawn, executing.RunID); found {
+			err = errors.Join(err, s.inspect(ctx, inspect{id: executing.RunID, cancel: true}).err)
 		}
 	}
 	if err != nil {

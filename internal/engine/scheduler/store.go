@@ -21,10 +21,10 @@ func (d *Deps) owned(ctx context.Context) ([]journal.Orphan, error) {
 			if err != nil {
 				return nil, err
 			}
-			for _, one := range page {
-				query.Before = one.RunID
-				if one.Owner == d.Owner {
-					runs = append(runs, journal.Orphan{RunID: one.RunID, Tenant: one.Scope.Tenant})
+			for _, run := range page {
+				query.Before = run.RunID
+				if run.Owner == d.Owner {
+					runs = append(runs, journal.Orphan{RunID: run.RunID, Tenant: run.Scope.Tenant})
 				}
 			}
 			if len(page) < pageSize {

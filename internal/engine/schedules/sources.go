@@ -73,8 +73,8 @@ func (s *Sources) Operators() []messages.Scope {
 func operatorsOf(callers access.Authenticator) (scopes []messages.Scope) {
 	switch callers := callers.(type) {
 	case access.Chain:
-		for _, one := range callers {
-			scopes = append(scopes, operatorsOf(one)...)
+		for _, caller := range callers {
+			scopes = append(scopes, operatorsOf(caller)...)
 		}
 	case *access.Tokens:
 		scopes = callers.WithRole(access.Operator)

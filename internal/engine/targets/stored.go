@@ -29,15 +29,15 @@ func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]grant.Sto
 		}
 		slices.Sort(tenants)
 	}
-	var all []grant.Stored
+	var grants []grant.Stored
 	for _, tenant := range tenants {
 		found, err := grant.List(ctx, store, tokenstore.Owner{Tenant: tenant, Principal: scope.Principal})
 		if err != nil {
 			return nil, listGrantsError(err)
 		}
-		all = append(all, found...)
+		grants = append(grants, found...)
 	}
-	return all, nil
+	return grants, nil
 }
 
 // Revoke deletes the stored grants that match a request, closes their connections by calling disconnect, and then

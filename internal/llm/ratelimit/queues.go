@@ -87,25 +87,25 @@ func (qs *Queues) keyOf(ctx context.Context, run *Run, request Request, onlyQueu
 	if onlyQueued && qs.count.Load() == 0 {
 		return key{}, false
 	}
-	to := target{endpoint: modelrouter.Canonical(request.Endpoint), model: request.Model}
-	credential, err := qs.Policy(run.Scope.Tenant, to.endpoint)
+	destination := target{endpoint: modelrouter.Canonical(request.Endpoint), model: request.Model}
+	credential, err := qs.Policy(run.Scope.Tenant, destination.endpoint)
 	if credential != "" {
-		to.tenant = run.Scope.Tenant
+		destination.tenant = run.Scope.Tenant
 	}
-	if err != nil || (onlyQueued && !qs.hasQueue(to)) {
+	if err != nil || (onlyQueued && !qs.hasQueue(destination)) {
 		return key{}, false
 	}
 	if credential == "" {
-		return key{target: to}, true
+		return key{target: destination}, true
 	}
 	own, err := qs.Secrets.Resolve(ctx, run.Scope, credential)
-	return key{to, own.Identity}, err == nil
+	return key{destination, own.Identity}, err == nil
 }
 
-func (qs *Queues) hasQueue(to target) bool {
+func (qs *Queues) hasQueue(destination target) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	return len(qs.queues[to]) > 0
+	return len(qs.queues[destination]) > 0
 }
 
 // bypass returns a permit, if a user's request may be sent without entering a limit's queue.
@@ -196,11 +196,11 @@ func (qs *Queues) enter(w *wait) {
 	qs.byUser[scope.Tenant] = users
 	users.Add(scope.Principal, 1)
 	qs.waiting.Add(scope.Tenant, 1)
-	for _, one := range w.waiters {
-		one.queue.add(one)
+	for _, waiter := range w.waiters {
+		waiter.queue.add(waiter)
 	}
-	for _, one := range w.waiters {
-		qs.dispatch(one.queue)
+	for _, waiter := range w.waiters {
+		qs.dispatch(waiter.queue)
 	}
 	first := w.waiters[0]
 	switch {
@@ -225,15 +225,15 @@ func (qs *Queues) withdraw(w *wait, err error) {
 		return
 	}
 	qs.finish(w, Permit{}, err)
-	for _, one := range w.waiters {
-		qs.dispatch(one.queue) // its user's next request may be smaller
+	for _, waiter := range w.waiters {
+		qs.dispatch(waiter.queue) // its user's next request may be smaller
 	}
 }
 
 // finish removes a wait from all its queues, and passes the result to the Run.
 func (qs *Queues) finish(w *wait, permit Permit, err error) {
-	for _, one := range w.waiters {
-		one.queue.remove(one)
+	for _, waiter := range w.waiters {
+		waiter.queue.remove(waiter)
 	}
 	scope := w.run.Scope
 	qs.byUser[scope.Tenant].Add(scope.Principal, -1)

@@ -95,9 +95,9 @@ func (s *senders) reject(run *Run, rejection Rejection, wasPaced bool, now time.
 	if wasPaced {
 		s.pacedRejections++
 	}
-	one := s.withRejection(s.runs[run.ID], rejection, wasPaced)
-	one.root = run.Root
-	remember(s.runs, run.ID, one)
+	sender := s.withRejection(s.runs[run.ID], rejection, wasPaced)
+	sender.root = run.Root
+	remember(s.runs, run.ID, sender)
 
 	user := s.withRejection(s.users[run.Scope], rejection, wasPaced)
 	wasHeld := user.heldUntil.After(now)
@@ -121,7 +121,7 @@ func (s *senders) reject(run *Run, rejection Rejection, wasPaced bool, now time.
 		}
 	}
 	remember(s.tenants, run.Scope.Tenant, tenant)
-	return user.blamed >= manyRejections || one.blamed >= manyRejections
+	return user.blamed >= manyRejections || sender.blamed >= manyRejections
 }
 
 func (s *senders) withRejection(found sender, rejection Rejection, wasPaced bool) sender {
@@ -158,8 +158,8 @@ func (s *senders) isExhausted(scope messages.Scope) bool {
 
 // isSpared reports whether a user or a tenant keeps being accepted while others are rejected. The others then probably
 // have a limit of their own.
-func (s *senders) isSpared(one sender) bool {
-	return one.streak >= sparedRequests && s.pacedRejections >= one.pacedRejections+sparedRejections
+func (s *senders) isSpared(sender sender) bool {
+	return sender.streak >= sparedRequests && s.pacedRejections >= sender.pacedRejections+sparedRejections
 }
 
 // sizeOf returns the size with which a Run's request is paced. That is 0 if the Run is the cause of its rejections. Its

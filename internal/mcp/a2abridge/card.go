@@ -63,19 +63,19 @@ func ParseCard(raw []byte, peer *url.URL) (card Card, err error) {
 	}
 	for _, version := range []string{Version, "", LegacyVersion} { // an interface without a version is tried as 1.0
 		preferred := len(card.Endpoints) == 0
-		eachInterface(raw, func(one agentInterface) {
-			if err != nil || !one.speaks(version) {
+		eachInterface(raw, func(offered agentInterface) {
+			if err != nil || !offered.speaks(version) {
 				return
 			}
-			switch at, invalid := one.locate(peer); {
+			switch at, invalid := offered.locate(peer); {
 			case invalid != nil && preferred:
 				err = invalid
 			case invalid == nil && len(card.Endpoints) < maxEndpoints:
 				card.Endpoints = append(card.Endpoints, Endpoint{
 					URL:    at,
-					REST:   one.binding == bindingREST,
+					REST:   offered.binding == bindingREST,
 					Legacy: version == LegacyVersion,
-					tenant: one.tenant,
+					tenant: offered.tenant,
 				})
 			}
 		})
@@ -105,14 +105,14 @@ type agentInterface struct{ url, binding, version, tenant string }
 
 // eachInterface visits a card's interfaces: those under supportedInterfaces, and then those in the fields of A2A 0.3.
 func eachInterface(card []byte, visit func(agentInterface)) {
-	each(rawjson.Member(card, "supportedInterfaces"), func(one []byte) {
-		visit(agentInterface{rawjson.Text(one, "url"), rawjson.Text(one, "protocolBinding"), rawjson.Text(one, "protocolVersion"), rawjson.Text(one, "tenant")})
+	each(rawjson.Member(card, "supportedInterfaces"), func(declared []byte) {
+		visit(agentInterface{rawjson.Text(declared, "url"), rawjson.Text(declared, "protocolBinding"), rawjson.Text(declared, "protocolVersion"), rawjson.Text(declared, "tenant")})
 	})
 	version := cmp.Or(rawjson.Text(card, "protocolVersion"), LegacyVersion)
 	if at := rawjson.Text(card, "url"); at != "" && strings.HasPrefix(version+".", LegacyVersion+".") {
 		visit(agentInterface{url: at, binding: cmp.Or(rawjson.Text(card, "preferredTransport"), bindingJSONRPC), version: version})
-		each(rawjson.Member(card, "additionalInterfaces"), func(one []byte) {
-			visit(agentInterface{url: rawjson.Text(one, "url"), binding: rawjson.Text(one, "transport"), version: version})
+		each(rawjson.Member(card, "additionalInterfaces"), func(declared []byte) {
+			visit(agentInterface{url: rawjson.Text(declared, "url"), binding: rawjson.Text(declared, "transport"), version: version})
 		})
 	}
 }

@@ -39,22 +39,22 @@ type subscription struct {
 
 // Subscribe calls deliver at most once, with the message for an address. deliver must not block.
 // The caller must call stop. A request that finishes quickly never reads the store.
-func (s *Sessions) Subscribe(ctx context.Context, logger *zap.Logger, to Address, deliver func([]byte)) (stop func()) {
+func (s *Sessions) Subscribe(ctx context.Context, logger *zap.Logger, address Address, deliver func([]byte)) (stop func()) {
 	read := func() []byte {
 		defer panics.Recover(logger, nil)
-		return s.read(ctx, to.Scope, to.note())
+		return s.read(ctx, address.Scope, address.note())
 	}
 	own := &subscription{deliver: deliver}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiting[to] = own
+	s.waiting[address] = own
 	own.poll = time.AfterFunc(pollInterval, func() {
 		if message := read(); message != nil {
-			s.deliverHere(to, message)
+			s.deliverHere(address, message)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.waiting[to] == own {
+		if s.waiting[address] == own {
 			own.poll.Reset(pollInterval)
 		}
 	})
@@ -62,24 +62,24 @@ func (s *Sessions) Subscribe(ctx context.Context, logger *zap.Logger, to Address
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		own.poll.Stop()
-		if s.waiting[to] == own {
-			delete(s.waiting, to)
+		if s.waiting[address] == own {
+			delete(s.waiting, address)
 		}
 	}
 }
 
 // Deliver passes a non-empty message to its subscriber, through the store if it is not in this process.
-func (s *Sessions) Deliver(ctx context.Context, to Address, message []byte) error {
-	if s.deliverHere(to, message) {
+func (s *Sessions) Deliver(ctx context.Context, address Address, message []byte) error {
+	if s.deliverHere(address, message) {
 		return nil
 	}
-	return s.put(ctx, to.Scope, to.note(), message, inventory.SessionMessage.Lifetime)
+	return s.put(ctx, address.Scope, address.note(), message, inventory.SessionMessage.Lifetime)
 }
 
-func (s *Sessions) deliverHere(to Address, message []byte) bool {
+func (s *Sessions) deliverHere(address Address, message []byte) bool {
 	s.mu.Lock()
-	found := s.waiting[to]
-	delete(s.waiting, to)
+	found := s.waiting[address]
+	delete(s.waiting, address)
 	s.mu.Unlock()
 	if found != nil {
 		found.deliver(message)

@@ -47,7 +47,7 @@ func (p *Process) PlaceFile(call, name string, data []byte) (string, error) {
 	}
 	defer func() { _ = root.Close() }()
 	for p.copies.bytes+len(data) > filename.MaxConversationBytes || len(p.copies.list) >= filename.MaxConversationFiles {
-		oldest := slices.IndexFunc(p.copies.list, func(one fileCopy) bool { return one.released })
+		oldest := slices.IndexFunc(p.copies.list, func(copied fileCopy) bool { return copied.released })
 		if oldest < 0 {
 			return "", errNoSpace
 		}
@@ -80,9 +80,9 @@ func writeCopy(root *os.Root, name string, data []byte) error {
 func (p *Process) ReleaseFiles(call string, keep bool) {
 	p.copies.mu.Lock()
 	defer p.copies.mu.Unlock()
-	for i, one := range slices.Backward(p.copies.list) {
+	for i, copied := range slices.Backward(p.copies.list) {
 		switch {
-		case one.call != call:
+		case copied.call != call:
 		case keep:
 			p.copies.list[i].released = true
 		default:

@@ -55,9 +55,9 @@ func (g *Guard) runCheck(ctx context.Context) {
 	g.report(ctx, found)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for id, one := range found.losses {
-		if one.action == actionVanished && one.hasWrites() {
-			g.vanished[id] = vanishedRun{one.err(), time.Now().Add(vanishedAge)}
+	for id, loss := range found.losses {
+		if loss.action == actionVanished && loss.hasWrites() {
+			g.vanished[id] = vanishedRun{loss.err(), time.Now().Add(vanishedAge)}
 		}
 	}
 	g.server = server
@@ -80,18 +80,18 @@ func (g *Guard) tryCheck(ctx context.Context) (server int64, found findings, err
 	// A child's ID extends its parent's. Children come first, so that the parent learns of their writes.
 	pending := slices.SortedFunc(maps.Keys(found.losses), byLength)
 	for len(pending) > 0 {
-		one := found.losses[pending[len(pending)-1]]
+		latest := found.losses[pending[len(pending)-1]]
 		pending = pending[:len(pending)-1]
-		if err := g.resolve(storeext.WithServer(fair.WithTenant(ctx, one.scope.Tenant), server), one); err != nil {
+		if err := g.resolve(storeext.WithServer(fair.WithTenant(ctx, latest.scope.Tenant), server), latest); err != nil {
 			return 0, found, err
 		}
-		if parent := one.parentID(); parent != "" && one.hasWrites() {
+		if parent := latest.parentID(); parent != "" && latest.hasWrites() {
 			if found.losses[parent] == nil {
-				found.losses[parent] = &loss{runID: parent, scope: one.scope}
+				found.losses[parent] = &loss{runID: parent, scope: latest.scope}
 				at, _ := slices.BinarySearchFunc(pending, parent, byLength)
 				pending = slices.Insert(pending, at, parent)
 			}
-			found.losses[parent].inherit(one)
+			found.losses[parent].inherit(latest)
 		}
 	}
 	if current, err := g.servers.ServerID(ctx); err != nil || current != server {
@@ -164,19 +164,19 @@ func (g *Guard) report(ctx context.Context, found findings) {
 	if found.exhausted {
 		logger.Error("the database lost more commits than this process remembers; runs may repeat tool calls")
 	}
-	for id, one := range found.losses {
-		if one.action == actionDeleted {
+	for id, loss := range found.losses {
+		if loss.action == actionDeleted {
 			continue
 		}
 		logger.Error("the database lost acknowledged records; use synchronous replication to prevent this",
-			zap.String("run", id), zap.String("tenant", one.scope.Tenant), zap.Int64("records", one.records),
-			zap.Strings("writes", one.names()), zap.String("action", string(one.action)))
+			zap.String("run", id), zap.String("tenant", loss.scope.Tenant), zap.Int64("records", loss.records),
+			zap.Strings("writes", loss.names()), zap.String("action", string(loss.action)))
 		dropping, cancel := context.WithTimeout(ctx, dropTimeout)
-		g.scheduler.Drop(dropping, id, one.err())
+		g.scheduler.Drop(dropping, id, loss.err())
 		cancel()
-		if one.action == actionFailed {
-			g.scheduler.Adopt(id, one.scope.Tenant)
+		if loss.action == actionFailed {
+			g.scheduler.Adopt(id, loss.scope.Tenant)
 		}
-		g.lost.Add(one.records)
+		g.lost.Add(loss.records)
 	}
 }

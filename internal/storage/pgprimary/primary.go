@@ -92,7 +92,7 @@ func (p *Pools) Add(pool *pgxpool.Pool) {
 func (p *Pools) Remove(pool *pgxpool.Pool) {
 	servers.Lock()
 	defer servers.Unlock()
-	p.pools = slices.DeleteFunc(p.pools, func(one *pgxpool.Pool) bool { return one == pool })
+	p.pools = slices.DeleteFunc(p.pools, func(other *pgxpool.Pool) bool { return other == pool })
 	if len(p.pools) == 0 && p.unwatch != nil {
 		p.unwatch()
 	}

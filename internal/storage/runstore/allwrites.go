@@ -33,21 +33,21 @@ type AllWrites struct {
 // conversation. It returns nil if the conversation has no such call with writes. The model chooses only callID, so it
 // cannot reach a Run that its history does not list.
 func FindWrites(log *journal.State, callID string) *AllWrites {
-	all := &AllWrites{scope: log.Started.Scope, onBranch: map[string]bool{}, callID: callID}
+	writes := &AllWrites{scope: log.Started.Scope, onBranch: map[string]bool{}, callID: callID}
 	for _, message := range log.Conversation {
 		for _, write := range message.Writes {
 			if callID == "" || (message.CallID == callID && !write.Branch) {
-				all.add(write.RunID, write.Branch)
+				writes.add(write.RunID, write.Branch)
 			}
 		}
 	}
 	if callID == "" || log.Call(callID) != nil { // the conversation does not have the current turn yet
-		all.add(log.RunID, false)
+		writes.add(log.RunID, false)
 	}
-	if len(all.runs) == 0 {
+	if len(writes.runs) == 0 {
 		return nil
 	}
-	return all
+	return writes
 }
 
 func (a *AllWrites) add(runID string, onBranch bool) {

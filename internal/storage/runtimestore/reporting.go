@@ -48,8 +48,8 @@ func (r *Reporting) Append(ctx context.Context, runID string, expected int64, re
 }
 
 func (r *Reporting) report(runID string, entry journal.Entry) {
-	for _, one := range journal.WarningsOf(entry) {
-		code := warning.Code(one.Code)
+	for _, recorded := range journal.WarningsOf(entry) {
+		code := warning.Code(recorded.Code)
 		if isInherited := entry.Type() == journal.TypeRunStarted && code == warning.WriteUnknown; isInherited {
 			continue // the Run that this one retries has reported it
 		}

@@ -37,17 +37,17 @@ func New(store journal.Store, wake func(wakeup.Hint), before Hook, options failo
 // WithoutClaims returns a store that drops [wakeup.Claimable] hints. It is for writers that continue the Run themselves,
 // as a parent does after it has passed an approval to its child. Another process would only compete with them.
 func WithoutClaims(store journal.Store) journal.Store {
-	all, ok := store.(*Store)
+	whole, ok := store.(*Store)
 	if !ok {
 		return store
 	}
-	some := *all
-	some.To = func(hint wakeup.Hint) {
+	unclaiming := *whole
+	unclaiming.To = func(hint wakeup.Hint) {
 		if hint.Kind != wakeup.Claimable {
-			all.Wake(hint)
+			whole.Wake(hint)
 		}
 	}
-	return &some
+	return &unclaiming
 }
 
 // Append implements [journal.Store].

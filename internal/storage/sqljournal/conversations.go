@@ -120,8 +120,8 @@ func (q *runQuery) conversationHas(labelled journal.Filter) string {
 	other.equal(`other.kind || ''`, string(labelled.Kind))
 	other.equal(`other.tenant || ''`, labelled.Tenant)
 	other.equal(`other.principal || ''`, labelled.Principal)
-	for _, one := range requiredLabels(labelled) {
-		other.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = other.id AND label = ` + one.sql(other) + `)`)
+	for _, label := range requiredLabels(labelled) {
+		other.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = other.id AND label = ` + label.sql(other) + `)`)
 	}
 	q.args = other.args
 	matches := ` AND ` + strings.Join(other.conditions, " AND ")

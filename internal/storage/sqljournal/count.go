@@ -126,16 +126,16 @@ func (d *definitionScan) advance(ctx context.Context, db DB) error {
 		d.took = 0
 	}
 	start := time.Now()
-	page, err := Select(ctx, db, func(row Row) (one document, err error) {
-		err = row.Scan(&one.digest, &one.size, &one.tenant)
-		return one, err
+	page, err := Select(ctx, db, func(row Row) (document document, err error) {
+		err = row.Scan(&document.digest, &document.size, &document.tenant)
+		return document, err
 	}, selectDefinitions, d.after, definitionsPage)
 	if err != nil {
 		return err
 	}
-	for _, one := range page {
-		d.partial[one.tenant] += one.size
-		d.after = one.digest
+	for _, document := range page {
+		d.partial[document.tenant] += document.size
+		d.after = document.digest
 	}
 	d.took += time.Since(start)
 	if len(page) < definitionsPage {

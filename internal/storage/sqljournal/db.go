@@ -75,8 +75,8 @@ type DB interface {
 func Collect[T any](ctx context.Context, q Querier, scan func(Row) (T, error), query string, args ...any) ([]T, error) {
 	var found []T
 	err := q.Query(ctx, func(row Row) error {
-		one, err := scan(row)
-		found = append(found, one)
+		value, err := scan(row)
+		found = append(found, value)
 		return err
 	}, query, args...)
 	if err != nil {

@@ -33,18 +33,18 @@ func StartValues(started *journal.RunStarted) [6]string {
 func indexStatements(s *Store, appends []*group.Append) []Statement {
 	var statements []Statement
 	var rows detailRows
-	for _, one := range appends {
+	for _, pending := range appends {
 		var details runindex.Details
-		details.Add(one.Records...)
-		rows.add(one.RunID, details)
-		statements = append(statements, fileStatements(one)...)
-		if one.First == nil {
+		details.Add(pending.Records...)
+		rows.add(pending.RunID, details)
+		statements = append(statements, fileStatements(pending)...)
+		if pending.First == nil {
 			continue
 		}
-		rows.addStart(one.RunID, one.First)
-		if one.First.Conversation == "" && runindex.Parent(one.First) != "" {
+		rows.addStart(pending.RunID, pending.First)
+		if pending.First.Conversation == "" && runindex.Parent(pending.First) != "" {
 			statements = append(statements, Statement{
-				`INSERT INTO psych_journal.unindexed_runs SELECT id FROM psych_journal.runs WHERE run_id = $1`, []any{one.RunID},
+				`INSERT INTO psych_journal.unindexed_runs SELECT id FROM psych_journal.runs WHERE run_id = $1`, []any{pending.RunID},
 			})
 		}
 	}

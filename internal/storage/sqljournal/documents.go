@@ -64,11 +64,11 @@ func (r *reader) document(ctx context.Context, digest string) ([]byte, error) {
 	if digest == r.definition.Digest && r.definition.Body != nil {
 		return r.definition.Body, r.charge(ctx, int64(len(r.definition.Body)))
 	}
-	found, err := documentValue(ctx, r.Store, func(row Row) (one sized, err error) {
-		err = row.Scan(&one.size, &one.body)
-		one.body = journalformat.ExpandDocument(digest, one.body)
-		one.size = max(one.size, int64(len(one.body)))
-		return one, err
+	found, err := documentValue(ctx, r.Store, func(row Row) (result sized, err error) {
+		err = row.Scan(&result.size, &result.body)
+		result.body = journalformat.ExpandDocument(digest, result.body)
+		result.size = max(result.size, int64(len(result.body)))
+		return result, err
 	}, `SELECT length(body), CASE WHEN length(body) <= $2 THEN body END FROM psych_journal.documents WHERE digest = $1`, digest, maxInline)
 	if err == nil {
 		err = r.charge(ctx, found.size)

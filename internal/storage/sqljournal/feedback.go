@@ -99,11 +99,11 @@ func (s *Store) RunFeedback(ctx context.Context, runID string) ([]journal.Feedba
 		selectFeedback+` AND given.run = (SELECT id FROM psych_journal.runs WHERE run_id = $1) ORDER BY at, given.tenant, given.principal`, runID)
 }
 
-func scanFeedback(row Row, id *int64) (one journal.Feedback, err error) {
+func scanFeedback(row Row, id *int64) (feedback journal.Feedback, err error) {
 	var at int64
-	err = row.Scan(id, &one.RunID, &one.By.Tenant, &one.By.Principal, &one.Score, &one.Comment, &at)
-	one.At = time.Unix(0, at).UTC()
-	return one, err
+	err = row.Scan(id, &feedback.RunID, &feedback.By.Tenant, &feedback.By.Principal, &feedback.Score, &feedback.Comment, &at)
+	feedback.At = time.Unix(0, at).UTC()
+	return feedback, err
 }
 
 // FeedbackBy implements [journal.FeedbackStore]. The cursors page and next consist of the row ID of a Run and a

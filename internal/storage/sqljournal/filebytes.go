@@ -9,15 +9,15 @@ import (
 
 // fileStatements returns the statements that add the size of an append's files to its Run's row in run_file_bytes, from
 // which the file quota is computed.
-func fileStatements(one *group.Append) []Statement {
-	switch added := one.Files; {
+func fileStatements(pending *group.Append) []Statement {
+	switch added := pending.Files; {
 	case added.Counts:
 		return []Statement{{`INSERT INTO psych_journal.run_file_bytes AS counted (run, run_id, tenant, principal, source, inherited, written)
 			SELECT id, run_id, tenant, principal, $2, CAST($3 AS BIGINT), CAST($4 AS BIGINT) FROM psych_journal.runs WHERE run_id = $1
 			ON CONFLICT (run) DO UPDATE SET source = excluded.source, inherited = excluded.inherited, written = counted.written + excluded.written`,
-			[]any{one.RunID, added.Source, added.Inherited, added.Written}}}
+			[]any{pending.RunID, added.Source, added.Inherited, added.Written}}}
 	case added.Written > 0:
-		return []Statement{{`UPDATE psych_journal.run_file_bytes SET written = written + $2 WHERE run_id = $1`, []any{one.RunID, added.Written}}}
+		return []Statement{{`UPDATE psych_journal.run_file_bytes SET written = written + $2 WHERE run_id = $1`, []any{pending.RunID, added.Written}}}
 	default:
 		return nil
 	}

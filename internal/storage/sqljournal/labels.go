@@ -100,16 +100,16 @@ func (s *Store) filterLabels(ctx context.Context, f journal.Filter) (labels []la
 		return labels, len(labels) == 1, nil
 	}
 	fewest := int64(commonLabel)
-	for i, one := range labels {
+	for i, label := range labels {
 		q := &runQuery{dialect: s.db.Dialect()}
-		sample := `SELECT 1 FROM psych_journal.run_labels WHERE label = ` + one.sql(q) + ` ORDER BY started_at LIMIT ` + q.bind(fewest)
+		sample := `SELECT 1 FROM psych_journal.run_labels WHERE label = ` + label.sql(q) + ` ORDER BY started_at LIMIT ` + q.bind(fewest)
 		count, err := Select(ctx, s.db, Value[int64], q.hint+`SELECT count(*) FROM (`+sample+`) AS sample`, q.args...)
 		if err != nil {
 			return nil, false, err
 		}
 		if count[0] < fewest {
 			fewest = count[0]
-			labels[0], labels[i] = one, labels[0]
+			labels[0], labels[i] = label, labels[0]
 		}
 	}
 	if isUsersMetadata && fewest == commonLabel {
@@ -129,7 +129,7 @@ func (s *Store) filterLabels(ctx context.Context, f journal.Filter) (labels []la
 // the search should use the label's index. It compares the age of the 1,000th newest entry of each index. For example,
 // if one in 500 Runs of a Spec is rated bad, a page of 50 such Runs takes 50 entries of the label's index, but 25,000
 // of the Spec's.
-func (s *Store) isSparser(ctx context.Context, one label, f journal.Filter) (bool, error) {
+func (s *Store) isSparser(ctx context.Context, label label, f journal.Filter) (bool, error) {
 	q := &runQuery{dialect: s.db.Dialect()}
 	column := "spec"
 	value := f.Spec
@@ -142,7 +142,7 @@ func (s *Store) isSparser(ctx context.Context, one label, f journal.Filter) (boo
 		rest = ` AND tenant = ` + q.bind(f.Tenant) + rest
 	}
 	labelled := `SELECT started_at FROM psych_journal.run_labels` + q.tenantIndex(f, "labels_by_time", "labels_by_tenant") +
-		` WHERE label = ` + one.sql(q) + rest
+		` WHERE label = ` + label.sql(q) + rest
 	rival := `SELECT started_at FROM psych_journal.runs` + q.tenantIndex(f, "runs_by_"+column, "runs_by_tenant_"+column) +
 		` WHERE ` + column + ` = ` + q.bind(value) + ` AND kind = ` + q.bind(string(cmp.Or(f.Kind, journal.KindAgent))) + rest
 	found, err := Select(ctx, s.db, Value[int64], HintGenerated+`SELECT 1 WHERE coalesce((`+labelled+`), 0) < (`+rival+`)`, q.args...)

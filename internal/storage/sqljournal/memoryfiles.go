@@ -123,8 +123,8 @@ func (s *Store) DeleteMemory(ctx context.Context, scope messages.Scope, limit in
 // file that does not exist. The writer uses them to detect conflicting changes. If no append changes such a file, it
 // sends no query.
 func MemoryVersions(ctx context.Context, q Querier, appends []*group.Append) (versions memories.Versions, err error) {
-	for _, one := range appends {
-		for _, change := range one.Memory {
+	for _, pending := range appends {
+		for _, change := range pending.Memory {
 			if _, known := versions[change.MemoryKey]; known {
 				continue
 			}

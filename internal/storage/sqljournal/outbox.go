@@ -26,15 +26,15 @@ const addDelivery = `INSERT INTO psych_journal.webhook_outbox (tenant, principal
 // reported all of its waits.
 func addDeliveries(appends []*group.Append) []Statement {
 	var statements []Statement
-	for _, one := range appends {
-		if !one.Rests() {
+	for _, pending := range appends {
+		if !pending.Rests() {
 			continue
 		}
-		names := gjson.GetBytes(one.Records[len(one.Records)-1].Body, "webhooks").Str
+		names := gjson.GetBytes(pending.Records[len(pending.Records)-1].Body, "webhooks").Str
 		if names == "" {
 			continue
 		}
-		event := webhookEvent(one)
+		event := webhookEvent(pending)
 		if event.Data.Status == journal.StatusSuspended && len(event.Data.Waits) == 0 {
 			continue // earlier events have reported each wait
 		}
@@ -44,7 +44,7 @@ func addDeliveries(appends []*group.Append) []Statement {
 		for name := range strings.FieldsSeq(names) {
 			statements = append(statements, Statement{
 				SQL:  addDelivery,
-				Args: []any{one.RunID, "msg_" + rand.Text(), name, string(encoded), event.Timestamp.UnixMilli(), string(ofDraft)},
+				Args: []any{pending.RunID, "msg_" + rand.Text(), name, string(encoded), event.Timestamp.UnixMilli(), string(ofDraft)},
 			})
 		}
 	}
@@ -53,10 +53,10 @@ func addDeliveries(appends []*group.Append) []Statement {
 
 // webhookEvent returns the webhook event for an append that suspends or finishes a Run. It leaves out the Run's Scope,
 // Spec and gateway flag, which the statement addDelivery copies from the Run's row.
-func webhookEvent(one *group.Append) journal.WebhookEvent {
-	run := journal.WebhookRun{RunID: one.RunID, Seq: one.Last(), Status: one.Standing.Status}
-	run.ErrorKind = failure.Kind(gjson.GetBytes(one.Records[len(one.Records)-1].Body, "error.kind").Str)
-	for _, record := range one.Records {
+func webhookEvent(pending *group.Append) journal.WebhookEvent {
+	run := journal.WebhookRun{RunID: pending.RunID, Seq: pending.Last(), Status: pending.Standing.Status}
+	run.ErrorKind = failure.Kind(gjson.GetBytes(pending.Records[len(pending.Records)-1].Body, "error.kind").Str)
+	for _, record := range pending.Records {
 		if record.Type != journal.TypeSuspended {
 			run.Waits = nil // only the trailing waits are open
 			continue
@@ -68,7 +68,7 @@ func webhookEvent(one *group.Append) journal.WebhookEvent {
 			run.Waits = append(run.Waits, wait)
 		}
 	}
-	return journal.WebhookEvent{Type: "run." + string(run.Status), Timestamp: time.Unix(0, one.ChangedAt()).UTC(), Data: run}
+	return journal.WebhookEvent{Type: "run." + string(run.Status), Timestamp: time.Unix(0, pending.ChangedAt()).UTC(), Data: run}
 }
 
 const deliveryColumns = `tenant, webhook, id, failures, due_at, event, principal, spec, gateway`

@@ -45,9 +45,9 @@ func CheckSeq(ctx context.Context, s *Store, runID string, expected int64) error
 }
 
 // ScanOrphan scans a Run's ID and tenant.
-func ScanOrphan(row Row) (one journal.Orphan, err error) {
-	err = row.Scan(&one.RunID, &one.Tenant)
-	return one, err
+func ScanOrphan(row Row) (orphan journal.Orphan, err error) {
+	err = row.Scan(&orphan.RunID, &orphan.Tenant)
+	return orphan, err
 }
 
 // ReadPage implements [journal.Pager]. It charges what it reads to the context's memory account.
@@ -116,11 +116,11 @@ func (r *reader) page(ctx context.Context, after int64, detail journal.Detail, m
 		Size:     func(digest string) (int, error) { return r.documentSize(ctx, digest) },
 		Keep:     func(document journal.Document) error { return r.keep(ctx, document) },
 	}
-	for _, one := range rows {
+	for _, row := range rows {
 		if r.loaded >= r.maxBytes {
 			return records, true, nil
 		}
-		stored, err := r.complete(ctx, one, detail)
+		stored, err := r.complete(ctx, row, detail)
 		if err != nil {
 			return nil, false, err
 		}
@@ -135,9 +135,9 @@ func (r *reader) page(ctx context.Context, after int64, detail journal.Detail, m
 }
 
 func firstOffer(rows []row) string {
-	for _, one := range rows {
-		if name, _, _ := strings.Cut(string(one.Type), "@"); journal.Type(name) == journal.TypeTurnStarted {
-			return gjson.GetBytes(one.Body, "offer").Str
+	for _, row := range rows {
+		if name, _, _ := strings.Cut(string(row.Type), "@"); journal.Type(name) == journal.TypeTurnStarted {
+			return gjson.GetBytes(row.Body, "offer").Str
 		}
 	}
 	return ""
@@ -169,11 +169,11 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 			if total >= r.maxBytes {
 				return errPageFull
 			}
-			one, err := r.scanRow(result, after <= 0)
-			one.Body = journalformat.Expand(one.Body)
-			one.size = max(one.size, int64(len(one.Body)))
-			rows = append(rows, one)
-			total += int64(len(one.Body))
+			row, err := r.scanRow(result, after <= 0)
+			row.Body = journalformat.Expand(row.Body)
+			row.size = max(row.size, int64(len(row.Body)))
+			rows = append(rows, row)
+			total += int64(len(row.Body))
 			return err
 		}
 		err := r.queryRecords(ctx, q, Query{Statement{query, []any{r.runID, after, limit, maxInline}}, add})
@@ -186,32 +186,32 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 	return rows, more || len(rows) == limit, err
 }
 
-func (r *reader) scanRow(result Row, withDefinition bool) (one row, err error) {
+func (r *reader) scanRow(result Row, withDefinition bool) (row row, err error) {
 	if !withDefinition {
-		err = result.Scan(&one.Seq, &one.At, (*string)(&one.Type), &one.size, &one.Body)
-		return one, err
+		err = result.Scan(&row.Seq, &row.At, (*string)(&row.Type), &row.size, &row.Body)
+		return row, err
 	}
 	var definition journal.Document
-	err = result.Scan(&one.Seq, &one.At, (*string)(&one.Type), &one.size, &one.Body, &definition.Digest, &definition.Body)
+	err = result.Scan(&row.Seq, &row.At, (*string)(&row.Type), &row.size, &row.Body, &definition.Digest, &definition.Body)
 	if len(definition.Body) > 0 {
 		r.definition = definition
 	}
-	return one, err
+	return row, err
 }
 
 // complete converts a row to the form that the decoder takes: a one-element slice, with the format tag removed from the
 // record's type. It charges the body to the memory account, and reads the body if it was too large for the page's
 // query. If the record refers to a history, and detail includes histories, it also prefetches that history's messages.
-func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (_ []journal.StoredAt, err error) {
-	stored := []journal.StoredAt{one.StoredAt}
+func (r *reader) complete(ctx context.Context, row row, detail journal.Detail) (_ []journal.StoredAt, err error) {
+	stored := []journal.StoredAt{row.StoredAt}
 	if err := journalformat.Untag(r.runID, stored); err != nil {
 		return nil, err
 	}
 	record := &stored[0]
-	if one.size <= maxInline {
-		err = r.charge(ctx, one.size)
+	if row.size <= maxInline {
+		err = r.charge(ctx, row.size)
 	} else {
-		record.Body, err = r.largeBody(ctx, one, detail == journal.DetailOutline && record.Type == journal.TypeToolCallFinished)
+		record.Body, err = r.largeBody(ctx, row, detail == journal.DetailOutline && record.Type == journal.TypeToolCallFinished)
 	}
 	if err == nil && record.Type == journal.TypeRunStarted && detail == journal.DetailAbridged {
 		r.cached = findCached(historycache.From(ctx), record.Body)
@@ -226,12 +226,12 @@ func (r *reader) complete(ctx context.Context, one row, detail journal.Detail) (
 
 // largeBody reads a body that exceeds maxInline. The caller sets outline for a tool_call_finished record whose result
 // text is not needed. largeBody then returns only the first 4,096 bytes, if they hold all the fields before the result.
-func (r *reader) largeBody(ctx context.Context, one row, outline bool) ([]byte, error) {
-	if err := r.charge(ctx, one.size); err != nil { // even for a prefix, SQLite loads the whole value
+func (r *reader) largeBody(ctx context.Context, row row, outline bool) ([]byte, error) {
+	if err := r.charge(ctx, row.size); err != nil { // even for a prefix, SQLite loads the whole value
 		return nil, err
 	}
 	read := func(column string) ([]byte, error) {
-		return SelectValue[[]byte](ctx, r.db, `SELECT `+column+` FROM psych_journal.records WHERE `+ofRun+` AND seq = $2`, r.runID, one.Seq)
+		return SelectValue[[]byte](ctx, r.db, `SELECT `+column+` FROM psych_journal.records WHERE `+ofRun+` AND seq = $2`, r.runID, row.Seq)
 	}
 	if outline {
 		if prefix, err := read(`substr(body, 1, 4096)`); err != nil || strings.Contains(string(prefix), `,"result":`) {

@@ -107,8 +107,8 @@ func (s *Store) newRunQueryWithin(ctx context.Context, f journal.Filter, within 
 	if f.Failed {
 		q.where(isFailure)
 	}
-	for _, one := range labels {
-		q.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND label = ` + one.sql(q) + `)`)
+	for _, label := range labels {
+		q.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND label = ` + label.sql(q) + `)`)
 	}
 	if f.Before != "" {
 		cursor := ` FROM psych_journal.runs WHERE run_id = ` + q.bind(f.Before)

@@ -41,24 +41,24 @@ func ofOwner(scope messages.Scope) string {
 	return ` WHERE tenant = $1 AND principal = $2`
 }
 
-func scanSchedule(row Row) (one journal.StoredSchedule, err error) {
+func scanSchedule(row Row) (schedule journal.StoredSchedule, err error) {
 	var due *int64
-	err = row.Scan(&one.ID, &one.Scope.Tenant, &one.Scope.Principal, &one.Revision, &due, &one.Body)
+	err = row.Scan(&schedule.ID, &schedule.Scope.Tenant, &schedule.Scope.Principal, &schedule.Revision, &due, &schedule.Body)
 	if due != nil {
-		one.DueAt = time.UnixMilli(*due).UTC()
+		schedule.DueAt = time.UnixMilli(*due).UTC()
 	}
-	return one, err
+	return schedule, err
 }
 
 // PutSchedule implements [journal.ScheduleStore].
-func (s *Store) PutSchedule(ctx context.Context, one journal.StoredSchedule, events ...journal.Delivery) error {
+func (s *Store) PutSchedule(ctx context.Context, schedule journal.StoredSchedule, events ...journal.Delivery) error {
 	statement := replaceSchedule
-	if one.Revision == 1 {
+	if schedule.Revision == 1 {
 		statement = addSchedule
 	}
 	var due any
-	if !one.DueAt.IsZero() {
-		due = one.DueAt.Add(time.Millisecond - 1).UnixMilli() // rounded up, so that it is never listed early
+	if !schedule.DueAt.IsZero() {
+		due = schedule.DueAt.Add(time.Millisecond - 1).UnixMilli() // rounded up, so that it is never listed early
 	}
 	var deliveries []Statement
 	for _, d := range events {
@@ -70,8 +70,8 @@ func (s *Store) PutSchedule(ctx context.Context, one journal.StoredSchedule, eve
 			d.Tenant, d.Event.Data.Scope.Principal, d.Event.Data.Spec, d.ID, d.Webhook, string(encoded), d.DueAt.UnixMilli(),
 		}})
 	}
-	return s.db.Write(forTenant(ctx, one.Scope.Tenant), func(ctx context.Context, tx Tx) error {
-		affected, err := tx.Exec(ctx, statement, one.ID, one.Scope.Tenant, one.Scope.Principal, one.Revision, due, strings.Join(one.Holds, " "), one.Body)
+	return s.db.Write(forTenant(ctx, schedule.Scope.Tenant), func(ctx context.Context, tx Tx) error {
+		affected, err := tx.Exec(ctx, statement, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal, schedule.Revision, due, strings.Join(schedule.Holds, " "), schedule.Body)
 		if err != nil {
 			return err
 		}

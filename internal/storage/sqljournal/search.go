@@ -112,23 +112,23 @@ func (s *Store) searchIfIndexed(ctx context.Context, filter journal.Filter) (fou
 	return found, complete, nil
 }
 
-func scanSummary(row Row, rest ...any) (one journal.Summary, err error) {
+func scanSummary(row Row, rest ...any) (summary journal.Summary, err error) {
 	var expires, started, changed, retry int64
 	err = row.Scan(append([]any{
-		&one.RunID, &one.Scope.Tenant, &one.Scope.Principal, &one.Spec, &one.Version, (*string)(&one.Status), (*string)(&one.Reason),
-		&expires, &one.Owner, &started, &changed, (*string)(&one.WaitsFor), &retry,
+		&summary.RunID, &summary.Scope.Tenant, &summary.Scope.Principal, &summary.Spec, &summary.Version, (*string)(&summary.Status), (*string)(&summary.Reason),
+		&expires, &summary.Owner, &started, &changed, (*string)(&summary.WaitsFor), &retry,
 	}, rest...)...)
-	one.StartedAt = time.Unix(0, started).UTC()
-	one.ChangedAt = time.Unix(0, changed).UTC()
+	summary.StartedAt = time.Unix(0, started).UTC()
+	summary.ChangedAt = time.Unix(0, changed).UTC()
 	if retry != 0 {
-		one.RetryAt = time.Unix(0, retry).UTC()
+		summary.RetryAt = time.Unix(0, retry).UTC()
 	}
 	// A release that writes record format 1 leaves the column suspended_until set when it records a decision. So use
 	// the expiry only if the Run is still suspended.
-	if expires != 0 && one.Status == journal.StatusSuspended {
-		one.ExpiresAt = time.Unix(0, expires).UTC()
+	if expires != 0 && summary.Status == journal.StatusSuspended {
+		summary.ExpiresAt = time.Unix(0, expires).UTC()
 	}
-	return one, err
+	return summary, err
 }
 
 func scanRunInfo(row Row) (info journal.RunInfo, err error) {
@@ -178,7 +178,7 @@ func (s *Store) Conversations(ctx context.Context, filter journal.Filter) ([]jou
 		return nil, err
 	}
 	// If a conversation was deleted after the query that listed it, the query for its totals found no Runs. Omit it.
-	return slices.DeleteFunc(found, func(one journal.Conversation) bool { return one.RunCount == 0 }), nil
+	return slices.DeleteFunc(found, func(conversation journal.Conversation) bool { return conversation.RunCount == 0 }), nil
 }
 
 // membersByIndex is a PostgreSQL comparison that matches the row IDs of all Runs in the conversations that $1 lists. It
@@ -196,9 +196,9 @@ func inConversations(d Dialect) string {
 func (s *Store) totalConversations(ctx context.Context, conversations []journal.Conversation) error {
 	ids := make([]string, len(conversations))
 	byID := make(map[string]*journal.Conversation, len(conversations))
-	for i, one := range conversations {
-		ids[i] = one.ID
-		byID[one.ID] = &conversations[i]
+	for i, conversation := range conversations {
+		ids[i] = conversation.ID
+		byID[conversation.ID] = &conversations[i]
 	}
 	d := s.db.Dialect()
 	return ForEach(ctx, s.db, func(row Row) error {
@@ -208,16 +208,16 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 		if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &total.InputPreview, &started, &metadata); err != nil {
 			return err
 		}
-		one := byID[total.ID]
-		one.RunCount = total.RunCount
-		one.Tokens = total.Tokens
-		one.Cost = total.Cost
-		one.InputPreview = total.InputPreview
-		one.StartedAt = time.Unix(0, started).UTC()
-		if one.Thread == "" && metadata != "" { // the latest message may have come through the HTTP API
+		conversation := byID[total.ID]
+		conversation.RunCount = total.RunCount
+		conversation.Tokens = total.Tokens
+		conversation.Cost = total.Cost
+		conversation.InputPreview = total.InputPreview
+		conversation.StartedAt = time.Unix(0, started).UTC()
+		if conversation.Thread == "" && metadata != "" { // the latest message may have come through the HTTP API
 			var labels map[string]string
 			err := json.Unmarshal([]byte(metadata), &labels)
-			one.Thread = labels[runindex.ThreadLabel]
+			conversation.Thread = labels[runindex.ThreadLabel]
 			return err
 		}
 		return nil
@@ -248,9 +248,9 @@ func (s *Store) Stats(ctx context.Context, filter journal.Filter, step time.Dura
 	matches := q.union(`(runs.started_at - `+q.bind(filter.Since.UnixNano())+`) / `+q.bind(int64(step))+` AS bucket,
 		`+durationMS+` AS ms, status NOT IN `+unfinishedStatuses+` AS finished,
 		`+isFailure+` AS failed, tokens, cost`, "")
-	samples, err := selectLimited(ctx, s, filter.Tenant, func(row Row) (one runindex.Sample, err error) {
-		err = row.Scan(&one.Bucket, &one.DurationMS, &one.Runs, &one.Finished, &one.Failed, &one.Tokens, &one.Cost)
-		return one, err
+	samples, err := selectLimited(ctx, s, filter.Tenant, func(row Row) (sample runindex.Sample, err error) {
+		err = row.Scan(&sample.Bucket, &sample.DurationMS, &sample.Runs, &sample.Finished, &sample.Failed, &sample.Tokens, &sample.Cost)
+		return sample, err
 	}, `SELECT bucket, `+truncatedMS+`,
 		count(*), count(*) FILTER (WHERE finished), count(*) FILTER (WHERE failed), CAST(sum(tokens) AS BIGINT), sum(cost)
 		FROM (`+matches+`) AS matches GROUP BY 1, 2`, q.args...)

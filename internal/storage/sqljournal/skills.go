@@ -156,21 +156,21 @@ func (s *Store) writeDocuments(ctx context.Context, tx Tx, documents ...journal.
 // neither current nor used by a Run. If that is not enough, it fails with [journal.ErrSkillsFull]. It keeps a recently
 // used hold whose Version is not in its Spec's history, because that Version may be about to be published. The caller
 // must pass the returned digests to [Store.collectQueued].
-func fitSkills(ctx context.Context, tx Tx, hold journal.SkillHold) (all []string, err error) {
+func fitSkills(ctx context.Context, tx Tx, hold journal.SkillHold) (digests []string, err error) {
 	const published = heldSkills + ` AND hold.published = 1`
 	for batch := 1; ; batch *= 2 {
 		size, err := Collect(ctx, tx, Value[int64], `SELECT COALESCE(SUM(length(body)), 0) FROM psych_journal.documents WHERE digest IN (
 			SELECT skill.source`+published+` UNION SELECT skill.digest`+published+`
 			UNION SELECT digest FROM psych_journal.document_links WHERE source IN (SELECT skill.digest`+published+`))`, hold.Tenant)
 		if err != nil || size[0] <= hold.MaxBytes {
-			return all, err
+			return digests, err
 		}
 		removed, err := removeHolds(ctx, tx, `tenant = $2 AND published = 1 AND version <> $3 AND `+holdHasNoRun+` AND NOT `+holdIsCurrent+
 			` AND (used_at < $4 OR `+holdInHistory+`)`, batch, hold.Tenant, hold.Version, time.Now().Add(-holdRenewal).UnixMicro())
 		if len(removed) == 0 {
 			return nil, cmp.Or(err, journal.ErrSkillsFull)
 		}
-		all = append(all, removed...)
+		digests = append(digests, removed...)
 	}
 }
 

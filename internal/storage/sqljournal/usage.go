@@ -46,14 +46,14 @@ const (
 // usage_totals and user_usage, or nil if they record no model request.
 func addUsage(s *Store, appends []*group.Append) []Statement {
 	var rows, userRows [][]any
-	for _, one := range appends {
-		for _, record := range one.Records {
-			row := usageRow(one.RunID, record)
+	for _, pending := range appends {
+		for _, record := range pending.Records {
+			row := usageRow(pending.RunID, record)
 			if row == nil {
 				continue
 			}
 			rows = append(rows, row)
-			if row := userUsageRow(one.RunID, record); row != nil {
+			if row := userUsageRow(pending.RunID, record); row != nil {
 				userRows = append(userRows, row)
 			}
 		}

@@ -118,13 +118,13 @@ func (s *Store) Swap(ctx context.Context, key tokenstore.Key, have uint64, value
 
 // checkGuards returns a conflict for the first guard that fails.
 func (s *Store) checkGuards(ctx context.Context, query Query, guards []tokenstore.Guard) error {
-	for _, one := range guards {
-		current, err := s.load(ctx, query, one.Key)
+	for _, guard := range guards {
+		current, err := s.load(ctx, query, guard.Key)
 		if err != nil {
 			return err
 		}
-		if current.Version != one.Version {
-			return &tokenstore.Conflict{Key: one.Key, Have: one.Version, Actual: current.Version}
+		if current.Version != guard.Version {
+			return &tokenstore.Conflict{Key: guard.Key, Have: guard.Version, Actual: current.Version}
 		}
 	}
 	return nil
@@ -159,8 +159,8 @@ func collect[T any](ctx context.Context, s *Store, tenant string, scan func(Row)
 	err = s.db.Read(ctx, tenant, func(ctx context.Context, query Query) error {
 		found = nil
 		return query(ctx, func(row Row) error {
-			one, err := scan(row)
-			found = append(found, one)
+			value, err := scan(row)
+			found = append(found, value)
 			return err
 		}, statement, args...)
 	})
@@ -220,19 +220,19 @@ func (s *Store) Scan(ctx context.Context, visit func(tokenstore.Key, tokenstore.
 		record tokenstore.Record
 	}
 	for after := (tokenstore.Key{}); ; {
-		page, err := collect(ctx, s, "", func(row Row) (one scanned, err error) {
-			one.key, err = scanKey(row, &one.record.Version, &one.record.Value)
-			return one, err
+		page, err := collect(ctx, s, "", func(row Row) (item scanned, err error) {
+			item.key, err = scanKey(row, &item.record.Version, &item.record.Value)
+			return item, err
 		}, `SELECT tenant, principal, url, name, version, value FROM `+s.db.Table+`
 			WHERE (tenant, principal, url, name) > ($1, $2, $3, $4) ORDER BY tenant, principal, url, name LIMIT $5`, keyArgs(after, pageSize)...)
 		if len(page) == 0 {
 			return err
 		}
-		for _, one := range page {
-			if err := visit(one.key, one.record); err != nil {
+		for _, item := range page {
+			if err := visit(item.key, item.record); err != nil {
 				return err
 			}
-			after = one.key
+			after = item.key
 		}
 	}
 }

@@ -46,17 +46,17 @@ type Result struct {
 
 // Copy copies the stores. After an error the target is unchanged or blocked, and Copy can be called again.
 func Copy(ctx context.Context, options Options) (Result, error) {
-	to, err := connect(ctx, options.URL)
+	destination, err := connect(ctx, options.URL)
 	if err != nil {
 		return Result{}, err
 	}
-	defer to.database.Close()
+	defer destination.database.Close()
 	from, err := openSource(ctx, options)
 	if err != nil {
 		return Result{}, err
 	}
 	defer from.close()
-	c := &copier{Options: options, from: from, to: to}
+	c := &copier{Options: options, from: from, to: destination}
 	if err := c.run(ctx); err != nil {
 		return Result{}, err
 	}

@@ -75,18 +75,18 @@ func describeTable(ctx context.Context, f *file, name, target string) (*table, e
 	if err != nil {
 		return nil, err
 	}
-	all, err := f.number(ctx, `SELECT count(*) FROM `+name)
+	total, err := f.number(ctx, `SELECT count(*) FROM `+name)
 	if err != nil {
 		return nil, err
 	}
-	t.rows = all
+	t.rows = total
 	from := ` FROM ` + name
 	if condition, ok := conditions[name]; ok {
 		from += ` WHERE ` + condition
 		if t.rows, err = f.number(ctx, `SELECT count(*)`+from); err != nil {
 			return nil, err
 		}
-		t.omitted = all - t.rows
+		t.omitted = total - t.rows
 	}
 	// SQLite stores a table in the order of its row IDs or, if it has none, of its primary key. It then need not sort.
 	var order string

@@ -14,8 +14,8 @@ func (m *Manager) exportRunFeedback(ctx context.Context, run journal.RunInfo, w 
 		return w.err
 	}
 	given, err := m.Features.Feedback.RunFeedback(ctx, run.RunID)
-	for _, one := range given {
-		w.Line("feedback", one)
+	for _, feedback := range given {
+		w.Line("feedback", feedback)
 	}
 	return cmp.Or(err, w.err)
 }
@@ -24,8 +24,8 @@ func (m *Manager) exportRunFeedback(ctx context.Context, run journal.RunInfo, w 
 func (m *Manager) exportFeedback(ctx context.Context, scope messages.Scope, w *Writer) error {
 	for page := ""; w.err == nil; {
 		given, next, err := m.Features.Feedback.FeedbackBy(ctx, scope, page, exportPage)
-		for _, one := range given {
-			w.Line("feedback", one)
+		for _, feedback := range given {
+			w.Line("feedback", feedback)
 		}
 		page = next
 		if page == "" || err != nil {

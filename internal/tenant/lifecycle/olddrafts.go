@@ -141,8 +141,8 @@ func (p pass) publishedContent(ctx context.Context, name string) (map[string]boo
 // contentOf returns the parts of a Version that an edited copy is likely to keep: the lines of its instructions, the
 // digests of its skills and the addresses of its servers. It includes those of the sub-agents.
 func contentOf(version spec.Version) (parts []string) {
-	for _, one := range version.Tree() {
-		definition := one.Spec()
+	for _, agent := range version.Tree() {
+		definition := agent.Spec()
 		for line := range strings.Lines(definition.Instructions) {
 			if line = strings.TrimSpace(line); line != "" {
 				parts = append(parts, line)

@@ -28,14 +28,14 @@ func (m *Manager) Counters(admin storeext.Features) map[*inventory.Quota]quota.C
 			return tokenstore.Count(ctx, m.Tokens, tenant, limit)
 		},
 	}
-	for _, one := range inventory.Quotas() {
+	for _, definition := range inventory.Quotas() {
 		features := m.Features
-		if one == inventory.AuditQuota {
+		if definition == inventory.AuditQuota {
 			features = admin
 		}
-		if counters[one] == nil && features.Has.Counter {
-			counters[one] = func(ctx context.Context, tenant string, limit int64) (int64, error) {
-				return features.Counter.CountStored(ctx, one.Name, tenant, limit)
+		if counters[definition] == nil && features.Has.Counter {
+			counters[definition] = func(ctx context.Context, tenant string, limit int64) (int64, error) {
+				return features.Counter.CountStored(ctx, definition.Name, tenant, limit)
 			}
 		}
 	}
@@ -49,9 +49,9 @@ func (m *Manager) SetQuotas(settings map[string]journal.Quotas) error {
 			return failure.New(failure.KindInvalidArguments,
 				fmt.Sprintf("the quota %s of tenant %q must be 0 or more, or -1 for no limit", names[0], tenant), nil)
 		}
-		for _, one := range inventory.Quotas() {
-			if limit := *one.Field(&own); limit != nil && *limit != journal.NoQuota && m.Store.Durable() && !m.Quotas.Counts(one) {
-				return storeext.Unsupported("the quota " + one.Name)
+		for _, definition := range inventory.Quotas() {
+			if limit := *definition.Field(&own); limit != nil && *limit != journal.NoQuota && m.Store.Durable() && !m.Quotas.Counts(definition) {
+				return storeext.Unsupported("the quota " + definition.Name)
 			}
 		}
 	}

@@ -98,9 +98,9 @@ func (m *Manager) deleteUnlessRunExists(ctx context.Context, file journal.Memory
 func (m *Manager) deleteFeedbackBefore(ctx context.Context, scope messages.Scope, erasedAt time.Time) error {
 	for page := ""; ; {
 		given, next, err := m.Features.Feedback.FeedbackBy(ctx, scope, page, rowBatch)
-		for _, one := range given {
-			if one.At.Before(erasedAt) {
-				err = cmp.Or(err, m.Features.Feedback.DeleteFeedback(ctx, one.RunID, scope))
+		for _, feedback := range given {
+			if feedback.At.Before(erasedAt) {
+				err = cmp.Or(err, m.Features.Feedback.DeleteFeedback(ctx, feedback.RunID, scope))
 			}
 		}
 		page = next

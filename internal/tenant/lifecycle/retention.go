@@ -195,17 +195,17 @@ func (e *expiry) explain(err error) error {
 }
 
 // expiries returns an expiry, without its cutoff, for each tenant and kind.
-func expiries(ctx context.Context, deleter journal.Deleter, limit int) (all []expiry, err error) {
+func expiries(ctx context.Context, deleter journal.Deleter, limit int) (found []expiry, err error) {
 	for after := ""; ; {
 		tenants, err := deleter.RunTenants(ctx, after, tenantPage)
 		for _, after = range tenants {
 			// Children are deleted with their root. They are listed in case an older version has deleted only the root.
 			for _, kind := range []journal.Kind{journal.KindAgent, journal.KindGateway, journal.KindChild} {
-				all = append(all, expiry{Deletion: journal.Deletion{Tenant: after, Kind: kind, Limit: limit}})
+				found = append(found, expiry{Deletion: journal.Deletion{Tenant: after, Kind: kind, Limit: limit}})
 			}
 		}
 		if err != nil || len(tenants) < tenantPage {
-			return all, err
+			return found, err
 		}
 	}
 }

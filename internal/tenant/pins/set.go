@@ -55,9 +55,9 @@ func Listed(canonical, instructions string, tools []*messages.Tool) *Server {
 	s := &Server{tools: map[string][]tool{}}
 	s.address, s.query = splitQuery(canonical)
 	s.addInstructions(instructions)
-	for _, one := range tools {
-		if !one.GetNarrowed() {
-			s.addTool(toolOf(one))
+	for _, tool := range tools {
+		if !tool.GetNarrowed() {
+			s.addTool(toolOf(tool))
 		}
 	}
 	return s

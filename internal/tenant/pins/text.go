@@ -88,9 +88,9 @@ func writeJSON(out *strings.Builder, value []byte, depth int) {
 	}
 	separator := brackets[:1]
 	indent := "\n" + strings.Repeat("  ", depth)
-	for _, one := range items {
-		out.WriteString(separator + indent + "  " + one.label)
-		writeJSON(out, one.value, depth+1)
+	for _, item := range items {
+		out.WriteString(separator + indent + "  " + item.label)
+		writeJSON(out, item.value, depth+1)
 		separator = ","
 	}
 	out.WriteString(indent + brackets[1:])

@@ -199,9 +199,9 @@ func (p *Policy) Description(tenant, alias string) string { return p.rulesOf(ten
 // its conditions, so call it only on that tenant's behalf.
 func (p *Policy) Gate(process *gate.Settings, tenant string) gate.Rules {
 	r := p.rulesOf(tenant)
-	all := gate.Rules{Process: process, TenantByOther: r.byOther, Denied: r.checkTenant(tenant)}
+	rules := gate.Rules{Process: process, TenantByOther: r.byOther, Denied: r.checkTenant(tenant)}
 	if r.compiled != nil {
-		all.Tenant = r.compiled()
+		rules.Tenant = r.compiled()
 	}
-	return all
+	return rules
 }

@@ -50,13 +50,13 @@ func (r *rules) indexServers() reservations {
 
 // find returns a reserved alias whose server the address may reach, or "". Nested paths count as one server: /mcp/readonly
 // is usually a view of /mcp, and the agent card of / may name /a2a as its interface.
-func (all reservations) find(address string) string {
+func (r reservations) find(address string) string {
 	site := siteOf(address)
-	if nested := all.sites.WithPrefix(site); len(nested) > 0 {
-		return all.aliases[nested[0]]
+	if nested := r.sites.WithPrefix(site); len(nested) > 0 {
+		return r.aliases[nested[0]]
 	}
-	if parent, found := all.sites.PrefixOf(site); found {
-		return all.aliases[parent]
+	if parent, found := r.sites.PrefixOf(site); found {
+		return r.aliases[parent]
 	}
 	return ""
 }

@@ -22,13 +22,13 @@ type Widening struct {
 // Widenings lists every change that may permit something that was forbidden before. A tenant
 // that is listed in only one policy is compared with the other's [Unlisted] entry.
 func Widenings(before, after *Policy) []Widening {
-	var all []Widening
+	var found []Widening
 	for _, tenant := range keysOf(before.tenants, after.tenants) {
 		for _, change := range widenings(before.rulesOf(tenant), after.rulesOf(tenant)) {
-			all = append(all, Widening{tenant, change})
+			found = append(found, Widening{tenant, change})
 		}
 	}
-	return all
+	return found
 }
 
 func widenings(old, now *rules) (c changes) {
@@ -128,9 +128,9 @@ func (c *changes) credentials(old, now *rules) {
 	}
 	for _, endpoint := range keysOf(old.modelCredentials, now.modelCredentials) {
 		from := old.modelCredentials[endpoint]
-		to := now.modelCredentials[endpoint]
-		if from != to {
-			c.add("model_credentials.%s changed from %s to %s", endpoint, secretname.Quote(from), secretname.Quote(to))
+		credential := now.modelCredentials[endpoint]
+		if from != credential {
+			c.add("model_credentials.%s changed from %s to %s", endpoint, secretname.Quote(from), secretname.Quote(credential))
 		}
 	}
 }
@@ -173,9 +173,9 @@ func hasSorted(sorted []string, entry string) bool {
 }
 
 // keysOf returns the sorted union of the maps' keys.
-func keysOf[V any](all ...map[string]V) []string {
+func keysOf[V any](sources ...map[string]V) []string {
 	var keys []string
-	for _, m := range all {
+	for _, m := range sources {
 		keys = slices.AppendSeq(keys, maps.Keys(m))
 	}
 	slices.Sort(keys)

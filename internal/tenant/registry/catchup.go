@@ -90,13 +90,13 @@ func (c *catchUps) of(tenant string) *tenantCatchUps {
 	}
 	if now.Sub(c.swept) > catchUpTTL {
 		c.swept = now
-		maps.DeleteFunc(c.tenants, func(_ string, one *tenantCatchUps) bool { return now.Sub(one.used) > catchUpTTL })
+		maps.DeleteFunc(c.tenants, func(_ string, catchUps *tenantCatchUps) bool { return now.Sub(catchUps.used) > catchUpTTL })
 	}
-	one := c.tenants[tenant]
-	if one == nil {
-		one = &tenantCatchUps{limiter: rate.NewLimiter(catchUpRate, catchUpBurst)}
-		c.tenants[tenant] = one
+	catchUps := c.tenants[tenant]
+	if catchUps == nil {
+		catchUps = &tenantCatchUps{limiter: rate.NewLimiter(catchUpRate, catchUpBurst)}
+		c.tenants[tenant] = catchUps
 	}
-	one.used = now
-	return one
+	catchUps.used = now
+	return catchUps
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// checkRules checks a list of rules. all holds every rule that applies together with them.
-func (c *checker) checkRules(field string, rules, all []approval.Rule) {
+// checkRules checks a list of rules. allRules holds every rule that applies together with them.
+func (c *checker) checkRules(field string, rules, allRules []approval.Rule) {
 	for _, rule := range rules {
 		if c.steps < 0 {
 			return
@@ -27,8 +27,8 @@ func (c *checker) checkRules(field string, rules, all []approval.Rule) {
 		}
 		tools := map[tool]bool{}
 		for _, pattern := range orAll(rule.Tools) {
-			for _, one := range c.covered(at, pattern, matches) {
-				tools[one] = true
+			for _, tool := range c.covered(at, pattern, matches) {
+				tools[tool] = true
 			}
 		}
 		before := len(c.warnings)
@@ -37,7 +37,7 @@ func (c *checker) checkRules(field string, rules, all []approval.Rule) {
 			c.checkLiterals(at, rule, condition)
 			c.checkPaths(at, condition, tools)
 		}
-		why := c.whyPreempted(rule, all)
+		why := c.whyPreempted(rule, allRules)
 		if why == "" && len(tools) > 0 && len(c.warnings) == before {
 			why = c.whyNoCall(rule, condition, slices.Collect(maps.Keys(tools)))
 		}
@@ -88,7 +88,7 @@ func (c *checker) checkLiterals(at string, rule approval.Rule, condition gate.Co
 		}
 	}
 	for _, alias := range condition.Compared("tool.server") {
-		if c.tools.known && c.spend(len(c.tools.all)) && !slices.ContainsFunc(c.tools.all, func(one tool) bool { return one.server == alias }) {
+		if c.tools.known && c.spend(len(c.tools.all)) && !slices.ContainsFunc(c.tools.all, func(tool tool) bool { return tool.server == alias }) {
 			c.warn("%s compares tool.server with %.80q, which is the server of no tool %s", at, alias, c.whose)
 		}
 	}
@@ -100,7 +100,7 @@ func (c *checker) checkLiterals(at string, rule approval.Rule, condition gate.Co
 // checkPaths warns about each path in a condition that is not normalized, if the rule covers a file tool. A name that
 // was copied from a file manager may have a wide space or a decomposed accent, and then never matches.
 func (c *checker) checkPaths(at string, condition gate.Condition, tools map[tool]bool) {
-	isFileTool := func(one tool) bool { return one.kind == toolkind.File }
+	isFileTool := func(tool tool) bool { return tool.kind == toolkind.File }
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(tools)), isFileTool) {
 		return
 	}
@@ -145,13 +145,13 @@ func matchesAny(patterns []string, name string) bool {
 }
 
 // whyPreempted returns why other checks decide all of a rule's calls first, or "".
-func (c *checker) whyPreempted(rule approval.Rule, all []approval.Rule) string {
+func (c *checker) whyPreempted(rule approval.Rule, allRules []approval.Rule) string {
 	if selectors := c.process.Selectors; rule.Then == journal.VerdictAllow && selectors != nil && len(selectors) == 0 {
 		return "allow waives only the approval that approvals.selectors requires, and that list is empty"
 	}
 	var earlier []string
 	for _, pattern := range orAll(rule.Tools) {
-		check := c.earlierCheck(rule, pattern, all)
+		check := c.earlierCheck(rule, pattern, allRules)
 		if check == "" {
 			return ""
 		}
@@ -165,11 +165,11 @@ func (c *checker) whyPreempted(rule approval.Rule, all []approval.Rule) string {
 var strictness = map[journal.Verdict]int{journal.VerdictAllow: 0, journal.VerdictAsk: 1, journal.VerdictDeny: 2}
 
 // earlierCheck names a check that decides a rule's calls of a pattern's tools before the rule does, or returns "".
-func (c *checker) earlierCheck(rule approval.Rule, pattern string, all []approval.Rule) string {
-	if !c.spend(len(all) + len(c.process.Never) + len(c.process.Always)) {
+func (c *checker) earlierCheck(rule approval.Rule, pattern string, allRules []approval.Rule) string {
+	if !c.spend(len(allRules) + len(c.process.Never) + len(c.process.Always)) {
 		return ""
 	}
-	for _, other := range all {
+	for _, other := range allRules {
 		isStricter := strictness[other.Then] > strictness[rule.Then]
 		coversCondition := other.Total == nil && (other.When == "" || other.When == rule.When)
 		if isStricter && coversCondition && c.spend(len(other.Tools)) && lists(other.Tools, pattern) {
@@ -190,31 +190,31 @@ func (c *checker) earlierCheck(rule approval.Rule, pattern string, all []approva
 
 // whyNoCall returns why a rule decides no call of the tools that it covers, or "". condition may be nil.
 func (c *checker) whyNoCall(rule approval.Rule, condition gate.Condition, tools []tool) string {
-	var all, held []map[string]string
+	var candidates, held []map[string]string
 	seen := map[tool]bool{}
-	for _, one := range tools {
-		if toolkind.Get(one.kind).Remote {
-			one.name = "*" // conditions see the same variables for all tools of a server
+	for _, tool := range tools {
+		if toolkind.Get(tool.kind).Remote {
+			tool.name = "*" // conditions see the same variables for all tools of a server
 		}
-		if seen[one] {
+		if seen[tool] {
 			continue
 		}
-		seen[one] = true
-		for _, class := range one.classes() {
-			known := one.variables(class)
+		seen[tool] = true
+		for _, class := range tool.classes() {
+			known := tool.variables(class)
 			if c.tenant != "" {
 				known["scope.tenant"] = c.tenant
 			}
-			all = append(all, known)
-			if selected, _ := (approval.Rules{Selectors: c.process.Selectors}).Hold("", class); selected && toolkind.Get(one.kind).Gate == toolkind.Full {
+			candidates = append(candidates, known)
+			if selected, _ := (approval.Rules{Selectors: c.process.Selectors}).Hold("", class); selected && toolkind.Get(tool.kind).Gate == toolkind.Full {
 				held = append(held, known)
 			}
 		}
 	}
 	switch {
-	case condition != nil && !c.spend((len(all)+len(held))*condition.Complexity()):
+	case condition != nil && !c.spend((len(candidates)+len(held))*condition.Complexity()):
 		return ""
-	case condition != nil && condition.Excludes(all):
+	case condition != nil && condition.Excludes(candidates):
 		return "its condition is true for no call of its tools" + builtInHint(condition)
 	case rule.Then != journal.VerdictAllow:
 		return ""

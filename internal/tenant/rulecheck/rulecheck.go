@@ -113,13 +113,13 @@ func Tenant(field, name string, settings policy.Tenant, process approval.Rules, 
 	return c.warnings
 }
 
-func withSubAgents(specs []spec.Version) (all []spec.Spec) {
+func withSubAgents(specs []spec.Version) (agents []spec.Spec) {
 	for _, root := range specs {
 		for _, version := range root.Tree() {
-			all = append(all, version.Spec())
+			agents = append(agents, version.Spec())
 		}
 	}
-	return all
+	return agents
 }
 
 // checkPatterns checks the patterns of a label or of approvals, which never apply to a tool such as run_code.
@@ -137,7 +137,7 @@ func (c *checker) checkPatterns(field string, patterns []string, matches Matcher
 func (c *checker) checkTrustedTools() {
 	for _, pattern := range c.process.TrustedTools {
 		tools := c.covered("trusted_tools", pattern, gate.Tool.Is)
-		if len(tools) > 0 && !slices.ContainsFunc(tools, func(one tool) bool { return toolkind.Get(one.kind).Trustable }) {
+		if len(tools) > 0 && !slices.ContainsFunc(tools, func(tool tool) bool { return toolkind.Get(tool.kind).Trustable }) {
 			c.warn("trusted_tools: %q has no effect, because only the tools of MCP servers and host tools can be trusted", pattern)
 		}
 		for _, name := range slices.Sorted(maps.Keys(c.process.Labels)) {
@@ -155,13 +155,13 @@ func (c *checker) covered(field, pattern string, matches Matcher) (tools []tool)
 		return nil
 	}
 	var builtIn []string
-	for _, one := range c.tools.all {
+	for _, tool := range c.tools.all {
 		switch {
-		case !one.canMatch(pattern, matches):
-		case one.byName() && one.name != pattern:
-			builtIn = append(builtIn, one.name)
+		case !tool.canMatch(pattern, matches):
+		case tool.byName() && tool.name != pattern:
+			builtIn = append(builtIn, tool.name)
 		default:
-			tools = append(tools, one)
+			tools = append(tools, tool)
 		}
 	}
 	slices.Sort(builtIn)

@@ -34,10 +34,10 @@ type Tools struct {
 func ToolsOf(specs []spec.Spec, permitted func(alias string) narrow.Grant) Tools {
 	tools := Tools{known: len(specs) > 0, skills: map[string]bool{}}
 	seen := map[tool]bool{}
-	add := func(one tool) {
-		if !seen[one] {
-			seen[one] = true
-			tools.all = append(tools.all, one)
+	add := func(tool tool) {
+		if !seen[tool] {
+			seen[tool] = true
+			tools.all = append(tools.all, tool)
 		}
 	}
 	// The servers that share an alias are merged, so that the tenant's patterns for it are read once.
@@ -71,13 +71,13 @@ func ToolsOf(specs []spec.Spec, permitted func(alias string) narrow.Grant) Tools
 	return tools
 }
 
-func anyTools() (all []tool) {
+func anyTools() (tools []tool) {
 	for _, row := range toolkind.Table {
 		for _, name := range orAll(row.Patterns()) {
-			all = append(all, tool{kind: row.Kind, name: name})
+			tools = append(tools, tool{kind: row.Kind, name: name})
 		}
 	}
-	return all
+	return tools
 }
 
 // ownNames returns the patterns of the server's own tool names that its Spec permits.
@@ -96,7 +96,7 @@ func permittedNames(alias string, own []string, permitted func(alias string) nar
 	// A pattern that matches another pattern as if it were a name covers all of its names.
 	tenant := permitted(alias)
 	grant := narrow.Of(own...)
-	names = slices.DeleteFunc(slices.Clone(own), func(one string) bool { return !tenant.Permits(one) })
+	names = slices.DeleteFunc(slices.Clone(own), func(name string) bool { return !tenant.Permits(name) })
 	return append(names, slices.DeleteFunc(slices.Clone(tenant.Patterns()), func(other string) bool { return !grant.Permits(other) })...)
 }
 
@@ -112,7 +112,7 @@ type Matcher func(gate.Tool, string) bool
 
 // CanMatch reports whether a pattern could match one of the tools, whatever tools their servers have.
 func (t Tools) CanMatch(pattern string, matches Matcher) bool {
-	return slices.ContainsFunc(t.all, func(one tool) bool { return one.canMatch(pattern, matches) })
+	return slices.ContainsFunc(t.all, func(tool tool) bool { return tool.canMatch(pattern, matches) })
 }
 
 func (t tool) byName() bool { return toolkind.Get(t.kind).Gate == toolkind.ByName }

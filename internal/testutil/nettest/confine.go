@@ -20,7 +20,7 @@ func Confine(dialer *net.Dialer) {
 				return err
 			}
 		}
-		if to, err := netip.ParseAddrPort(address); err != nil || !to.Addr().IsLoopback() || to.Port() < 1024 {
+		if destination, err := netip.ParseAddrPort(address); err != nil || !destination.Addr().IsLoopback() || destination.Port() < 1024 {
 			return syscall.ECONNREFUSED
 		}
 		return nil

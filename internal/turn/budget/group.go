@@ -60,16 +60,16 @@ func (e *Enforcer) reserveInGroup(ctx context.Context, q *queue, r journal.Reser
 func (e *Enforcer) sendGroup(ctx context.Context, ledger groupLedger, group []*member) {
 	var stored []bool
 	defer func() {
-		for i, one := range group {
-			one.stored <- i < len(stored) && stored[i]
+		for i, member := range group {
+			member.stored <- i < len(stored) && stored[i]
 		}
 	}()
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	now := e.Now()
 	reservations := make([]journal.Reservation, len(group))
-	for i, one := range group {
-		reservations[i] = one.Reservation
+	for i, member := range group {
+		reservations[i] = member.Reservation
 		reservations[i].Owner = e.Owner
 		reservations[i].At = now
 	}
@@ -78,16 +78,16 @@ func (e *Enforcer) sendGroup(ctx context.Context, ledger groupLedger, group []*m
 	}
 }
 
-func (q *queue) join(one *member) {
+func (q *queue) join(member *member) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.group = append(q.group, one)
+	q.group = append(q.group, member)
 }
 
-func (q *queue) leave(one *member) {
+func (q *queue) leave(leaving *member) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.group = slices.DeleteFunc(q.group, func(other *member) bool { return other == one })
+	q.group = slices.DeleteFunc(q.group, func(other *member) bool { return other == leaving })
 }
 
 func (q *queue) take() (group []*member) {

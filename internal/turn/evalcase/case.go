@@ -229,18 +229,18 @@ func (c *Case) Executes(tool string) bool {
 
 // Conversation returns History in the journal's form.
 func (c *Case) Conversation() (messages []model.Message, labels []journal.Label) {
-	for _, one := range c.History {
+	for _, earlier := range c.History {
 		message := model.Message{
-			Role:   model.Role(one.Role),
-			Text:   one.Text,
-			Parts:  ModelParts(one.Parts),
-			CallID: one.CallID,
-			Failed: one.Failed,
+			Role:   model.Role(earlier.Role),
+			Text:   earlier.Text,
+			Parts:  ModelParts(earlier.Parts),
+			CallID: earlier.CallID,
+			Failed: earlier.Failed,
 		}
-		if name, digest, _ := strings.Cut(one.Skill, "@"); name != "" {
+		if name, digest, _ := strings.Cut(earlier.Skill, "@"); name != "" {
 			message.Skill = &model.LoadedSkill{Name: name, Digest: digest}
 		}
-		for _, call := range one.ToolCalls {
+		for _, call := range earlier.ToolCalls {
 			message.ToolCalls = append(message.ToolCalls, model.ToolCall{ID: call.ID, Name: call.Name, Arguments: string(call.Arguments)})
 		}
 		messages = append(messages, message)

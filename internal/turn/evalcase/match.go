@@ -28,8 +28,8 @@ func (c Call) Matches(tool string, arguments []byte) bool {
 
 // Differences returns the sorted paths that c must also ignore to match a call, such as details.reason.
 func (c Call) Differences(arguments []byte) (paths []string) {
-	for _, one := range c.differences(arguments) {
-		paths = append(paths, one.path)
+	for _, difference := range c.differences(arguments) {
+		paths = append(paths, difference.path)
 	}
 	return sortedSet(paths)
 }
@@ -148,7 +148,7 @@ func (t Tool) property(path string) (schema gjson.Result, required bool) {
 				schema = t.resolve(items)
 			}
 		}
-		required = slices.ContainsFunc(schema.Get("required").Array(), func(one gjson.Result) bool { return one.Str == name })
+		required = slices.ContainsFunc(schema.Get("required").Array(), func(requiredName gjson.Result) bool { return requiredName.Str == name })
 		schema = t.resolve(membersOf(schema.Get("properties"))[name])
 	}
 	return schema, required

@@ -43,18 +43,18 @@ func (c Call) Distance(tool Tool, arguments []byte) (d Distance) {
 	given := gjson.ParseBytes(arguments)
 	d.SameSubject = slices.ContainsFunc(scan(recorded).identifiers, scan(given).has)
 	m := matcher{tool: tool, onlyRemarks: hasOnlyRemarks(recorded) && hasOnlyRemarks(given)}
-	for _, one := range differences {
-		name := nameOf(one.path)
-		both := isGiven(one.recorded) && isGiven(one.given)
+	for _, difference := range differences {
+		name := nameOf(difference.path)
+		both := isGiven(difference.recorded) && isGiven(difference.given)
 		compare := m.compareWithAbsent
 		if both {
 			compare = m.compareValues
 		}
-		result := compare(name, one)
-		unlike := 1 - overlap(scan(one.recorded), scan(one.given))
+		result := compare(name, difference)
+		unlike := 1 - overlap(scan(difference.recorded), scan(difference.given))
 		if result == conflicting {
-			d.Conflicts = append(d.Conflicts, one.path)
-			if both && (name.isIdentifier() || one.given.Type == gjson.Number) {
+			d.Conflicts = append(d.Conflicts, difference.path)
+			if both && (name.isIdentifier() || difference.given.Type == gjson.Number) {
 				d.OtherSubject = true
 			}
 			continue
@@ -62,8 +62,8 @@ func (c Call) Distance(tool Tool, arguments []byte) (d Distance) {
 		d.Detail += 0.5 + unlike/2
 		if result == doubtful {
 			d.Topic += unlike
-			if !c.tolerates(one.path) {
-				d.Doubts = append(d.Doubts, one.path)
+			if !c.tolerates(difference.path) {
+				d.Doubts = append(d.Doubts, difference.path)
 			}
 		}
 	}

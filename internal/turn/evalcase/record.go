@@ -186,15 +186,15 @@ func (r *recorder) setTask(log *journal.State) {
 	if !r.Retry {
 		history = history[:len(history)-1]
 	}
-	for _, one := range history {
-		message := Message{Role: string(one.Role), Text: one.Text, CallID: one.CallID, Failed: one.Failed}
-		if one.Skill != nil {
-			message.Skill = one.Skill.Name + "@" + one.Skill.Digest
+	for _, earlier := range history {
+		message := Message{Role: string(earlier.Role), Text: earlier.Text, CallID: earlier.CallID, Failed: earlier.Failed}
+		if earlier.Skill != nil {
+			message.Skill = earlier.Skill.Name + "@" + earlier.Skill.Digest
 		}
-		if one.Role != model.RoleAssistant {
-			message.Parts = binaryParts(one.Parts)
+		if earlier.Role != model.RoleAssistant {
+			message.Parts = binaryParts(earlier.Parts)
 		}
-		for _, call := range one.ToolCalls {
+		for _, call := range earlier.ToolCalls {
 			message.ToolCalls = append(message.ToolCalls, ToolCall{call.ID, call.Name, JSON(call.Arguments)})
 		}
 		r.History = append(r.History, message)

@@ -108,6 +108,6 @@ func (t text) rewords(recorded text) bool {
 
 // overlap returns the share of their words that two texts have in common, from 0 to 1.
 func overlap(a, b text) float64 {
-	all := len(sortedSet(slices.Concat(a.words, b.words)))
-	return float64(len(sortedSet(a.words))+len(sortedSet(b.words))-all) / float64(max(all, 1))
+	total := len(sortedSet(slices.Concat(a.words, b.words)))
+	return float64(len(sortedSet(a.words))+len(sortedSet(b.words))-total) / float64(max(total, 1))
 }

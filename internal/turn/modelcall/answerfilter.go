@@ -34,13 +34,13 @@ func (r *reasoningRules) allowsUnopened() bool {
 
 // mentions reports whether the instructions, or one of the user's messages, contain all of the given strings. A tool's
 // result does not count, because it gives no instructions.
-func (r *reasoningRules) mentions(all ...string) bool {
+func (r *reasoningRules) mentions(phrases ...string) bool {
 	if r.request == nil {
 		return false
 	}
 	hasAll := func(text string) bool {
-		for _, one := range all {
-			if !strings.Contains(text, one) {
+		for _, phrase := range phrases {
+			if !strings.Contains(text, phrase) {
 				return false
 			}
 		}

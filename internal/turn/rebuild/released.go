@@ -176,9 +176,9 @@ func collectProperties(schema map[string]json.RawMessage, found map[string][]jso
 	for _, name := range []string{"allOf", "anyOf", "oneOf"} {
 		var subschemas []json.RawMessage
 		_ = json.Unmarshal(schema[name], &subschemas)
-		for _, one := range subschemas {
+		for _, subschema := range subschemas {
 			var choice map[string]json.RawMessage
-			if json.Unmarshal(one, &choice) == nil {
+			if json.Unmarshal(subschema, &choice) == nil {
 				collectProperties(choice, found, levels-1)
 			}
 		}

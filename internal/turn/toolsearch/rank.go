@@ -73,8 +73,8 @@ func Rank(query string, candidates []Candidate) []int {
 }
 
 // distinct returns the first limit terms, sorted and without duplicates.
-func distinct(all []string, limit int) []string {
-	return slices.Compact(slices.Sorted(slices.Values(all[:min(len(all), limit)])))
+func distinct(words []string, limit int) []string {
+	return slices.Compact(slices.Sorted(slices.Values(words[:min(len(words), limit)])))
 }
 
 // addScores adds one query term's contribution to each candidate's score.
