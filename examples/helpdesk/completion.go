@@ -120,6 +120,8 @@ func (c *conversation) readUserMessage(text string) {
 }
 
 func (c *conversation) readResult(made toolCall, result string) {
+	// Chat Completions has no flag for errors, so a failed call's result starts with this line. The script quotes only the reason.
+	result = strings.TrimPrefix(result, "Error:\n")
 	c.results[made.Function.Name] = result
 	if found := skillElement.FindStringSubmatch(result); found != nil {
 		c.skills[found[1]] = found[2]
