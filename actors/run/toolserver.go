@@ -86,6 +86,17 @@ func (c *callRunner) cancelAtServer(call *toolCall) {
 	c.emit(cancelCall{callID: call.id, target: call.target})
 }
 
+// targetOfFinishedRetry returns the target of a call that is being retried after a crash, if done has the tool's final
+// result. Otherwise it returns nil.
+func (c *callRunner) targetOfFinishedRetry(done *messages.CallDone) *messages.Target {
+	call, sent := c.table.find(done.GetCallId(), phasesSent)
+	isFinal := done.GetResult() != nil && done.GetResult().GetTask() == nil
+	if !sent || !call.interrupted || !isFinal {
+		return nil
+	}
+	return call.target
+}
+
 // onCallDone handles the pool's response to a call. Usually it records the outcome. It instead retries a call that was
 // not sent for a temporary reason, suspends a call whose server needs input or consent, and starts to poll a call that
 // has become an MCP task. It ignores duplicate and late responses.
