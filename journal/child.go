@@ -113,7 +113,7 @@ func (s *State) TreeUsage() (model.Usage, float64) {
 	return s.Usage.Add(s.ChildUsage), Spend{Cost: s.Cost}.Add(Spend{Cost: s.ChildCost}).Cost
 }
 
-// markChildrenStored applies the start of a wait. A Run waits only after it has created its children.
+// markChildrenStored applies the start of a wait for the Run's calls, which follows the creation of its children.
 func markChildrenStored(calls []Call) {
 	for i := range calls {
 		calls[i].Child.Stored = calls[i].Child.Stored || calls[i].Delegated()

@@ -63,7 +63,11 @@ func (s *State) scheduleRetry(at time.Time, entry RetryScheduled) string {
 	for _, id := range entry.Unsent {
 		s.Call(id).Unsent = true
 	}
-	markChildrenStored(s.Calls)
+	// A Run that has crashed before creating a child may then wait for a tool list or for another owner, and would take the
+	// missing child for a deleted one. So only a wait for the calls themselves shows that the children exist.
+	if entry.Dependency == DependencyAgent || entry.Dependency == DependencyTask {
+		markChildrenStored(s.Calls)
+	}
 	// Suspended records for calls that need a decision may directly precede this entry. In that case the Run
 	// is not suspended after all.
 	if !s.restingSince.IsZero() {
