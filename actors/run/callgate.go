@@ -110,8 +110,10 @@ func (c *toolCall) isApproved() bool {
 // passes them to the function for the purpose of that check.
 func (c *callRunner) onPrepared(callID string, target *messages.Target, result checked, err error) {
 	now := c.now()
-	call, active := c.table.find(callID, phasesActive)
-	if !active || c.ending != nil {
+	// After a crash, the pool may reject both the earlier attempt and its retry. Each rejection starts a search for the
+	// target, and only the first result may send the call.
+	call, isAwaited := c.table.find(callID, phasesChecked)
+	if !isAwaited || c.ending != nil {
 		return
 	}
 	switch {

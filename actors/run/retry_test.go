@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -21,9 +22,11 @@ import (
 )
 
 // holdingPool lists an idempotent write, and records the calls and cancellations that it receives. For each of the first
-// crashes calls, it crashes the Run's actor instead of responding, so that attempt stays pending.
+// crashes calls, it crashes the Run's actor instead of responding, so that attempt stays pending. It then
+// rejects the next call as often as rejections says. Any other call gets its result after a second.
 type holdingPool struct {
-	crashes  int
+	crashes, rejections int
+
 	received chan string
 }
 
@@ -43,21 +46,38 @@ func (p *holdingPool) Receive(ctx actor.Context) {
 			ctx.Send(ctx.Sender(), boom{})
 			return
 		}
-		ctx.Respond(&messages.CallDone{CallId: request.GetCallId(), Sent: true, Result: &messages.ToolResult{Text: "paid"}})
+		if p.rejections > 0 {
+			for ; p.rejections > 0; p.rejections-- {
+				ctx.Respond(&messages.CallDone{CallId: request.GetCallId(), Failure: &messages.Failure{
+					Kind:         string(failure.KindMcpServerUnreachable),
+					LeaseExpired: true,
+				}})
+			}
+			return
+		}
+		root := ctx.ActorSystem().Root
+		caller := ctx.Sender()
+		time.AfterFunc(time.Second, func() {
+			root.Send(caller, &messages.CallDone{CallId: request.GetCallId(), Sent: true, Result: &messages.ToolResult{Text: "paid"}})
+		})
 	}
 }
 
 // After a crash, two attempts at a write may be pending on different nodes. Once one has a result, the other must not be sent,
-// because it could undo a later write.
+// because it could undo a later write. If both are rejected, the call is sent again only once.
 func TestRun_CancelsTheOtherAttemptAtARetriedWrite(t *testing.T) {
 	server := spec.Server{Name: "crm", URL: "https://crm.example/mcp"}
 	version, err := spec.New(spec.Spec{Name: "s", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{server}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for crashes, want := range [][]string{
-		{"call c"},
-		{"call c", "call c", "cancel c at crm"},
+	for _, test := range []struct {
+		crashes, rejections int
+		want                []string
+	}{
+		{0, 0, []string{"call c"}},
+		{1, 0, []string{"call c", "call c", "cancel c at crm"}},
+		{1, 2, []string{"call c", "call c", "call c", "cancel c at crm"}},
 	} {
 		testenv.Bubble(t, func(t *testing.T) {
 			store := memory.New(0)
@@ -66,7 +86,7 @@ func TestRun_CancelsTheOtherAttemptAtARetriedWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 			system := supervision.NewSystem(zap.NewNop())
-			holding := &holdingPool{crashes: crashes, received: make(chan string, 10)}
+			holding := &holdingPool{crashes: test.crashes, rejections: test.rejections, received: make(chan string, 10)}
 			pool := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return holding }))
 			deps := &serverDeps{}
 			runs := system.Root.Spawn(run.SupervisorProps(run.Deps{
@@ -99,8 +119,8 @@ func TestRun_CancelsTheOtherAttemptAtARetriedWrite(t *testing.T) {
 				got = append(got, <-holding.received)
 			}
 			log, err := store.Read(t.Context(), "run_1", 0)
-			if !slices.Equal(got, want) || err != nil || outcomes(log)[journal.OutcomeOK] != 1 {
-				t.Errorf("after %d crashes, the pool got %q, want %q; the outcomes are %v (%v)", crashes, got, want, outcomes(log), err)
+			if !slices.Equal(got, test.want) || err != nil || outcomes(log)[journal.OutcomeOK] != 1 {
+				t.Errorf("the pool got %q, want %q; the outcomes are %v (%v)", got, test.want, outcomes(log), err)
 			}
 			for _, pid := range []*actor.PID{runs, pool} {
 				if err := system.Root.StopFuture(pid).Wait(); err != nil {
