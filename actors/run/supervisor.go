@@ -56,6 +56,8 @@ type runs struct {
 	work    *async.Group
 	running map[string]*supervisedRun
 	names   map[*actor.PID]string
+	// stopping is true while the supervisor waits for its children to stop.
+	stopping bool
 }
 
 // supervisedRun is the supervisor's entry for one Run.
@@ -92,6 +94,7 @@ func (r *runs) Receive(ctx actor.Context) {
 	case *actor.Restarting:
 		r.end(errSupervisorCrashed)
 	case *actor.Stopping:
+		r.stopping = true
 		r.end(errStopped)
 	case Drive:
 		r.drive(ctx, message)
@@ -144,6 +147,12 @@ func (r *runs) receiveOwn(ctx actor.Context, own any) {
 // terminated yet, the new actor waits for that. If the Run is still executing in this process, the new follower gets an
 // error.
 func (r *runs) drive(ctx actor.Context, drive Drive) {
+	// A stopping actor still receives messages, but Proto.Actor has already told its children to stop. A new child would keep
+	// running after the runtime has closed.
+	if r.stopping {
+		drive.Follower.Ended(errStopped)
+		return
+	}
 	if found, running := r.running[drive.RunID]; running && found.follower.hasEnded() && found.next == nil {
 		found.next = new(drive)
 		return
