@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// State is how far a request has come on its way to the node that owns its connection.
+// State indicates whether a request is still queued here, or was sent to the node that owns its connection.
 type State int
 
 // The states of a request. A request that is routed again returns to Seeking, with a new ID.
