@@ -5,8 +5,10 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/turn/callcheck"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/offer"
 )
 
@@ -51,5 +53,7 @@ func (r *run) prepareCall(e prepareCall) {
 }
 
 func gateTool(tool offer.Tool) gate.Tool {
-	return gate.NewTool(tool.Public, tool.Server, tool.Name, tool.Class).As(tool.Kind)
+	gated := gate.NewTool(tool.Public, tool.Server, tool.Name, tool.Class).As(tool.Kind)
+	gated.Unannotated = tool.Kind == toolkind.Server && tool.Class == narrow.Write && !tool.DeclaresWrite()
+	return gated
 }

@@ -21,6 +21,8 @@ type Tool struct {
 	Kind   narrow.Kind
 	// SendsFiles means that the references in the call's arguments stand for files; see package fileref.
 	SendsFiles bool
+	// Unannotated means that the tool's server has not declared whether it writes. It counts as a write, but may well only read.
+	Unannotated bool
 	// legal is Full after replacing each character that is not allowed in a public name with "_". Unlike Public, it is
 	// never shortened.
 	legal string
@@ -71,6 +73,11 @@ func (t Tool) As(kind narrow.Kind) Tool {
 // ByName reports whether a rule applies to the tool only if the rule lists its exact name. That is true of some
 // built-in tools, such as run_code. Wildcards, rules for all tools and the approval settings skip such a tool.
 func (t Tool) ByName() bool { return toolkind.Get(t.Kind).Gate == toolkind.ByName }
+
+// Writes reports whether a call of the tool may change something outside the runtime.
+func (t Tool) Writes() bool {
+	return t.Class != narrow.ReadOnly && toolkind.Get(t.Kind).Gate == toolkind.Full
+}
 
 // KindsOf returns the kinds of the tools in a stored Run's Spec, for [Tool.In]. If agents is a path of sub-agent names,
 // such as "research/web" (see [journal.Origin.Agent]), it returns those of that sub-agent instead. It parses the Spec

@@ -47,6 +47,14 @@ func (c Checker) loadUnknown(ctx context.Context, request Request) ([]gate.Unkno
 	return list, err
 }
 
+// clearRepeated is called when an approved call is about to be sent, and its approver was shown earlier calls with unknown
+// outcomes. It clears the one that the call repeats. A failure only makes the next call wait for an approval too.
+func (c Checker) clearRepeated(ctx context.Context, request Request) {
+	if gate.HasClient(c.Run) {
+		_ = c.clientUnknown().Approve(ctx, c.identify(request), *request.Shown, request.Arguments)
+	}
+}
+
 // withArguments fills in the arguments of an entry's newest calls. A gateway client's notes store no arguments, so it
 // reads them from the calls' Runs. The arguments only inform the approver, so it skips a Run that cannot be read.
 func (c Checker) withArguments(ctx context.Context, entry journal.UnknownWrite) journal.UnknownWrite {
