@@ -135,7 +135,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 		},
 		"@14": {journal.ToolCallStarted{Replay: 2}},
 		"@15": {journal.ToolCallStarted{Replay: 3}},
-		"@16": {
+		"@17": {
 			journal.ToolCallStarted{Replay: 4},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
@@ -177,7 +177,7 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@16"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@17"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
