@@ -8,9 +8,12 @@
 // It uses the rules of golang.org/x/exp/apidiff. The baseline is a gzipped txtar archive
 // of declarations. That project's own command stores export data, which takes megabytes,
 // contains file paths and depends on the toolchain.
+//
+// It accepts the incompatible changes that intended.txt lists.
 package main
 
 import (
+	_ "embed"
 	"errors"
 	"flag"
 	"fmt"
@@ -93,16 +96,31 @@ func compare(baseline string, loaded []*packages.Package) error {
 	}
 	var incompatible []string
 	for _, change := range apidiff.ModuleChanges(before, after).Changes {
-		if !change.Compatible && !onlyMovesInternalTypes(change.Message) && !changesStartOptions(change.Message) {
+		breaksNothing := change.Compatible || onlyMovesInternalTypes(change.Message) || changesStartOptions(change.Message)
+		if !breaksNothing && !isIntended(change.Message) {
 			incompatible = append(incompatible, change.Message)
 		}
 	}
 	if len(incompatible) > 0 {
 		slices.Sort(incompatible)
-		return fmt.Errorf("incompatible changes since %s:\n%s", baseline, strings.Join(incompatible, "\n"))
+		return fmt.Errorf("incompatible changes since %s; undo each, or copy its line to tools/apidiff/intended.txt:\n%s",
+			baseline, strings.Join(incompatible, "\n"))
 	}
 	fmt.Printf("%d packages are compatible with %s\n", len(before.Packages), baseline)
 	return nil
+}
+
+//go:embed intended.txt
+var intended string
+
+// isIntended reports whether intended.txt has the message of a change as one of its lines.
+func isIntended(message string) bool {
+	for line := range strings.Lines(intended) {
+		if strings.TrimSpace(line) == message {
+			return true
+		}
+	}
+	return false
 }
 
 var (
