@@ -108,6 +108,7 @@ func TestRollingUpgrade_FinishesOnlyWithoutOlderProcesses(t *testing.T) {
 		thirteenthRelease: "0.13.0",
 		fourteenthRelease: "0.14.0",
 		fifteenthRelease:  "0.15.0",
+		sixteenthRelease:  "0.16.0",
 	} {
 		t.Run(r.commit, func(t *testing.T) { testFinish(t, r, name) })
 	}

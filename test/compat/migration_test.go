@@ -64,6 +64,7 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 		thirteenthRelease: 6,
 		fourteenthRelease: 6,
 		fifteenthRelease:  6,
+		sixteenthRelease:  6,
 	} {
 		t.Run(r.commit, func(t *testing.T) {
 			r.skipUnlessInTier(t)

@@ -55,8 +55,9 @@ var (
 	twelfthRelease    = release{"d1ac78ab", 12, http.StatusServiceUnavailable, "127.0.0.1:23178"}
 	thirteenthRelease = release{"2258bcce", 13, http.StatusServiceUnavailable, "127.0.0.1:23258"}
 	fourteenthRelease = release{"ffdc1bb9", 14, http.StatusServiceUnavailable, "127.0.0.1:23419"}
-	fifteenthRelease  = release{testenv.LastRelease, 15, http.StatusServiceUnavailable, "127.0.0.1:23302"}
-	lastRelease       = fifteenthRelease
+	fifteenthRelease  = release{"53302bd1", 15, http.StatusServiceUnavailable, "127.0.0.1:23302"}
+	sixteenthRelease  = release{testenv.LastRelease, 16, http.StatusServiceUnavailable, "127.0.0.1:23932"}
+	lastRelease       = sixteenthRelease
 )
 
 // releases lists all releases, oldest first.
@@ -64,6 +65,7 @@ var releases = []release{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease,
 	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease,
 	eleventhRelease, twelfthRelease, thirteenthRelease, fourteenthRelease, fifteenthRelease,
+	sixteenthRelease,
 }
 
 // releasesSince returns first and all later releases.
