@@ -19,6 +19,9 @@ type Report struct {
 	// Blocked means that later requests with the same messages will probably be refused too. Either a content filter has
 	// rejected the request or stopped the response before any output, or the response has Claude's stop reason "refusal".
 	Blocked bool
+	// GuardrailIntervened means that a guardrail, which the operator has put in front of the model, has blocked or masked
+	// content. It is also set if the request then failed.
+	GuardrailIntervened bool
 	// DiscardedMedia means that the response had images or audio, which the client does not return.
 	DiscardedMedia bool
 }

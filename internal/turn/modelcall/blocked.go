@@ -27,6 +27,9 @@ func (a *attempt) mayOmitBlocked(refusal journal.ModelCallFinished) bool {
 // Otherwise errs decides the result. A temporary error is added to it, so that the Run waits instead of failing.
 func (a *attempt) tryWithoutBlocked(ctx context.Context, candidates []spec.Fallback, errs []error) ([]journal.Entry, error) {
 	at := slices.IndexFunc(a.refusals, a.mayOmitBlocked)
+	if a.guardrailIntervened { // only the model behind the guardrail may get another request
+		at = len(a.refusals) - 1
+	}
 	if at < 0 {
 		return nil, nil
 	}

@@ -44,6 +44,8 @@ type Ending struct {
 	paused  bool
 	// endedTurn specifies that the finish reason was end_turn, and declined that it was refusal.
 	endedTurn, declined bool
+	// byGuardrail specifies that the finish reason names a guardrail.
+	byGuardrail bool
 }
 
 // maxRefusalRunes limits the provider's text in the reason for a refusal.
@@ -64,6 +66,9 @@ func (e *Ending) EndedTurn() bool { return e.endedTurn }
 // Declined reports whether the finish reason was refusal. Claude usually refuses every later request of the conversation
 // too, until the cause is removed from it.
 func (e *Ending) Declined() bool { return e.declined }
+
+// GuardrailIntervened reports whether the finish reason is that of Amazon Bedrock Guardrails or Google's Model Armor.
+func (e *Ending) GuardrailIntervened() bool { return e.byGuardrail }
 
 // Finished implements [endpoint.Answer].
 func (e *Ending) Finished() bool { return e.Done }
@@ -96,6 +101,7 @@ func (e *Ending) End(reason string) *endpoint.Fault {
 	case "content_filter", "content_filtered", "safety", "recitation", "blocklist", "prohibited_content", "spii", "sensitive",
 		"guardrail_intervened", "error_toxic", "model_armor", "jailbreak", "image_safety", "image_prohibited_content", "image_recitation":
 		e.Cut = cutByFilter
+		e.byGuardrail = name == "guardrail_intervened" || name == "model_armor"
 		if strings.Contains(strings.ToLower(reason), "recitation") {
 			e.Cut = cutForRecitation
 		}

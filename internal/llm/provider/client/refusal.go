@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"errors"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -30,6 +31,12 @@ func isRefusal(err error) bool {
 func isBlocked(err error) bool {
 	rejection, ok := errors.AsType[*provider.Rejection](err)
 	return ok && rejection.Class == provider.Refused && rejection.HasStatus()
+}
+
+// isGuardrailError reports whether err is the error into which LiteLLM turns a guardrail's intervention.
+func isGuardrailError(err error) bool {
+	rejection, ok := errors.AsType[*provider.Rejection](err)
+	return ok && strings.Contains(strings.ToLower(rejection.Message), "violated guardrail policy")
 }
 
 // isFilteredWithoutOutput reports whether a response ended with a content filter's finish reason before any text or call.
@@ -86,6 +93,11 @@ func (d *guardrailDecoder) Take(data []byte, onText func(string)) (over bool, fa
 // refused reports whether the guardrail's action counts as a refusal. Every intervention does, unless the trace shows
 // that the guardrail only masked personal data.
 func (d *guardrailDecoder) refused() bool { return d.intervened && (d.blocked || !d.masked) }
+
+// GuardrailIntervened implements [Decoder].
+func (d *guardrailDecoder) GuardrailIntervened() bool {
+	return d.intervened || d.Decoder.GuardrailIntervened()
+}
 
 // Finished implements [endpoint.Answer]. A blocked response needs no finish reason.
 func (d *guardrailDecoder) Finished() bool { return d.Decoder.Finished() || (d.over && d.refused()) }
