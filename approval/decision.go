@@ -22,7 +22,7 @@ type Decision struct {
 	// CallID identifies the call. It may be empty if exactly one call is waiting.
 	CallID string
 	// Seen is the sequence number of the last journal record that the user has read. The decision does not
-	// apply to requests recorded after it; 0 disables this check.
+	// apply to requests recorded after it, and an approved write is not sent if a message follows it. 0 stands for the latest record.
 	Seen int64
 	// By names the user.
 	By string
@@ -71,12 +71,21 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 		ByTenant:  decision.Caller.Tenant,
 		DecidedBy: decision.DecidedBy,
 		Decider:   decision.decider(state),
+		Seen:      decision.seenOfMessages(state),
 		Why:       decision.Why,
 		Answer:    decision.Answer,
 		Arguments: decision.Arguments,
 		Context:   decision.Context,
 		Typed:     !decision.Relayed && len(decision.Answer) > 0 && call.Wait.Server == "" && !call.Wait.ForClient(),
 	}, nil
+}
+
+// seenOfMessages returns the decision's [journal.Resumed.Seen].
+func (d Decision) seenOfMessages(state *journal.State) int64 {
+	if d.Reason != journal.ReasonApproval || !d.Approved || state.UnreadSeq == 0 {
+		return 0
+	}
+	return min(cmp.Or(d.Seen, state.Seq), state.Seq)
 }
 
 // decider returns who has approved or denied a call: the Run's own user, or someone else. It returns "" for any other

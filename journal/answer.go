@@ -5,6 +5,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inputtool"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/messages"
@@ -59,11 +60,14 @@ func clientOutcome(content gjson.Result) ToolCallFinished {
 	}
 }
 
-// deniedOutcome returns the outcome "refused" for a call that the gate denied when a client process tried to claim it.
+// deniedOutcome returns the outcome "refused" for a call that was denied or stale when a client process tried to claim it.
 func deniedOutcome(decision Resumed) ToolCallFinished {
 	finished := failedOutcome(failure.KindApprovalDenied, decision.Why)
-	finished.Outcome = OutcomeRefused
 	finished.Verdict = VerdictDeny
+	if decision.Rule == stale.ByMessage { // the gate has not seen the call
+		finished = failedOutcome(failure.KindCancelled, decision.Why)
+	}
+	finished.Outcome = OutcomeRefused
 	finished.Rule = decision.Rule
 	return finished
 }

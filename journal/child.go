@@ -17,6 +17,8 @@ type Parent struct {
 	Agent string `json:"agent"`
 	// Root is the ID of the Run at the top of the tree.
 	Root string `json:"root"`
+	// RootSeq is the sequence number after which the root's records include the latest message that its model has not read, if any.
+	RootSeq int64 `json:"root_seq,omitempty"`
 	// Deadline is the parent's deadline at the time of the call. It also limits this Run.
 	Deadline time.Time `json:"deadline,omitzero"`
 	// ReservedMS is set if a Run above has limits.wrap_up. This Run then also reports before its time or budget runs out, and
@@ -61,6 +63,8 @@ type ChildFinished struct {
 	Unknown []UnknownWrite `json:"unknown,omitempty"`
 	// Writes describes the calls that took effect or may have, apart from read-only ones.
 	Writes []string `json:"writes,omitempty"`
+	// Stopped means that a write of the child or a descendant was refused, because the root had received a message.
+	Stopped bool `json:"stopped,omitempty"`
 	// Calls describes the same calls for [model.Message.Writes]. It is absent in Runs of older versions.
 	Calls []model.Write `json:"calls,omitempty"`
 	// WarningDetails and UnknownCalls are as in the child's [State], but may omit what the parent already has.

@@ -68,10 +68,12 @@ func finalOutcome(call Call, why *Error) Entry {
 		finished.Name = call.Started.Name
 		finished.Outcome = OutcomeError
 		finished.Result = unsentResult
+		finished.Unsent = true
 	case call.Wait != nil && call.Task == nil && !call.Delegated() && !call.Wait.ForClient():
 		finished.Name = call.Started.Name
 		finished.Outcome = OutcomeError
 		finished.Result = "The call was not executed: the required input or authorization was not provided."
+		finished.Unsent = call.Wait.Reason == ReasonAuthorization && !call.Lost
 	default:
 		finished.Name = call.Started.Name
 		finished.Outcome = OutcomeUnknown

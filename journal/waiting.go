@@ -82,6 +82,9 @@ func (s *State) decide(entry Resumed) string {
 		return fmt.Sprintf("call %s already has a decision", entry.CallID)
 	}
 	call.Decision = &entry
+	if entry.Reason == ReasonApproval {
+		call.SeenSeq = entry.Seen
+	}
 	if call.Wait.Deniable && !slices.Contains(s.Declined, call.Wait.Server) {
 		s.Declined = append(s.Declined, call.Wait.Server)
 	}

@@ -51,7 +51,7 @@ func (c *Call) Write() (model.Write, bool) {
 // failedBeforeSending reports whether the error of a started call shows that it never reached its tool. A call that loses
 // its connection after it was sent has an unknown outcome instead. An outline has no error, so it reports false.
 func (c *Call) failedBeforeSending() bool {
-	if c.Finished.Result == unsentResult {
+	if c.Finished.Unsent || c.Finished.Result == unsentResult {
 		return true
 	}
 	// A host tool may fail with any kind of error, and the polls of a task come after the call.

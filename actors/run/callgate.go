@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/trust"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/callcheck"
 	"github.com/psych-systems/psych-go/journal"
@@ -30,7 +31,7 @@ type checked = callcheck.Result
 
 // admit is the first check of a call that has not started, whether the model, a client or a program made it. It refuses
 // the call if its tool cannot be called (routeErr), has failed too often, or rejects the arguments, or if an approver
-// has denied it or its session is lost. Otherwise it passes the call to the gate, or starts it directly if there are
+// has denied it, its session is lost or it is stale. Otherwise it passes the call to the gate, or starts it directly if there are
 // neither checks for the tool nor limits shared with other Runs. logged is the call's recorded state, if any.
 func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, routeErr error) {
 	route := &call.route
@@ -60,6 +61,10 @@ func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, rou
 		c.refuseForLostSession(call)
 		return
 	}
+	if why := c.whyStale(call); why != nil {
+		c.finish(call, name, c.staleOutcome(call, why))
+		return
+	}
 	if !c.rules.checks(route.Tool) && !budget.SharesLimits(c.log, c.spec.Limits) {
 		call.executor().start(c, call)
 		return
@@ -81,8 +86,13 @@ func (c *callRunner) prepare(call *toolCall, next phase) {
 		shown = call.lastWait.Unknown
 		counting.Shown = call.lastWait.Reasons
 	}
+	var root *runstore.RootMessages
+	if counting.Started { // a first attempt is checked with the append of its start
+		root = c.rootToRead(call)
+	}
 	program := c.parentOf(call.id)
 	c.emit(prepareCall{
+		root:    root,
 		purpose: forCall(call.id),
 		server:  c.server(tool.Server),
 		Request: callcheck.Request{
@@ -199,7 +209,7 @@ func (c *callRunner) onFirstAttemptPrepared(call *toolCall, target *messages.Tar
 
 // onRetryPrepared sends a started call again, without asking for another approval. If err is a temporary outage, the call
 // may be postponed. It fails after any other error, or if the gate now denies it. It also fails if its tool needs approval
-// and has changed while the call waited.
+// and has changed while the call waited. A write that has come to need approval is refused, because a started call cannot wait for one.
 func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, result checked, err error, now time.Time) {
 	if c.postpone(call, err, now) {
 		return
@@ -219,6 +229,13 @@ func (c *callRunner) onRetryPrepared(call *toolCall, target *messages.Target, re
 	}
 	if decision.Err != nil {
 		finished := failed(decision.Err)
+		finished.Verdict = decision.Verdict
+		finished.Rule = decision.Rule
+		c.settle(call, call.startedAt, finished)
+		return
+	}
+	if decision.Verdict == journal.VerdictAsk && c.isUnsentWrite(call) && c.log.Call(call.id).Approval == nil {
+		finished := c.refusalOf(call, notSent("it has come to require approval while it waited; call it again"))
 		finished.Verdict = decision.Verdict
 		finished.Rule = decision.Rule
 		c.settle(call, call.startedAt, finished)

@@ -61,6 +61,7 @@ type (
 	appendDone struct {
 		records []journal.Record
 		at      time.Time
+		root    rootRead
 		err     error
 	}
 	othersDone struct {
@@ -71,6 +72,7 @@ type (
 		purpose purpose
 		target  *messages.Target
 		checked checked
+		root    rootRead
 		err     error
 	}
 	modelDone struct {

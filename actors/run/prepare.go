@@ -43,6 +43,9 @@ func (r *run) prepareCall(e prepareCall) {
 			if err == nil {
 				done.checked, err = checker.Commit(ctx, e.Request, done.checked)
 			}
+			if err == nil {
+				done.root = readRoot(ctx, checker.Journal, e.root)
+			}
 			return done, err
 		},
 		func(done targetDone, err error) any {

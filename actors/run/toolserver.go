@@ -37,7 +37,7 @@ func (c *callRunner) sendToServer(call *toolCall, now time.Time) {
 	if call.task == nil { // a poll has no arguments
 		var err error
 		if files, err = fileref.Current(c.sentFiles(call), c.log.Files); err != nil {
-			c.settle(call, now, failed(err))
+			c.settleUnsent(call, now, failed(err))
 			return
 		}
 	}
@@ -149,7 +149,9 @@ func (c *callRunner) onCallDone(done *messages.CallDone) {
 		}
 	}
 	if c.parentOf(call.id) != "" {
-		c.settleResponse(call, done, now, outcomeInProgram(call.route.Tool, done))
+		finished := outcomeInProgram(call.route.Tool, done)
+		finished.Unsent = unsent
+		c.settleResponse(call, done, now, finished)
 		return
 	}
 	if wait := c.waits.requestedBy(done, call, now); wait != nil {
@@ -163,7 +165,9 @@ func (c *callRunner) onCallDone(done *messages.CallDone) {
 			return
 		}
 	}
-	c.settleResponse(call, done, now, outcomeOf(done, c.client == nil))
+	finished := outcomeOf(done, c.client == nil)
+	finished.Unsent = unsent
+	c.settleResponse(call, done, now, finished)
 }
 
 // postpone schedules a later attempt at a call that could not be sent. It returns false if the call is not
@@ -207,6 +211,7 @@ func (c *callRunner) resend(call *toolCall, delay time.Duration) {
 		server:  c.server(call.route.Tool.Server),
 		after:   delay,
 		stale:   call.rekeys > 0,
+		root:    c.rootToRead(call),
 	})
 }
 

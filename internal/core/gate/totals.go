@@ -34,6 +34,12 @@ func HasTotal(rules []approval.Rule) bool {
 	return slices.ContainsFunc(rules, func(rule approval.Rule) bool { return rule.Total != nil })
 }
 
+// HasTotal reports whether any of the custom rules has a total.
+func (r Rules) HasTotal() bool {
+	hasTotals := func(list *List) bool { return list != nil && len(list.totals) > 0 }
+	return hasTotals(r.Process.custom) || hasTotals(r.Tenant)
+}
+
 // CloneRules returns a copy of rules that shares no memory with them.
 func CloneRules(rules []approval.Rule) []approval.Rule {
 	rules = slices.Clone(rules)
@@ -265,7 +271,7 @@ func (t Tally) Count(ctx context.Context, decision Decision) (Decision, error) {
 	}
 	isApproved := t.Approved && LiftsTotals(t.Shown, decision.Reasons)
 	isHeld := decision.Verdict == journal.VerdictAsk && !isApproved
-	call := totals.Call{Scope: t.Scope, At: t.Now, CheckOnly: t.CheckOnly || isHeld}
+	call := totals.Call{Scope: t.Scope, ID: totals.CallID(t.Call), At: t.Now, CheckOnly: t.CheckOnly || isHeld}
 	// An approver may edit a call that was counted just before a crash, and its day may pass before it is sent. It must
 	// then be counted again, so the key also covers the day and the amounts.
 	key := stable.Format("%q %s", t.Call, totals.Day(t.Now).Name)

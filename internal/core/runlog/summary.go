@@ -64,6 +64,15 @@ func Fold(ctx context.Context, store journal.Store, id string, retained func() i
 	return foldAfter(ctx, store, id, 0, journal.DetailOutline, retained, add)
 }
 
+// ObserveAfter passes the outlines of the records after a sequence number to observe, which must not keep them.
+func ObserveAfter(ctx context.Context, store journal.Store, id string, after int64, observe func(journal.Record)) error {
+	defer memory.From(ctx).ForOutline()()
+	return foldAfter(ctx, store, id, after, journal.DetailOutline, func() int64 { return 0 }, func(record journal.Record) (bool, error) {
+		observe(record)
+		return true, nil
+	})
+}
+
 // FoldOwn passes the records that a summary covers to add, without reading the history that the Run has inherited from
 // its conversation. The records up to the one with that history are outlines, so their attachments may lack both data
 // and size. The later ones are abridged. first is the Run's first record, as [Retain] has observed it, and retained is

@@ -119,6 +119,9 @@ func (NoInternal) CountCall(context.Context, totals.Call) ([]totals.Amount, erro
 	return nil, Unsupported("rules with a total")
 }
 
+// UncountCalls does nothing.
+func (NoInternal) UncountCalls(context.Context, messages.Scope, []totals.CallID) error { return nil }
+
 // CorrectTotal fails, because such a store has no audit log.
 func (NoInternal) CorrectTotal(context.Context, totals.Correction) (totals.Amount, error) {
 	return 0, Unsupported("corrections of totals")

@@ -18,6 +18,8 @@ type Memory struct {
 	mu      sync.Mutex
 	totals  map[memoryKey]memoryRow
 	counted map[string]memoryRow
+	// receipts holds what each call has added to each total.
+	receipts map[CallID]map[memoryKey]memoryRow
 	// swept is the day on which CountCall last deleted expired data.
 	swept string
 }
@@ -43,6 +45,7 @@ func (m *Memory) CountCall(ctx context.Context, call Call) ([]Amount, error) {
 	if m.totals == nil {
 		m.totals = map[memoryKey]memoryRow{}
 		m.counted = map[string]memoryRow{}
+		m.receipts = map[CallID]map[memoryKey]memoryRow{}
 	}
 	day := Day(call.At)
 	if day.Name > m.swept && !m.KeepsExpired { // a program with a store in memory may never call Sweep
@@ -61,15 +64,41 @@ func (m *Memory) CountCall(ctx context.Context, call Call) ([]Amount, error) {
 		return used, nil
 	}
 	m.counted[call.Key] = memoryRow{owner: call.Scope, changed: call.At, expiry: day.Expiry()}
+	if m.receipts[call.ID] == nil {
+		m.receipts[call.ID] = map[memoryKey]memoryRow{}
+	}
+	receipts := m.receipts[call.ID]
 	for i, charge := range call.Charges {
-		m.totals[memoryKey{tenant, charge.ID}] = memoryRow{
+		key := memoryKey{tenant, charge.ID}
+		added := charge.AddedTo(used[i])
+		m.totals[key] = memoryRow{
 			owner:   messages.Scope{Tenant: tenant, Principal: charge.Principal},
-			amount:  min(used[i]+charge.Amount, Ceiling),
+			amount:  used[i] + added,
 			changed: call.At,
 			expiry:  charge.Expiry,
 		}
+		receipts[key] = memoryRow{owner: call.Scope, amount: receipts[key].amount + added, changed: call.At, expiry: charge.Expiry}
 	}
 	return used, nil
+}
+
+// UncountCalls implements [Store].
+func (m *Memory) UncountCalls(_ context.Context, scope messages.Scope, ids []CallID) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, id := range ids {
+		for key, receipt := range m.receipts[id] {
+			if receipt.owner != scope {
+				continue
+			}
+			delete(m.receipts[id], key)
+			if total, exists := m.totals[key]; exists {
+				total.amount = max(total.amount-receipt.amount, 0)
+				m.totals[key] = total
+			}
+		}
+	}
+	return nil
 }
 
 // Totals implements [Store].
@@ -108,6 +137,10 @@ func (m *Memory) delete(selects func(memoryRow) bool) int64 {
 	before := len(m.totals) + len(m.counted)
 	maps.DeleteFunc(m.totals, func(_ memoryKey, row memoryRow) bool { return selects(row) })
 	maps.DeleteFunc(m.counted, func(_ string, row memoryRow) bool { return selects(row) })
+	maps.DeleteFunc(m.receipts, func(_ CallID, receipts map[memoryKey]memoryRow) bool {
+		maps.DeleteFunc(receipts, func(_ memoryKey, row memoryRow) bool { return selects(row) })
+		return len(receipts) == 0
+	})
 	return int64(before - len(m.totals) - len(m.counted))
 }
 

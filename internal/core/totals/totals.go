@@ -5,6 +5,7 @@ package totals
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -115,10 +116,23 @@ type Charge struct {
 // Exceeds reports whether the charge must be rejected, given the amount of its total that is used.
 func (c Charge) Exceeds(used Amount) bool { return !c.Waived && used+c.Amount > c.Max }
 
+// AddedTo returns how much the charge raises its total, given the amount that is used. A total stops growing at [Ceiling].
+func (c Charge) AddedTo(used Amount) Amount { return min(c.Amount, Ceiling-used) }
+
+// CallID identifies a tool call among those of all Runs, and is the same in every process.
+type CallID string
+
+// NewCallID returns the ID of a Run's call. Some models use the same call IDs in every turn, and a deleted Run's ID can be
+// used again, so it also covers the turn and the Run's start.
+func NewCallID(runID string, startedAt time.Time, turn int, callID string) CallID {
+	return CallID(fmt.Sprint(runID, " ", startedAt.UnixNano(), " ", turn, " ", callID))
+}
+
 // Call is a request to add the charges of one tool call.
 type Call struct {
 	Scope messages.Scope
-	// Key identifies the call. A store that has counted it does not count it again on the same day.
+	ID    CallID
+	// Key identifies the call with these charges. A store that has counted it does not count it again on the same day.
 	Key     string
 	At      time.Time
 	Charges []Charge
@@ -174,6 +188,8 @@ type Deletion struct {
 // Store keeps the totals of rules, and the usage that budgets per user limit.
 type Store interface {
 	Counter
+	// UncountCalls subtracts what CountCall has added for a Scope's calls, atomically and only once. No total falls below zero.
+	UncountCalls(ctx context.Context, scope messages.Scope, ids []CallID) error
 	// Totals lists, in order, up to limit of a Scope's totals that follow after. An empty principal selects the whole
 	// tenant.
 	Totals(ctx context.Context, scope messages.Scope, after ID, limit int) ([]Total, error)

@@ -170,6 +170,9 @@ func (s *Scheduler) update(ctx context.Context, e inspect) (*runlog.Summary, []j
 		if _, conflict := errors.AsType[*journal.Conflict](err); (err != nil && !conflict) || (e.handle != nil && isAhead(err)) {
 			return nil, nil, err
 		}
+		if err == nil {
+			_ = runstore.UnsentIn(&summary.State, entries).Uncount(ctx, s.deps.Store) // the outcomes are stored in any case
+		}
 		if err == nil && e.cancel {
 			standing, _ := summary.Standing.After(records)
 			wakeup.Send(ctx, s.deps.Store, wakeup.For(e.id, summary.Started, standing))

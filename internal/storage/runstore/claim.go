@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -51,7 +52,7 @@ type Result struct {
 // records the call's outcome as unknown.
 //
 // The rules may have changed while the call waited, so each new claimant takes the call through the gate again. If the
-// gate denies it, the attempt fails and the call is refused. A renewal is not checked, because the function is running.
+// gate denies it, or it is a stale write, the attempt fails and the call is refused. A renewal is not checked, because the function is running.
 func Claim(ctx context.Context, store journal.Store, id string, claimant Claimant, lease time.Duration) (wait journal.Suspended, until time.Time, _ error) {
 	var ended error // the reason why this attempt has ended the call instead of claiming it
 	err := write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
@@ -79,12 +80,10 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 			return []journal.Entry{lostResult(*call)}, nil
 		}
 		if call.Claim == nil || call.Claim.Claimant != claimant.ID {
-			rules := claimant.Checks.rules(state.Started.Scope.Tenant).For(state.Started)
-			decision, err := claimant.Checks.decide(ctx, store, state, rules, call.CallID, wait.Arguments)
+			decision, err := claimant.recheck(ctx, store, state, call)
 			if err != nil {
 				return nil, err
 			}
-			decision = decision.Recheck(wait.Name)
 			if decision.Err != nil {
 				ended = fmt.Errorf("call %s is refused: %w", call.CallID, decision.Err)
 				return []journal.Entry{deniedResult(call.CallID, decision)}, nil //nolint:nilerr // the denial is recorded first, and ended reports it
@@ -100,6 +99,16 @@ func Claim(ctx context.Context, store journal.Store, id string, claimant Claiman
 		err = failure.New(failure.KindInvalidArguments, ended.Error(), errcode.NotWaiting)
 	}
 	return wait, until, err
+}
+
+// recheck decides whether a waiting call may still be executed. The result has an error if it may not.
+func (c Claimant) recheck(ctx context.Context, store journal.Store, state *journal.State, call *journal.Call) (gate.Decision, error) {
+	if runlog.IsWrite(*call.Wait) && state.UnreadSeq > call.SeenSeq {
+		return gate.Decision{Rule: stale.Message.Rule, Err: stale.Message.Err}, nil
+	}
+	rules := c.Checks.rules(state.Started.Scope.Tenant).For(state.Started)
+	decision, err := c.Checks.decide(ctx, store, state, rules, call.CallID, call.Wait.Arguments)
+	return decision.Recheck(call.Wait.Name), err
 }
 
 // ReturnResult records the result of a call that the claimant has executed. It fails unless that claimant made the

@@ -51,8 +51,10 @@ func (s internal) CountCall(ctx context.Context, call totals.Call) (used []total
 		}
 		var updates []Query
 		for i, charge := range call.Charges {
-			args := append(totalArgs(call.Scope.Tenant, charge.ID), int64(min(used[i]+charge.Amount, totals.Ceiling)))
+			added := charge.AddedTo(used[i])
+			args := append(totalArgs(call.Scope.Tenant, charge.ID), int64(used[i]+added))
 			updates = append(updates, Query{Statement{`UPDATE psych_journal.rule_totals SET amount = $7` + whereTotal, args}, Into()})
+			updates = append(updates, insertReceipt(call, charge, added))
 		}
 		return QueryAll(ctx, tx, updates...)
 	})
