@@ -2,6 +2,7 @@ package run
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -67,6 +68,27 @@ func outcomeOf(done *messages.CallDone, forModel bool) journal.ToolCallFinished 
 		}
 	}
 	return finished
+}
+
+// missedTool reports whether the pool's response shows that a call has not reached its tool. CallDone.Sent does not suffice,
+// because it is also false for a JSON-RPC error, which a server may return after the tool has done a part of its work.
+func missedTool(done *messages.CallDone) bool {
+	if done.GetSent() || done.GetResult() != nil {
+		return false
+	}
+	return done.GetStaleKey() || slices.Contains(failuresBeforeTool, failure.KindOf(done.GetFailure().Err()))
+}
+
+var failuresBeforeTool = []failure.Kind{
+	failure.KindMcpServerUnreachable,
+	failure.KindBusy,
+	failure.KindDeadlineExceeded,
+	failure.KindCancelled,
+	failure.KindCredentialNotFound,
+	failure.KindAuthorizationRequired,
+	failure.KindInsufficientScope,
+	failure.KindAccessDenied,
+	failure.KindEgressDenied,
 }
 
 func requestOf(request *messages.McpRequest) journal.MCPRequest {

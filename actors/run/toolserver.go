@@ -150,7 +150,7 @@ func (c *callRunner) onCallDone(done *messages.CallDone) {
 	}
 	if c.parentOf(call.id) != "" {
 		finished := outcomeInProgram(call.route.Tool, done)
-		finished.Unsent = unsent
+		finished.Unsent = missedTool(done)
 		c.settleResponse(call, done, now, finished)
 		return
 	}
@@ -166,7 +166,7 @@ func (c *callRunner) onCallDone(done *messages.CallDone) {
 		}
 	}
 	finished := outcomeOf(done, c.client == nil)
-	finished.Unsent = unsent
+	finished.Unsent = missedTool(done)
 	c.settleResponse(call, done, now, finished)
 }
 
