@@ -10,7 +10,11 @@ import (
 // the messages as they are stored, and uses nothing that the Run has derived from them.
 
 // simMessages counts the messages that the root has received, and those of them that its model has read.
-type simMessages struct{ stored, read int }
+type simMessages struct {
+	stored, read int
+	// seqs holds the sequence number of each.
+	seqs []int64
+}
 
 // staleTruth is what had happened when a call was decided, and when it was last checked.
 type staleTruth struct {
@@ -27,6 +31,11 @@ func (r *simRun) observeForStale(entry journal.Entry) {
 	switch entry := entry.(type) {
 	case journal.MessageReceived:
 		r.messages.stored++
+		r.messages.seqs = append(r.messages.seqs, r.state.Seq)
+	case journal.Resumed:
+		if entry.Reason == journal.ReasonApproval {
+			r.truth(entry.CallID).seenMessages, _ = slices.BinarySearch(r.messages.seqs, entry.Seen+1)
+		}
 	case journal.TurnStarted:
 		if r.id == simRoot {
 			r.messages.read = r.messages.stored
@@ -75,7 +84,7 @@ func (r *simRun) noteLastStep(callID string) { r.truth(callID).dueMessages = r.m
 // only the retry can give it a known outcome.
 func (r *simRun) checkNotStale(truth *callTruth) {
 	switch {
-	case truth.isRead() || truth.lostOwner:
+	case truth.isRead() || truth.lostOwner || truth.repeats > 0:
 	case truth.dueMessages > max(r.messages.read, truth.seenMessages):
 		violate("a write was sent after a message that its decider had not seen", "%s", r.describe(truth))
 	case truth.followsDenial && !truth.isApproved:
