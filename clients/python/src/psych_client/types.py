@@ -448,6 +448,7 @@ class Parent(TypedDict):
     call_id: str
     agent: str
     root: str
+    root_seq: NotRequired[int]
     declined: NotRequired[list[str]]
     deadline: NotRequired[str]
     reserved_ms: NotRequired[int]
@@ -1141,6 +1142,7 @@ ToolCallFinished = TypedDict("ToolCallFinished", {
     "tool": NotRequired[str],
     "class": NotRequired[str],
     "arguments": NotRequired[Any],
+    "unsent": NotRequired[bool],
     "retry_after_ms": NotRequired[int],
     "duration_ms": int,
     "session": NotRequired[str],
@@ -1176,6 +1178,7 @@ class ChildFinished(TypedDict):
     labels: NotRequired[list[Label]]
     unknown: NotRequired[list[UnknownWrite]]
     writes: NotRequired[list[str]]
+    stopped: NotRequired[bool]
     calls: NotRequired[list[Write]]
     warning_details: NotRequired[list[RunWarning]]
     unknown_calls: NotRequired[list[UnknownCall]]
@@ -1277,6 +1280,7 @@ class Resumed(TypedDict):
     decided_by: NotRequired[str]
     sent_files: NotRequired[list[FileChange]]
     decider: NotRequired[Literal["user", "other"]]
+    seen: NotRequired[int]
     why: NotRequired[str]
     answer: NotRequired[Any]
     arguments: NotRequired[Any]
