@@ -27,3 +27,26 @@ func TestLooksLikeValue(t *testing.T) {
 		}
 	}
 }
+
+func TestIsSecretSetting(t *testing.T) {
+	const long = "q7Zk2Lw9XbT4mRv8"
+	for _, name := range []string{
+		"X-API-Key", "apikey", "GITHUB_TOKEN", "GITHUB_TOKEN_2", "PGPASSWORD", "clientSecret", "SECRET_KEY_BASE", "Cookie", "X-Auth", "MYSQL_PWD",
+	} {
+		if !secretname.IsSecretSetting(name, long) || !secretname.IsSecretSetting(name, "/"+long) {
+			t.Errorf("%s is not taken for a secret", name)
+		}
+		for _, value := range []string{"", long[1:], "/run/secrets/service-account.json"} {
+			if secretname.IsSecretSetting(name, value) {
+				t.Errorf("%s: %s is taken for a secret", name, value)
+			}
+		}
+	}
+	for _, name := range []string{
+		"X-Region", "X-Workspace-Id", "Idempotency-Key", "X-Key-Id", "TOKEN_URL", "PUBLIC_KEY", "MAX_TOKENS", "MONKEY", "X-Auth-User", "PWD", "PATH", "KEYCLOAK_REALM",
+	} {
+		if secretname.IsSecretSetting(name, long) {
+			t.Errorf("%s is taken for a secret", name)
+		}
+	}
+}

@@ -55,3 +55,24 @@ func Address(canonical string) string {
 	address, _, _ := strings.Cut(canonical, "?")
 	return Mask(address, address)
 }
+
+// Keys returns the path segments and query values of a URL that may be keys: those that are long, and are not just
+// words. u may be nil.
+func Keys(u *url.URL) []string {
+	if u == nil {
+		return nil
+	}
+	parts := strings.Split(u.Path, "/")
+	for _, values := range u.Query() {
+		parts = append(parts, values...)
+	}
+	return slices.DeleteFunc(parts, func(part string) bool { return len(part) <= maxShownSegment || isWords(part) })
+}
+
+// isWords reports whether a text consists of short lower-case words, as "customer-support-desk" does.
+func isWords(text string) bool {
+	words := strings.FieldsFunc(text, func(r rune) bool { return r == '-' || r == '_' || r == '.' })
+	return !slices.ContainsFunc(words, func(word string) bool {
+		return len(word) > maxShownSegment || strings.ContainsFunc(word, func(r rune) bool { return r < 'a' || r > 'z' })
+	})
+}
