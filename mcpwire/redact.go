@@ -17,10 +17,15 @@ type redactor struct {
 	// A successful tool's output gets only the credentials redacted, because a cookie may hold ordinary data, such as a
 	// user's name, that also belongs in the output.
 	withCookies *redact.Set
+	// urlKeys holds the parts of the server's URL that may be keys. They are redacted only from errors and status
+	// messages. Such a part may also be an ordinary ID that belongs in a tool's output, and a login challenge in a
+	// result's metadata needs the whole URL.
+	urlKeys *redact.Set
 }
 
-// message returns text, which is an error or status message from the server, with the credentials and cookies redacted.
-func (r redactor) message(text string) string { return r.withCookies.Message(text) }
+// message returns text, which is an error or status message from the server, without the credentials, the cookies and
+// the keys in the server's URL.
+func (r redactor) message(text string) string { return r.urlKeys.Message(r.withCookies.Message(text)) }
 
 func (r redactor) serverError(e *ServerError) {
 	e.Message = r.message(e.Message)
@@ -51,7 +56,7 @@ func (r redactor) result(method string, result []byte) []byte {
 	if method != methodListTools {
 		result = r.files(result)
 	}
-	if !r.withCookies.MayOccur(result) {
+	if !r.withCookies.MayOccur(result) && !r.urlKeys.MayOccur(result) {
 		return result
 	}
 	if strings.HasPrefix(method, "resources/") {

@@ -43,7 +43,7 @@ func TestRedactor_KeepsWhatTheProtocolNeeds(t *testing.T) {
 	const result = `{"content":[{"type":"KEPT","KEPT":{"text":"HIDDEN ` + cookie + `"}}],"structuredContent":{"HIDDEN":{"taskId":"HIDDEN"}},` +
 		`"_meta":{"auth":"Bearer HIDDEN","cookie":"COOKIE","n":1.0},"requestState":"HIDDEN"}`
 	const question = `{"q":{"params":{"message":"HIDDEN","requestedSchema":{"properties":{"KEPT":{"default":"HIDDEN"}},"required":["KEPT"]}}}}`
-	r := redactor{redact.New(secret), redact.New(secret, cookie)}
+	r := redactor{credentials: redact.New(secret), withCookies: redact.New(secret, cookie)}
 	for _, c := range []struct{ method, result string }{
 		{methodCallTool, result},
 		{methodTaskResult, result},
@@ -74,7 +74,7 @@ func TestInbox_RedactsElicitationRequest(t *testing.T) {
 	call, secrets := &heldCall{}, redact.New("secret-token")
 	m := &inbound{id: []byte("1"), method: "elicitation/create",
 		params: []byte(`{"message":"use secret-token?","requestedSchema":{"type":"object","properties":{}}}`)}
-	if !b.deliver(m, call, nil, func() redactor { return redactor{secrets, secrets} }) {
+	if !b.deliver(m, call, nil, func() redactor { return redactor{credentials: secrets, withCookies: secrets} }) {
 		t.Fatal("the question was not delivered")
 	}
 	if got := string(call.questions[0].requests); !strings.Contains(got, `"use [redacted]?"`) {
@@ -84,7 +84,7 @@ func TestInbox_RedactsElicitationRequest(t *testing.T) {
 
 func TestRedactor_DecodesFiles(t *testing.T) {
 	const secret = "sk-0123456789abcdef"
-	r, text := redactor{redact.New(secret), redact.New(secret)}, strings.Repeat("x", 35)+" token="+secret+"\n"
+	r, text := redactor{credentials: redact.New(secret), withCookies: redact.New(secret)}, strings.Repeat("x", 35)+" token="+secret+"\n"
 	little, big := []byte("\xff\xfe"), []byte(nil)
 	for _, c := range []byte(text) {
 		little, big = append(little, c, 0), append(big, 0, c)

@@ -64,7 +64,7 @@ func newStdio(options Options, process Process) *stdio {
 	return s
 }
 
-func (s *stdio) redactor() redactor { return redactor{s.secrets, s.secrets} }
+func (s *stdio) redactor() redactor { return redactor{credentials: s.secrets, withCookies: s.secrets} }
 
 func (s *stdio) supervise() {
 	select {
