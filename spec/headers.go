@@ -20,10 +20,13 @@ const (
 	maxHeaderValue      = 8 << 10
 )
 
+const literalSecretProblem = "cannot be a literal, because a Spec holds no secret; use {credential: NAME}"
+
 // HeaderValue is the value of a request header. Exactly one field is set. In a file it is
 // a string, or {credential: NAME}.
 type HeaderValue struct {
-	// Value is a literal. It is stored with every Run, so it must not be a secret.
+	// Value is a literal. It is stored with every Run, so a value of 16 or more bytes is rejected if the header has a
+	// secret's name, such as X-API-Key.
 	Value string `yaml:"value"`
 	// Credential names the secret that is sent as the whole value.
 	Credential string `yaml:"credential"`
@@ -159,7 +162,7 @@ func (v HeaderValue) problem(header string) string {
 			return "has an invalid credential: it " + fault
 		}
 	case header == authorizationHeader:
-		return "cannot be a literal, because a Spec holds no secret; use {credential: NAME}"
+		return literalSecretProblem
 	case len(v.Value) > maxHeaderValue || !printable(v.Value, "") || strings.TrimSpace(v.Value) != v.Value:
 		return "must be one line of at most 8 KiB, without leading or trailing spaces"
 	}

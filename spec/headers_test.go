@@ -49,3 +49,37 @@ func TestHeaders_EquivalentFormsShareVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestHeaders_LiteralSecretIsRejectedUnlessItIsStored(t *testing.T) {
+	const key = "hidden-q7Zk2Lw9XbT4mRv8"
+	const want = "header X-API-Key cannot be a literal, because a Spec holds no secret; use {credential: NAME}"
+	headers := "headers: {X-API-Key: " + key + "}"
+	errs := map[string]error{}
+	for name, text := range map[string]string{
+		"server":    serverWith(headers),
+		"peer":      "{name: s, model: m, peers: [{name: p, url: 'https://example.com/', " + headers + "}]}",
+		"sub-agent": "{name: s, model: m, agents: [{name: a, description: d, spec: " + serverWith(headers) + "}]}",
+		"JSON":      `{"name": "s", "model": "m", "mcp_servers": [{"name": "a", "url": "https://example.com/", "headers": {"X-API-Key": "` + key + `"}}]}`,
+	} {
+		_, errs[name] = spec.Parse("f", []byte(text))
+	}
+	_, errs["Go"] = spec.New(spec.Spec{Name: "s", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{
+		{Name: "a", URL: "https://example.com/", Headers: map[string]spec.HeaderValue{"X-API-Key": {Value: key}}},
+	}})
+	for name, err := range errs {
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: error = %v", name, err)
+		}
+	}
+
+	harmless, err := spec.Parse("f", []byte(serverWith("headers: {X-API-Key: '<demo>', X-Workspace: "+key+"}")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// An older release has stored this, and the store has escaped the brackets.
+	stored := strings.NewReplacer("demo", key, "<", `\u003c`).Replace(string(harmless.Canonical()))
+	version, err := spec.Parse("stored", []byte(stored))
+	if err != nil || version.Spec().MCPServers[0].Headers["X-Api-Key"].Value != "<"+key+">" {
+		t.Errorf("the stored Spec is %s: %v", version.Canonical(), err)
+	}
+}

@@ -27,6 +27,9 @@ func ParseWithFiles(file string, data []byte, read func(path string) ([]byte, er
 		return Version{}, err
 	}
 	parsed, err := version(written)
+	if p.literalSecret != nil && !parsed.isStoredForm(data) {
+		return Version{}, p.literalSecret
+	}
 	if err == nil && p.hasInstructionsFile {
 		// A resumed Run reads the canonical form back, and the text may have made it exceed the reader's limits.
 		if _, err := document.Decode(file+" with its instructions_file", parsed.canonical, &Spec{}); err != nil {
@@ -49,6 +52,8 @@ type parser struct {
 	skills     map[string][]skill.Found
 	skillBytes int64
 	warnings   []string
+	// literalSecret is the error for the first header that seems to hold a secret, or nil.
+	literalSecret error
 }
 
 // parse decodes and validates a file whose Spec is depth levels below the root. name is the Spec's default name.
@@ -68,6 +73,11 @@ func (p *parser) parse(file string, data []byte, name string, depth int) (writte
 	written.Name = cmp.Or(written.Name, name)
 	found := validateAt(written, depth)
 	checkFileValues(source, "$", written, &found)
+	if p.literalSecret == nil {
+		var literals document.Problems
+		findLiteralSecrets("$", written, &literals)
+		p.literalSecret = source.First(literals)
+	}
 	return written, source.First(found)
 }
 

@@ -74,7 +74,9 @@ func checkFileValues(source *document.Source, path string, written Spec, found *
 // field's path.
 func New(written Spec) (Version, error) {
 	written = written.withStandardSpellings()
-	if found := validate(written); len(found) > 0 {
+	found := validate(written)
+	findLiteralSecrets("$", written, &found)
+	if len(found) > 0 {
 		return Version{}, failure.New(failure.KindSpecInvalid,
 			strings.TrimPrefix(found[0].Path, "$.")+": "+found[0].Sentence, nil)
 	}
