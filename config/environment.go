@@ -19,6 +19,9 @@ var homeRelative = lazyregexp.New(`^(?i:sqlite3?:/*)?~[/\\]`)
 // allowed in them.
 var passedThroughPath = lazyregexp.New(`\.command\[[1-9]|\.(env|describe|headers|extra_body)[.\[]`)
 
+// endpointPath matches the field that holds a model endpoint's URL.
+var endpointPath = lazyregexp.New(`^\$\.(model|models\b.+)\.base_url$`)
+
 // expandEnvironment expands the environment references in the value at a document path.
 func expandEnvironment(path, value string) (string, error) {
 	if envref.Contains(value) && secretNamePath.MatchString(path) {
@@ -28,7 +31,12 @@ func expandEnvironment(path, value string) (string, error) {
 	if envref.HasUnclosed(value) {
 		return "", errors.New(`a reference has no closing "}"; write $${ for a literal ${`)
 	}
+	isEndpointVariable := envref.Contains(value) && endpointPath.MatchString(path)
 	value, err := envref.Expand(value, os.LookupEnv)
+	if err == nil && value == "" && isEndpointVariable {
+		// An empty base_url selects the vendor's endpoint, which would get a private gateway's prompts and key.
+		return "", errors.New("the variable is empty; set it, or omit base_url to use the API's public endpoint")
+	}
 	if homeRelative.MatchString(value) && !passedThroughPath.MatchString(path) {
 		return "", errors.New(`"~" is not expanded; write ${HOME}, or ./~ for a directory of that name`)
 	}

@@ -85,3 +85,20 @@ func TestParse_RejectsUnexpandedPaths(t *testing.T) {
 		}
 	}
 }
+
+func TestParse_EmptyVariableDoesNotSelectTheVendor(t *testing.T) {
+	t.Setenv("EMPTY", "")
+	for _, text := range []string{"model: {base_url: '${EMPTY}'}", "model: {base_url: '${UNSET:-}'}", "models: {a.b: {base_url: '${EMPTY}'}}"} {
+		if _, err := config.Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), "base_url: the variable is empty; set it") {
+			t.Errorf("%s: error = %v", text, err)
+		}
+	}
+	for _, text := range []string{
+		"model: {base_url: '${EMPTY:-https://api.openai.com/v1}'}",
+		"{model: {credential: key}, launchers: {a: {command: [x], env: {base_url: '${EMPTY}'}}}}",
+	} {
+		if got, err := config.Parse("f", []byte(text)); err != nil || got.Model.BaseURL != "https://api.openai.com/v1" {
+			t.Errorf("%s: got %+v, %v", text, got.Model, err)
+		}
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/launcher"
 )
@@ -42,19 +43,23 @@ func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]laun
 // data, such as the secrets file or a SQLite store.
 func (w written) validateHidden(file string, launchers map[string]launcher.Config, found *document.Problems) {
 	private := []string{w.Secrets.File, w.TokenStore.Path}
-	if w.Store != nil {
+	if w.Store == nil {
+		private = append(private, inventory.DefaultStore)
+	} else {
 		private = append(private, w.Store.Path)
+	}
+	if w.Cluster != nil {
+		private = append(private, w.Cluster.TLS.Key)
 	}
 	if w.HTTP != nil {
 		private = append(private, w.HTTP.Tokens, w.HTTP.TLS.Key)
 	}
 	for _, name := range private {
-		path, err := filepath.Abs(resolvePath(file, name))
-		if name == "" || err != nil {
+		if name == "" {
 			continue
 		}
-		if mount := stdio.SharedPath(path, launchers); mount != "" {
-			found.Add("$.launchers", "mounting %s would let stdio servers read %s; mount a directory that does not contain it", mount, name)
+		if err := stdio.CheckHidden(resolvePath(file, name), launchers); err != nil {
+			found.Add("$.launchers", "%v", err)
 		}
 	}
 }

@@ -51,11 +51,12 @@ func (Config) WhyNot(field string) string {
 
 // Value is the value of an environment variable: a literal or a secret.
 type Value struct {
-	// Value is the same for every Scope and is not redacted.
+	// Value is the same for every Scope. It is redacted only if it has 16 or more bytes and the variable has a secret's
+	// name, such as GITHUB_TOKEN.
 	Value string `yaml:"value"`
 	// Credential is the name of a secret, which is resolved for the process's Scope.
 	Credential string `yaml:"credential"`
-	// Redact, if false, leaves the credential's value in results and logs. Use it for a setting that is no secret, such
+	// Redact, if false, leaves the value in results and logs. Use it for a setting that is no secret, such
 	// as the user's address. The default is true.
 	Redact *bool `yaml:"redact"`
 }

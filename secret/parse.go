@@ -65,6 +65,8 @@ type parsedFile struct {
 	entry
 	references []referringSecret
 	warnings   []string
+	// files holds the paths of the {file: PATH} references.
+	files []string
 }
 
 func parseFile(path string, data []byte) (parsedFile, []error, error) {

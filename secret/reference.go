@@ -72,7 +72,11 @@ func (r *fileReader) referenceOf(node ast.Node) reference {
 	case kind == "template":
 		return fromTemplate(value)
 	case kind == "file":
-		return func() (string, error) { return readReferencedFile(filepath.Dir(r.path), value) }
+		dir := filepath.Dir(r.path)
+		if path, err := referencedPath(dir, value); err == nil { // otherwise the lookup of the secret reports it
+			r.files = append(r.files, path)
+		}
+		return func() (string, error) { return readReferencedFile(dir, value) }
 	default:
 		return nil
 	}
@@ -95,15 +99,21 @@ func fromTemplate(template string) reference {
 	}
 }
 
+// referencedPath returns the path of a {file: PATH} reference in a secrets file in dir.
+func referencedPath(dir, written string) (string, error) {
+	path, err := envref.Expand(written, lookupNonEmpty)
+	if err != nil || filepath.IsAbs(path) {
+		return path, err
+	}
+	return filepath.Join(dir, path), nil
+}
+
 // readReferencedFile reads the file of a {file: PATH} reference. Its errors omit the path, because tenants can
 // see them. A file may be missing or incomplete while it is rotated, so those errors wrap [ErrUnavailable].
 func readReferencedFile(dir, path string) (string, error) {
-	path, err := envref.Expand(path, lookupNonEmpty)
+	path, err := referencedPath(dir, path)
 	if err != nil {
 		return "", err
-	}
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, path)
 	}
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe would block
 		return "", errors.New("the referenced file is not a regular file")

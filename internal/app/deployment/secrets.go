@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -26,12 +27,28 @@ func (d *Deployment) openSecrets() error {
 	if err := d.CheckSecrets(); errors.Is(err, secret.ErrUnavailable) {
 		return err
 	}
+	if err := d.checkSecretFilesHidden(); err != nil {
+		return err
+	}
 	if name := d.Config.Secrets.IdentityKey; name != "" {
 		key, err := d.processSecret(name)
 		if err != nil {
 			return d.Errorf("secrets.identity_key cannot be used: %v", err)
 		}
 		d.createResolvers(key)
+	}
+	return nil
+}
+
+// checkSecretFilesHidden fails if a launcher mounts a file to which the secrets file refers with {file: PATH}.
+func (d *Deployment) checkSecretFilesHidden() error {
+	if d.secretsFile == nil {
+		return nil
+	}
+	for _, path := range d.secretsFile.ReferencedFiles() {
+		if err := stdio.CheckHidden(path, d.Config.Launchers); err != nil {
+			return d.Errorf("launchers: %v", err)
+		}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
@@ -29,18 +30,19 @@ func Resolve(ctx context.Context, config launcher.Config, scope messages.Scope, 
 	digest := sha256.New()
 	hasCredentials := false
 	for _, name := range slices.Sorted(maps.Keys(config.Env)) {
-		value := secret.NewText(config.Env[name].Value)
-		if credential := config.Env[name].Credential; credential != "" {
-			resolved, err := secrets.Resolve(ctx, scope, credential)
+		variable := config.Env[name]
+		value := secret.NewText(variable.Value)
+		if variable.Credential != "" {
+			resolved, err := secrets.Resolve(ctx, scope, variable.Credential)
 			if err != nil {
 				return Environment{}, err
 			}
 			value = resolved.Value
-			if redact := config.Env[name].Redact; redact == nil || *redact {
-				env.secrets = append(env.secrets, resolved.Value)
-			}
 			hasCredentials = true
 			digest.Write(stable.Format("%q=%q", name, resolved.Identity))
+		}
+		if isRedacted(name, variable) {
+			env.secrets = append(env.secrets, value)
 		}
 		if strings.ContainsRune(value.Reveal(), 0) {
 			return Environment{}, failure.New(failure.KindSpecInvalid, fmt.Sprintf("the value for environment variable %s contains a NUL byte", name), nil)
@@ -51,6 +53,15 @@ func Resolve(ctx context.Context, config launcher.Config, scope messages.Scope, 
 		env.identity = "env:" + hex.EncodeToString(digest.Sum(nil)[:16])
 	}
 	return env, nil
+}
+
+// isRedacted reports whether a variable's value is removed from what the process prints and returns. An operator may
+// write a secret as a literal, as in GITHUB_TOKEN: ${TOKEN}, so a literal that looks like one is removed too.
+func isRedacted(name string, variable launcher.Value) bool {
+	if variable.Redact != nil {
+		return *variable.Redact
+	}
+	return variable.Credential != "" || secretname.IsSecretSetting(name, variable.Value)
 }
 
 // Identity returns the value that identifies the environment's credentials in a [messages.PoolKey], or "" if it has

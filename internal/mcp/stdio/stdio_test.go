@@ -52,7 +52,7 @@ func TestNewManager_RejectsRedactOnALiteral(t *testing.T) {
 	}
 	t.Setenv("TMPDIR", t.TempDir()) // NewManager removes abandoned homes there
 	err := check(launcher.Value{Value: "TOP-SECRET", Redact: new(true)})
-	if err == nil || !strings.Contains(err.Error(), "only a credential is redacted") || strings.Contains(err.Error(), "TOP-SECRET") {
+	if err == nil || !strings.Contains(err.Error(), "applies only to a credential") || strings.Contains(err.Error(), "TOP-SECRET") {
 		t.Errorf("error = %v, want a rejection that omits the value", err)
 	}
 	for name, value := range map[string]launcher.Value{
@@ -121,5 +121,24 @@ func TestNormalize_CopiesRedact(t *testing.T) {
 	redact = false
 	if !*copied["s"].Env["KEY"].Redact {
 		t.Error("a change of the input turned off redaction in the copy")
+	}
+}
+
+func TestResolve_RedactsALiteralThatLooksLikeASecret(t *testing.T) {
+	const token = "q7Zk2Lw9XbT4mRv8"
+	env, err := Resolve(t.Context(), launcher.Config{Env: map[string]launcher.Value{
+		"GITHUB_TOKEN": {Value: token},
+		"GITHUB_HOST":  {Value: "github.example.com"},
+		"USE_TOKEN":    {Value: "sometimes"},
+		"PROJECT_KEY":  {Value: "customer-support-desk", Redact: new(false)},
+	}}, messages.Scope{Tenant: "acme"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(env.secrets) != 1 || env.secrets[0].Reveal() != token {
+		t.Errorf("%d values are redacted, want only the token", len(env.secrets))
+	}
+	if env.Identity() != "" {
+		t.Errorf("the pool key has changed, and has the identity %q", env.Identity())
 	}
 }

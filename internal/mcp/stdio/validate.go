@@ -2,6 +2,7 @@ package stdio
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"path"
 	"path/filepath"
@@ -90,7 +91,7 @@ func validateEnv(at string, env map[string]launcher.Value, found *document.Probl
 		case name == "" || strings.ContainsAny(name, "=\x00"):
 			found.Add(at, `the name of an environment variable must not be empty or contain "="`)
 		case value.Credential == "" && value.Redact != nil && *value.Redact:
-			found.Add(at, "only a credential is redacted; store the value as a secret, and name it in credential")
+			found.Add(at, "redact: true applies only to a credential; store the value as a secret, and name it in credential")
 		case value.Credential == "":
 		case value.Value != "":
 			found.Add(at, "an environment variable has either a value or a credential, not both")
@@ -134,6 +135,18 @@ func writableRoots(c launcher.Config) (roots []string) {
 		}
 	}
 	return roots
+}
+
+// CheckHidden returns an error if the sandboxes of all Scopes could read a file.
+func CheckHidden(name string, launchers map[string]launcher.Config) error {
+	absolute, err := filepath.Abs(name)
+	if err != nil {
+		return fmt.Errorf("cannot check whether stdio servers could read %s: %w", name, err)
+	}
+	if mount := SharedPath(absolute, launchers); mount != "" {
+		return fmt.Errorf("mounting %s would let stdio servers read %s; mount a directory that does not contain it", mount, name)
+	}
+	return nil
 }
 
 // SharedPath checks whether the file at name, an absolute path, is readable from the sandboxes of all Scopes.

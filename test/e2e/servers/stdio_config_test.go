@@ -12,6 +12,7 @@ func TestConfig_RejectsUnsafeOrMistakenLaunchers(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		`{launchers: {a: {command: [x], mounts: [.]}}, secrets: {file: s.yaml}}`: "read s.yaml",
+		`launchers: {a: {command: [x], mounts: [.]}}`:                            "read psych.db",
 		`launchers: {a: {command: [x], env: {A: {credential: "${PATH}"}}}}`:      "name of a secret",
 		`launchers: {a: {command: [x], args: [y]}}`:                              "arguments in command",
 		`launchers: {"a b": {command: [x]}}`:                                     "launcher name",
