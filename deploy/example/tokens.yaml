@@ -2,4 +2,3 @@
 #   runtime token --scope acme/ann --into tokens.yaml
 - {sha256: 9eb004561fe301f0888413874d53814963839007b6fbff47fd5de3970fef13f5, tenant: acme, principal: ann}                    # psych_example_ann
 - {sha256: c2292c909740e3683a5a925883169947865603573e9085d29a336d1c3ee5a15d, tenant: acme, principal: cho, roles: [approver]} # psych_example_cho
-- {sha256: 73d49f848c7d6a7a357373bc1d8e6fffdf91a7c6bb1e3f086e3ae19432b9db4e, tenant: platform, principal: ops, roles: [operator]} # psych_example_ops

@@ -74,6 +74,13 @@ func (s *server) command(from clientServer, dir string) []string {
 	for _, arg := range from.Args {
 		command = append(command, string(arg))
 	}
+	for i := 1; i < len(command); i++ {
+		if argumentHasKey(command[i-1], command[i]) {
+			s.hasKey = true
+			s.sensitiveFile = ConfigFile
+			s.note("an argument looks like a key, so git will ignore %s; to commit that file, move the key to env", ConfigFile)
+		}
+	}
 	for i, word := range command {
 		command[i] = s.template(word)
 		if i > 0 && !filepath.IsAbs(word) && (secretName.MatchString(word) || opaqueWord.MatchString(word)) {

@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -122,5 +123,20 @@ func TestProject_ExplainsCacheTTLOnlyForClaude(t *testing.T) {
 		if strings.Contains(got, "\n  # cache_ttl: 1h\nstore:") != isClaude {
 			t.Errorf("%s:\n%s", id, got)
 		}
+	}
+}
+
+func TestProject_KeepsAGatewaysKeyFromTheVendor(t *testing.T) {
+	t.Setenv("OPENAI_BASE_URL", "https://gateway.example.com/v1")
+	p := &Project{Tenant: "local"}
+	if _, err := p.ChooseProvider("openai", os.Getenv); err != nil {
+		t.Fatal(err)
+	}
+	if parsed, err := config.Parse(ConfigFile, p.config()); err != nil || parsed.Model.BaseURL != "https://gateway.example.com/v1" {
+		t.Fatalf("got %+v, %v", parsed.Model, err)
+	}
+	t.Setenv("OPENAI_BASE_URL", "")
+	if parsed, err := config.Parse(ConfigFile, p.config()); err == nil {
+		t.Errorf("without the variable, the endpoint is %s", parsed.Model.BaseURL)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/secret"
@@ -128,8 +129,8 @@ func (p *Project) newToken() []byte {
 		"- {sha256: %q, tenant: %s, principal: %s, roles: [operator, approver, admin]}\n", TokensFile, digest, scalar(p.Tenant), owner)
 }
 
-// Write creates the files in dir. It never changes an existing file, and removes the files
-// that it created if it fails.
+// Write creates the files in dir. It changes no existing file, except that it appends to .gitignore. If it fails, it
+// removes the files that it created.
 func (p *Project) Write(dir string) error {
 	files := map[string][]byte{SpecFile: p.spec(), ConfigFile: p.config(), SecretsFile: p.secrets()}
 	if _, err := spec.Parse(SpecFile, files[SpecFile]); err != nil {
@@ -143,10 +144,10 @@ func (p *Project) Write(dir string) error {
 	} else {
 		files[TokensFile] = p.newToken()
 	}
-	if _, err := os.Lstat(filepath.Join(dir, ".gitignore")); err == nil {
-		p.Notes = append(p.Notes, "make sure that .gitignore lists "+SecretsFile+", "+TokensFile+", psych.db* and tokens.db*")
-	} else {
-		files[".gitignore"] = []byte(SecretsFile + "\n" + TokensFile + "\npsych.db*\ntokens.db*\n")
+	_, err := os.Lstat(filepath.Join(dir, ignoreFile))
+	hasIgnoreFile := err == nil
+	if !hasIgnoreFile {
+		files[ignoreFile] = []byte(strings.Join(p.privateFiles(), "\n") + "\n")
 	}
 	names := slices.Sorted(maps.Keys(files))
 	for i, name := range names {
@@ -156,6 +157,9 @@ func (p *Project) Write(dir string) error {
 			}
 			return err
 		}
+	}
+	if hasIgnoreFile {
+		p.extendIgnoreFile(filepath.Join(dir, ignoreFile))
 	}
 	p.Created = names
 	return nil

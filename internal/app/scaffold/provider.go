@@ -33,7 +33,7 @@ type Provider struct {
 	otherKey string
 	// api is "" if the URL selects the API.
 	api string
-	// url is the endpoint, unless the environment variable urlVariable has another.
+	// url is the endpoint, unless the environment variable urlVariable has another. If it is empty, that variable is required.
 	url, urlVariable string
 	model            string
 	// identifiesUsers is set if the provider documents a field for the end user.
@@ -141,6 +141,10 @@ func (p *Project) ChooseProvider(name string, getenv func(string) string) (reaso
 	if !isSet(p.Provider.Key, getenv) && isSet(p.Provider.otherKey, getenv) {
 		p.Provider.Key = p.Provider.otherKey
 	}
+	if isSet(p.Provider.urlVariable, getenv) {
+		// The user has a gateway. If a later shell lacks the variable, the gateway's key must not go to the vendor.
+		p.Provider.url = ""
+	}
 	p.Model = cmp.Or(p.Model, p.Provider.model)
 	if p.Provider.Name == "ollama" {
 		p.Notes = append(p.Notes, "download the model with: ollama pull "+p.Model,
@@ -192,7 +196,11 @@ func (p Provider) endpoint(model string) mapping {
 	if p.api != "" {
 		endpoint.add("api", p.api)
 	}
-	endpoint.add("base_url", "${"+p.urlVariable+":-"+p.url+"}")
+	if p.url == "" {
+		endpoint.add("base_url", "${"+p.urlVariable+"}")
+	} else {
+		endpoint.add("base_url", "${"+p.urlVariable+":-"+p.url+"}")
+	}
 	if p.Key != "" {
 		endpoint.add("credential", p.Key)
 	}

@@ -53,8 +53,10 @@ type server struct {
 	plainHTTP               bool
 	// sensitiveFile names a file that received what may be a secret.
 	sensitiveFile string
-	notes         []string
-	err           error
+	// hasKey reports that this probably is one, so git must ignore the file.
+	hasKey bool
+	notes  []string
+	err    error
 }
 
 func (s *server) note(format string, args ...any) {
@@ -117,6 +119,11 @@ func (s *server) convertRemote(from clientServer) {
 	if address != written || parsed.RawQuery != "" || opaqueWord.MatchString(parsed.Path) {
 		s.sensitiveFile = SpecFile
 		s.note("its full URL is stored in %s and with every Run; if it contains a key, move that to a header", SpecFile)
+	}
+	if urlHasKey(parsed) {
+		s.hasKey = true
+		s.sensitiveFile = SpecFile
+		s.note("its URL seems to contain a key, so git will ignore %s", SpecFile)
 	}
 	s.spec.add("url", address)
 	transport := cmp.Or(from.Type, from.Transport)

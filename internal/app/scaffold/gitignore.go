@@ -1,0 +1,105 @@
+package scaffold
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/secretname"
+)
+
+const ignoreFile = ".gitignore"
+
+// privateFiles returns the patterns of the files that git must ignore.
+func (p *Project) privateFiles() []string {
+	patterns := []string{SecretsFile, TokensFile, "psych.db*", "tokens.db*"}
+	for _, s := range p.servers {
+		if pattern := "/" + s.sensitiveFile; s.hasKey && !slices.Contains(patterns, pattern) {
+			patterns = append(patterns, pattern)
+		}
+	}
+	return patterns
+}
+
+// addIgnored appends the patterns that an existing .gitignore lacks, and returns them.
+func addIgnored(path string, patterns []string) (added []string, _ error) {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() { // git does not follow a link either
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	listed := strings.Split(strings.ReplaceAll(string(content), "\r\n", "\n"), "\n")
+	added = slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return slices.Contains(listed, pattern) })
+	if len(added) == 0 {
+		return nil, nil
+	}
+	lines := strings.Join(added, "\n") + "\n"
+	if lastLine := listed[len(listed)-1]; lastLine != "" {
+		lines = "\n" + lines
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return nil, err
+	}
+	_, err = file.WriteString(lines)
+	return added, errors.Join(err, file.Close())
+}
+
+// extendIgnoreFile makes an existing .gitignore cover the private files, and notes what it has done.
+func (p *Project) extendIgnoreFile(path string) {
+	added, err := addIgnored(path, p.privateFiles())
+	if err != nil {
+		p.Notes = append(p.Notes, fmt.Sprintf("%v; make sure that git ignores %s", err, strings.Join(p.privateFiles(), ", ")))
+	} else if len(added) > 0 {
+		p.Notes = append(p.Notes, "added "+strings.Join(added, ", ")+" to "+ignoreFile)
+	}
+}
+
+// urlHasKey reports whether a server's URL probably contains a key.
+func urlHasKey(address *url.URL) bool {
+	for name, values := range address.Query() {
+		for _, value := range values {
+			if secretname.IsSecretSetting(name, value) {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(secretname.Keys(address), secretname.LooksLikeValue)
+}
+
+var (
+	// urlPassword matches a URL with a user name and a password.
+	urlPassword = regexp.MustCompile(`://[^/:]*:[^/]+@`)
+	// pinned matches an image or a repository with a digest, which looks random but is public.
+	pinned = regexp.MustCompile(`[@#](sha256:)?[0-9a-f]{40,64}$`)
+)
+
+// argumentHasKey reports whether an argument of a command probably contains a key. previous is the argument before it.
+func argumentHasKey(previous, argument string) bool {
+	if strings.Contains(argument, "${") || pinned.MatchString(argument) || filepath.IsAbs(argument) {
+		return false
+	}
+	if address, err := url.Parse(argument); err == nil && address.Host != "" && urlHasKey(address) {
+		return true
+	}
+	if urlPassword.MatchString(argument) {
+		return true
+	}
+	name, value, isAssignment := strings.Cut(argument, "=")
+	if isAssignment && (secretname.IsSecretSetting(name, value) || secretname.LooksLikeValue(value)) {
+		return true
+	}
+	isFlagValue := strings.HasPrefix(previous, "-") && !strings.Contains(previous, "=") && !strings.HasPrefix(argument, "-")
+	return secretname.LooksLikeValue(argument) || (isFlagValue && secretname.IsSecretSetting(previous, argument))
+}
