@@ -1,10 +1,14 @@
 package runstore_test
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"math"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -75,6 +79,54 @@ func TestDelete_ResultIsTrueIfTitleCannotBeDeleted(t *testing.T) {
 		}
 		if store.deleted != inventory.Title.Name("run") {
 			t.Errorf("deletion %d failed, and the title is left", failAt)
+		}
+	}
+}
+
+// unreadableStore fails to read records, as during an outage.
+type unreadableStore struct{ journal.Store }
+
+func (unreadableStore) Read(context.Context, string, int64) ([]journal.Record, error) {
+	return nil, errors.New("the store is unavailable")
+}
+
+func TestDelete_AuditNamesApprovedToolsAndApprovers(t *testing.T) {
+	ctx := t.Context()
+	ann := messages.Scope{Tenant: "acme", Principal: "ann"}
+	entries := []journal.Entry{journal.RunStarted{Scope: ann, Spec: "support"}}
+	decide := func(tool string, decision journal.Resumed) {
+		decision.Reason = cmp.Or(decision.Reason, journal.ReasonApproval)
+		decision.CallID = fmt.Sprint("c", len(entries))
+		wait := journal.Suspended{Reason: decision.Reason, CallID: decision.CallID, Name: tool, Arguments: []byte(`{"card":"4242"}`)}
+		entries = append(entries, wait, decision)
+	}
+	for range 60 { // these must not push the refund out of the record
+		decide("shop__note", journal.Resumed{Approved: true, By: "ann", ByTenant: "acme"})
+	}
+	decide("shop__refund", journal.Resumed{Approved: true, By: "cho"})
+	decide("shop__close", journal.Resumed{By: "cho"})
+	decide("ask_user", journal.Resumed{Reason: journal.ReasonInput, Approved: true, By: "ann"})
+	decide("shop__ban", journal.Resumed{Approved: true, By: "backend", ByTenant: "platform", DecidedBy: "dee"})
+	store, err := sqlite.Open(ctx, filepath.Join(t.TempDir(), "psych.db"))
+	testfail.On(t, err)
+	defer func() { testfail.Note(t, store.Close()) }()
+	log := storetest.Numbered("run", 0, append(entries, journal.RunFinished{State: journal.StateCompleted})...)
+	testfail.On(t, store.Append(ctx, "run", 0, log))
+	features := storeext.Resolve(store)
+
+	if runstore.Delete(ctx, unreadableStore{store}, features, features.Admin, ann, "run") == nil {
+		t.Fatal("the Run was deleted although its approvals could not be read")
+	}
+	testfail.On(t, runstore.Delete(ctx, store, features, features.Admin, ann, "run"))
+	records, err := features.Admin.AuditRecords(ctx, "acme", math.MaxInt64, 10)
+	testfail.On(t, err)
+	const want = "approved (shop__note by ann 60 times until T; shop__refund by cho at T; shop__ban by dee via platform/backend at T)"
+	if len(records) != 2 {
+		t.Fatalf("the audit log has %+v", records)
+	}
+	for _, record := range records {
+		if got := regexp.MustCompile(`\d{4}-[\d:T-]+Z`).ReplaceAllString(record.Detail, "T"); got != want {
+			t.Errorf("%s has the detail %q, want %q", record.Action, got, want)
 		}
 	}
 }
