@@ -69,7 +69,9 @@ func (s *agedStore) withNode(plans string, use func(*agedNode)) {
 	store, err := postgres.Open(ctx, url)
 	must(s.t, err)
 	defer store.Close()
-	tokens, err := pgtokens.Open(ctx, url)
+	bare, err := pgtokens.Open(ctx, url)
+	must(s.t, err)
+	tokens, err := tokenstore.Seal(bare, secret.NewText("a key for the tokens of this benchmark"))
 	must(s.t, err)
 	defer tokens.Close()
 	runtime, err := psych.New(psych.Options{

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/core/seal"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -33,6 +34,9 @@ type sealed struct {
 // It can still be listed and deleted. Its listed key may have the digest in place of the
 // URL, which every method accepts.
 //
+// If store is from package sqlite or postgres and has been used without Seal, Seal first encrypts its records, so
+// that users stay logged in. It therefore reads the database, and returns the store's error if that fails.
+//
 // Seal returns failure.SpecInvalid if a secret is shorter than 16 bytes.
 func Seal(store Store, key secret.Text, former ...secret.Text) (Store, error) {
 	keys := make([]sealKey, 0, 1+len(former))
@@ -46,7 +50,25 @@ func Seal(store Store, key secret.Text, former ...secret.Text) (Store, error) {
 		}
 		keys = append(keys, derived)
 	}
+	if err := keys[0].sealPlainRows(store); err != nil {
+		return nil, fmt.Errorf("cannot encrypt the plain records of the token store: %w", err)
+	}
 	return &sealed{store: store, keys: keys}, nil
+}
+
+// sealPlainRows encrypts the records that a SQL store has written without [Seal].
+func (k sealKey) sealPlainRows(store Store) error {
+	if wrapper, ok := store.(interface{ Unwrap() Store }); ok {
+		return k.sealPlainRows(wrapper.Unwrap())
+	}
+	return plaintokens.SealRows(context.Background(), store, plaintokens.Sealing{
+		URLPrefix:   digestPrefix,
+		ValuePrefix: seal.Format,
+		Seal: func(row plaintokens.Row) (string, []byte) {
+			at := storedKey(Key{Owner: Owner{Tenant: row.Tenant, Principal: row.Principal, URL: row.URL}, Name: row.Name})
+			return at.URL, k.seal(at, row.URL, row.Value)
+		},
+	})
 }
 
 func (s *sealed) Load(ctx context.Context, key Key) (Record, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/sqltokens"
 	"github.com/psych-systems/psych-go/pgdatabase"
@@ -25,9 +26,13 @@ var migrations embed.FS
 // Store is a [tokenstore.Store], [tokenstore.Scanner] and [tokenstore.TenantLister] in a database.
 type Store struct {
 	records
+	*plainTable
 
 	database *pgdatabase.Database
 }
+
+// plainTable is how [tokenstore.Seal] and the runtime recognize the store.
+type plainTable = plaintokens.Table
 
 // records holds the methods that both SQL stores share.
 type records interface {
@@ -52,7 +57,7 @@ func Open(ctx context.Context, url string) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{database: database}
-	s.records = sqltokens.New(sqltokens.Dialect{
+	shared := sqltokens.New(sqltokens.Dialect{
 		Table:          "psych_tokens.records",
 		NextVersion:    `SELECT nextval('psych_tokens.versions')`,
 		Read:           s.read,
@@ -60,6 +65,8 @@ func Open(ctx context.Context, url string) (*Store, error) {
 		Close:          s.close,
 		RepeatsCommits: true,
 	})
+	s.records = shared
+	s.plainTable = plaintokens.New(s, shared.SealRows)
 	return s, nil
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -188,4 +189,56 @@ func BenchmarkWhatARefreshWrites(b *testing.B) {
 			}
 		})
 	})
+}
+
+func TestSeal_EncryptsPlainRows(t *testing.T) {
+	const count = 60 // more than two transactions
+	ctx := t.Context()
+	key := secret.NewText("a secret of the tests")
+	bare := open(t, start(t).Database())
+	sealed, err := tokenstore.Seal(bare, key)
+	testfail.On(t, err)
+	want := map[tokenstore.Key]tokenstore.Record{}
+	write := func(store tokenstore.Store, url, name, value string) {
+		at := tokenstore.Key{Owner: tokenstore.Owner{Tenant: "acme", Principal: "ann", URL: url}, Name: name}
+		version, err := store.Swap(ctx, at, 0, []byte(value))
+		testfail.On(t, err)
+		want[at] = tokenstore.Record{Value: []byte(value), Version: version}
+	}
+	for i := range count {
+		write(bare, grant.URL, fmt.Sprint("grant/", i), "a plain token")
+	}
+	write(bare, "", "client/plain", "a plain secret")
+	write(bare, "", "client/empty", "")
+	write(sealed, "", "client/sealed", "a sealed secret")
+	write(bare, grant.URL, "consent/sealed-last", "a plain consent")
+	write(sealed, grant.URL, "consent/sealed-last", "a sealed consent")
+	write(sealed, grant.URL, "consent/plain-last", "a sealed consent")
+	write(bare, grant.URL, "consent/plain-last", "a plain consent")
+
+	var nodes sync.WaitGroup
+	for range 3 {
+		nodes.Go(func() {
+			_, err := tokenstore.Seal(bare, key)
+			testfail.Note(t, err)
+		})
+	}
+	nodes.Wait()
+	for at, record := range want {
+		got, err := sealed.Load(ctx, at)
+		if err != nil || got.Version != record.Version || !bytes.Equal(got.Value, record.Value) {
+			t.Errorf("%s is %q at version %d, want %q at %d: %v", at.Name, got.Value, got.Version, record.Value, record.Version, err)
+		}
+	}
+	rows := 0
+	testfail.On(t, bare.Scan(ctx, func(at tokenstore.Key, record tokenstore.Record) error {
+		rows++
+		if at.URL == grant.URL || bytes.Contains(record.Value, []byte("a plain")) {
+			t.Errorf("%s is still plain", at.Name)
+		}
+		return nil
+	}))
+	if rows != len(want) {
+		t.Errorf("the store has %d rows, want %d", rows, len(want))
+	}
 }

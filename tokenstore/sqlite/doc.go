@@ -2,5 +2,5 @@
 // crash or power loss.
 //
 // Processes on one machine can share the file. Do not use a network file system, whose
-// locks are unreliable. The store does not encrypt values; wrap it with [tokenstore.Seal].
+// locks are unreliable. A runtime accepts the store only with encryption; wrap it with [tokenstore.Seal].
 package sqlite

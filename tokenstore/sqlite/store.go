@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 
+	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqltokens"
@@ -18,11 +19,15 @@ import (
 // 32 MiB is then rebuilt in the background, because its pages may hold stale copies.
 type Store struct {
 	records
+	*plainTable
 
 	file          *sqlitefile.File
 	scrubber      *scrubber
 	reads, writes *connshare.Share
 }
+
+// plainTable is how [tokenstore.Seal] and the runtime recognize the store.
+type plainTable = plaintokens.Table
 
 // records holds the methods that both SQL stores share.
 type records interface {
@@ -53,7 +58,7 @@ func Open(ctx context.Context, path string) (*Store, error) {
 		reads:    connshare.New(file.Readers()),
 		writes:   connshare.New(queuedWrites),
 	}
-	s.records = sqltokens.New(sqltokens.Dialect{
+	shared := sqltokens.New(sqltokens.Dialect{
 		Table:       "token_record",
 		NextVersion: `UPDATE token_sequence SET last = last + 1 RETURNING last`,
 		Read:        s.read,
@@ -61,6 +66,8 @@ func Open(ctx context.Context, path string) (*Store, error) {
 		Close:       s.close,
 		Deleted:     s.scrubber.deleted,
 	})
+	s.records = shared
+	s.plainTable = plaintokens.New(s, shared.SealRows)
 	return s, nil
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/journal"
@@ -24,7 +26,7 @@ import (
 
 // DefaultStore is the SQLite file, next to the configuration, that holds durable Runs if no store is
 // configured.
-const DefaultStore = "psych.db"
+const DefaultStore = inventory.DefaultStore
 
 // Records opens the configured journal, which may be in memory.
 func (d *Deployment) Records(ctx context.Context) (journal.Store, error) {
@@ -175,6 +177,9 @@ func (d *Deployment) tokens(ctx context.Context) (tokenstore.Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A command never stores a plain token. So it need not search the table at each start, and must not accept a plain
+	// row that was inserted without the key.
+	plaintokens.Ignore(store)
 	sealed, err := tokenstore.Seal(store, keys[0], keys[1:]...)
 	if err != nil {
 		_ = store.Close()

@@ -16,10 +16,12 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
+// Format is the first byte of a sealed value.
+const Format byte = 1
+
 const (
-	minSecretBytes      = 16
-	format         byte = 1
-	headerBytes         = 1 + chacha20poly1305.NonceSizeX
+	minSecretBytes = 16
+	headerBytes    = 1 + chacha20poly1305.NonceSizeX
 )
 
 // The purposes of the keys whose values must be rewritten before a token key is retired.
@@ -70,14 +72,14 @@ func (k Key) ID() string { return k.id }
 // to another location.
 func (k Key) Seal(plain []byte, location ...string) []byte {
 	out := make([]byte, headerBytes, headerBytes+len(plain)+chacha20poly1305.Overhead)
-	out[0] = format
+	out[0] = Format
 	_, _ = rand.Read(out[1:]) // documented never to fail
 	return k.aead.Seal(out, out[1:], plain, associatedData(location))
 }
 
 // Open decrypts a value. It reports false unless this key sealed it for this location.
 func (k Key) Open(sealed []byte, location ...string) ([]byte, bool) {
-	if len(sealed) < headerBytes || sealed[0] != format {
+	if len(sealed) < headerBytes || sealed[0] != Format {
 		return nil, false
 	}
 	plain, err := k.aead.Open(nil, sealed[1:headerBytes], sealed[headerBytes:], associatedData(location))
@@ -86,7 +88,7 @@ func (k Key) Open(sealed []byte, location ...string) ([]byte, bool) {
 
 // associatedData prefixes each part with its length, so that no two locations share an encoding.
 func associatedData(location []string) []byte {
-	data := []byte{format}
+	data := []byte{Format}
 	for _, part := range location {
 		data = append(binary.AppendUvarint(data, uint64(len(part))), part...)
 	}

@@ -124,7 +124,7 @@ func newSimulation(t testing.TB, seed uint64) *simulation {
 		Store: harness.NewStore(t), TrustAnnotations: true,
 		Approvals: rules(), Tools: s.hostTools(), Sandbox: interpreter{s},
 		MCP: &psych.MCP{
-			Secrets: keys{}, TokenStore: tokens, CallTimeout: 10 * time.Second,
+			Secrets: keys{}, TokenStore: harness.Sealed(t, tokens), CallTimeout: 10 * time.Second,
 			Redirect: consent{&harness.Consent{Network: nettest.NetworkOf(t)}},
 		},
 	}

@@ -31,7 +31,7 @@ func openTokens(t testing.TB, address string) tokenstore.Store {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	return store
+	return harness.Sealed(t, store)
 }
 
 // checkSentOnce checks that each refresh token was sent once, across all processes.

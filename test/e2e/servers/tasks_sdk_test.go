@@ -23,8 +23,9 @@ func taskRuntimeIn(t *testing.T, directory string) *psych.Runtime {
 	check(t, err)
 	o := taskOptions(store)
 	o.Lease = 8 * time.Second
-	o.MCP.TokenStore, err = tokens.Open(t.Context(), filepath.Join(directory, "tokens.db"))
+	grants, err := tokens.Open(t.Context(), filepath.Join(directory, "tokens.db"))
 	check(t, err)
+	o.MCP.TokenStore = harness.Sealed(t, grants)
 	t.Cleanup(func() { _, _ = store.Close(), o.MCP.TokenStore.Close() })
 	return harness.Start(t, o)
 }

@@ -104,7 +104,8 @@ func TestDisconnect_LeavesNoGrantInSQLiteFiles(t *testing.T) {
 			check(t, err)
 		}
 	}
-	rt := harness.Start(t, psych.Options{MCP: &psych.MCP{TokenStore: tokens}})
+	// The test searches the files for the values, so they must stay plain. A runtime accepts that from a custom store.
+	rt := harness.Start(t, psych.Options{MCP: &psych.MCP{TokenStore: struct{ *tokensqlite.Store }{tokens}}})
 	disconnect := func(user string) {
 		_, err := rt.Disconnect(t.Context(), psych.Scope{Tenant: "acme", Principal: user}, "")
 		check(t, err)
