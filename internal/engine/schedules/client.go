@@ -166,7 +166,7 @@ func (c Client) publishedSpec(ctx context.Context, name string) (version spec.Ve
 	if err := c.Service.Sources.Sync(ctx); err != nil {
 		return version, false, err
 	}
-	version, stored, found := c.Service.Sources.spec(c.Caller.Scope.Tenant, name)
+	version, stored, found := c.Service.Sources.Published(c.Caller.Scope.Tenant, name)
 	if !found {
 		err = failure.New(failure.KindInvalidArguments, fmt.Sprintf("there is no Spec %.80s", name), errors.Join(admin.ErrNotFound, errcode.SpecNotFound))
 	}

@@ -82,8 +82,8 @@ func operatorsOf(callers access.Authenticator) (scopes []messages.Scope) {
 	return scopes
 }
 
-// spec returns the current Version of a Spec, and whether it is a stored one.
-func (s *Sources) spec(tenant, name string) (version spec.Version, stored, found bool) {
+// Published returns the current Version of a tenant's Spec, and whether it is a stored one.
+func (s *Sources) Published(tenant, name string) (version spec.Version, stored, found bool) {
 	sources, _ := s.current()
 	for _, source := range sources {
 		if files := source(); files[name].Hash() != "" {
@@ -95,12 +95,12 @@ func (s *Sources) spec(tenant, name string) (version spec.Version, stored, found
 	return version, found, found
 }
 
-// version is like spec, for a Run that is due. It fails with [failure.AccessDenied] if the Spec is no longer available, and
+// version is like [Sources.Published], for a Run that is due. It fails with [failure.AccessDenied] if the Spec is no longer available, and
 // with [failure.Busy] if the Spec comes from a file and this process has no Spec files, so another process must decide.
 func (s *Sources) version(state *schedule.State) (spec.Version, error) {
 	tenant := state.Scope.Tenant
 	name := state.Settings.Spec
-	version, _, found := s.spec(tenant, name)
+	version, _, found := s.Published(tenant, name)
 	switch sources, _ := s.current(); {
 	case found:
 		return version, nil
@@ -116,7 +116,7 @@ func (s *Sources) canServe(state *schedule.State) bool {
 	if _, callers := s.current(); len(callers) == 0 && state.Authority.Digest != "" && !state.Authority.Stored {
 		return false
 	}
-	_, _, found := s.spec(state.Scope.Tenant, state.Settings.Spec)
+	_, _, found := s.Published(state.Scope.Tenant, state.Settings.Spec)
 	return found || state.StoredSpec
 }
 

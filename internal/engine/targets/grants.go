@@ -145,7 +145,7 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 			Config:        config,
 			Server:        server,
 			HTTP:          k.grantClient(access, config, override),
-			Secrets:       latestSecrets{access},
+			Secrets:       accountSecrets{latestSecrets{access}, config},
 			Store:         logUnreadable(k.grants.store, k.Logger),
 			Registrations: k.grants.registrations,
 			Consents:      k.grants.consents,
@@ -194,6 +194,9 @@ func (k *keyDialer) token(target *messages.Target) func(context.Context, string)
 	}
 	keeper := k.keeperFor(target.GetGrant(), target.GetServer())
 	return func(ctx context.Context, _ string) (mcpwire.Token, error) {
+		if err := k.checkAccount(ctx, serverAccess{k.Targets, use}, target.GetGrant()); err != nil {
+			return mcpwire.Token{}, err
+		}
 		value, version, err := keeper.Value(ctx)
 		if denied := k.Planes.Admit(use); denied != nil {
 			return mcpwire.Token{}, denied

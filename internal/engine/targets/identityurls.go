@@ -58,6 +58,11 @@ func (t *Targets) targetFrom(ctx context.Context, scope messages.Scope, server s
 	if err != nil {
 		return nil, err
 	}
+	// An admin publishes the new address and then stores its key. So check after the key has been read: if it was the new
+	// one, this process also has the new Version.
+	if err := t.checkMoved(ctx, scope.Tenant, server, find); err != nil {
+		return nil, err
+	}
 	if target.IdentityListed, err = t.checkIdentity(ctx, scope.Tenant, server, find); err != nil {
 		return nil, err
 	}
@@ -80,8 +85,7 @@ func (t *Targets) checkIdentity(ctx context.Context, tenant string, server spec.
 		if t.Planes.Policy().ListsIdentityURL(tenant, use.URL) { // any author may use it
 			return true, nil
 		}
-		return false, failure.New(failure.KindMcpServerUnreachable,
-			"cannot find out who published the Spec: the journal store is unavailable", messages.OwnFault(err))
+		return false, unknownSource(err)
 	}
 	if !restricted {
 		return false, nil
@@ -120,4 +124,10 @@ func (t *Targets) sourceOfRun(ctx context.Context, started *journal.RunStarted) 
 	from := sourceOf(root)
 	cache.Put(owner, id, from, int64(len(id)+len(from.name)+len(from.hash)))
 	return from, nil
+}
+
+// unknownSource returns the error for a store outage that keeps a check from finding out where a Spec came from.
+func unknownSource(cause error) error {
+	return failure.New(failure.KindMcpServerUnreachable,
+		"cannot find out who published the Spec: the journal store is unavailable", messages.OwnFault(cause))
 }

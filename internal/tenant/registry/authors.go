@@ -77,6 +77,20 @@ func (a Authors) IsByOperator(ctx context.Context, tenant, name, hash string) (b
 	return strings.HasSuffix(record.Detail, ByOperator) || record.Actor.Tenant != tenant, nil
 }
 
+// WasPublished reports whether a Version has ever been stored for a tenant or for all tenants.
+func (a Authors) WasPublished(ctx context.Context, tenant, name, hash string) (bool, error) {
+	for _, owner := range [...]string{tenant, All} {
+		record, err := a.lastPublication(ctx, owner, name, hash)
+		if err != nil {
+			return false, err
+		}
+		if record != nil {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 // isShared reports whether a Version comes from a file or is published for all tenants. In a store without administration,
 // no tenant has a Spec of its own.
 func (a Authors) isShared(tenant, name, hash string) bool {

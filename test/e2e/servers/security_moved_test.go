@@ -1,0 +1,107 @@
+package servers_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// A call waits for approval. Meanwhile an admin publishes another Version, and replaces the key.
+func TestMovedServer_DoesNotGetTheNewKey(t *testing.T) {
+	t.Parallel()
+	const (
+		newKey = "the-key-of-the-new-host"
+		denial = `server "crm" has moved since this Run started, and credential "key" now belongs to its new address`
+	)
+	entry := func(name, url, credential string) spec.Server {
+		return spec.Server{Name: name, URL: url, Credential: credential}
+	}
+	moved := func(_, other string) []spec.Server { return []spec.Server{entry("crm", other, "key")} }
+	for name, test := range map[string]struct {
+		// source is where the Specs are published: in a file, for a tenant, or for "*".
+		source string
+		// isCopy means that the Run's Version only shares the name of the published one.
+		isCopy   bool
+		servers  func(old, other string) []spec.Server
+		isDenied bool
+	}{
+		"a tenant's Spec": {source: "acme", servers: moved, isDenied: true},
+		"a shared Spec":   {source: "*", servers: moved, isDenied: true},
+		"a file":          {source: "file", servers: moved, isDenied: true},
+		"an edited copy":  {source: "acme", servers: moved, isCopy: true},
+		"another path": {source: "acme", servers: func(old, _ string) []spec.Server {
+			return []spec.Server{entry("crm", old+"/v2", "key")}
+		}},
+		"a second host": {source: "acme", servers: func(old, other string) []spec.Server {
+			return []spec.Server{entry("crm", old, "key"), entry("more", other, "key")}
+		}},
+		"another secret": {source: "acme", servers: func(_, other string) []spec.Server {
+			return []spec.Server{entry("crm", other, "other-key")}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old := mcptest.NewServer(t, mcptest.Tools(harness.WhoAmI()))
+			runtime := harness.Start(t, psych.Options{
+				Store:      harness.NewStore(t),
+				Model:      psych.UseModel(harness.ScriptFollower{}),
+				MCP:        &psych.MCP{},
+				Approvals:  approval.Rules{Always: []string{"crm__whoami"}},
+				SecretKeys: []secret.Text{secret.NewText(strings.Repeat("k", 32))},
+			})
+			var file atomic.Pointer[spec.Version]
+			if test.source == "file" {
+				runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version {
+					return map[string]spec.Version{"agent": *file.Load()}
+				}})
+			}
+			publish := func(version spec.Version, etag string) {
+				file.Store(&version)
+				if test.source != "file" {
+					_, err := runtime.Admin().PutSpec(t.Context(), test.source, version, etag)
+					check(t, err)
+				}
+			}
+			version := harness.Agent(t, nil, entry("crm", old.URL(), "key"))
+			if test.isCopy {
+				publish(harness.Agent(t, nil), "")
+			} else {
+				publish(version, "")
+			}
+			_, err := runtime.Admin().PutSecret(t.Context(), harness.Acme, "key", secret.NewText("the-first-key"), "")
+			check(t, err)
+			run, err := runtime.Start(t.Context(), harness.Acme, version, harness.Steps("crm__whoami {}"))
+			check(t, err)
+			waiting, _ := run.Wait(t.Context())
+			if waiting.State != psych.StateSuspended {
+				t.Fatalf("the Run is %s", waiting.State)
+			}
+
+			publish(harness.Agent(t, nil, test.servers(old.URL(), mcptest.NewServer(t).URL())...), admin.AnyETag)
+			_, err = runtime.Admin().PutSecret(t.Context(), harness.Acme, "key", secret.NewText(newKey), admin.AnyETag)
+			check(t, err)
+			check(t, runtime.Runs().Approve(t.Context(), run.ID(), waiting.Waits[0].CallID, "ann"))
+			run, err = runtime.Resume(t.Context(), run.ID())
+			check(t, err)
+			result, err := run.Wait(t.Context())
+
+			gotNewKey := slices.ContainsFunc(old.Requests(mcptest.Any), func(r mcptest.Request) bool {
+				return r.Header.Get("Authorization") == "Bearer "+newKey
+			})
+			outcome := fmt.Sprint(result.Text, err)
+			if gotNewKey == test.isDenied || strings.Contains(outcome, denial) != test.isDenied {
+				t.Errorf("the old host got the new key: %v; the outcome is %s", gotNewKey, outcome)
+			}
+		})
+	}
+}
