@@ -156,9 +156,13 @@ var (
 
 // TransientStatus reports whether an HTTP status indicates an outage or a rate limit.
 func TransientStatus(status int) bool {
-	const capacityExceeded = 498 // Groq
+	const (
+		capacityExceeded = 498 // Groq
+		// Google sends this when its own backend cancels a request. A client that had cancelled would read no response.
+		cancelled = 499
+	)
 	switch status {
-	case http.StatusRequestTimeout, http.StatusTooManyRequests, capacityExceeded:
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, capacityExceeded, cancelled:
 		return true
 	case http.StatusNotImplemented, http.StatusHTTPVersionNotSupported:
 		return false
@@ -208,6 +212,8 @@ func ParseRejection(status int, body []byte) *Rejection {
 		r.Class = Transient
 	case status == http.StatusForbidden, unauthorized.MatchString(codes):
 		r.Class = Denied
+	case status == http.StatusFailedDependency: // Bedrock's ModelErrorException: the model failed while it generated
+		r.Class = Malformed
 	case status == 0 && !invalid.MatchString(codes):
 		r.Class = Transient
 	}
