@@ -9,7 +9,7 @@ import (
 )
 
 // ModelCallDiscarded records the usage of a model request whose response the Run did not keep,
-// such as an interrupted one. It is written only if a price, a limit or a budget applies.
+// such as an interrupted one.
 type ModelCallDiscarded struct {
 	Endpoint string      `json:"endpoint,omitempty"`
 	Model    string      `json:"model"`

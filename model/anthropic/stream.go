@@ -195,6 +195,7 @@ func (a *responseDecoder) stop(reason string, details gjson.Result) *endpoint.Fa
 func (a *responseDecoder) startBlock(index string, start block, onText func(string)) *openBlock {
 	a.AddItem(len(index) + len(start.Type) + len(start.Text) + len(start.ID) + len(start.Name) + len(start.Input) +
 		len(start.Thinking) + len(start.Signature) + len(start.Data) + len(start.hosted) + start.extraBytes)
+	a.AddOutput(len(start.Text) + len(start.Name) + len(start.Input) + len(start.Thinking))
 	b := &openBlock{block: start}
 	a.blocks = append(a.blocks, b)
 	a.closed = false
@@ -225,6 +226,7 @@ func (a *responseDecoder) addText(b *openBlock, text string, onText func(string)
 
 func (a *responseDecoder) addDelta(index string, d delta, onText func(string)) {
 	a.Grow(len(d.Text) + len(d.PartialJSON) + len(d.Thinking) + len(d.Signature))
+	a.AddOutput(len(d.Text) + len(d.PartialJSON) + len(d.Thinking))
 	switch d.Type {
 	case "text_delta":
 		b := a.byKey[blockKey{index, "text"}]
@@ -258,6 +260,9 @@ func (a *responseDecoder) addUsage(raw json.RawMessage) {
 		reported.update(&a.usage)
 	}
 }
+
+// Usage implements [client.Decoder].
+func (a *responseDecoder) Usage() model.Usage { return a.usage }
 
 // Response implements [client.Decoder].
 func (a *responseDecoder) Response() model.Response {

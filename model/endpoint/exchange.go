@@ -49,6 +49,15 @@ func (t timeoutError) Error() string { return "sent nothing for " + time.Duratio
 // attempt sends the request once and reads the whole response.
 func (e *Endpoint) attempt(ctx context.Context, call *Call) *Fault {
 	answer := call.Begin()
+	failed := e.receive(ctx, call, answer)
+	if billed, ok := answer.(interface{ AttemptFailed(*Fault) }); ok && failed != nil {
+		billed.AttemptFailed(failed)
+	}
+	return failed
+}
+
+// receive sends the request with its key, and passes the response to answer.
+func (e *Endpoint) receive(ctx context.Context, call *Call, answer Answer) *Fault {
 	account := memory.From(ctx)
 	key, failed := e.credential(ctx)
 	if failed != nil {

@@ -65,9 +65,11 @@ func (c *calls) add(d callDelta, meter *client.Meter) {
 	// differs from the one so far is appended, but only until the arguments start.
 	if name != target.name && target.arguments.Len() == 0 {
 		target.name += name
+		meter.AddOutput(len(name))
 		meter.Grow(len(target.name)) // the whole name, which was just copied
 	}
 	meter.Grow(len(arguments))
+	meter.AddOutput(len(arguments))
 	target.arguments.WriteString(arguments)
 	target.nesting.scan(arguments)
 	updateExtra(&target.extra, d.Extra, meter)

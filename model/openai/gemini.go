@@ -82,7 +82,7 @@ func (a *chatDecoder) separateThought(d *delta) {
 	}
 	thought := strings.TrimSuffix(strings.TrimPrefix(d.Content.text, opening), closing)
 	a.Grow(len(thought))
-	a.reasoning.show(fieldExtra, thought)
+	a.reasoning.show(fieldExtra, thought, &a.Meter)
 	a.inThought = true
 	d.Content.text = ""
 	d.Extra = withoutThoughtMark(d.Extra)

@@ -47,10 +47,11 @@ type reasoning struct {
 }
 
 // show delivers a delta of reasoning that arrived in the given field. OpenRouter, vLLM and LiteLLM repeat the same text
-// in several fields, so only the first field that has any text is shown.
-func (r *reasoning) show(field, text string) {
+// in several fields, so only the first field that has any text is shown and counted as output.
+func (r *reasoning) show(field, text string, meter *client.Meter) {
 	if text != "" && (r.shownField == "" || r.shownField == field) {
 		r.shownField = field
+		meter.AddOutput(len(text))
 		r.shown.Add(text)
 	}
 }
@@ -73,10 +74,10 @@ func (r *reasoning) add(d *delta, meter *client.Meter) {
 		r.hasContent = true
 		meter.Grow(len(*d.ReasoningContent))
 		r.content.WriteString(string(*d.ReasoningContent))
-		r.show(fieldReasoningContent, string(*d.ReasoningContent))
+		r.show(fieldReasoningContent, string(*d.ReasoningContent), meter)
 	}
-	r.show(fieldReasoning, string(d.Reasoning))
-	r.show(partThinking, d.Content.thinking)
+	r.show(fieldReasoning, string(d.Reasoning), meter)
+	r.show(partThinking, d.Content.thinking, meter)
 	r.plain.WriteString(string(d.Reasoning))
 	r.thinking.WriteString(d.Content.thinking)
 	r.blocks.add(d.Blocks, meter)
@@ -138,7 +139,7 @@ func (r *reasoning) addDetail(entry map[string]json.RawMessage, meter *client.Me
 	if json.Unmarshal(entry[field], &text) == nil {
 		meter.Grow(len(text))
 		target.text.WriteString(text)
-		r.show(fieldDetails, text)
+		r.show(fieldDetails, text, meter)
 	}
 }
 

@@ -132,11 +132,13 @@ func (d *responseDecoder) addDelta(event responseDelta, onText func(string)) {
 	case "response.function_call_arguments.delta":
 		item := d.item(event.index, "function_call")
 		item.streamed.WriteString(event.text)
+		d.AddOutput(len(event.text))
 		d.measure(item)
 	case "response.reasoning_summary_text.delta", "response.reasoning_text.delta", "response.reasoning.delta":
 		d.Grow(len(event.text))
 		d.reasoningEvent = cmp.Or(d.reasoningEvent, event.kind)
 		if event.kind == d.reasoningEvent {
+			d.AddOutput(len(event.text))
 			d.shown.Add(event.text)
 		}
 	default:
@@ -168,6 +170,7 @@ func (d *responseDecoder) item(index int64, kind string) *outputItem {
 
 func (d *responseDecoder) addText(item *outputItem, text string, onText func(string)) {
 	item.streamed.WriteString(text)
+	d.AddOutput(len(text))
 	d.measure(item)
 	switch {
 	case d.comments.isText:
@@ -188,6 +191,9 @@ func (i *outputItem) setValue(value gjson.Result) {
 func (d *responseDecoder) complete(item *outputItem, value gjson.Result, onText func(string)) {
 	if item.kind == "reasoning" && !item.done && d.reasoningEvent == "" {
 		d.showReasoningItem(value)
+	}
+	if item.kind == "function_call" && item.streamed.Len() == 0 { // the arguments have arrived whole
+		d.AddOutput(len(value.Get("arguments").String()))
 	}
 	item.setValue(value)
 	item.done = true
@@ -223,7 +229,9 @@ func (d *responseDecoder) showReasoningItem(item gjson.Result) {
 	}
 	for _, part := range parts {
 		d.shown.EndSection()
-		d.shown.Add(part.Get("text").Str)
+		text := part.Get("text").Str
+		d.AddOutput(len(text))
+		d.shown.Add(text)
 	}
 }
 
@@ -275,6 +283,9 @@ func (d *responseDecoder) finish(response gjson.Result, status string, onText fu
 func (i *outputItem) replayable() bool {
 	return i.done && (i.value.Get("encrypted_content").Str != "" || i.value.Get("content.0").Exists())
 }
+
+// Usage implements [client.Decoder].
+func (d *responseDecoder) Usage() model.Usage { return d.usage }
 
 // Response implements [client.Decoder].
 func (d *responseDecoder) Response() model.Response {

@@ -290,6 +290,7 @@ func (a *chatDecoder) addText(text []byte, onText func(string)) {
 	if len(text) > 0 {
 		start := a.text.Len()
 		a.Grow(len(text))
+		a.AddOutput(len(text))
 		a.text.Write(text)
 		onText(a.text.String()[start:])
 	}
@@ -315,6 +316,9 @@ func (a *chatDecoder) addDelta(d *delta, onText func(string)) {
 }
 
 func present(raw json.RawMessage) bool { return len(raw) > 0 && string(raw) != "null" }
+
+// Usage implements [client.Decoder].
+func (a *chatDecoder) Usage() model.Usage { return a.usage }
 
 // Response implements [client.Decoder].
 func (a *chatDecoder) Response() model.Response {

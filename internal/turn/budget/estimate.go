@@ -21,6 +21,8 @@ const (
 	maxCount = 1 << 31
 )
 
+func estimateTokens(bytes int) int64 { return int64(bytes+bytesPerToken-1) / bytesPerToken }
+
 func requestBytes(request model.Request) int {
 	return history.FixedSize(request) + history.Size(request.Messages...)
 }
@@ -41,8 +43,8 @@ func worstCase(request model.Request, price model.Price) journal.Spend {
 	return journal.Spend{Tokens: usage.Tokens(), Cost: costOf(price, usage)}
 }
 
-// chargeFor returns the usage and the cost of a request. Some endpoints report no usage or only zeros, and a cancelled
-// request has none. Such a request must still count against a limit, so chargeFor estimates the missing counts from the
+// chargeFor returns the usage and the cost of a request. Some endpoints report no usage or only zeros, and a stopped
+// response may lack some counts. Such a request must still count against a limit, so chargeFor estimates the missing counts from the
 // bytes of the request and from outputBytes, and marks the result as estimated.
 func chargeFor(request model.Request, price model.Price, usage model.Usage, outputBytes int) journal.ModelCallDiscarded {
 	for _, count := range []**int64{&usage.Input, &usage.Output, &usage.CacheRead, &usage.CacheWrite, &usage.CacheWrite1h, &usage.Reasoning} {
@@ -50,14 +52,13 @@ func chargeFor(request model.Request, price model.Price, usage model.Usage, outp
 			*count = new(min(max(**count, 0), maxCount))
 		}
 	}
-	tokens := func(bytes int) int64 { return int64(bytes+bytesPerToken-1) / bytesPerToken }
 	output := valueOr(usage.Output, 0)
 	estimated := false
 	if usage.Tokens() == output {
-		usage.Input = new(tokens(requestBytes(request)))
+		usage.Input = new(estimateTokens(requestBytes(request)))
 		estimated = true
 	}
-	if guess := tokens(outputBytes) + valueOr(usage.Reasoning, 0); output == 0 && guess > 0 {
+	if guess := estimateTokens(outputBytes) + valueOr(usage.Reasoning, 0); output == 0 && guess > 0 {
 		usage.Output = &guess
 		estimated = true
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -36,9 +37,8 @@ type Step struct {
 	mu      sync.Mutex
 	charges []charge
 	flight  *flight
-	// metered is true once a price, a limit or a budget has applied to a request. interrupted is true after Interrupt, and
-	// no later usage is collected.
-	metered, interrupted bool
+	// interrupted is true after Interrupt, and no later usage is collected.
+	interrupted bool
 	// perUser is true once a budget per user has applied to a request. The step's usage then counts against it.
 	perUser bool
 }
@@ -47,15 +47,6 @@ type Step struct {
 type charge struct {
 	entry    journal.ModelCallDiscarded
 	complete bool
-}
-
-// flight is a model request that is being sent, with its price. delivered counts the bytes of text that the current
-// attempt has streamed, from which its usage is estimated if it fails. request must not be modified once the flight is
-// stored in [Step.flight], because Interrupt may read it from another goroutine.
-type flight struct {
-	request   model.Request
-	price     model.Price
-	delivered int
 }
 
 // NewStep returns a Step for the next model step of the Run with the given state.
@@ -80,15 +71,11 @@ func (s *Step) Generate(ctx context.Context, request model.Request, onText func(
 	if err != nil {
 		return model.Response{}, err
 	}
-	if f == nil {
-		return s.port.Generate(ctx, request, onText)
-	}
 	return s.send(ctx, f, onText)
 }
 
 // admit checks a request against the Run's limits and, if the tenant has a budget, reserves the request's cost there,
-// which may involve waiting. It fails if a limit is used up, or if a cost limit applies and the model has no price. It
-// returns nil and no error if the model has no price and no limit applies, because nothing needs to be counted then.
+// which may involve waiting. It fails if a limit is used up, or if a cost limit applies and the model has no price.
 func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, error) {
 	endpoint := cmp.Or(request.Endpoint, policy.DefaultModel)
 	budget := s.enforcer.Budget(request.Tenant)
@@ -97,13 +84,9 @@ func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, erro
 		budget.PerUser = model.UserBudget{}
 	}
 	price, priced := FindPrice((*s.enforcer.prices.Load())[endpoint], request.Model)
-	switch {
-	case priced:
-	case limitsCost:
+	if limitsCost && !priced {
 		advice := fmt.Sprintf(", so max_cost cannot be enforced; add it to the prices of model endpoint %q", endpoint)
 		return nil, modeltext.Failure(failure.KindBudgetExceeded, fmt.Sprintf("model %q has no price", request.Model), advice, nil)
-	case s.limits.MaxTokens == 0 && budget == model.Budget{}:
-		return nil, nil
 	}
 	unrecorded := s.unrecorded()
 	err := checkRun(s.limits, s.recorded.Add(unrecorded))
@@ -134,19 +117,12 @@ func (s *Step) Release(ctx context.Context) {
 	s.reserved = nil
 }
 
+// send sends an admitted request, and charges its response and the attempts that have failed.
 func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.Response, error) {
-	request := &f.request
-	price := f.price
-	// A request that fails has no usage. If it has delivered text or reasoning, the provider bills that, so charge an
-	// estimate. Otherwise assume that it was free.
-	failed := func() {
-		if f.delivered > 0 {
-			s.chargePartial(f)
-		}
-	}
+	request := f.request
 	if reset := request.OnReset; reset != nil {
 		request.OnReset = func() {
-			s.update(failed)
+			s.update(f.discardDelivered)
 			reset()
 		}
 	}
@@ -156,13 +132,10 @@ func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.
 			deliver(delta)
 		}
 	}
-	if !s.update(func() {
-		s.flight = f
-		s.metered = true
-	}) {
+	if !s.update(func() { s.flight = f }) {
 		return model.Response{}, context.Canceled
 	}
-	response, err := s.port.Generate(ctx, *request, func(delta string) {
+	response, err := s.port.Generate(provider.WithBill(ctx, &f.bill), request, func(delta string) {
 		s.update(func() { f.delivered += len(delta) })
 		if onText != nil {
 			onText(delta)
@@ -170,14 +143,7 @@ func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.
 	})
 	s.update(func() {
 		s.flight = nil
-		if response.ExtraUsage.Tokens() > 0 {
-			s.charges = append(s.charges, charge{entry: chargeFor(*request, price, response.ExtraUsage, 0)})
-		}
-		if err != nil {
-			failed()
-			return
-		}
-		s.charges = append(s.charges, charge{chargeFor(*request, price, response.Usage, responseBytes(response)), true})
+		s.charges = append(s.charges, f.chargesAfter(response, err)...)
 	})
 	return response, err
 }
@@ -191,11 +157,6 @@ func (s *Step) update(change func()) bool {
 	}
 	change()
 	return true
-}
-
-func (s *Step) chargePartial(f *flight) {
-	s.charges = append(s.charges, charge{entry: chargeFor(f.request, f.price, model.Usage{}, f.delivered)})
-	f.delivered = 0
 }
 
 func (s *Step) unrecorded() (total journal.Spend) {
@@ -289,8 +250,8 @@ func (s *Step) discard() (entries []journal.Entry) {
 }
 
 // Interrupt stops collecting usage, and returns a [journal.ModelCallDiscarded] for each of the step's charged requests.
-// The usage of a request in flight is estimated. The Run calls Interrupt when it abandons the step, as after a
-// cancellation, because the requests must still be paid for.
+// For a request in flight, the counts that have not arrived are estimated. The Run calls Interrupt when it abandons the
+// step, as after a cancellation, because the requests must still be paid for.
 //
 // dropped holds entries that the Run had queued but will no longer write. The result includes their usage too.
 func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
@@ -300,7 +261,7 @@ func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.flight != nil {
-		s.chargePartial(s.flight)
+		s.charges = append(s.charges, s.flight.chargesSoFar()...)
 	}
 	s.flight = nil
 	s.interrupted = true
@@ -327,7 +288,7 @@ func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
 				UsageEstimated: e.UsageEstimated,
 			}
 		}
-		if s.metered && used.Model != "" {
+		if used.Model != "" {
 			entries = append(entries, used)
 		}
 	}

@@ -42,7 +42,7 @@ func TestWait_ContinuesWithoutServe(t *testing.T) {
 			psych.OnText(func(delta string) { text += delta }), psych.OnTextReset(func() { text += "<reset>" }))
 		check(t, err)
 		result := wantState(t, run, journal.StateCompleted)
-		if text != "do<reset>done" || *result.Usage.Output != 7 {
+		if text != "do<reset>done" || *result.Usage.Output != 1+7 { // the broken response counts too
 			t.Errorf("text %q, output tokens %d", text, *result.Usage.Output)
 		}
 		if waits := entries[journal.RetryScheduled](run); len(waits) != 1 || waits[0].Owner != "" || time.Now().Before(waits[0].RetryAt) {

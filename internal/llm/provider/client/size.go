@@ -11,6 +11,7 @@ const itemBytes = 256
 // a response whose content exceeds 32 MiB.
 type Meter struct {
 	size      int
+	output    int
 	discarded []string
 }
 
@@ -39,3 +40,10 @@ func (m *Meter) AddItem(n int) { m.size += itemBytes + n }
 
 // ContentBytes returns the size of the content so far.
 func (m *Meter) ContentBytes() int { return m.size }
+
+// AddOutput counts n bytes of text, reasoning or a tool call. They are the basis for estimating the tokens of a response that
+// ends early, so they exclude signatures, encrypted state, and text that the stream repeats in another field.
+func (m *Meter) AddOutput(n int) { m.output += n }
+
+// OutputBytes returns the sum of the bytes that were passed to [Meter.AddOutput].
+func (m *Meter) OutputBytes() int { return m.output }
