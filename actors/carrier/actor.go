@@ -34,12 +34,19 @@ type carrier struct {
 	machine *machine
 	work    *async.Group
 	// outboxes and inboxes hold the chunked messages to and from each router.
-	outboxes map[routerAddress]*pieces.Outbox
+	outboxes map[routerAddress]*routerOutbox
 	inboxes  map[routerAddress]*pieces.Inbox
 	// charges holds the memory charged for unacknowledged results, by request ID.
 	charges map[string]charge
 	// resending is true while a resendDue is scheduled.
 	resending bool
+}
+
+// routerOutbox holds the chunked messages to one router.
+type routerOutbox struct {
+	pieces.Outbox
+	// acknowledgedAt is when the router last acknowledged a chunk, or the zero time.
+	acknowledgedAt time.Time
 }
 
 func routerOf(pid *actor.PID) routerAddress { return routerAddress{pid.GetAddress(), pid.GetId()} }
@@ -93,7 +100,7 @@ func (c *carrier) Receive(ctx actor.Context) {
 	case Load:
 		ctx.Respond(c.machine.load())
 	case drain.IsDelivered:
-		ctx.Respond(c.machine.isDelivered(c.deps.Clock()) && !c.isSendingChunks())
+		ctx.Respond(c.machine.isDelivered(c.deps.Clock()) && !c.isSendingChunks(c.deps.Clock()))
 	case *async.Done:
 		if own, current := c.work.Take(message); current {
 			c.receiveOwn(ctx, own)
@@ -114,10 +121,12 @@ func (c *carrier) receiveOwn(ctx actor.Context, own any) {
 	}
 }
 
-// isSendingChunks reports whether the large result of a call is still on its link. A sweep abandons one that makes no progress.
-func (c *carrier) isSendingChunks() bool {
+// isSendingChunks reports whether the large result of a call is still on its link, and the router has acknowledged a chunk
+// within ackTimeout. A router that is silent for longer has probably died.
+func (c *carrier) isSendingChunks(now time.Time) bool {
 	for _, outbox := range c.outboxes {
-		if slices.ContainsFunc(outbox.Leaving(), c.machine.hasCallResponse) {
+		isProgressing := now.Sub(outbox.acknowledgedAt) < ackTimeout
+		if isProgressing && slices.ContainsFunc(outbox.Leaving(), c.machine.hasCallResponse) {
 			return true
 		}
 	}
@@ -134,7 +143,7 @@ func (c *carrier) scheduleResend() {
 func (c *carrier) start(ctx actor.Context) {
 	c.work = async.NewGroup(ctx, 1)
 	c.charges = map[string]charge{}
-	c.outboxes = map[routerAddress]*pieces.Outbox{}
+	c.outboxes = map[routerAddress]*routerOutbox{}
 	c.inboxes = map[routerAddress]*pieces.Inbox{}
 	c.work.After(sweepInterval, sweepDue{})
 	c.apply(ctx, c.machine.onRestart(c.deps.Clock()))
@@ -240,7 +249,7 @@ func (c *carrier) reply(ctx actor.Context, e reply) {
 		return
 	}
 	if c.outboxes[e.to] == nil {
-		c.outboxes[e.to] = &pieces.Outbox{}
+		c.outboxes[e.to] = &routerOutbox{}
 	}
 	if slices.Contains(c.outboxes[e.to].Leaving(), answer.GetId()) {
 		ctx.Request(e.to.pid(), &messages.Taken{Id: answer.GetId(), By: answer.GetBy()}) // the response is still being sent
@@ -286,7 +295,12 @@ func (c *carrier) onPiece(ctx actor.Context, piece *messages.Piece) {
 }
 
 func (c *carrier) onPieceTaken(ctx actor.Context, taken *messages.PieceTaken) {
-	if sender := ctx.Sender(); sender != nil && c.outboxes[routerOf(sender)] != nil {
-		c.sendChunks(ctx, sender, c.outboxes[routerOf(sender)].Taken(taken.GetWhole(), taken.GetIndex()))
+	sender := ctx.Sender()
+	if sender == nil {
+		return
+	}
+	if outbox := c.outboxes[routerOf(sender)]; outbox != nil {
+		outbox.acknowledgedAt = c.deps.Clock()
+		c.sendChunks(ctx, sender, outbox.Taken(taken.GetWhole(), taken.GetIndex()))
 	}
 }

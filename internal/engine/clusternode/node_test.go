@@ -65,7 +65,7 @@ func newCall(t *testing.T) *messages.Carry {
 func TestWaitIdle_WaitsUntilResponseIsDelivered(t *testing.T) {
 	settled := &messages.Settled{Ids: []string{callID}}
 	chunkTaken := func(index uint32) any { return &messages.PieceTaken{Whole: callID, Index: index} }
-	const largeResult = 3 * pieces.Size / 2 // two chunks
+	const largeResult = 5 * pieces.Size / 2 // three chunks
 	for _, row := range []struct {
 		name       string
 		resultSize int
@@ -78,10 +78,20 @@ func TestWaitIdle_WaitsUntilResponseIsDelivered(t *testing.T) {
 		{
 			name:       "large result on a slow link",
 			resultSize: largeResult,
-			fromRouter: map[time.Duration]any{6 * time.Second: chunkTaken(0), 12 * time.Second: chunkTaken(1)},
-			idleAfter:  12 * time.Second,
+			fromRouter: map[time.Duration]any{
+				1900 * time.Millisecond: chunkTaken(0),
+				3800 * time.Millisecond: chunkTaken(1),
+				5700 * time.Millisecond: chunkTaken(2),
+			},
+			idleAfter: 5700 * time.Millisecond,
 		},
-		{name: "large result for a dead router", resultSize: largeResult, idleAfter: 10 * time.Second},
+		{name: "large result for a dead router", resultSize: largeResult, idleAfter: 2 * time.Second},
+		{
+			name:       "router dies during a large result",
+			resultSize: largeResult,
+			fromRouter: map[time.Duration]any{time.Second: chunkTaken(0)},
+			idleAfter:  3 * time.Second,
+		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
