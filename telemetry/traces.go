@@ -62,6 +62,8 @@ type traces struct {
 	// the exporting goroutine uses them.
 	warned     time.Time
 	unreported int
+	// collectorWarned is when a collector's warning was last logged. Only the exporting goroutine uses it.
+	collectorWarned time.Time
 
 	pending chan segment
 	// closing is closed to flush the queue, and stop aborts the flush. done is closed when the exporter has
@@ -224,7 +226,10 @@ func (t *traces) export(ctx context.Context, segment segment) {
 				break
 			}
 		}
-		if err := t.upload(ctx, spans[:count]); err != nil {
+		err := t.upload(ctx, spans[:count])
+		if isCollectorWarning(err) {
+			t.logCollectorWarning(err)
+		} else if err != nil {
 			t.lost.Add(float64(segments))
 			t.warnOfFailure(segments, err)
 			return
