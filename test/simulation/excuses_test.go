@@ -138,6 +138,13 @@ var excuses = map[invariant][]excuse{
 		{"disconnection", func(f finding) bool { return f.grant.wasDisconnected || f.user.disconnecting[f.server] > 0 }},
 		lostRotation,
 		unstoredToken,
+		// The user logged in at two processes concurrently, and the later grant replaced the earlier one in the store. An idle
+		// connection has since refreshed the earlier grant, so that looks like the one in use. The later grant has been lost.
+		{"lost token response of a later login", func(f finding) bool {
+			return slices.ContainsFunc(f.grants(), func(later *grant) bool {
+				return later.issuedAt.After(f.grant.issuedAt) && later.responseWasLost && later.endedBy != ""
+			})
+		}},
 		// A known gap: the server has rejected a token before the process that requested it has seen it work. That process
 		// cannot tell this from a server that rejects all of the grant's tokens.
 		{"rejected new token", func(f finding) bool { return f.grant.newTokenExpired }},
