@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
 )
 
 // A server may demand a login in the result of a write. The tool has run, so the result is the call's outcome, and the
@@ -38,6 +39,7 @@ func (c *callRunner) settleResponse(call *toolCall, done *messages.CallDone, now
 			"a file in a result of %s was altered or withheld, because it contains a credential", call.route.Tool.Public))
 	}
 	finished = journal.WithWarnings(finished, c.barePathWarnings(call)...)
+	finished = journal.WithWarnings(finished, c.unsentWriteWarnings(call, done, finished.Outcome)...)
 	login := done.GetResult().GetLogin()
 	switch err := login.GetFailure().Err(); {
 	case login == nil:
@@ -55,6 +57,24 @@ func (c *callRunner) settleResponse(call *toolCall, done *messages.CallDone, now
 		addLoginNote(&finished, fmt.Sprintf("[The login to the server %q has now been renewed.%s]", server, noResend))
 	}
 	c.settle(call, now, finished)
+}
+
+// unsentWriteWarnings returns a warning if a write has failed because its optional server is unavailable. A Run does not wait
+// for such a server, so it may complete although the write was never made. A gateway client gets the error itself.
+func (c *callRunner) unsentWriteWarnings(call *toolCall, done *messages.CallDone, outcome journal.Outcome) []model.Warning {
+	tool := call.route.Tool
+	// If a crash has interrupted an earlier attempt, that one may have made the write.
+	wasNotMade := outcome == journal.OutcomeError && !call.interrupted
+	if !wasNotMade || tool.Class == narrow.ReadOnly || c.client != nil {
+		return nil
+	}
+	server := c.server(tool.Server)
+	err := done.GetFailure().Err()
+	if serverOutage(server, err) == nil || !server.Optional {
+		return nil
+	}
+	return []model.Warning{warning.ServerUnavailable.New(server.Name,
+		"a call of %s was not made, because the server %s is unavailable: %s", tool.Public, server.Name, err)}
 }
 
 // consent returns the ID of the user's consent in the call's target, or "" if there is none. Each login has a new ID.

@@ -16,6 +16,8 @@ type backoffState struct {
 	number uint64
 	// isShared is true if another process has taken over the grant since the last successful token operation.
 	isShared bool
+	// hasFailedCallers is true if a token operation has led to a backoff since the last successful one.
+	hasFailedCallers bool
 }
 
 // becomeBackingOff makes requests fail immediately with the given error until a backoff ends.
@@ -23,6 +25,7 @@ func (m *machine) becomeBackingOff(why error, now time.Time) []effect {
 	m.become(BackingOff)
 	m.why = why
 	m.backoff.failures++
+	m.backoff.hasFailedCallers = true
 	m.flights++
 	return []effect{m.startBackoff(now)}
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/oauth"
 )
 
 // A background refresh fails after the token has expired, and a request then arrives.
@@ -44,3 +46,30 @@ func TestMachine_FailedBackgroundRefreshLeavesNextRequestItsAttempts(t *testing.
 		})
 	}
 }
+
+// Each attempt at a refresh fails, a second after the previous one.
+func TestMachine_OnlyFirstRefreshOfOutageOutlastsItsAttempts(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	m := newMachine(rules{server: "crm", used: func(uint64) bool { return true }})
+	m.onStart()
+	m.onFlightDone(1, Token{Version: 1, Expires: now, Renewable: true}, nil, now)
+	refresh := func() { m.onNeed(supervision.Asked{ID: now.String()}, tokenRequest{have: m.token.Version}, now) }
+	attemptsInOutage := func() (attempts int) {
+		for refresh(); m.flight != nil; now = now.Add(time.Second) {
+			attempts++
+			m.onFlightDone(m.flight.number, Token{}, errIssuerDown, now)
+		}
+		m.onBackoffEnded(m.backoff.number, now)
+		return attempts
+	}
+	first := attemptsInOutage()
+	second := attemptsInOutage()
+	refresh()
+	m.onFlightDone(m.flight.number, Token{Version: 2, Expires: now, Renewable: true}, nil, now)
+	inNextOutage := attemptsInOutage()
+	if first != 6 || second != maxAttempts || inNextOutage != 6 {
+		t.Errorf("the refreshes had %d, %d and %d attempts, want 6, %d and 6", first, second, inNextOutage, maxAttempts)
+	}
+}
+
+var errIssuerDown = failure.New(failure.KindMcpServerUnreachable, "status 503", &oauth.Temporary{Status: 503})

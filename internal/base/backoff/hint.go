@@ -27,6 +27,9 @@ type Hint struct {
 	Interrupted bool
 	// RateLimited means that the server responded with 429.
 	RateLimited bool
+	// IssuerUnavailable means that an OAuth token could not be refreshed, because its issuer is down. The issuer has worked
+	// before, so the settings are right and waiting can help.
+	IssuerUnavailable bool
 	// After is the delay that the server requested.
 	After time.Duration
 }
