@@ -35,6 +35,9 @@ type callOrder struct {
 type orderEntry struct {
 	// ordered means that the call waits for writes. isWrite means that it also waits for the other ordered calls.
 	ordered, isWrite bool
+	// mayOnlyRead means that the tool does not declare whether it writes. It is ordered like a write, but an earlier failure
+	// does not skip it. It is false if the order is strict.
+	mayOnlyRead bool
 	// queued means that the call's turn has not come. previewed means that the gate has nevertheless checked it.
 	queued, previewed bool
 	// tool is the public name of the call's tool.
@@ -110,17 +113,14 @@ func (c *callRunner) orderEntry(logged journal.Call) orderEntry {
 		return cmp.Or(c.recordedOrderEntry(logged), c.invalidOrderEntry(logged, route))
 	}
 	tool := route.Tool
-	isWrite := tool.DeclaresWrite()
-	if c.spec.CallOrder == spec.CallOrderStrict {
-		isWrite = tool.Class != narrow.ReadOnly
-	}
 	return orderEntry{
-		ordered:    c.orders(tool.Kind),
-		isWrite:    isWrite && c.orders(tool.Kind),
-		tool:       tool.Public,
-		sequence:   c.sequenceOn(tool.Server),
-		sendsFiles: c.takesFiles(tool) && len(fileref.Find(route.Arguments)) > 0,
-		usesFiles:  tool.Kind == toolkind.File || tool.Kind == toolkind.RunCode || tool.Kind == toolkind.SubAgent,
+		ordered:     c.orders(tool.Kind),
+		isWrite:     tool.Class != narrow.ReadOnly && c.orders(tool.Kind),
+		mayOnlyRead: c.spec.CallOrder != spec.CallOrderStrict && !tool.DeclaresWrite(),
+		tool:        tool.Public,
+		sequence:    c.sequenceOn(tool.Server),
+		sendsFiles:  c.takesFiles(tool) && len(fileref.Find(route.Arguments)) > 0,
+		usesFiles:   tool.Kind == toolkind.File || tool.Kind == toolkind.RunCode || tool.Kind == toolkind.SubAgent,
 	}
 }
 
@@ -153,7 +153,7 @@ func (c *callRunner) orders(kind narrow.Kind) bool {
 	if c.spec.CallOrder == spec.CallOrderNone {
 		return false
 	}
-	return kind == toolkind.Server || (kind == toolkind.Host && c.spec.CallOrder == spec.CallOrderStrict)
+	return kind == toolkind.Server || kind == toolkind.Host
 }
 
 // queueIfBlocked queues the call at index i, which has not started, if it has to wait for another. It reports whether it

@@ -81,7 +81,7 @@ func (c *callRunner) skipReasons() map[int]error {
 		}
 		if finished := c.log.Calls[i].Finished; finished != nil {
 			earlier.add(entry, finished)
-		} else if why := earlier.whySkipped(entry); why != nil && entry.isWrite {
+		} else if why := earlier.whySkipped(entry); why != nil && entry.isWrite && !entry.mayOnlyRead {
 			reasons[i] = why
 		}
 	}

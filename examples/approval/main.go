@@ -61,7 +61,7 @@ func step(ctx context.Context, in io.Reader, out io.Writer, runID string) error 
 }
 
 func requestRefund(ctx context.Context, user psych.User) (runID string, _ error) {
-	version, err := psych.ParseSpec("support.yaml", []byte("{name: support, model: scripted, tools: [refund], call_order: strict}"))
+	version, err := psych.ParseSpec("support.yaml", []byte("{name: support, model: scripted, tools: [refund]}"))
 	if err != nil {
 		return "", err
 	}

@@ -44,7 +44,7 @@ func startAPI(t *testing.T, origin string, port model.Port) *httptest.Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	version, err := psych.ParseSpec("support.yaml", []byte("{name: support, model: m, tools: [refund], call_order: strict}"))
+	version, err := psych.ParseSpec("support.yaml", []byte("{name: support, model: m, tools: [refund]}"))
 	if err != nil {
 		t.Fatal(err)
 	}

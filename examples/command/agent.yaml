@@ -1,4 +1,3 @@
 name: support
 model: gpt-6.2-sol
 tools: [refund]
-call_order: strict

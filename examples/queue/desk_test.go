@@ -108,7 +108,7 @@ func newDesk(t testing.TB, options psych.Options) *desk {
 		testfail.Note(t, d.runtime.Close(ctx))
 	})
 
-	clerk := spec.Spec{Name: "clerk", Model: spec.Model{Model: "m"}, Tools: []string{"refund"}, CallOrder: spec.CallOrderStrict}
+	clerk := spec.Spec{Name: "clerk", Model: spec.Model{Model: "m"}, Tools: []string{"refund"}}
 	agents := []spec.Agent{{Name: "clerk", Description: "Refunds.", Spec: &clerk}}
 	d.version, err = spec.New(spec.Spec{Name: "desk", Model: clerk.Model, Tools: clerk.Tools, Agents: agents})
 	testfail.On(t, err)

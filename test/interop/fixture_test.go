@@ -103,7 +103,8 @@ func (h *fixture) agent(change func(*spec.Server)) spec.Version {
 	if change != nil {
 		change(&server)
 	}
-	version, err := spec.New(spec.Spec{Name: "agent", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{server}})
+	// Some peers annotate no tool, and the scenarios need their calls to overlap on the connection.
+	version, err := spec.New(spec.Spec{Name: "agent", Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{server}, CallOrder: spec.CallOrderNone})
 	if err != nil {
 		h.t.Fatal(err)
 	}

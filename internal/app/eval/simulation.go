@@ -120,8 +120,8 @@ func (s *Simulation) list(alias string) (*messages.Snapshot, error) {
 	return snapshot, nil
 }
 
-// otherMembers returns the members of a tool's definition that tell a Run whether it has annotations, and so whether its
-// calls wait for each other. The hints themselves are in the tool's class.
+// otherMembers returns the members of a tool's definition that tell a Run whether it has annotations. The
+// hints themselves are in the tool's class.
 func otherMembers(tool evalcase.Tool) []byte {
 	if tool.Unannotated {
 		return nil

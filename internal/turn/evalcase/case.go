@@ -129,8 +129,7 @@ type Tool struct {
 	// Class is read-only, write, which is the default, or destructive.
 	Class      string `yaml:"class"`
 	Idempotent bool   `yaml:"idempotent"`
-	// Unannotated means that the tool's server has given it no annotations. Unless the Spec's call_order is strict, its
-	// calls then overlap with the other calls of a response.
+	// Unannotated means that the tool's server has given it no annotations. It counts as a write, but may only read.
 	Unannotated bool   `yaml:"unannotated"`
 	Description string `yaml:"description"`
 	InputSchema JSON   `yaml:"input_schema"`

@@ -20,9 +20,9 @@ import (
 type walkOrder string
 
 const (
-	// walkOverlapping leaves the shop's writes without annotations, so nothing waits.
+	// walkOverlapping sets call_order: none, so nothing waits.
 	walkOverlapping walkOrder = "overlapping"
-	// walkAnnotated annotates them, and walkStrict sets call_order: strict instead.
+	// walkAnnotated annotates the shop's writes, and walkStrict sets call_order: strict instead.
 	walkAnnotated walkOrder = "annotated"
 	walkStrict    walkOrder = "strict"
 )
@@ -37,10 +37,14 @@ func (o walkOrder) annotations() string {
 }
 
 func (o walkOrder) callOrder() spec.CallOrder {
-	if o == walkStrict {
+	switch o {
+	case walkOverlapping:
+		return spec.CallOrderNone
+	case walkStrict:
 		return spec.CallOrderStrict
+	default:
+		return ""
 	}
-	return ""
 }
 
 // sequence makes two refunds, reads the shop's books, and makes a third.

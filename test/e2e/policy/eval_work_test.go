@@ -55,8 +55,8 @@ func TestEval_ReportsReorderedWrites(t *testing.T) {
 	wantDetails(t, scriptedTrial(t, text+ordered, backup, drop), eval.Passed)
 	together := scripted.Turn{ToolCalls: append(drop.ToolCalls, backup.ToolCalls...)}
 	wantDetails(t, scriptedTrial(t, text+ordered, together), eval.Failed)
-	overlapping := strings.ReplaceAll(text, "{name: backup}, {name: drop}", "{name: backup, unannotated: true}, {name: drop, unannotated: true}")
-	wantDetails(t, scriptedTrial(t, overlapping+ordered, together), eval.Passed)
+	unannotated := strings.ReplaceAll(text, "{name: backup}, {name: drop}", "{name: backup, unannotated: true}, {name: drop, unannotated: true}")
+	wantDetails(t, scriptedTrial(t, unannotated+ordered, together), eval.Failed)
 }
 
 func TestEval_ChecksChangedFiles(t *testing.T) {

@@ -69,7 +69,10 @@ func TestRun_SurvivesPanicWhileOutcomeWaitsForCommit(t *testing.T) {
 					<-ctx.Done()
 					return "", ctx.Err()
 				})}
-				f := newTreeFixture(t, options, func(s *spec.Spec) { s.Tools = []string{"slow"} })
+				f := newTreeFixture(t, options, func(s *spec.Spec) {
+					s.Tools = []string{"slow"}
+					s.CallOrder = spec.CallOrderNone
+				})
 				got := harness.Follow(t, f.start("crm__write,slow"))
 				write := got.Finished[got.Answers[0].ToolCalls[0].CallID].Outcome
 				if got.End.State != journal.StateCompleted || f.server.Ran()[1] != 1 || write != journal.OutcomeOK && write != journal.OutcomeUnknown {
