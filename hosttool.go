@@ -118,8 +118,8 @@ func (t HostTool) Definition() offer.HostTool {
 //
 // An error tells the model that the call failed, so the model may repeat it. If fn cannot tell whether it took effect,
 // it should return a failure of the kind [failure.KindOutcomeUnknown]; the model is then told to verify first. Unless
-// the tool is read-only, a panic, a timeout, a cancellation and a broken connection have that outcome too. A panic is
-// logged.
+// the tool is read-only, a panic, a timeout, a cancellation and a broken connection have that outcome too, and so
+// do gRPC's DeadlineExceeded, Canceled and Unavailable. A panic is logged.
 //
 // If the result cannot be encoded, for example because it holds NaN, the reason is logged and the model reads it in
 // place of the result. The outcome is then "error" for a read-only tool, and otherwise "ok", because fn has done its work.

@@ -59,7 +59,7 @@ func TestMachine_MapsCallErrorsToOutcomes(t *testing.T) {
 		"timed out after sending":                  {failure.New(failure.KindDeadlineExceeded, "late", nil), true, false, failure.KindOutcomeUnknown, false, false},
 		"refused by the server":                    {failure.New(failure.KindMcpProtocolError, "no", nil), false, false, failure.KindMcpProtocolError, false, false},
 		"invalid response":                         {failure.New(failure.KindMcpProtocolError, "odd", nil), true, false, failure.KindOutcomeUnknown, false, false},
-		"response too large":                       {failure.New(failure.KindMcpResponseTooLarge, "big", nil), true, true, failure.KindMcpResponseTooLarge, false, false},
+		"response too large":                       {failure.New(failure.KindMcpResponseTooLarge, "big", nil), true, true, failure.KindOutcomeUnknown, false, false},
 		"not sent, because its secret was rotated": {fmt.Errorf("wrapped: %w", messages.ErrStaleKey), false, true, "", true, false},
 		"not sent, because its secret is gone":     {failure.New(failure.KindCredentialNotFound, "none", nil), false, true, failure.KindCredentialNotFound, false, false},
 		"panic in the session":                     {failure.New(failure.KindInternal, "oh", nil), true, false, failure.KindOutcomeUnknown, false, false},
@@ -119,6 +119,7 @@ func TestMachine_WriteIsUnknownIfItsRepeatFails(t *testing.T) {
 		failure.New(failure.KindAuthorizationRequired, "log in", nil),
 		failure.New(failure.KindInsufficientScope, "needs a scope", nil),
 		failure.New(failure.KindMcpInputRequiredError, "needs sampling", nil),
+		failure.New(failure.KindMcpResponseTooLarge, "big", nil),
 		&messages.NeedsInput{InputRequired: &messages.InputRequired{}},
 		messages.ErrStaleKey,
 	} {
@@ -133,9 +134,6 @@ func TestMachine_WriteIsUnknownIfItsRepeatFails(t *testing.T) {
 		if !read.GetStaleKey() && read.GetInputRequired() == nil && read.GetFailure().GetKind() != string(failure.KindOf(err)) {
 			t.Errorf("%v: the read got %v", err, read)
 		}
-	}
-	if done := repeat(false, failure.New(failure.KindMcpResponseTooLarge, "big", nil)); done.GetFailure().GetMessage() != "big" {
-		t.Errorf("a write with a large response got %v", done)
 	}
 	replaced := failure.New(failure.KindCancelled, "lost", toolcall.SessionReplacedError{Label: "new"})
 	if done := repeat(false, replaced); done.GetNewSession() != "new" || !done.GetSent() {

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -59,6 +60,8 @@ type conversation struct {
 
 	mu       sync.Mutex
 	finished map[string][]journal.ToolCallFinished
+	// readOnly holds the public names of the read-only tools that have been called.
+	readOnly map[string]bool
 	end      *journal.RunFinished
 	done     chan struct{}
 }
@@ -68,7 +71,7 @@ func (h *fixture) start(scope messages.Scope, version spec.Version) *conversatio
 	h.t.Helper()
 	c := &conversation{
 		t: h.t, requests: make(chan model.Request), responses: make(chan model.Response),
-		finished: map[string][]journal.ToolCallFinished{}, done: make(chan struct{}),
+		finished: map[string][]journal.ToolCallFinished{}, readOnly: map[string]bool{}, done: make(chan struct{}),
 	}
 	h.model.mu.Lock()
 	input := fmt.Sprint("conversation ", len(h.model.runs))
@@ -90,6 +93,8 @@ func (c *conversation) follow() {
 	for record := range c.run.Records() {
 		c.mu.Lock()
 		switch entry := record.Entry.(type) {
+		case journal.ToolCallStarted:
+			c.readOnly[entry.Name] = entry.Class == string(narrow.ReadOnly)
 		case journal.ToolCallFinished:
 			c.finished[entry.CallID] = append(c.finished[entry.CallID], entry)
 		case journal.RunFinished:
@@ -97,6 +102,13 @@ func (c *conversation) follow() {
 		}
 		c.mu.Unlock()
 	}
+}
+
+// isReadOnly reports whether the peer has marked a tool as read-only. The tool must have been called.
+func (c *conversation) isReadOnly(tool string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.readOnly[public(tool)]
 }
 
 // turn waits for the next model request.

@@ -126,11 +126,16 @@ func testOversizedResponse(t *testing.T, h *fixture) {
 	}
 	small, result := h.peer.echo("small")
 	large, _ := h.peer.echo(strings.Repeat("large ", allowed/5))
+	c.mustCall("echo", small)
+	want := failure.KindOutcomeUnknown
+	if c.isReadOnly("echo") {
+		want = failure.KindMcpResponseTooLarge
+	}
 	for range 2 {
 		c.request(call("echo", small), call("echo", large), call("echo", small))
 		for i, outcome := range c.outcomes() {
 			switch {
-			case i == 1 && (outcome.Outcome != journal.OutcomeError || outcome.Error.Kind != failure.KindMcpResponseTooLarge):
+			case i == 1 && (outcome.Error == nil || outcome.Error.Kind != want):
 				t.Errorf("the call with the large response ended %s: %.200s", outcome.Outcome, outcome.Result)
 			case i != 1 && outcome.Result != result:
 				t.Errorf("a call beside it ended %s: %.200s", outcome.Outcome, outcome.Result)

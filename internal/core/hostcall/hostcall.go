@@ -148,12 +148,13 @@ func (c Call[R]) classify(err error) error {
 }
 
 // wasInterrupted reports whether err leaves open whether a host tool did its work. That is true of a timeout, a
-// cancellation, a panic and a broken connection.
+// cancellation, a panic, a broken connection, and a response that was too large to read.
 func wasInterrupted(err error) bool {
 	if network, ok := errors.AsType[net.Error](err); ok && network.Timeout() {
 		return true
 	}
 	timedOut := failure.KindOf(err) == failure.KindDeadlineExceeded || errors.Is(err, context.DeadlineExceeded)
 	resultLost := errors.Is(err, panics.ErrDidNotReturn) || hasBrokenConnection(err, false)
-	return timedOut || resultLost || errors.Is(err, context.Canceled)
+	tooLarge := failure.KindOf(err) == failure.KindMcpResponseTooLarge
+	return timedOut || resultLost || tooLarge || hasInterruptedRPC(err) || errors.Is(err, context.Canceled)
 }

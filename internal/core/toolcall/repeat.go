@@ -28,7 +28,7 @@ func AfterRepeat(call *messages.CallTool, done *messages.CallDone) *messages.Cal
 		cause = &messages.NeedsInput{}
 	case done.GetStaleKey():
 		cause = messages.ErrStaleKey
-	case cause == nil, kind == failure.KindOutcomeUnknown, kind == failure.KindMcpResponseTooLarge:
+	case cause == nil, kind == failure.KindOutcomeUnknown:
 		return done
 	case done.GetFailure().GetLeaseExpired():
 		return &messages.CallDone{CallId: done.GetCallId(), Sent: true, Failure: done.GetFailure()}

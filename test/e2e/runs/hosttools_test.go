@@ -21,6 +21,8 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 	"golang.org/x/oauth2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
@@ -80,6 +82,15 @@ func TestHostTool_FailureHasTheOutcomeOfAServers(t *testing.T) {
 		"failed lookup":   {returning(&url.Error{Op: "Post", Err: &net.OpError{Op: "dial", Err: &net.DNSError{UnwrapErr: io.EOF}}}), failed, failed, 0},
 		"reset in a dial": {returning(&net.OpError{Op: "dial", Err: syscall.ECONNRESET}), failed, failed, 0},
 		"reset":           {returning(errors.Join(io.EOF, fmt.Errorf("commit: %w", syscall.ECONNRESET))), unknown, failed, 0},
+
+		"gRPC DeadlineExceeded": {returning(status.Error(codes.DeadlineExceeded, "late")), unknown, failed, 0},
+		"gRPC Canceled":         {returning(fmt.Errorf("bank: %w", status.Error(codes.Canceled, "stopped"))), unknown, failed, 0},
+		"gRPC Unavailable":      {returning(errors.Join(io.EOF, status.Error(codes.Unavailable, "closing"))), unknown, failed, 0},
+		"gRPC large response":   {returning(status.Error(codes.ResourceExhausted, "grpc: received message larger than max (9 vs. 4)")), unknown, failed, 0},
+		"gRPC quota":            {returning(status.Error(codes.ResourceExhausted, "over quota")), failed, failed, 0},
+		"gRPC rejection":        {returning(status.Error(codes.FailedPrecondition, "the item is Unavailable")), failed, failed, 0},
+		"large response":        {returning(failure.New(failure.KindMcpResponseTooLarge, "too large", nil)), unknown, failed, 0},
+
 		"Goexit": {func(context.Context) (any, error) {
 			runtime.Goexit()
 			return "unreachable", nil
