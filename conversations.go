@@ -6,6 +6,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/storage/restore"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -25,6 +26,9 @@ func (r *Runtime) Send(ctx context.Context, scope Scope, conversationID string, 
 	o := newSendOptions(admission.Request{Scope: scope, Version: version, Input: input}, options)
 	if o.Follows != "" || o.Call != nil || o.hasCallbacks() {
 		return "", failure.New(failure.KindInvalidArguments, "Send does not accept Following, ByClient or callbacks; use Runtime.Events", nil)
+	}
+	if err := restore.Check(ctx, r.store); err != nil {
+		return "", blameContext(ctx, err)
 	}
 	message := conversation.Message{Request: o.Request, Conversation: conversationID, Mode: conversation.Mode(o.Mode)}
 	message.Request.Mode = ""

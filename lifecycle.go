@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/storage/restore"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 )
 
@@ -87,6 +88,9 @@ func (r *Runtime) Drain(ctx context.Context) error {
 //
 // Serve also starts the Runs of [Schedules], delivers [Tenant.Webhooks], applies [Options.Retention] and completes
 // pending data erasures. On a cluster node, it returns an error when [Runtime.Lost] is closed.
+//
+// If the store is a SQLite backup with pending work, Serve fails until "runtime restored" has listed that work. So do
+// [Runtime.Start], [Runtime.Resume], [Runtime.Retry] and [Runtime.Send].
 func (r *Runtime) Serve(ctx context.Context) error {
 	if err := r.admitter.CheckHasModel(); err != nil {
 		return err
@@ -95,6 +99,9 @@ func (r *Runtime) Serve(ctx context.Context) error {
 		return failure.New(failure.KindInvalidArguments, "Serve needs a durable store; set Options.Store", nil)
 	}
 	if err := r.options.checkCanServe(); err != nil {
+		return err
+	}
+	if err := restore.Check(ctx, r.store); err != nil {
 		return err
 	}
 	defer r.deliverWebhooks(ctx)()

@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
+	"github.com/psych-systems/psych-go/internal/storage/restore"
 )
 
 // Start starts a Run of a Version for a scope in this process, and returns once the Run is in the journal. Prefer
@@ -25,6 +26,9 @@ func (r *Runtime) Start(ctx context.Context, scope Scope, version Version, input
 }
 
 func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
+	if err := restore.Check(ctx, r.store); err != nil {
+		return nil, blameContext(ctx, err)
+	}
 	var offered *follower
 	newHandle := func(id string) scheduler.Handle {
 		offered = r.newFollower(id, o.callbacks)
@@ -92,6 +96,9 @@ func (r *Runtime) Resume(ctx context.Context, id string, options ...StartOption)
 func (r *Runtime) resume(ctx context.Context, id string, o *startOptions) (*Run, error) {
 	if err := r.admitter.CheckHasModel(); err != nil && o.Call == nil {
 		return nil, err
+	}
+	if err := restore.Check(ctx, r.store); err != nil {
+		return nil, blameContext(ctx, err)
 	}
 	backlog, done := r.standby.Attach(id, o.callbacks)
 	chosen, created, err := r.findOrResume(ctx, id, o, backlog)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -70,6 +71,10 @@ func open(ctx context.Context, path string, oldest int) (*Store, error) {
 		backfill: sqljournal.StartBackfill(ctx, writer.features),
 	}
 	sqljournal.Identify(store.features, store)
+	// An unmarked file is read only once, so reading it here keeps that query out of the first Run's start.
+	if _, err := storeext.InternalOf(store).CopyMark(ctx); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
 	return store, nil
 }
 

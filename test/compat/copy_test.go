@@ -57,7 +57,7 @@ func withCopy(t *testing.T, r release, test func(*testing.T, *database)) {
 	command = exec.CommandContext(t.Context(), binary, command.Args[1:]...)
 	command.Dir = from
 	output, err := command.CombinedOutput()
-	for _, want := range []string{"resuming", "verifying", "\nstore: \"postgres://", "\ntoken_store: \"postgres://", "repeat scheduled Runs"} {
+	for _, want := range []string{"resuming", "verifying", "\nstore: \"postgres://", "\ntoken_store: \"postgres://"} {
 		if err != nil || !strings.Contains(string(output), want) {
 			t.Fatalf("want %q from the second attempt, got %v: %s", want, err, output)
 		}
@@ -65,6 +65,7 @@ func withCopy(t *testing.T, r release, test func(*testing.T, *database)) {
 	if strings.Contains(string(output), postgrestest.User+":") {
 		t.Errorf("the output has the password: %s", output)
 	}
+	executeFailing(t, from, binary, "serve", "copied to PostgreSQL", "runtime restored")
 	test(t, target)
 }
 

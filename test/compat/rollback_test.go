@@ -108,6 +108,9 @@ func testRestore(t *testing.T, db *database, original, current string) {
 		db.url = strings.TrimPrefix(env[1], "NEW_DATABASE_URL=")
 		directory = configure(t, db, peers, settings)
 	}
+	if original == current && db.server == nil {
+		executeFailing(t, directory, current, "serve", "it is a backup", "runtime restored")
+	}
 	listed := followManual(t, directory, current, "restored")
 	for _, want := range []string{"run +" + running, "message +" + queued, "schedule +" + schedule, "webhook +msg_", "revocations, erasures", "--discard"} {
 		if !regexp.MustCompile(want).MatchString(listed) {

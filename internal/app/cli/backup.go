@@ -20,8 +20,8 @@ Other processes may keep serving. Each copy is a consistent snapshot of one data
 stores are only read, and never migrated. For PostgreSQL, use pg_dump instead.
 
 To restore, stop every process, move each database away together with its -wal and -shm
-files, and put the copy in its place. Then run runtime restored before the first start,
-or work that was done after the backup is repeated. See docs/guides/backup.md.`,
+files, and put the copy in its place. Then run runtime restored, which lists the work that
+may have been done after the backup. See docs/guides/backup.md.`,
 		Example: "  runtime backup backups/monday --config runtime.yaml",
 		Args:    exactlyOne("DIRECTORY"),
 		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, args []string) error {

@@ -26,8 +26,9 @@ func (p *program) copyCommand() *cobra.Command {
 		Long: `Copy the SQLite journal and token store into an empty PostgreSQL database, verify the
 result, and print the new settings. IDs, counters and encrypted values stay the same.
 
-Stop every process first. The SQLite files are only read. No process can start on the
-target until the copy is verified. If the command is interrupted, run it again to resume.
+Stop every process first. No process can start on the target until the copy is verified.
+The SQLite journal is then marked, so that no process repeats its pending work. If the
+command is interrupted, run it again to resume.
 
 Other users of this machine can see a password in the URL, so prefer PGPASSWORD or a
 PGPASSFILE. See docs/guides/postgresql.md.`,
@@ -75,7 +76,6 @@ func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, dest
 	if len(d.Config.Launchers) > 0 {
 		p.note("the directories of stdio servers are not in the database; copy them yourself if you change machines")
 	}
-	p.warn([]string{"do not serve the SQLite store again: serving both stores would repeat scheduled Runs, unfinished Runs and webhooks"})
 	return nil
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/internal/app/deployment"
-	"github.com/psych-systems/psych-go/internal/app/restore"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/storage/restore"
 )
 
 // leaseWait is longer than the leases in a backup that was made a moment ago.
@@ -26,6 +26,7 @@ func (p *program) restoredCommand() *cobra.Command {
 		Long: `List the work in a restored store that may already have been done after the backup:
 unfinished Runs, queued messages, due schedule times and undelivered webhooks. Run it
 between the restore and the first start, because a process does all of that work again.
+Until then, no process starts on a SQLite backup or a source of copy that has such work.
 
 With --discard, cancel those Runs and messages, skip those times and drop those webhooks.
 The schedules continue with their next time. This fails while a process uses the store.
@@ -60,6 +61,9 @@ func (p *program) restored(ctx context.Context, d *deployment.Deployment, discar
 		return err
 	}
 	if err := p.printRestored(items); err != nil {
+		return err
+	}
+	if err := store.Accept(ctx); err != nil {
 		return err
 	}
 	switch count := terminal.Plural(len(items), "item"); {

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/storage/restore"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 )
@@ -91,6 +92,11 @@ func startWithModels(ctx context.Context, d *deployment.Deployment, options depl
 		return nil, err
 	}
 	if options.Records, err = open(d, ctx); err != nil {
+		return nil, err
+	}
+	// The runtime checks this too, but by then the command would have opened its port, or prompted for a login.
+	if err := restore.Check(ctx, options.Records); err != nil {
+		_ = options.Records.Close()
 		return nil, err
 	}
 	return d.Start(ctx, options)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
@@ -18,7 +19,10 @@ import (
 const partialSuffix = ".partial"
 
 // BackupFile is the copy of one SQLite database.
-type BackupFile struct{ Source, Copy string }
+type BackupFile struct {
+	Source, Copy string
+	isJournal    bool
+}
 
 // Backup copies the SQLite journal and token store into a new or empty directory. The warnings
 // name the durable stores that it cannot copy. A failed backup leaves no files.
@@ -32,7 +36,7 @@ func (d *Deployment) Backup(ctx context.Context, dir string) (files []BackupFile
 		if len(files) > 0 && files[0].Copy == target {
 			target = filepath.Join(dir, "tokens-"+filepath.Base(source))
 		}
-		files = append(files, BackupFile{source, target})
+		files = append(files, BackupFile{Source: source, Copy: target, isJournal: source == records.Path})
 	}
 	if records.Kind == config.Postgres { // a token store in PostgreSQL is in the same database
 		warnings = append(warnings, "the journal is in PostgreSQL, which this command does not copy; "+
@@ -83,6 +87,12 @@ func writeBackup(ctx context.Context, dir string, files []BackupFile) (err error
 			return fmt.Errorf("copy %s: %w", file.Source, err)
 		}
 		created = append(created, file.Copy+partialSuffix)
+		if !file.isJournal {
+			continue
+		}
+		if err := sqliteconn.Mark(ctx, file.Copy+partialSuffix, storeext.MarkedAsBackup); err != nil {
+			return fmt.Errorf("mark the copy of %s: %w", file.Source, err)
+		}
 	}
 	for i, file := range files {
 		if err := os.Rename(created[i], file.Copy); err != nil {

@@ -19,6 +19,7 @@ import (
 //  3. If the fallback is wrong for the memory store, implement it on the type internal of that package too.
 type Internal interface {
 	totals.Store
+	CopyMarker
 	// CorrectTotal changes a total and writes the audit record, atomically. It returns the new amount. It fails with
 	// [totals.ErrNoTotal], or with [totals.ErrNegative] and the unchanged amount.
 	CorrectTotal(ctx context.Context, correction totals.Correction) (totals.Amount, error)

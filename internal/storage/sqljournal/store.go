@@ -2,6 +2,7 @@ package sqljournal
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -26,6 +27,8 @@ type Store struct {
 	// the pause after it, so that requests which wait for the backfill add no load.
 	backfilling *fair.Semaphore
 	definitions definitionScan
+	// unmarked means that the file is known to have no [storeext.CopyMark].
+	unmarked atomic.Bool
 }
 
 // provider lets Store embed a Provider without exporting a field.

@@ -1,4 +1,5 @@
-// Package restore finds and discards the work in a restored store that may already have been done after the backup.
+// Package restore finds and discards the work in a restored store that may already have been done after the backup. [Check]
+// keeps a process from doing that work before an operator has seen it.
 //
 // It writes only cancellations, skipped times and deletions, which every release that has the data can read.
 package restore
