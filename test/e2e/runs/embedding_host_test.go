@@ -51,8 +51,9 @@ func withHostServer(handlers hostHandlers) psych.Options {
 	}
 }
 
+// hostServerAgent returns an agent whose calls overlap, although the server annotates no tool.
 func hostServerAgent(t testing.TB) spec.Version {
-	return harness.Agent(t, nil, spec.Server{Name: "orders", Launcher: "orders"})
+	return harness.Agent(t, func(s *spec.Spec) { s.CallOrder = spec.CallOrderNone }, spec.Server{Name: "orders", Launcher: "orders"})
 }
 
 func TestHostServer_EachScopeHasItsOwnSession(t *testing.T) {

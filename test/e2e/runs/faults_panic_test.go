@@ -72,7 +72,7 @@ func TestConnectionPanic_GivesEachCallOneOutcome(t *testing.T) {
 		runtime := harness.Start(t, psych.Options{
 			Faults: trap, Model: psych.UseModel(harness.Play(many, harness.Say("done"))), MCP: &psych.MCP{}, Approvals: harness.NoApprovals,
 		})
-		version := harness.Agent(t, nil, spec.Server{Name: "crm", URL: server.URL()})
+		version := harness.Agent(t, func(s *spec.Spec) { s.CallOrder = spec.CallOrderNone }, spec.Server{Name: "crm", URL: server.URL()})
 		neighbour, err := runtime.Start(t.Context(), messages.Scope{Tenant: "globex"}, version, "go")
 		if err != nil {
 			t.Fatal(err)
