@@ -26,13 +26,9 @@ var migrations embed.FS
 // Store is a [tokenstore.Store], [tokenstore.Scanner] and [tokenstore.TenantLister] in a database.
 type Store struct {
 	records
-	*plainTable
 
 	database *pgdatabase.Database
 }
-
-// plainTable is how [tokenstore.Seal] and the runtime recognize the store.
-type plainTable = plaintokens.Table
 
 // records holds the methods that both SQL stores share.
 type records interface {
@@ -66,7 +62,7 @@ func Open(ctx context.Context, url string) (*Store, error) {
 		RepeatsCommits: true,
 	})
 	s.records = shared
-	s.plainTable = plaintokens.New(s, shared.SealRows)
+	plaintokens.Register(s, shared.SealRows)
 	return s, nil
 }
 
@@ -147,6 +143,7 @@ func lockID(key tokenstore.Key) int64 {
 }
 
 func (s *Store) close() error {
+	plaintokens.Unregister(s)
 	s.database.Close()
 	return nil
 }

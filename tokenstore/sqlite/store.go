@@ -19,15 +19,11 @@ import (
 // 32 MiB is then rebuilt in the background, because its pages may hold stale copies.
 type Store struct {
 	records
-	*plainTable
 
 	file          *sqlitefile.File
 	scrubber      *scrubber
 	reads, writes *connshare.Share
 }
-
-// plainTable is how [tokenstore.Seal] and the runtime recognize the store.
-type plainTable = plaintokens.Table
 
 // records holds the methods that both SQL stores share.
 type records interface {
@@ -67,7 +63,7 @@ func Open(ctx context.Context, path string) (*Store, error) {
 		Deleted:     s.scrubber.deleted,
 	})
 	s.records = shared
-	s.plainTable = plaintokens.New(s, shared.SealRows)
+	plaintokens.Register(s, shared.SealRows)
 	return s, nil
 }
 
@@ -116,6 +112,7 @@ func translate(err error) error {
 }
 
 func (s *Store) close() error {
+	plaintokens.Unregister(s)
 	s.scrubber.close()
 	return s.file.Close()
 }

@@ -2,7 +2,11 @@
 // tokenstore.Seal encrypt the rows that such a store has written.
 package plaintokens
 
-import "context"
+import (
+	"context"
+	"reflect"
+	"sync"
+)
 
 // Row is a row of a token store.
 type Row struct {
@@ -19,44 +23,48 @@ type Sealing struct {
 	Seal func(Row) (url string, value []byte)
 }
 
-// Table is embedded in a SQL token store. Its only method is unexported, so it adds nothing to the store's API.
-type Table struct {
-	store    any
-	sealRows func(context.Context, Sealing) error
-}
+// SealFunc encrypts the plain rows of one store.
+type SealFunc func(context.Context, Sealing) error
 
-// New returns the Table of a store. sealRows encrypts the store's plain rows.
-func New(store any, sealRows func(context.Context, Sealing) error) *Table {
-	return &Table{store: store, sealRows: sealRows}
-}
+// stores maps each open SQL token store to its SealFunc. A method would be a part of the stores' public API. It would also
+// be promoted to an application's type that embeds a store, although that type may do its own encryption.
+var stores sync.Map
 
-func (t *Table) table() *Table { return t }
+// Register is called when a SQL token store has been opened. store must be a pointer.
+func Register(store any, sealRows SealFunc) { stores.Store(store, sealRows) }
 
-// tableOf returns the Table of a SQL token store, or nil for any other store. An application's type that embeds a SQL
-// store counts as another store, because it may do its own encryption.
-func tableOf(store any) *Table {
-	embedding, ok := store.(interface{ table() *Table })
-	if !ok || embedding.table().store != store {
-		return nil
+// Unregister is called when a SQL token store is closed.
+func Unregister(store any) { stores.Delete(store) }
+
+func find(store any) (SealFunc, bool) {
+	if reflect.ValueOf(store).Kind() != reflect.Pointer { // another value may not be a valid map key
+		return nil, false
 	}
-	return embedding.table()
+	sealRows, found := stores.Load(store)
+	if !found {
+		return nil, false
+	}
+	return sealRows.(SealFunc), true
 }
 
-// IsBare reports whether store is a SQL token store without encryption.
-func IsBare(store any) bool { return tableOf(store) != nil }
+// IsBare reports whether store is an open SQL token store without encryption.
+func IsBare(store any) bool {
+	_, found := find(store)
+	return found
+}
 
 // SealRows encrypts the plain rows of a SQL token store. It does nothing for any other store.
 func SealRows(ctx context.Context, store any, sealing Sealing) error {
-	table := tableOf(store)
-	if table == nil || table.sealRows == nil {
+	sealRows, found := find(store)
+	if !found {
 		return nil
 	}
-	return table.sealRows(ctx, sealing)
+	return sealRows(ctx, sealing)
 }
 
-// Ignore makes [SealRows] do nothing for a store. Call it before the store is used.
+// Ignore makes [SealRows] do nothing for a SQL token store. Call it before the store is sealed.
 func Ignore(store any) {
-	if table := tableOf(store); table != nil {
-		table.sealRows = nil
+	if IsBare(store) {
+		Register(store, func(context.Context, Sealing) error { return nil })
 	}
 }
