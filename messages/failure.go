@@ -37,6 +37,7 @@ func FailureOf(err error) *Failure {
 		LeaseExpired:          hint.LeaseExpired,
 		Interrupted:           hint.Interrupted,
 		RateLimited:           hint.RateLimited,
+		IssuerUnavailable:     hint.IssuerUnavailable,
 		RetryAfterMs:          hint.After.Milliseconds(),
 		SecretsUnavailable:    hint.SecretsUnavailable,
 		TokenStoreUnavailable: errors.Is(err, backoff.ErrTokenStore),
@@ -64,6 +65,7 @@ func (f *Failure) Err() error {
 		LeaseExpired:       f.GetLeaseExpired(),
 		Interrupted:        f.GetInterrupted(),
 		RateLimited:        f.GetRateLimited(),
+		IssuerUnavailable:  f.GetIssuerUnavailable(),
 		After:              time.Duration(f.GetRetryAfterMs()) * time.Millisecond,
 		SecretsUnavailable: f.GetSecretsUnavailable(),
 	}

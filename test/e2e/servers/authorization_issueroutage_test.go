@@ -1,9 +1,12 @@
 package servers_test
 
 import (
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
@@ -57,8 +61,8 @@ func TestIssuerOutage_TwoProcessesBackOff(t *testing.T) {
 	})
 }
 
-// A Run that needs a token treats the issuer's outage like one of the server: it fails before its first turn, and later waits.
-func TestIssuerOutage_FailsOnlyANewRun(t *testing.T) {
+// A durable Run that needs a token waits for the issuer: for two minutes before its first turn, and later until its deadline.
+func TestIssuerOutage_LongOneFailsOnlyANewRun(t *testing.T) {
 	eachVirtual(t, bothGrants, func(t testing.TB, grant *spec.OAuth) {
 		issuer, server := harness.Protected(t, mcptest.Authority{Lifetime: time.Minute}, mcptest.Protection{})
 		runtime := harness.Start(t, psych.Options{
@@ -83,17 +87,94 @@ func TestIssuerOutage_FailsOnlyANewRun(t *testing.T) {
 		check(t, err)
 		time.Sleep(70 * time.Second)
 
-		state := runUntilItStops(t, runtime, version, find)
-		if state.Finished == nil || state.Finished.State != journal.StateFailed || !strings.Contains(state.Finished.Error.Message, "503") {
-			t.Errorf("a new Run has the end %+v", state.Finished)
+		started := time.Now()
+		run, err := runtime.Start(t.Context(), harness.Acme, version, find)
+		check(t, err)
+		_, err = run.Wait(t.Context())
+		if waited := time.Since(started); err == nil || !strings.Contains(err.Error(), "503") || waited < 2*time.Minute || waited > 150*time.Second {
+			t.Errorf("a new Run ended with %v after %s", err, waited)
 		}
 		entry.Optional = true
-		state = runUntilItStops(t, runtime, harness.Agent(t, nil, entry), find)
+		state := runUntilItStops(t, runtime, harness.Agent(t, nil, entry), find)
 		if state.Finished == nil || state.Finished.State != journal.StateCompleted {
 			t.Errorf("with an optional server, a new Run has the end %+v", state.Finished)
 		}
 
 		issuer.On(mcptest.TokenEndpoint, mcptest.Ordinary())
 		harness.WaitFor(t, func() bool { return len(server.Requests(mcptest.CallOf("find"))) == 3 })
+	})
+}
+
+// The token has expired, and the issuer is down when a Run needs another.
+func TestIssuerOutage_ShortOneLosesNoCall(t *testing.T) {
+	for name, test := range map[string]struct {
+		outage            time.Duration
+		durable, optional bool
+	}{
+		"an in-memory Run":   {outage: 4 * time.Second},
+		"an optional server": {outage: 4 * time.Second, optional: true},
+		"a durable Run":      {outage: 30 * time.Second, durable: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachVirtual(t, bothGrants, func(t testing.TB, grant *spec.OAuth) {
+				var executions atomic.Int32
+				counted := harness.Tool("count", func(mcptest.Call) mcptest.Result { return mcptest.Text(fmt.Sprint(executions.Add(1))) })
+				issuer, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, mcptest.Tools(counted))
+				options := psych.Options{
+					MCP:   &psych.MCP{Redirect: &harness.Consent{Network: nettest.NetworkOf(t)}},
+					Model: psych.UseModel(harness.ScriptFollower{}),
+				}
+				if test.durable {
+					options.Store = harness.NewStore(t)
+				}
+				runtime := harness.Start(t, options)
+				entry := harness.ServerSpec(server)
+				entry.OAuth = grant
+				entry.Optional = test.optional
+				version := harness.Agent(t, nil, entry)
+				count := harness.Steps("crm__count {}")
+				checkCall(t, "before the outage", runtime, version, count)
+				if test.durable {
+					go runtime.Serve(t.Context())
+					time.Sleep(20 * time.Minute) // the connection closes, so the Run needs a token before its first turn
+				}
+
+				issuer.On(mcptest.TokenEndpoint, issuerUnavailable)
+				issuer.RevokeTokens()
+				time.AfterFunc(test.outage, func() { issuer.On(mcptest.TokenEndpoint, mcptest.Ordinary()) })
+				run, err := runtime.Start(t.Context(), harness.Acme, version, count)
+				check(t, err)
+				result, err := run.Wait(t.Context())
+				if err != nil || len(result.Warnings) > 0 || executions.Load() != 2 {
+					t.Errorf("the Run ended with %v and the warnings %q, after %d executions", err, result.Warnings, executions.Load())
+				}
+			})
+		})
+	}
+}
+
+// An optional server's tools are cached, so the turn has them, but no call can get a token.
+func TestIssuerOutage_LostWriteOfOptionalServerHasWarning(t *testing.T) {
+	eachVirtual(t, map[string]string{"a write": "save", "a read": "find"}, func(t testing.TB, tool string) {
+		save := harness.Tool("save", nil)
+		save.Annotations = `{"destructiveHint":false}`
+		issuer, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{}, mcptest.Tools(harness.Tool("find", nil), save))
+		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: psych.UseModel(harness.ScriptFollower{}), Approvals: harness.NoApprovals})
+		entry := harness.ServerSpec(server)
+		entry.OAuth = harness.ClientGrant
+		entry.Optional = true
+		version := harness.Agent(t, nil, entry)
+		call := harness.Steps("crm__" + tool + " {}")
+		checkCall(t, "before the outage", runtime, version, call)
+
+		issuer.On(mcptest.TokenEndpoint, issuerUnavailable)
+		issuer.RevokeTokens()
+		state := runUntilItStops(t, runtime, version, call)
+		hasWarning := slices.ContainsFunc(state.WarningDetails, func(w model.Warning) bool {
+			return w.Code == "server_unavailable" && strings.Contains(w.Text, "was not made")
+		})
+		if hasWarning != (tool == "save") {
+			t.Errorf("the Run has the warnings %q", state.Warnings)
+		}
 	})
 }
