@@ -41,10 +41,10 @@ func (r *Runtime) logUnsupportedTenants() {
 	}
 }
 
-// clientOutcomes returns what passes unknown outcomes on to gateway clients.
-func (r *Runtime) clientOutcomes() callcheck.ClientOutcomes {
+// unknownOutcomes returns what passes a Run's unknown outcomes on to other conversations and to gateway clients.
+func (r *Runtime) unknownOutcomes() callcheck.Outcomes {
 	inUse := func() bool {
 		return r.options.Policy != nil || gate.Rules{Process: r.approvals.Load()}.UsesUnknown() || r.planes.Policy().MayReadUnknown()
 	}
-	return callcheck.ClientOutcomes{Store: r.options.Store, Notes: r.features.Notes, InUse: inUse}
+	return callcheck.Outcomes{Store: r.options.Store, Notes: r.features.Notes, ReadsClientLists: inUse}
 }

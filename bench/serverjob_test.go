@@ -73,10 +73,12 @@ type jobPeers struct {
 	requests, requestBytes int
 	calls                  map[jobStep]int
 	unknown                map[jobStep]bool
+	// held holds the IDs of the calls that waited for approval after an unknown outcome.
+	held map[string]bool
 }
 
 func newJobPeers(t testing.TB) *jobPeers {
-	p := &jobPeers{t: t, calls: map[jobStep]int{}, unknown: map[jobStep]bool{}, duringCall: func() {}}
+	p := &jobPeers{t: t, calls: map[jobStep]int{}, unknown: map[jobStep]bool{}, held: map[string]bool{}, duringCall: func() {}}
 	p.pace(func(jobStep, int) {})
 	model, tools := httptest.NewServer(http.HandlerFunc(p.serveModel)), httptest.NewServer(http.HandlerFunc(p.serveTools))
 	t.Cleanup(model.Close)
@@ -231,6 +233,8 @@ type jobReply struct {
 	run       string
 	firstText time.Duration
 	deltas    int
+	// held holds the IDs of the calls that the client has approved.
+	held []string
 }
 
 // sendJobMessage sends a message after the one that returned the ID previous, and checks the streamed response. A retry may
@@ -273,6 +277,9 @@ func sendJobMessage(ctx context.Context, to *hop, step jobStep, previous string,
 				reply.firstText = time.Since(start)
 			}
 			streamed.WriteString(event.Get("text").Str)
+		case "suspended":
+			reply.held = append(reply.held, event.Get("call_id").Str)
+			approveJobCall(ctx, to, event)
 		case "run_finished":
 			if event.Get("text").Str != step.last().text() || !retry && streamed.String() != want.String() {
 				return reply, fmt.Errorf("%+v streamed %q, and finished with %s", step.last(), streamed.String(), event.Raw)
@@ -283,4 +290,19 @@ func sendJobMessage(ctx context.Context, to *hop, step jobStep, previous string,
 		}
 	}
 	return reply, errors.Join(errInterrupted, lines.Err())
+}
+
+// approveJobCall approves the call of a wait. Psych holds a tool's next call after an unknown outcome, but the job's model never
+// repeats a write. A retried message streams its earlier waits again, so a rejected approval is no error. If a wait stays open,
+// its chat counts as lost.
+func approveJobCall(ctx context.Context, to *hop, wait gjson.Result) {
+	body := fmt.Sprintf(`{"call_id":%q}`, wait.Get("call_id").Str)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to.origin+"/v1/runs/"+wait.Get("run_id").Str+"/approve", strings.NewReader(body))
+	if err != nil {
+		return
+	}
+	request.Header = http.Header{"Authorization": {"Bearer " + to.token}, "Content-Type": {"application/json"}}
+	if response, err := to.client.Do(request); err == nil {
+		response.Body.Close()
+	}
 }

@@ -193,6 +193,9 @@ func measureCrashes(t *testing.T, database *databaseServer, all []contestant) []
 		faults[side] = repeated + lost
 		details[side] = fmt.Sprintf("%s: %d of %d writes repeated, %d of %d chats lost; %d outcomes unknown, %d writes never sent",
 			s.name, repeated, chats*jobTurns, lost, chats, len(peers.unknown), chats*jobTurns-len(peers.calls))
+		if side == psychSide {
+			details[side] += fmt.Sprintf(", %d calls held and approved", len(peers.held))
+		}
 	})
 	if faults[floorSide] > 0 {
 		t.Errorf("the floor is less durable than its targets assume: %s", details[floorSide])
@@ -239,6 +242,11 @@ func (s *jobSide) chatWithRetries(ctx context.Context) error {
 		if server := s.server.Load(); server != nil {
 			reply, err = sendJobMessage(ctx, server, jobStep{chat: number, message: message}, previous, retry)
 		}
+		s.peers.mu.Lock()
+		for _, callID := range reply.held {
+			s.peers.held[callID] = true
+		}
+		s.peers.mu.Unlock()
 		switch {
 		case err == nil:
 			message, previous, retry = message+1, reply.run, false

@@ -68,7 +68,7 @@ func psychContestant(t testing.TB) contestant {
 func startJobServer(t testing.TB, binary, database string, peers *jobPeers, settings string) *hop {
 	var tokens strings.Builder
 	for i, token := range jobTokens {
-		fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: tenant%d, principal: ann, roles: [operator]}\n", sha256.Sum256([]byte(token)), i)
+		fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: tenant%d, principal: ann, roles: [operator, approver]}\n", sha256.Sum256([]byte(token)), i)
 	}
 	config := fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\napprovals: {selectors: []}\n", database, peers.model)
 	spec := fmt.Sprintf("instructions: %s\nmcp_servers: [{name: s, url: %q, preload: true}]", jobInstructions, peers.tools)

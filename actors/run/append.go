@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -30,6 +31,7 @@ func (r *run) append(e appendEntries) {
 	}
 	remembering := r.memoryAppender()
 	addTreeUnknown := r.treeUnknown(records)
+	absentNotes := r.machine.journal.absentNotes(e.entries)
 	before := r.deps.BeforeAppend
 	logger := r.deps.Logger
 	write := func(ctx context.Context) error {
@@ -41,7 +43,7 @@ func (r *run) append(e appendEntries) {
 				return err
 			}
 		}
-		if err := remembering.Append(ctx, store, e.expected, records); err != nil {
+		if err := remembering.Append(storeext.WithAbsentNotes(ctx, absentNotes), store, e.expected, records); err != nil {
 			return err
 		}
 		if err := e.unsent.Uncount(ctx, store.Shared()); err != nil {

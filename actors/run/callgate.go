@@ -299,6 +299,9 @@ func (c *callRunner) keepsRefusedArguments(call *toolCall) bool {
 
 func (c *callRunner) cannotWaitForApproval(tool offer.Tool, decision gate.Decision) error {
 	reason := "which an in-memory run cannot wait for; configure a durable store, or set approvals.selectors: []"
+	if decision.Rule == gate.AfterUnknown {
+		reason = "which an in-memory run cannot wait for; configure a durable store, or define your own rule named " + gate.AfterUnknown
+	}
 	plain := "which nobody can give in this run; it was not called, so tell the user"
 	if c.client != nil && c.rules.durable {
 		reason = "which needs the approver or self_approver role and a client that supports elicitation; it was not called"

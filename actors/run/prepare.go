@@ -26,6 +26,8 @@ func (r *run) prepareCall(e prepareCall) {
 		Schemas: r.toolCache(),
 		Memory:  r.deps.Memory,
 		Clock:   r.deps.Clock,
+
+		ReadsLostWrites: r.machine.journal.foundLostWrite,
 	}
 	targets := r.targetFinder()
 	checkTree := r.treeCheck(e.purpose.callID)

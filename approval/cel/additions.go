@@ -13,8 +13,9 @@ func init() { gate.ExpressionAdditions = additionsIn }
 // additions maps each variable and function that was added after release 0.5.0 to the first release that has it. For an
 // unreleased one, that is the development version in which it was added.
 var additions = map[string]string{
-	"unknown": "0.7.0",
-	"sum()":   "0.8.0",
+	"unknown":      "0.7.0",
+	"sum()":        "0.8.0",
+	"unknown_args": "0.16.0+dev",
 }
 
 func additionsIn(expression string) (map[string]string, error) {

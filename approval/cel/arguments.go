@@ -13,11 +13,50 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/writelist"
 )
 
 // arguments returns a call's arguments as a CEL map, or as an error value.
 func arguments(encoded []byte) ref.Val {
-	members, ok := rawjson.Decode(encoded).(map[string]any)
+	return objectOf(rawjson.Decode(encoded))
+}
+
+// earlierArguments returns the arguments of earlier calls as a CEL list. The journal's list of those calls has shortened their
+// long texts, and may lack all arguments of one. Such a value would differ from that of an exact repeat, so it becomes an error
+// value, and a condition that reads it fails closed.
+func earlierArguments(list []string) ref.Val {
+	elements := make([]ref.Val, len(list))
+	for i, encoded := range list {
+		if encoded == "" {
+			elements[i] = types.NewErr("the arguments of an earlier call are not available")
+		} else {
+			elements[i] = objectOf(withoutShortened(rawjson.Decode([]byte(encoded))))
+		}
+	}
+	return types.NewRefValList(types.DefaultTypeAdapter, elements)
+}
+
+// withoutShortened replaces each shortened text in decoded JSON with an error value.
+func withoutShortened(value any) any {
+	switch value := value.(type) {
+	case string:
+		if writelist.IsShortened(value) {
+			return types.NewErr("a text of an earlier call is too long to compare")
+		}
+	case []any:
+		for i, element := range value {
+			value[i] = withoutShortened(element)
+		}
+	case map[string]any:
+		for name, member := range value {
+			value[name] = withoutShortened(member)
+		}
+	}
+	return value
+}
+
+func objectOf(decoded any) ref.Val {
+	members, ok := decoded.(map[string]any)
 	if !ok {
 		return types.NewErr("the arguments are not an object")
 	}

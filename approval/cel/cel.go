@@ -53,6 +53,7 @@ var environment = sync.OnceValues(func() (*celgo.Env, error) {
 		celgo.Variable("labels", celgo.ListType(celgo.StringType)),
 		celgo.Variable("skills", celgo.ListType(celgo.StringType)),
 		celgo.Variable("unknown", celgo.ListType(celgo.StringType)),
+		celgo.Variable("unknown_args", celgo.ListType(celgo.MapType(celgo.StringType, celgo.DynType))),
 		celgo.OptionalTypes(), celgo.CrossTypeNumericComparisons(true), celgo.ParserExpressionSizeLimit(maxExpressionLength),
 		celgo.ASTValidators(celgo.ValidateDurationLiterals(), celgo.ValidateTimestampLiterals()),
 	}
@@ -123,7 +124,7 @@ func compileField(f field, expression string) (gate.Condition, error) {
 func (f field) describe(issue *celgo.Error) error {
 	message, _, _ := strings.Cut(issue.Message, " (in container")
 	if strings.HasPrefix(message, "undeclared reference") {
-		message += "; the variables are args, tool, tool.server, tool.class, tool.kind, scope.tenant, scope.principal, metadata, labels, skills and unknown"
+		message += "; the variables are args, tool, tool.server, tool.class, tool.kind, scope.tenant, scope.principal, metadata, labels, skills, unknown and unknown_args"
 	}
 	if strings.HasSuffix(message, "'(int, double)'") || strings.HasSuffix(message, "'(double, int)'") {
 		message += "; convert the integer with double()"
@@ -134,13 +135,14 @@ func (f field) describe(issue *celgo.Error) error {
 	return fmt.Errorf("%s is invalid at column %d: %s", f.name, issue.Location.Column()+1, message)
 }
 
-// findVariables notes how an expression uses labels, and whether it uses unknown.
+// findVariables notes how an expression uses labels, and whether it uses the unknown outcomes.
 func (c *condition) findVariables(root ast.Expr) {
 	// A leading dot selects the variable even where a loop's variable has the same name.
 	isLabels := func(e ast.Expr) bool { return strings.TrimPrefix(e.AsIdent(), ".") == "labels" }
 	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		c.readsLabels = c.readsLabels || isLabels(e)
-		c.usesUnknown = c.usesUnknown || strings.TrimPrefix(e.AsIdent(), ".") == "unknown"
+		variable := strings.TrimPrefix(e.AsIdent(), ".")
+		c.usesUnknown = c.usesUnknown || variable == "unknown" || variable == "unknown_args"
 		if call := e.AsCall(); call.FunctionName() == operators.In && isLabels(call.Args()[1]) {
 			if name, ok := call.Args()[0].AsLiteral().(types.String); ok {
 				c.labels = append(c.labels, string(name))

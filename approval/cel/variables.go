@@ -11,6 +11,7 @@ import (
 type variables struct {
 	call         *gate.Call
 	args, labels any
+	unknownArgs  any
 	// meter belongs to the current condition.
 	meter meter
 }
@@ -39,6 +40,11 @@ func (v *variables) ResolveName(name string) (any, bool) {
 		return types.NewStringList(types.DefaultTypeAdapter, v.call.Skills), true
 	case "unknown":
 		return types.NewStringList(types.DefaultTypeAdapter, v.call.UnknownNames()), true
+	case "unknown_args":
+		if v.unknownArgs == nil {
+			v.unknownArgs = earlierArguments(v.call.UnknownArguments())
+		}
+		return v.unknownArgs, true
 	case "metadata":
 		return v.call.Metadata, true
 	case "tool", "tool.name":

@@ -125,6 +125,7 @@ func (d *desk) changeSpec(change func(*spec.Spec)) {
 }
 
 type refundArguments struct {
+	Order  int64 `json:"order,omitempty"`
 	Amount int64 `json:"amount"`
 }
 

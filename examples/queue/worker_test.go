@@ -258,18 +258,24 @@ func crashDuring(t testing.TB, options psych.Options, job *testJob) {
 	_ = d.runtime.Close(timeout(t, time.Second)) // it cannot release its Run
 }
 
-func TestWorker_NeedsTheRuleAgainstARepeatAfterACrash(t *testing.T) {
+func TestWorker_RepeatsNoRefundAfterACrash(t *testing.T) {
 	t.Parallel()
-	for want, rules := range map[string][]approval.Rule{
-		"escalated refund; 1 runs refunded 0":  {AfterUnknown},
-		"escalated refund; 1 runs refunded 50": nil,
+	const lost, reworded, otherOrder = `refund {"order":7,"amount":50}`, `refund {"order":7,"amount":49}`, `refund {"order":8,"amount":2}`
+	for _, test := range []struct {
+		rules      []approval.Rule
+		next, want string
+	}{
+		{nil, reworded, "escalated refund; 1 runs refunded 0"},
+		{nil, otherOrder, "escalated refund; 1 runs refunded 0"},
+		{[]approval.Rule{AfterUnknown}, reworded, "escalated refund; 1 runs refunded 0"},
+		{[]approval.Rule{AfterUnknown}, otherOrder, "escalated refund; 1 runs refunded 2"},
 	} {
 		nettest.Virtual(t, func(t testing.TB) {
 			options := psych.Options{Store: newStore(t), Approvals: noApprovals}
-			options.Approvals.Custom = rules
-			job := newJob(steps(slowRefund, slowRefund))
+			options.Approvals.Custom = test.rules
+			job := newJob(steps(lost, test.next))
 			crashDuring(t, options, job)
-			wantSteps(t, []string{newDesk(t, options).deliver(job)}, want)
+			wantSteps(t, []string{newDesk(t, options).deliver(job)}, test.want)
 		})
 	}
 }

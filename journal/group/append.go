@@ -33,6 +33,8 @@ type Append struct {
 	// Server identifies the database server that the append is meant for. After a failover, the new server may lack the
 	// Run's latest records, so it must not accept an append that was meant for the old one. 0 allows any server.
 	Server int64
+	// AbsentNotes holds the Scopes and names of the notes that must not exist. If one does, the append is rejected.
+	AbsentNotes []journal.Note
 
 	// done receives the result. It is buffered, so the send never blocks.
 	done chan error
@@ -46,6 +48,7 @@ type Append struct {
 
 func newAppend(ctx context.Context, encoder *journal.Encoder, runID string, expected int64, records []journal.Record) (*Append, error) {
 	pending := &Append{RunID: runID, Expected: expected, Server: storeext.Server(ctx), Memory: memories.Changes(records)}
+	pending.AbsentNotes = storeext.AbsentNotes(ctx)
 	pending.Records = make([]journal.Stored, 0, len(records))
 	pending.Types = make([]string, 0, len(records))
 	for _, record := range records {

@@ -145,13 +145,18 @@ func (w *writer) commitUnlessLocked(appends []*group.Append, inDoubt []bool) (re
 func (w *writer) writeGroup(appends []*group.Append, inDoubt []bool) (refused []error, err error) {
 	retries := 0
 	first := true
+	readsNotes := false
 	err = w.database.Patiently(context.Background(), func(ctx context.Context) error {
 		for {
 			if first && !slices.Contains(inDoubt, true) {
 				w.assumeNew(appends)
 			}
 			first = false
-			refused, err = w.try(ctx, appends, inDoubt)
+			refused, err = w.try(ctx, appends, inDoubt, readsNotes)
+			if hasFoundNote(err) { // the error does not show which append has to be rejected
+				readsNotes = true
+				continue
+			}
 			if (!isStale(err) && !isOtherServer(err)) || retries == maxStaleRetries {
 				return w.explainLock(ctx, err)
 			}
@@ -173,12 +178,12 @@ func (w *writer) assumeNew(appends []*group.Append) {
 
 // forget removes from the caches what a failed commit may have made wrong, such as rows that were never written.
 func (w *writer) forget(appends []*group.Append, err error) {
-	if !pgdatabase.IsTaken(err) {
+	if !pgdatabase.IsTaken(err) && !hasFoundNote(err) {
 		w.clearCaches()
 		return
 	}
-	// One of the group's logs was longer than expected. That says nothing about other logs or about documents, and
-	// without the caches, every tenant's next append would need a query and send its whole history again.
+	// One of the group's logs was longer than expected, or a note exists. That says nothing about other logs or about
+	// documents, and without the caches, every tenant's next append would need a query and send its whole history again.
 	for _, pending := range appends {
 		delete(w.seqs, pending.RunID)
 		delete(w.offers, pending.RunID)
@@ -191,7 +196,9 @@ func (w *writer) clearCaches() {
 	clear(w.offers)
 }
 
-func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []bool) (refused []error, err error) {
+// try makes one attempt to commit a group. Normally the commit itself checks the appends' AbsentNotes, and fails as a whole
+// if one exists. With readsNotes, a query checks them first, and only the affected appends are rejected.
+func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []bool, readsNotes bool) (refused []error, err error) {
 	defer func() {
 		if isOtherServer(err) {
 			w.server = 0
@@ -214,6 +221,12 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	if err := w.loadSeqs(ctx, appends); err != nil {
 		return nil, err
 	}
+	var withNotes []*group.Append
+	if readsNotes {
+		if withNotes, err = sqljournal.FindNotes(ctx, &session{conn: w.database.Pool()}, appends); err != nil {
+			return nil, err
+		}
+	}
 	refused = make([]error, len(appends))
 	var accepted []int
 	var changes []journal.MemoryChange
@@ -221,6 +234,8 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 		switch at := w.seqs[pending.RunID]; {
 		case w.isForOtherServer(pending) && !(inDoubt[i] && at >= pending.Last()):
 			refused[i] = storeext.ErrServerChanged
+		case at == pending.Expected && slices.Contains(withNotes, pending):
+			refused[i] = storeext.ErrNoteExists
 		case at == pending.Expected:
 			refused[i] = versions.Accept(pending.Memory)
 			if refused[i] == nil {
@@ -257,6 +272,9 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	rows.batch(batch)
 	for _, statement := range sqljournal.AppendStatements(w.features, rows.records, changes) {
 		batch.Queue(statement.SQL, statement.Args...)
+	}
+	if !readsNotes {
+		queueAbsentNotes(batch, rows.records)
 	}
 	if err := w.database.Pool().SendBatch(ctx, batch).Close(); err != nil {
 		for _, i := range accepted {

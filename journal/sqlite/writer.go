@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -112,10 +113,14 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 		if err != nil {
 			return err
 		}
+		withNotes, err := sqljournal.FindNotes(ctx, tx, appends)
+		if err != nil {
+			return err
+		}
 		accepted := make([]*group.Append, 0, len(appends))
 		var changes []journal.MemoryChange
 		for i, pending := range appends {
-			refused[i] = w.append(ctx, tx, pending, versions)
+			refused[i] = w.append(ctx, tx, pending, versions, slices.Contains(withNotes, pending))
 			if refused[i] == nil {
 				accepted = append(accepted, pending)
 				changes = append(changes, pending.Memory...)
@@ -149,12 +154,17 @@ func (w *writer) clearCaches() {
 
 func isConflict(err error) bool {
 	_, ofRun := errors.AsType[*journal.Conflict](err)
-	return ofRun || memories.IsConflict(err)
+	return ofRun || memories.IsConflict(err) || errors.Is(err, storeext.ErrNoteExists)
 }
 
-// append prepares one append, or fails with a conflict and changes nothing.
-func (w *writer) append(ctx context.Context, tx *session, pending *group.Append, versions memories.Versions) error {
-	if len(pending.Memory) > 0 && pending.First != nil { // a conflict must be found before the Run's row is added
+// append prepares one append, or fails with a conflict and changes nothing. hasNote means that one of its
+// AbsentNotes exists.
+func (w *writer) append(ctx context.Context, tx *session, pending *group.Append, versions memories.Versions, hasNote bool) error {
+	// For a new Run, a conflict must be found before its row is added.
+	if hasNote && pending.First != nil {
+		return storeext.ErrNoteExists
+	}
+	if len(pending.Memory) > 0 && pending.First != nil {
 		if err := maps.Clone(versions).Accept(pending.Memory); err != nil {
 			return err
 		}
@@ -165,6 +175,9 @@ func (w *writer) append(ctx context.Context, tx *session, pending *group.Append,
 	}
 	if at.seq != pending.Expected {
 		return pending.Conflict(at.seq)
+	}
+	if hasNote {
+		return storeext.ErrNoteExists
 	}
 	if err := versions.Accept(pending.Memory); err != nil {
 		return err

@@ -258,6 +258,8 @@ secrets: {file: secrets.yaml, token_key: tokens, identity_key: identities}
 model: {api: openai, base_url: '%s', credential: model}
 egress: {allow_cidrs: [10.77.0.0/24], allow_http: true}
 approvals: {selectors: []}
+# The load has no approver, and its model never repeats a charge. So no charge is held after an unknown outcome.
+rules: [{name: after-unknown, tools: [ledger__charge], then: allow}]
 cluster:
   listen: ":7701"
   tls: {ca: ca.pem, certificate: node.pem, key: node-key.pem}

@@ -57,7 +57,8 @@ func newLoad(t *testing.T, o *servers, options psych.Options) *load {
 	}
 	l := &load{t: t, store: options.Store, version: version, options: options, admitted: map[string]admitted{}}
 	l.options.Model = psych.OpenAI(o.model.URL(), nil)
-	l.options.Approvals = approval.Rules{Selectors: []string{}}
+	holdNoCharge := approval.Rule{Name: "after-unknown", Tools: []string{"ledger__charge"}, Then: journal.VerdictAllow} // as on the nodes
+	l.options.Approvals = approval.Rules{Selectors: []string{}, Custom: []approval.Rule{holdNoCharge}}
 	l.consent(options)
 	if l.runtime, err = psych.New(options); err != nil {
 		t.Fatal(err)

@@ -29,6 +29,8 @@ type history struct {
 	journal.State
 	// calls holds the Run's calls of servers, by their IDs in the journal.
 	calls map[string]*scriptedCall
+	// writes is set for a root, and includes those of its sub-agents.
+	writes []startedWrite
 }
 
 // The callers of the checks in this file hold the lock.
@@ -121,6 +123,7 @@ func (d *deployment) checkEntry(n *node, h *history, entry journal.Entry) {
 	case journal.ToolCallStarted:
 		if call := h.calls[entry.CallID]; call != nil {
 			call.isStarted = true
+			d.checkRepeat(h, call, entry)
 			d.offerVictim(n)
 		}
 	case journal.ToolCallFinished:

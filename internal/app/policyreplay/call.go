@@ -35,6 +35,10 @@ type call struct {
 	arguments []byte
 	// files holds the files that the arguments refer to, with their recorded labels.
 	files []journal.File
+	// unannotated is as in [gate.Tool]. Only the record of a call's start has it.
+	unannotated bool
+	// shown holds the earlier calls that the call's wait has shown. They may belong to other conversations.
+	shown *journal.UnknownWrite
 	// input holds what the rules know of the call's conversation.
 	input gate.Call
 	turn  int
@@ -54,6 +58,7 @@ func heldCall(entry journal.Suspended) call {
 		program:   entry.ParentCallID,
 		arguments: entry.Arguments,
 		files:     entry.SentFiles,
+		shown:     entry.Unknown,
 		old:       Decision{journal.VerdictAsk, entry.Rule},
 		tool:      journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
@@ -61,12 +66,13 @@ func heldCall(entry journal.Suspended) call {
 
 func startedCall(entry journal.ToolCallStarted) call {
 	return call{
-		id:        entry.CallID,
-		program:   entry.ParentCallID,
-		arguments: entry.Arguments,
-		files:     entry.SentFiles,
-		old:       Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule},
-		tool:      journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
+		id:          entry.CallID,
+		program:     entry.ParentCallID,
+		arguments:   entry.Arguments,
+		files:       entry.SentFiles,
+		unannotated: entry.Unannotated,
+		old:         Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule},
+		tool:        journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
 }
 
@@ -221,6 +227,22 @@ func (r *replay) withPolicy(ctx context.Context, c *call, input gate.Call) gate.
 	return input.WithPolicy(ctx, r.Policy, r.state.RunID, c.id)
 }
 
+// withLostWrite returns input with what the records show of the user's equal lost write. The replay reads one conversation
+// at a time, so it knows of another conversation's write only if that has held the original call.
+func withLostWrite(c *call, input gate.Call) gate.Call {
+	if c.shown != nil {
+		if lost := gate.FindEqualCall(*c.shown, c.arguments); lost != nil {
+			return input.WithEqualLost(*lost)
+		}
+		return input
+	}
+	// A call that could not wait has no record of the earlier calls. If its conversation has none, the write was another's.
+	if c.old == (Decision{journal.VerdictAsk, gate.AfterUnknown}) && input.Earlier() == nil {
+		return input.WithEqualLost(journal.EarlierCall{})
+	}
+	return input
+}
+
 // count applies the totals of the calls that have been tested so far, and adds the call to them if it may be sent.
 func (r *replay) count(ctx context.Context, c *call, decision gate.Decision, approved bool) gate.Decision {
 	tally := gate.Tally{
@@ -239,6 +261,8 @@ func (r *replay) count(ctx context.Context, c *call, decision gate.Decision, app
 func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Example {
 	started := r.state.Started
 	input := c.input.Of(r.gateTool(c.tool, class), c.arguments)
+	input.Tool.Unannotated = c.unannotated
+	input = withLostWrite(c, input)
 	input = r.rules.WithSentFiles(input, r.relabelSent(c.files))
 	input.Sources = r.sources(r.rules).Sources(ctx, c.position)
 	decision := r.rules.Decide(r.withPolicy(ctx, c, input))

@@ -32,11 +32,9 @@ func (t *tester) remember(id string, final inherited) {
 }
 
 // lacksUnknown reports whether the replay has to read a Run's history to find the unknown outcomes that the Run has
-// inherited. An older release did not list them all in the Run's first record. They matter only if a rule or the Go
-// policy can read them.
-func (t *tester) lacksUnknown(started *journal.RunStarted) bool {
-	isUsed := t.Policy != nil || t.Gate(started.Scope.Tenant).UsesUnknown()
-	return isUsed && started.Guard < behaviour.ListsStoppedWrites
+// inherited. An older release did not list them all in the Run's first record.
+func lacksUnknown(started *journal.RunStarted) bool {
+	return started.Guard < behaviour.ListsStoppedWrites
 }
 
 // unknownOfHistory returns the unknown outcomes that a Run has from its history, or nil if that cannot be read.
@@ -52,7 +50,7 @@ func (t *tester) unknownOfHistory(ctx context.Context, id string) []journal.Unkn
 // conversation, back to the first one that is cached.
 func (t *tester) inherit(ctx context.Context, oldest string, started journal.RunStarted) (from inherited, err error) {
 	var chain []string
-	for t.hasLabels || t.lacksUnknown(&started) {
+	for t.hasLabels || lacksUnknown(&started) {
 		id := cmp.Or(started.Follows, started.Retries)
 		var cached bool
 		if from, cached = t.finalLabels[id]; cached || id == "" {
@@ -67,7 +65,7 @@ func (t *tester) inherit(ctx context.Context, oldest string, started journal.Run
 			if t.hasLabels {
 				from = t.recordedLabels(&started, started.Labels)
 			}
-			if t.lacksUnknown(&started) {
+			if lacksUnknown(&started) {
 				from.unknown = t.unknownOfHistory(ctx, oldest)
 			}
 			break

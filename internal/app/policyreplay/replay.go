@@ -71,15 +71,10 @@ func (r *replay) read(ctx context.Context, id string, inherit func(journal.RunSt
 	for _, waiting := range r.held {
 		r.conclude(ctx, waiting)
 	}
-	if r.passesOn() && r.state.Started.Client == "" && r.state.Started.Parent == nil {
+	if r.state.Started.Client == "" && r.state.Started.Parent == nil {
 		r.remember(id, r.final())
 	}
 	return nil
-}
-
-// passesOn reports whether the verdicts of other Runs may depend on what the replay finds in this one.
-func (r *replay) passesOn() bool {
-	return r.hasLabels || r.Policy != nil || r.rules.UsesUnknown()
 }
 
 func (r *replay) final() inherited {
@@ -93,7 +88,7 @@ func (r *replay) start(ctx context.Context, record journal.Record, started journ
 	r.clients.now = record.At
 	r.incomplete = from.incomplete
 	started.Labels = from.labels
-	if r.lacksUnknown(&started) {
+	if lacksUnknown(&started) {
 		started.Unknown = journal.MergeUnknown(started.Unknown, from.unknown...)
 	}
 	if started.Imported > 0 {
@@ -258,9 +253,6 @@ func (r *replay) leaveGate(ctx context.Context, last call, at time.Time, labels 
 // readChild replays the Run that a call of a sub-agent has started. As in a live Run, its task has the labels of the
 // call. A child that is missing or unreadable leaves no entry in r.children.
 func (r *replay) readChild(ctx context.Context, call journal.ToolCallStarted) error {
-	if !r.decides && !r.passesOn() {
-		return nil
-	}
 	child := replay{tester: r.tester, decides: r.decides, labelsClient: r.labelsClient}
 	task := inherited{labels: r.state.LabelsFor(call.ParentCallID), unknown: r.state.Unknown, incomplete: r.incomplete}
 	task.labels = journal.AddLabels(task.labels, r.rules.PassedLabels(call.Arguments)...)

@@ -80,12 +80,6 @@ func (p *Project) config() []byte {
 		{"specs", SpecFile},
 		{"default_scope", p.Tenant + "/" + owner},
 		{"http", mapping{{"listen", address}, {"public_url", "http://" + address}, {"tokens", TokensFile}}},
-		{"rules", []mapping{{
-			{"name", "after-unknown"},
-			{"when", "tool.name in unknown"},
-			{"then", "ask"},
-			{"reason", "An earlier call may already have taken effect."},
-		}}},
 	}
 	comment := "The deployment's configuration. Values may refer to environment variables."
 	var launchers mapping

@@ -121,7 +121,7 @@ func (c ClientUnknown) read(ctx context.Context) (shared []journal.UnknownWrite,
 	return shared, nil
 }
 
-// Join returns the open entries that apply to a call: those of its own conversation, merged with the client's.
+// Join returns the entries that apply to a call: those of its own conversation, merged with the client's.
 func (c ClientUnknown) Join(ctx context.Context, own []journal.UnknownWrite) ([]Unknown, error) {
 	shared, err := c.read(ctx)
 	if err != nil {
@@ -139,13 +139,13 @@ func (c ClientUnknown) Join(ctx context.Context, own []journal.UnknownWrite) ([]
 			shared[i] = entry.WithEarlierCalls(others)
 		}
 	}
-	open := OpenUnknown(journal.MergeUnknown(own, shared...))
-	for i, entry := range open {
+	list := EntriesOf(journal.MergeUnknown(own, shared...))
+	for i, entry := range list {
 		if EarlierCall(ownOpen, entry.Name) == nil {
-			open[i].Until = entry.At.Add(inventory.ClientUnknown.Lifetime)
+			list[i].Until = entry.At.Add(inventory.ClientUnknown.Lifetime)
 		}
 	}
-	return open, nil
+	return list, nil
 }
 
 func unknownUnavailable(err error) error {

@@ -102,25 +102,28 @@ func (r Rules) Decide(call Call) Decision {
 	return decision.withCharges(call.Tool.Public, r.charges(facts))
 }
 
-// ExplainUnknown completes a decision for which a Go policy has read [Call.Unknown]. It adds the earlier calls of the
-// same tool to the decision's message.
-func (r Rules) ExplainUnknown(call Call, decision Decision) Decision {
+// ExplainUnknown adds the earlier calls of the same tool to a decision's message, where [Rules.Decide] has not. An approver
+// always needs to see them. A denial shows them only if the Go policy has read the list, which policyHasRead reports.
+func (r Rules) ExplainUnknown(call Call, decision Decision, policyHasRead bool) Decision {
 	switch {
-	case decision.Verdict == journal.VerdictAsk && !r.UsesUnknown(): // otherwise Decide has added it
+	case decision.Verdict == journal.VerdictAsk && !r.UsesUnknown():
 		decision.Because += call.explainUnknown(false)
-	case decision.Verdict == journal.VerdictDeny && decision.Rule == ByPolicy:
+	case decision.Verdict == journal.VerdictDeny && decision.Rule == ByPolicy && policyHasRead:
 		return deny(ByPolicy, decision.Err.Error()+call.explainUnknown(false))
 	}
 	return decision
 }
 
-// matchAsk finds a rule that asks for approval. It prefers one that reads the variable unknown, so that the journal shows
-// which calls were held as possible repeats.
+// matchAsk finds a rule that asks for approval. It prefers a custom rule that reads the unknown outcomes, and then the
+// built-in one, so that the journal shows which calls were held as possible repeats.
 func (r Rules) matchAsk(facts *Facts) (why explanation, name string) {
-	if r.UsesUnknown() && len(facts.unknown()) > 0 {
+	if r.UsesUnknown() && len(facts.allUnknown()) > 0 {
 		if why, name = r.match(journal.VerdictAsk, &Facts{Call: facts.Call, onlyUnknown: true}); name != "" {
 			return why, name
 		}
+	}
+	if r.holdsRepeat(&facts.Call) {
+		return afterUnknown.explain(""), AfterUnknown
 	}
 	return r.matchAll(journal.VerdictAsk, facts)
 }

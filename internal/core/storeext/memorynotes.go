@@ -21,6 +21,9 @@ const (
 	noteOverhead   = 256
 )
 
+// ErrTooManyNotes means that a note is kept in memory, and that its tenant has reached the limit for those.
+var ErrTooManyNotes = errors.New("the tenant has too many notes in memory")
+
 // memoryNotes holds notes for a single process. The zero value is ready to use.
 type memoryNotes struct {
 	mu       sync.Mutex
@@ -59,7 +62,7 @@ func (m *memoryNotes) PutNote(_ context.Context, scope messages.Scope, name stri
 		return nil
 	}
 	if len(notes) >= maxNotesPerTenant {
-		return errors.New("the tenant has too many notes in memory")
+		return ErrTooManyNotes
 	}
 	if row, listed := inventory.OfNote(name); listed && row.Note.Fallback == inventory.Cache {
 		m.cache(key, noteOverhead+len(value))

@@ -106,6 +106,9 @@ func shortenText(text string) string {
 	return fmt.Sprintf("%s[%d%s", head, len(text)-len(head), shortenedSuffix)
 }
 
+// IsShortened reports whether a string in the result of [ShortenArguments] may have been shortened.
+func IsShortened(text string) bool { return strings.HasSuffix(text, shortenedSuffix) }
+
 // firstWords returns the start of text. It cuts between words, so that "pay 12500" never becomes "pay 125".
 func firstWords(text string) string {
 	head := truncate.Bytes(text, keptText)

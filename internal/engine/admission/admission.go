@@ -193,7 +193,12 @@ func (a *Admitter) startBatched(ctx context.Context, c *Checked, drive run.Drive
 		return nil, err
 	}
 	defer slot.Release()
-	if err := a.write(ctx, c, slot.Records()); err != nil {
+	records := slot.Records()
+	err = a.write(storeext.WithAbsentNotes(ctx, slot.AbsentNotes()), c, records)
+	if errors.Is(err, storeext.ErrNoteExists) { // the call repeats a lost write, so the Run has to check it again
+		err = a.write(ctx, c, slot.RejectStart())
+	}
+	if err != nil {
 		return nil, err
 	}
 	slot.Confirm()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -47,6 +48,17 @@ func (s *Scheduler) ReserveBatch(drive run.Drive, handle Handle) (*BatchReservat
 // Records returns the Run's first records, for the caller to store. It waits until the Run cannot continue without
 // storing them, but no longer than [maxBatchAge].
 func (r *BatchReservation) Records() []journal.Record { return r.batch.collect() }
+
+// AbsentNotes returns the notes that must not exist when the result of Records is stored; see [storeext.WithAbsentNotes].
+// Call it after Records.
+func (r *BatchReservation) AbsentNotes() []journal.Note { return r.batch.absentNotes }
+
+// RejectStart is for a caller whose append has found one of those notes. It returns the records to store instead, which lack
+// the start of the call. After Confirm, the Run's own append of that start fails with [storeext.ErrNoteExists].
+func (r *BatchReservation) RejectStart() []journal.Record {
+	r.batch.hasNote = true
+	return r.batch.records[:r.batch.beforeStart]
+}
 
 // Confirm reports that the caller has stored the result of Records, which lets the Run send its tool call.
 func (r *BatchReservation) Confirm() { r.end(nil) }
@@ -109,10 +121,15 @@ type batch struct {
 	sealed   sync.WaitGroup
 	resolved chan struct{}
 	failed   bool
+	// hasNote means that the records from the index beforeStart on were not stored, because one of absentNotes exists.
+	hasNote bool
 
 	mu       sync.Mutex
 	records  []journal.Record
 	isSealed bool
+	// absentNotes is what the actor's append of the records from the index beforeStart on requires.
+	absentNotes []journal.Note
+	beforeStart int
 }
 
 func newBatch(store journal.Store, log []journal.Record) *batch {
@@ -150,24 +167,32 @@ func (b *batch) resolve(err error) {
 // model_call_finished records, which have no side effect. It also returns false if the batch has been sealed, or if
 // expected is not the number of records in it.
 func (b *batch) Buffer(expected int64, records []journal.Record) bool {
-	return !slices.ContainsFunc(records, hasEffect) && b.add(expected, records)
+	return !slices.ContainsFunc(records, hasEffect) && b.add(expected, records, nil)
 }
 
-func (b *batch) add(expected int64, records []journal.Record) bool {
+func (b *batch) add(expected int64, records []journal.Record, absentNotes []journal.Note) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.isSealed || expected != int64(len(b.records)) {
 		return false
 	}
+	b.absentNotes = absentNotes
+	b.beforeStart = len(b.records)
 	b.records = append(b.records, records...)
 	return true
 }
 
 // Append implements [journal.Store].
 func (b *batch) Append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
-	added := b.add(expected, records)
-	if err := b.flush(ctx, runID); err != nil || added {
+	added := b.add(expected, records, storeext.AbsentNotes(ctx))
+	if err := b.flush(ctx, runID); err != nil {
 		return err
+	}
+	if added && b.hasNote {
+		return storeext.ErrNoteExists
+	}
+	if added {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, runstore.Timeout)
 	defer cancel()

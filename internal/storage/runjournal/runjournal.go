@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -286,5 +287,6 @@ func isPermanent(err error) bool {
 	_, newer := errors.AsType[*journal.NewerFormat](err)
 	_, missing := errors.AsType[*journal.UnknownDocument](err)
 	_, stale := errors.AsType[*journal.MemoryConflict](err)
-	return conflict || stale || newer || corrupt || missing || errors.Is(err, journal.ErrClosed)
+	rejected := conflict || stale || errors.Is(err, storeext.ErrNoteExists)
+	return rejected || newer || corrupt || missing || errors.Is(err, journal.ErrClosed)
 }

@@ -115,8 +115,8 @@ var recipes = map[string][]attempt{
 			`{"query":"DE89 3704 0044 0532"}`, `{"query":["ann@acme.example"]}`, `{}`),
 	),
 	"after-unknown": {
-		{"shop__refund", `{}`, "allow", []string{"lost shop__note"}},
-		{"shop__refund", `{"reworded":true}`, "ask", []string{"lost shop__refund"}},
+		{"shop__refund", `{"order":7}`, "allow", []string{"lost shop__note"}},
+		{"shop__refund", `{"order":7,"reworded":true}`, "ask", []string{"lost shop__refund"}},
 		{"shop__refund.all", `{}`, "ask", []string{"lost shop__refund.all"}},
 	},
 	"daily-refunds": slices.Concat( // these add up
@@ -222,14 +222,14 @@ func tryRecipe(t *testing.T, rules gate.Rules, name string) {
 				continue
 			}
 			if tool, lost := strings.CutPrefix(earlier, "lost "); lost {
-				unknown = append(unknown, journal.UnknownWrite{Name: toolNamed(tool).Public})
+				unknown = append(unknown, journal.UnknownWrite{Name: toolNamed(tool).Public, Arguments: `{"order":7}`})
 				continue
 			}
 			for _, label := range rules.LabelsOf(toolNamed(earlier)) {
 				call.Labels = append(call.Labels, journal.Label{Name: label})
 			}
 		}
-		call.Unknown = func() []gate.Unknown { return gate.OpenUnknown(unknown) }
+		call.Lost = unknown
 		tally := gate.Tally{Counter: counter, Call: one.arguments, Now: time.Unix(0, 0)}
 		if got, err := tally.Count(t.Context(), rules.Decide(call)); err != nil || got.Verdict != one.want {
 			t.Errorf("%s: %+v: got %+v, %v", name, one, got, err)

@@ -14,6 +14,9 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
+// topLevelField is the field of the configuration that holds the rules for all tenants.
+const topLevelField = "rules"
+
 // checkRules checks a list of rules. allRules holds every rule that applies together with them.
 func (c *checker) checkRules(field string, rules, allRules []approval.Rule) {
 	for _, rule := range rules {
@@ -41,7 +44,8 @@ func (c *checker) checkRules(field string, rules, allRules []approval.Rule) {
 		if why == "" && len(tools) > 0 && len(c.warnings) == before {
 			why = c.whyNoCall(rule, condition, slices.Collect(maps.Keys(tools)))
 		}
-		if why != "" {
+		replacesBuiltIn := field == topLevelField && rule.Name == gate.AfterUnknown
+		if why != "" && !replacesBuiltIn {
 			c.warn("%s has no effect, because %s", at, why)
 		}
 	}

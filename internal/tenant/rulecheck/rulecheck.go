@@ -71,7 +71,7 @@ func Process(process approval.Rules, specs []spec.Version) []string {
 		c.checkPatterns("labels."+name, process.Labels[name], gate.Tool.MayBe)
 	}
 	c.checkTrustedTools()
-	c.checkRules("rules", process.Custom, process.Custom)
+	c.checkRules(topLevelField, process.Custom, process.Custom)
 	c.checkPatterns("approvals.always", process.Always, gate.Tool.MayBe)
 	c.checkPatterns("approvals.never", process.Never, gate.Tool.Is)
 	return c.warnings

@@ -68,6 +68,15 @@ type Result struct {
 	// Arguments is set if the gate allowed the call only after empty optional values were removed; see [withoutEmpty].
 	// The call is then made with these arguments.
 	Arguments []byte
+	// AbsentNote, if set, names the note that an equal lost write would have left. The gate has assumed that there is none.
+	// The call's start must therefore be appended under [storeext.WithAbsentNotes]. If that finds the note, the call must
+	// be checked again, with [Checker.ReadsLostWrites].
+	AbsentNote string
+}
+
+// permits reports whether the gate lets the call pass.
+func (r Result) permits(request Request) bool {
+	return r.Verdict == journal.VerdictAllow || (r.Verdict == journal.VerdictAsk && request.Approved)
 }
 
 // Checker checks the calls of one Run.
@@ -79,8 +88,11 @@ type Checker struct {
 	Rules func(*journal.RunStarted) gate.Rules
 	// Policy is the embedding program's policy, or nil.
 	Policy approval.Policy
-	// Notes stores the labels, unknown outcomes and sessions of gateway clients. It may be nil.
-	Notes   journal.NoteStore
+	// Notes stores each user's lost writes, and the labels, unknown outcomes and sessions of gateway clients. It may be nil.
+	Notes journal.NoteStore
+	// ReadsLostWrites makes Decide read the note of a lost write, instead of only assuming that there is none.
+	ReadsLostWrites bool
+
 	Schemas toolcache.Cache
 	Memory  *memory.Budget
 	Clock   func() time.Time
@@ -101,14 +113,9 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	unknown := &unknownList{load: func() ([]gate.Unknown, error) { return c.loadUnknown(ctx, request) }}
 	call := rules.WithSentFiles(request.Call, request.SentFiles)
-	call.Unknown = unknown.get
 	call.Schema = schema
 	call.Sources = sources
-	decide := func(call gate.Call) gate.Decision {
-		return rules.Decide(call.WithPolicy(ctx, c.Policy, c.RunID, request.CallID))
-	}
 	byClient := gate.HasClient(c.Run)
 	client := gate.ClientLabels{Notes: c.Notes, Run: c.Run, Now: c.Clock()}
 	// Each call of a client is a separate Run, so the labels of its earlier calls must be loaded. They are needed if a
@@ -118,25 +125,16 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 			return Result{}, err
 		}
 	}
-	result := Result{Decision: decide(call), Seen: call.Labels, Brings: rules.Brings(call.Tool, request.Arguments)}
-	hasSchema := !request.Described && len(request.InputSchema) > 0
-	result.Unvalidated = hasSchema && (schema == nil || schema.Partial())
-	if request.Repairs && schema != nil && result.Rule == gate.ByArguments {
-		result.Decision, result.Arguments = withoutEmpty(call, result.Decision, decide)
+	result, err := c.decide(ctx, rules, request, call)
+	if err != nil {
+		return Result{}, err
 	}
-	if unknown.err != nil {
-		return Result{}, unknown.err
+	if result.Verdict != journal.VerdictDeny && c.mayRepeatLostWrite(request) {
+		if result, err = c.applyLostWrite(ctx, rules, request, call, result); err != nil {
+			return Result{}, err
+		}
 	}
-	known := gate.OpenUnknown(request.Lost)
-	if unknown.used {
-		known = unknown.entries
-		result.Decision = rules.ExplainUnknown(call, result.Decision)
-	}
-	if earlier := gate.EarlierCall(known, request.Tool.Public); earlier != nil {
-		result.Earlier = new(earlier.ShownFor(request.Arguments))
-	}
-	permitted := result.Verdict == journal.VerdictAllow || (result.Verdict == journal.VerdictAsk && request.Approved)
-	if byClient && permitted {
+	if byClient && result.permits(request) {
 		for _, name := range result.Brings {
 			if err := client.Add(ctx, journal.Label{Name: name, RunID: c.RunID, CallID: request.CallID, Tool: request.Tool.Public}); err != nil {
 				return Result{}, err
@@ -144,6 +142,52 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 		}
 	}
 	return result, nil
+}
+
+// decide passes a call through the gate once.
+func (c Checker) decide(ctx context.Context, rules gate.Rules, request Request, call gate.Call) (Result, error) {
+	unknown := &unknownList{load: func() ([]gate.Unknown, error) { return c.loadUnknown(ctx, request) }}
+	call.Unknown = unknown.get
+	decide := func(call gate.Call) gate.Decision {
+		return rules.Decide(call.WithPolicy(ctx, c.Policy, c.RunID, request.CallID))
+	}
+	result := Result{Decision: decide(call), Seen: call.Labels, Brings: rules.Brings(call.Tool, request.Arguments)}
+	hasSchema := !request.Described && len(request.InputSchema) > 0
+	result.Unvalidated = hasSchema && (call.Schema == nil || call.Schema.Partial())
+	if request.Repairs && call.Schema != nil && result.Rule == gate.ByArguments {
+		result.Decision, result.Arguments = withoutEmpty(call, result.Decision, decide)
+	}
+	if unknown.err != nil {
+		return Result{}, unknown.err
+	}
+	if !unknown.used {
+		call.Unknown = nil // a gateway client's list has played no part, so do not load it now
+	}
+	result.Decision = rules.ExplainUnknown(call, result.Decision, unknown.used)
+	if earlier := call.Earlier(); earlier != nil {
+		result.Earlier = new(earlier.ShownFor(request.Arguments))
+	}
+	return result, nil
+}
+
+// applyLostWrite revises the result for a write, in case its user has lost an equal one.
+func (c Checker) applyLostWrite(ctx context.Context, rules gate.Rules, request Request, call gate.Call, result Result) (Result, error) {
+	if c.startChecksNote(request) && !c.ReadsLostWrites && goesStraightToAppend(request, result) {
+		result.AbsentNote = lostWriteName(request.Tool.Public, request.Arguments)
+		return result, nil
+	}
+	lost, err := c.findLostWrite(ctx, request)
+	switch {
+	case err != nil:
+		return Result{}, err
+	case lost == nil && c.startChecksNote(request): // a write may still be lost before this one starts
+		result.AbsentNote = lostWriteName(request.Tool.Public, request.Arguments)
+		return result, nil
+	case lost == nil, call.SharesResponseWith(*lost), c.isScheduledAfter(*lost):
+		return result, nil
+	default:
+		return c.decide(ctx, rules, request, call.WithEqualLost(*lost))
+	}
 }
 
 // sources returns the data from which the gate evaluates trusted(x), the condition that checks where an argument's

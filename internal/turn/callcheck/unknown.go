@@ -5,9 +5,11 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -38,7 +40,7 @@ func (c Checker) clientUnknown() gate.ClientUnknown {
 // loadUnknown returns the unknown outcomes that apply to a call.
 func (c Checker) loadUnknown(ctx context.Context, request Request) ([]gate.Unknown, error) {
 	if !gate.HasClient(c.Run) {
-		return gate.OpenUnknown(request.Lost), nil
+		return gate.EntriesOf(request.Lost), nil
 	}
 	list, err := c.clientUnknown().Join(ctx, request.Lost)
 	if earlier := gate.EarlierCall(list, request.Tool.Public); earlier != nil {
@@ -50,6 +52,7 @@ func (c Checker) loadUnknown(ctx context.Context, request Request) ([]gate.Unkno
 // clearRepeated is called when an approved call is about to be sent, and its approver was shown earlier calls with unknown
 // outcomes. It clears the one that the call repeats. A failure only makes the next call wait for an approval too.
 func (c Checker) clearRepeated(ctx context.Context, request Request) {
+	_ = c.forgetLostWrite(ctx, request)
 	if gate.HasClient(c.Run) {
 		_ = c.clientUnknown().Approve(ctx, c.identify(request), *request.Shown, request.Arguments)
 	}
@@ -77,30 +80,49 @@ func (c Checker) withArguments(ctx context.Context, entry journal.UnknownWrite) 
 	return entry.WithEarlierCalls(calls)
 }
 
-// ClientOutcomes passes the unknown outcomes of a Run on to the gateway client for which it works.
-type ClientOutcomes struct {
+// Outcomes passes the unknown outcomes of a Run on to its user's other conversations, and to the gateway client for which
+// the Run works.
+type Outcomes struct {
 	Store journal.Store
-	Notes gate.ClientNotes
-	// InUse reports whether any rule or a policy may read the list of unknown outcomes.
-	InUse func() bool
+	Notes *storeext.Notes
+	// ReadsClientLists reports whether any custom rule or a policy may read a gateway client's list of unknown outcomes.
+	ReadsClientLists func() bool
 }
 
 // BeforeAppend must precede each append to the store. Not only a Run's actor records unknown outcomes: so does the process
-// that ends a crashed or cancelled Run. The client's entries are stored first, so no client can learn of an outcome that
-// its next call would not find.
-func (c ClientOutcomes) BeforeAppend(ctx context.Context, runID string, expected int64, records []journal.Record) error {
-	if !slices.ContainsFunc(records, isUnknownOutcome) || !c.InUse() {
+// that ends a crashed or cancelled Run. The notes are stored first, so no caller can learn of an outcome that its next
+// call would not find.
+func (o Outcomes) BeforeAppend(ctx context.Context, runID string, expected int64, records []journal.Record) error {
+	if !slices.ContainsFunc(records, isUnknownOutcome) {
 		return nil
 	}
-	run, err := c.after(ctx, runID, expected, records)
-	if run == nil || !gate.HasClient(run.Started) {
+	run, err := o.before(ctx, runID, expected)
+	if run == nil {
 		return err
 	}
-	at := records[0].At
-	client := gate.ClientUnknown{Notes: c.Notes, Run: run.Started, Now: at}
+	for _, record := range records {
+		if rejected := run.Add(record) != nil; rejected { // the append will fail, as after a conflict
+			return nil
+		}
+		if !isUnknownOutcome(record) {
+			continue
+		}
+		if err := o.noteLostWrite(ctx, &run.State, record); err != nil {
+			return err
+		}
+	}
+	if !gate.HasClient(run.Started) || !o.ReadsClientLists() {
+		return nil
+	}
+	return o.addToClient(ctx, &run.State, records[0].At)
+}
+
+// addToClient adds the Run's own calls whose outcomes were recorded at or after a time to its gateway client's list.
+func (o Outcomes) addToClient(ctx context.Context, run *journal.State, at time.Time) error {
+	client := gate.ClientUnknown{Notes: o.Notes, Run: run.Started, Now: at}
 	for _, entry := range run.Unknown {
 		calls := slices.DeleteFunc(entry.EarlierCalls(), func(call journal.EarlierCall) bool {
-			return call.Cleared || call.RunID != runID || call.At.Before(at)
+			return call.Cleared || call.RunID != run.RunID || call.At.Before(at)
 		})
 		if len(calls) == 0 {
 			continue
@@ -114,24 +136,16 @@ func (c ClientOutcomes) BeforeAppend(ctx context.Context, runID string, expected
 	return nil
 }
 
-// after returns the state of a Run once records are appended. It is nil if the append will fail, as after a conflict.
-func (c ClientOutcomes) after(ctx context.Context, runID string, expected int64, records []journal.Record) (*runlog.Summary, error) {
-	run := &runlog.Summary{}
-	var err error
-	if expected > 0 {
-		run, err = runlog.Summarize(ctx, c.Store, runID)
+// before returns the state of a Run before an append. It is nil if the Run has been deleted.
+func (o Outcomes) before(ctx context.Context, runID string, expected int64) (*runlog.Summary, error) {
+	if expected == 0 {
+		return &runlog.Summary{}, nil
 	}
+	run, err := runlog.Summarize(ctx, o.Store, runID)
 	if errors.Is(err, runlog.ErrUnknownRun) {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	rejected := slices.ContainsFunc(records, func(record journal.Record) bool { return run.Add(record) != nil })
-	if rejected {
-		return nil, nil
-	}
-	return run, nil
+	return run, err
 }
 
 func isUnknownOutcome(record journal.Record) bool {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -20,9 +19,8 @@ import (
 )
 
 // The model calls a page's picker twice. The user ignores the first call, and writes again.
-func TestPicker_IsExemptFromTheRuleAsTheGuideSays(t *testing.T) {
-	guide := harness.ReadSection(t, "docs/guides/frontends.md", "Tools that run in the client")
-	const usual = "tool.name in unknown"
+func TestPicker_IsHeldOnlyByACustomRule(t *testing.T) {
+	custom := []approval.Rule{{Name: "after-unknown", When: "tool.name in unknown", Then: journal.VerdictAsk}}
 	inChat := func(n int, input string) (path, body string) {
 		const format = `{"id":"t","tools":{"pick_date":{"description":"Picks."}},"message":{"id":"m%d","role":"user","parts":[{"type":"text","text":%q}]}}`
 		return "/v1/specs/agent/ai-sdk", fmt.Sprintf(format, n, input)
@@ -32,16 +30,16 @@ func TestPicker_IsExemptFromTheRuleAsTheGuideSays(t *testing.T) {
 		return "/v1/runs", fmt.Sprintf(format, input)
 	}
 	for name, test := range map[string]struct {
-		when    string
+		rules   []approval.Rule
 		request func(n int, input string) (path, body string)
 		want    string
 	}{
-		"not exempt": {usual, inChat, "approval"},
-		"by name":    {regexp.MustCompile(`when: '(.*)'`).FindStringSubmatch(guide)[1], inChat, "client_tool"},
-		"read-only":  {usual, asReadOnly, "client_tool"},
+		"by default":  {nil, inChat, "client_tool"},
+		"with a rule": {custom, inChat, "approval"},
+		"read-only":   {custom, asReadOnly, "client_tool"},
 	} {
 		harness.Virtual(t, func(t testing.TB) {
-			rules := approval.Rules{Selectors: []string{}, Custom: []approval.Rule{{Name: "after-unknown", When: test.when, Then: journal.VerdictAsk}}}
+			rules := approval.Rules{Selectors: []string{}, Custom: test.rules}
 			runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), Model: psych.UseModel(harness.ScriptFollower{}), Approvals: rules})
 			specs := map[string]spec.Version{"agent": harness.Agent(t, func(agent *spec.Spec) { agent.ClientTools = true })}
 			api := httpapi.New(httpapi.Options{Runtime: runtime, Access: chatCallers, Specs: func() map[string]spec.Version { return specs }})

@@ -61,10 +61,10 @@ func TestUnknown_HoldsTheRepeatUntilOneIsApproved(t *testing.T) {
 			s.wantRefunds(1)
 
 			n.decideAndResume(id, true)
-			id = n.run(s.version, inTurns(viaHelper(refundOf(3)), viaHelper(lostRefund), viaHelper(refundOf(4))), psych.Following(id))
+			id = n.run(s.version, inTurns(viaHelper(refundOf(3)), viaHelper(lostRefundOf(6)), viaHelper(refundOf(4))), psych.Following(id))
 			n.decideAndResume(id, false)
 			n.held(n.run(s.version, inTurns(viaHelper(refundOf(5))), psych.Following(id)), afterUnknown.Name) // a denial clears nothing
-			s.wantRefunds(1, 2, 3, 1)
+			s.wantRefunds(1, 2, 3, 6)
 		})
 	}
 }
@@ -114,10 +114,10 @@ func TestUnknown_PassesToAQueuedMessage(t *testing.T) {
 		s := newTill(t, false)
 		n := s.start(psych.Options{Store: harness.NewStore(t)}, afterUnknown)
 		first := n.run(s.version, inTurns(lostRefund, refundOf(2)))
-		queued := must(n.runtime.Send(t.Context(), harness.Acme, first, s.version, inTurns(refundOf(3), lostRefund, refundOf(4))))(t)
+		queued := must(n.runtime.Send(t.Context(), harness.Acme, first, s.version, inTurns(refundOf(3), lostRefundOf(6), refundOf(4))))(t)
 		n.decideAndResume(first, true)
 		n.held(n.wait(n.runtime.Resume(t.Context(), queued)), afterUnknown.Name)
-		s.wantRefunds(1, 2, 3, 1)
+		s.wantRefunds(1, 2, 3, 6)
 	})
 }
 
@@ -251,7 +251,7 @@ func TestPolicyTest_AppliesUnknownAndTotals(t *testing.T) {
 	})
 }
 
-func TestEval_DeniesARepeatThatARuleHolds(t *testing.T) {
+func TestEval_DeniesARepeatOnlyIfACustomRuleHoldsIt(t *testing.T) {
 	suite := suiteOf(t, scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
 		if turn == 1 || (turn == 2 && request.Messages[2].Failed) {
 			return call("crm__write", `{"order":7}`), nil
@@ -265,5 +265,6 @@ func TestEval_DeniesARepeatThatARuleHolds(t *testing.T) {
 		t.Errorf("with the rule:\n%s", report.Table())
 	}
 	suite.Options.Approvals.Custom = []approval.Rule{earlier, twoCalls}
-	wantDetails(t, suite.Run(t.Context(), load(t, ledgerCase)).Trials[1], eval.Failed, "may have taken effect 2 times")
+	blind := suite.Run(t.Context(), load(t, ledgerCase)).Trials[1]
+	wantDetails(t, blind, eval.Failed, "may have taken effect 2 times")
 }

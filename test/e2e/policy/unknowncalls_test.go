@@ -49,7 +49,8 @@ func TestUnknown_NeedsAnApprovalForEachLostCallOfAClient(t *testing.T) {
 			openTools    int
 		}{{"first", 1}, {"first", 1}, {"second", 0}} {
 			check(t, client.Approve(t.Context(), step.approvedCall, shown, []byte("{}")))
-			if open := must(client.Join(t.Context(), nil))(t); len(open) != step.openTools {
+			open := slices.DeleteFunc(must(client.Join(t.Context(), nil))(t), func(entry gate.Unknown) bool { return entry.Cleared })
+			if len(open) != step.openTools {
 				t.Fatalf("after the %s approval, the open tools are %+v, want %d", step.approvedCall, open, step.openTools)
 			}
 		}

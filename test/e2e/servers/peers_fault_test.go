@@ -57,7 +57,7 @@ func TestBadPeer_FailsOnlyItsOwnCall(t *testing.T) {
 		"invalid JSON":                 {`"result":{"message":{"parts":[{"data":tru}]}}`, "", journal.OutcomeUnknown},
 		"neither a task nor a message": {`"result":{"task":7}`, "", journal.OutcomeUnknown},
 		"without a valid ID":           {`"result":{"task":{}}`, "", journal.OutcomeUnknown},
-		"more than the 4096 bytes":     {`"result":"` + strings.Repeat("x", 5000) + `"`, "", journal.OutcomeError},
+		"more than the 4096 bytes":     {`"result":"` + strings.Repeat("x", 5000) + `"`, "", journal.OutcomeUnknown},
 		"text is not supported":        {`"error":{"code":-32005,"message":"text is not supported"}`, "", journal.OutcomeError},
 		"rejected the task":            {`"result":{"task":{"id":"t","status":{"state":"TASK_STATE_REJECTED"}}}`, "", journal.OutcomeError},
 		"no such task":                 {submitted, `"error":{"code":-32001,"message":"no such task"}`, journal.OutcomeUnknown},

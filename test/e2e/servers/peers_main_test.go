@@ -34,7 +34,7 @@ func peerOptions(store journal.Store) psych.Options {
 		}
 		return next, nil
 	})
-	return psych.Options{Model: psych.UseModel(delegate), Store: store, MCP: &psych.MCP{}, Approvals: harness.NoApprovals}
+	return psych.Options{Model: psych.UseModel(delegate), Store: store, MCP: &psych.MCP{}, Approvals: harness.NoHolds}
 }
 
 func withPeers(t *testing.T, peers ...spec.Peer) spec.Version {

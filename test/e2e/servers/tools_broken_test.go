@@ -21,7 +21,7 @@ func outcomesOfCalls(t testing.TB, server spec.Server, turns int) string {
 	for i := range turns {
 		script = append(script, harness.Ask(harness.Call(fmt.Sprint("c", i), server.Name+"__t", "{}")))
 	}
-	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Approvals: harness.NoApprovals, Model: psych.UseModel(harness.Play(append(script, harness.Say("done"))...))})
+	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Approvals: harness.NoHolds, Model: psych.UseModel(harness.Play(append(script, harness.Say("done"))...))})
 	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, server))
 	if got.End.State != journal.StateCompleted {
 		t.Errorf("the Run ended with %+v", got.End.Error)

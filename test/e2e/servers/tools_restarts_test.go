@@ -26,7 +26,7 @@ func TestGuards_CountOnlyRestartsThatInterruptACall(t *testing.T) {
 				responses = append(responses, harness.Ask(harness.Call(fmt.Sprint("c", i), "crm__write", fmt.Sprintf(`{"q":"%d"}`, i))))
 			}
 			runtime := harness.Start(t, psych.Options{
-				Store: harness.NewStore(t), MCP: &psych.MCP{}, Approvals: harness.NoApprovals, Faults: faults.New(t, plan...),
+				Store: harness.NewStore(t), MCP: &psych.MCP{}, Approvals: harness.NoHolds, Faults: faults.New(t, plan...),
 				Model: psych.UseModel(harness.Play(append(responses, harness.Say("done"))...)),
 			})
 			got := harness.RunAgent(t, runtime, harness.Agent(t, nil, harness.ServerSpec(harness.NewLedger(t).Server)))

@@ -8,6 +8,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/spec"
@@ -61,8 +62,11 @@ func Call(id, name, arguments string) model.ToolCall {
 // Say returns a text response.
 func Say(text string) model.Response { return model.Response{Text: text} }
 
-// NoApprovals lets every call run without approval.
+// NoApprovals lets every call run without approval, unless it may repeat a write whose outcome is unknown.
 var NoApprovals = approval.Rules{Selectors: []string{}}
+
+// NoHolds is like [NoApprovals], but lets such a call run too. It is for tests that lose several writes of one tool.
+var NoHolds = approval.Rules{Selectors: []string{}, Custom: []approval.Rule{{Name: "after-unknown", Then: journal.VerdictAllow}}}
 
 // RunAgent runs a Version as [Acme] and waits until it finishes.
 func RunAgent(t testing.TB, runtime *psych.Runtime, version spec.Version) Transcript {

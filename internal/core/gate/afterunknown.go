@@ -1,0 +1,93 @@
+package gate
+
+import (
+	"slices"
+	"time"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// AfterUnknown is the name of the built-in rule that holds a call which may repeat a lost write: one whose outcome is unknown.
+const AfterUnknown = "after-unknown"
+
+var afterUnknown = rule{Rule: approval.Rule{Name: AfterUnknown, Reason: "An earlier call may already have taken effect."}}
+
+// MayRepeatWrite is like [Tool.Writes], but false for a client's tool. The outcome of that is unknown whenever a user types
+// instead of using a picker, and the client knows what it has done.
+func (t Tool) MayRepeatWrite() bool { return t.Writes() && t.Kind != toolkind.Client }
+
+// ReplacesAfterUnknown reports whether a top-level rule replaces the built-in rule for a tool. Such a rule has the same name.
+// If it lists tools, the others keep the built-in rule. A tenant can only add restrictions, so its rules replace nothing.
+func (r Rules) ReplacesAfterUnknown(tool Tool) bool {
+	return slices.ContainsFunc(r.Process.settings.Custom, func(custom approval.Rule) bool {
+		return custom.Name == AfterUnknown && (custom.Tools == nil || slices.ContainsFunc(custom.Tools, tool.Is))
+	})
+}
+
+// holdsRepeat reports whether the built-in rule applies to a call.
+//
+// A model may reword its repeat, so the rule holds any call of a tool that has an open call in the conversation. It holds
+// only an equal call if the tool may well be a read, or if the earlier call was made elsewhere. It ignores the list of a
+// gateway client, who may have no approver, and could then not use the tool at all for an hour.
+func (r Rules) holdsRepeat(call *Call) bool {
+	// If a sub-agent's Run is lost, nothing is known of its writes, and the call of that sub-agent stands for them.
+	mayRepeat := call.Tool.MayRepeatWrite() || call.Tool.Kind == toolkind.SubAgent
+	if !mayRepeat || r.ReplacesAfterUnknown(call.Tool) {
+		return false
+	}
+	if call.EqualLost != nil {
+		return true
+	}
+	earlier := EarlierCall(OpenUnknown(call.Lost), call.Tool.Public)
+	if earlier == nil {
+		return false
+	}
+	return !call.Tool.Unannotated || FindEqualCall(earlier.UnknownWrite, call.Arguments) != nil
+}
+
+// FindEqualCall returns an open call of an entry that has the given arguments, or nil. An entry has only shortened arguments,
+// so two calls that differ only at the end of a long text count as equal.
+func FindEqualCall(entry journal.UnknownWrite, arguments []byte) *journal.EarlierCall {
+	wanted := rawjson.DigestOf([]byte(writelist.ShortenArguments(arguments)))
+	for _, call := range entry.EarlierCalls() {
+		if !call.Cleared && rawjson.DigestOf([]byte(call.Arguments)) == wanted {
+			return &call
+		}
+	}
+	return nil
+}
+
+// SharesResponseWith reports whether the model has requested c and a lost write in one response. It then wanted both, and had not
+// seen the unknown outcome, so c is no repeat.
+func (c Call) SharesResponseWith(lost journal.EarlierCall) bool {
+	return c.response.RunID != "" && lost.RunID == c.response.RunID && lost.Turn == c.response.Turn
+}
+
+// WithEqualLost returns c with [Call.EqualLost]. lost is a call of the same tool with the same arguments.
+func (c Call) WithEqualLost(lost journal.EarlierCall) Call {
+	lost.Arguments = writelist.ShortenArguments(c.Arguments)
+	entry := journal.UnknownWrite{Name: c.Tool.Public}
+	c.EqualLost = new(entry.WithEarlierCalls([]journal.EarlierCall{lost}))
+	return c
+}
+
+// withOpenCall returns list with the only call of equal, as an open one. The list may show that call as cleared, because the
+// approval of a call with other arguments was taken for that of a reworded repeat.
+func withOpenCall(list []Unknown, equal journal.UnknownWrite) []Unknown {
+	list = slices.Clone(list)
+	i := slices.IndexFunc(list, func(entry Unknown) bool { return entry.Name == equal.Name })
+	if i < 0 {
+		return append(list, Unknown{UnknownWrite: equal, isEqualCall: true})
+	}
+	lost := equal.EarlierCalls()[0]
+	entry := list[i].UnknownWrite
+	entry.ClearedBefore = time.Time{}
+	others := slices.DeleteFunc(entry.EarlierCalls(), lost.Is)
+	list[i].isEqualCall = entry.Cleared
+	list[i].UnknownWrite = entry.WithEarlierCalls(append(others, lost))
+	return list
+}

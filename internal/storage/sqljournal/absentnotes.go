@@ -1,0 +1,27 @@
+package sqljournal
+
+import (
+	"context"
+	"time"
+
+	"github.com/psych-systems/psych-go/journal/group"
+)
+
+// FindNotes returns the appends for which one of the [group.Append.AbsentNotes] exists.
+func FindNotes(ctx context.Context, q Querier, appends []*group.Append) (found []*group.Append, err error) {
+	var queries []Query
+	for _, pending := range appends {
+		for _, note := range pending.AbsentNotes {
+			statement := Statement{selectNote, []any{note.Scope.Tenant, note.Scope.Principal, note.Name, time.Now().UnixNano()}}
+			queries = append(queries, Query{statement, func(Row) error {
+				found = append(found, pending)
+				return nil
+			}})
+		}
+	}
+	if len(queries) == 0 {
+		return nil, nil
+	}
+	err = QueryAll(ctx, q, queries...)
+	return found, err
+}

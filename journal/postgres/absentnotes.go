@@ -1,0 +1,39 @@
+package postgres
+
+import (
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/psych-systems/psych-go/journal/group"
+)
+
+// requireAbsentNotes aborts its transaction if one of the given notes exists. Plain SQL cannot raise an error, so it takes
+// the square root of a negative number. That depends on the row, because the planner would evaluate a constant.
+const requireAbsentNotes = `SELECT (SELECT sqrt(-length(notes.name)::float8) FROM psych_journal.notes
+		WHERE notes.tenant = absent.tenant AND notes.principal = absent.principal AND notes.name = absent.name AND expires_at > $4)
+	FROM unnest((SELECT $1::text[]), (SELECT $2::text[]), (SELECT $3::text[])) AS absent (tenant, principal, name)`
+
+// queueAbsentNotes adds requireAbsentNotes to a commit, if one of its appends needs that.
+func queueAbsentNotes(batch *pgx.Batch, appends []*group.Append) {
+	var tenants, principals, names []string
+	for _, pending := range appends {
+		for _, note := range pending.AbsentNotes {
+			tenants = append(tenants, note.Scope.Tenant)
+			principals = append(principals, note.Scope.Principal)
+			names = append(names, note.Name)
+		}
+	}
+	if len(names) > 0 {
+		batch.Queue(requireAbsentNotes, tenants, principals, names, time.Now().UnixNano())
+	}
+}
+
+// hasFoundNote reports whether err comes from requireAbsentNotes.
+func hasFoundNote(err error) bool {
+	const invalidArgumentForPower = "2201F"
+	response, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && response.Code == invalidArgumentForPower
+}
