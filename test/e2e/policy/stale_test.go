@@ -15,6 +15,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/app/eval"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -354,4 +355,18 @@ var storesOfTwoNodes = map[string]func(s *till, rules ...approval.Rule) (*node, 
 		}
 		return start(), start()
 	},
+}
+
+func TestEval_StopsTheWritesThatAMessageStopped(t *testing.T) {
+	// The message arrives during the last write in the second case, and so stops none.
+	for during, placement := range map[float64]string{2: "before_call: 3", 4: "after_turn: 1\n    input"} {
+		s := newTill(t, false)
+		store := harness.NewStore(t)
+		n := s.startExact(psych.Options{Store: store})
+		text := export(t, store, s.runSteered(n, n, during, harness.Script(refundsUpTo(4))))
+		wantContains(t, text, placement)
+		options := psych.Options{Model: psych.UseModel(harness.ScriptFollower{}), MCP: &psych.MCP{}, Approvals: approval.Rules{Selectors: []string{}}}
+		cases := load(t, strings.Replace(text, "expect:\n", fmt.Sprintf("expect:\n  - size(writes) == %v\n", during), 1))
+		checkTrials(t, eval.Suite{Options: options, Version: s.version}.Run(t.Context(), cases), "as recorded | pass")
+	}
 }

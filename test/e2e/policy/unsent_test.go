@@ -90,3 +90,20 @@ func TestRule_HoldsAWriteThatWasWaitingForItsServer(t *testing.T) {
 		s.wantRefunds()
 	})
 }
+
+func TestPolicyTest_DoesNotCountAWriteThatWasNeverSent(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		store := harness.NewStore(t)
+		n := s.start(psych.Options{Store: store})
+		s.server.On(mcptest.CallOf("refund"), mcptest.TooMany("1").Once())
+		n.call(client{token: "ann", spec: "agent"}, "shop__refund", `{"amount":200}`)
+		time.Sleep(time.Minute)
+		n.run(s.version, inTurns(refundOf(200), refundOf(100)))
+		s.wantRefunds(200, 100)
+		rules := approval.Rules{Selectors: []string{}, Custom: []approval.Rule{dailyRefunds(250, "user", journal.VerdictDeny)}}
+		if changes, _ := backtest(t, store, rules); len(changes) != 1 {
+			t.Errorf("got %q, want only the refund of 100 to be denied", changes)
+		}
+	})
+}
