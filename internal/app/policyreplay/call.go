@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
@@ -248,13 +248,23 @@ func (r *replay) count(ctx context.Context, c *call, decision gate.Decision, app
 	tally := gate.Tally{
 		Counter:  r.totals,
 		Scope:    r.state.Started.Scope,
-		Call:     fmt.Sprint(r.state.RunID, " ", c.turn, " ", c.id),
+		Call:     string(r.callID(c.turn, c.id)),
 		Tool:     c.tool.Name,
 		Now:      c.at,
 		Approved: approved,
 	}
 	counted, _ := tally.Count(context.WithoutCancel(ctx), decision) // totals in memory fail only if the context is done
 	return counted
+}
+
+// uncount returns the amounts of a call that had started, but did not reach its tool.
+func (r *replay) uncount(ctx context.Context, callID string) {
+	ids := []totals.CallID{r.callID(r.state.Turn, callID)}
+	_ = r.totals.UncountCalls(ctx, r.state.Started.Scope, ids) // it cannot fail in memory
+}
+
+func (r *replay) callID(turn int, id string) totals.CallID {
+	return totals.NewCallID(r.state.RunID, r.state.StartedAt, turn, id)
 }
 
 // decide passes a call through the gate without a schema, which its arguments matched when it was recorded.

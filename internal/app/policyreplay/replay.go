@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
@@ -212,8 +213,14 @@ func (r *replay) observe(ctx context.Context, record journal.Record) {
 	case journal.ToolCallStarted:
 		r.leaveGate(ctx, startedCall(entry), record.At, r.labelsFor(ctx, entry.CallID, entry.ParentCallID, 0))
 	case journal.ToolCallFinished:
-		if logged := r.state.Call(entry.CallID); logged == nil || logged.Started == nil {
+		logged := r.state.Call(entry.CallID)
+		hasStarted := logged != nil && logged.Started != nil
+		if !hasStarted {
 			r.leaveGate(ctx, stoppedCall(entry, logged), record.At, r.labelsFor(ctx, entry.CallID, entry.ParentCallID, 0))
+		}
+		// A call that the old rules have refused may well be sent under the new ones, so that one stays counted.
+		if entry.Unsent || entry.Rule == stale.ByMessage || (hasStarted && entry.Outcome == journal.OutcomeRefused) {
+			r.uncount(ctx, entry.CallID)
 		}
 	}
 }

@@ -168,7 +168,11 @@ func (j *Journal) Fail(ctx context.Context, why string, now time.Time) ([]journa
 		return nil, err
 	}
 	closing := runstore.Numbered(j.runID, state.Seq, now, entries...)
-	return append(before, closing...), j.Append(ctx, state.Seq, closing)
+	err = j.Append(ctx, state.Seq, closing)
+	if err == nil {
+		_ = runstore.UnsentIn(state, entries).Uncount(ctx, j.shared) // the outcomes are stored in any case
+	}
+	return append(before, closing...), err
 }
 
 // Document loads the content with the given digest from the store, such as an image or the whole text of a truncated
