@@ -44,7 +44,12 @@ func (a *API) erase(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	if err := a.admin(r).StartErasure(r.Context(), scope); err != nil {
+	if scope.Principal == "" {
+		err = a.admin(r).StartTenantErasure(r.Context(), scope.Tenant)
+	} else {
+		err = a.admin(r).StartErasure(r.Context(), scope)
+	}
+	if err != nil {
 		return response{}, err
 	}
 	// A request is normally aborted when its caller is erased. The caller may be erasing their own data here, and must

@@ -5,12 +5,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Erase deletes all data of a tenant or principal, which takes at least three seconds. It calls
-// [Client.StartErasure] and [Client.FinishErasure].
+// Erase deletes all data of a principal, which takes at least three seconds. It calls [Client.StartErasure] and
+// [Client.FinishErasure].
 func (c Client) Erase(ctx context.Context, scope messages.Scope) error {
 	if err := c.StartErasure(ctx, scope); err != nil {
 		return err
@@ -18,13 +19,34 @@ func (c Client) Erase(ctx context.Context, scope messages.Scope) error {
 	return c.FinishErasure(ctx, scope)
 }
 
-// StartErasure revokes a scope's grants and stored tokens, and durably records that its data must
-// be deleted. Every serving runtime then works on the erasure until it has finished.
+// EraseTenant deletes all data of a tenant and its principals, which takes at least three seconds. It calls
+// [Client.StartTenantErasure] and [Client.FinishErasure].
+func (c Client) EraseTenant(ctx context.Context, tenant string) error {
+	if err := c.StartTenantErasure(ctx, tenant); err != nil {
+		return err
+	}
+	return c.FinishErasure(ctx, messages.Scope{Tenant: tenant})
+}
+
+// StartErasure revokes a principal's grants and stored tokens, and durably records that its data must be deleted. Every
+// serving runtime then works on the erasure until it has finished. The principal can start Runs again afterwards.
 //
-// A scope without a principal selects the whole tenant and needs the operator role. The tenant is
-// denied permanently, even if a file or an identity provider names it. A principal can start Runs
-// again after its erasure.
+// A scope without a principal may come from a failed lookup of the user, so it is an error.
 func (c Client) StartErasure(ctx context.Context, scope messages.Scope) error {
+	if scope.Principal == "" {
+		const message = "cannot erase a user, because the principal is empty; to erase the whole tenant, call EraseTenant or StartTenantErasure"
+		return failure.New(failure.KindInvalidArguments, message, nil)
+	}
+	return c.startErasure(ctx, scope)
+}
+
+// StartTenantErasure is like [Client.StartErasure] for a whole tenant, and needs the operator role. The tenant is denied
+// permanently, even if a file or an identity provider names it.
+func (c Client) StartTenantErasure(ctx context.Context, tenant string) error {
+	return c.startErasure(ctx, messages.Scope{Tenant: tenant})
+}
+
+func (c Client) startErasure(ctx context.Context, scope messages.Scope) error {
 	if err := c.checkScope(scope); err != nil {
 		return err
 	}

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/psych-systems/psych-go/messages"
 )
 
 // play starts Runs and injects faults in turn. It then stops the faults, and checks how the runtimes recover and close.
@@ -191,7 +189,7 @@ func (w *world) startErasure(tenant string, work *sync.WaitGroup) {
 		w.retryUntilRecovered("the erasure of "+tenant, func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
-			return w.anyProcess().runtime.Admin().Erase(ctx, messages.Scope{Tenant: tenant})
+			return w.anyProcess().runtime.Admin().EraseTenant(ctx, tenant)
 		})
 		w.log("the erasure of %s has finished", tenant)
 		w.count("erasures")

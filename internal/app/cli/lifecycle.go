@@ -61,7 +61,12 @@ func (p *program) adminErase() *cobra.Command {
 		if !confirmed {
 			return usageError("an erasure cannot be undone, and an erased tenant is denied permanently; add --yes to proceed", nil)
 		}
-		if err := c.StartErasure(ctx, scope); err != nil {
+		if scope.Principal == "" {
+			err = c.StartTenantErasure(ctx, scope.Tenant)
+		} else {
+			err = c.StartErasure(ctx, scope)
+		}
+		if err != nil {
 			return err
 		}
 		p.note("erasing %s", args[0])

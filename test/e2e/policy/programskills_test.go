@@ -79,7 +79,7 @@ func TestProgramSkills_AreRemovedByTheErasureOfAnotherTenant(t *testing.T) {
 	if copies() != 1 {
 		t.Fatalf("the Run left %d copies, want 1", copies())
 	}
-	if err := runtime.Admin().StartErasure(t.Context(), messages.Scope{Tenant: "acme"}); err != nil {
+	if err := runtime.Admin().StartTenantErasure(t.Context(), "acme"); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "the copy is removed", func() bool { return copies() == 0 })

@@ -185,7 +185,7 @@ func TestCrash_ErasureRemovesTheClosedConnection(t *testing.T) {
 			all, err := runtime.Connections(t.Context(), "")
 			return err == nil && len(all) == 2 && all[0].State == "closed" && all[1].State == "closed"
 		})
-		if err := runtime.Admin().Erase(t.Context(), psych.Scope{Tenant: "acme"}); err != nil {
+		if err := runtime.Admin().EraseTenant(t.Context(), "acme"); err != nil {
 			t.Fatal(err)
 		}
 		if left, err := runtime.Connections(t.Context(), ""); err != nil || len(left) != 1 || left[0].Scope != bystander {

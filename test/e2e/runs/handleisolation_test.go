@@ -172,7 +172,7 @@ func TestHandles_FailOnceTheTenantIsErased(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		d := newHandleDesk(t, psych.Options{})
 		id, _, _ := d.run(d.runtime.As(harness.Acme), refundScript)
-		check(t, d.runtime.Admin().StartErasure(t.Context(), psych.Scope{Tenant: "acme"}))
+		check(t, d.runtime.Admin().StartTenantErasure(t.Context(), "acme"))
 		for _, handle := range []any{d.runtime.As(harness.Acme), d.runtime.AsApprover(bobScope)} {
 			for method, call := range reflect.ValueOf(handle).Methods() {
 				want := len(argumentsFor(t, call.Type(), d.version, id))

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
@@ -74,7 +73,7 @@ func onboardAndErase(t *testing.T, store string, checkDump func(absent ...string
 	a.want(401, token, "GET /v1/caller", "")
 	b.eventually(401, token, "GET /v1/caller")
 
-	check(t, a.runtime.Admin().Erase(t.Context(), psych.Scope{Tenant: "acme"}))
+	check(t, a.runtime.Admin().EraseTenant(t.Context(), "acme"))
 	b.eventually(403, "owner", "GET /v1/caller")
 	p.start().want(403, "owner", "GET /v1/caller", "")
 	b.want(409, "root", "PUT /v1/tenants/acme", "{}")

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/test/internal/harness"
@@ -261,7 +260,7 @@ type fixture struct {
 
 func newFixture(n *adminNode) fixture {
 	f := fixture{n, map[string]string{"{tenant}": "acme", "{spec}": "private", "{server}": "crm", "{name}": "item", "{memory}": "private", "{thread}": "t"}}
-	check(n.t, n.runtime.Admin().StartErasure(n.t.Context(), psych.Scope{Tenant: "former"}))
+	check(n.t, n.runtime.Admin().StartTenantErasure(n.t.Context(), "former"))
 	f.restore()
 	_, protected := harness.Protected(n.t, mcptest.Authority{}, mcptest.Protection{})
 	n.want(201, "root", "PUT /v1/specs/oauth", fmt.Sprintf(`{"name":"oauth","model":{"model":"m"},"mcp_servers":[{"name":"protected","url":%q,"oauth":{}}]}`, protected.URL()))

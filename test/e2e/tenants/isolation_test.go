@@ -2,6 +2,7 @@ package tenants_test
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -129,7 +130,11 @@ func TestIsolation_DeletionsChangeNothingThatBystandersRead(t *testing.T) {
 		before[token] = f.view(token, routes)
 	}
 	expectNoChange := func(erased psych.Scope, bystanders ...string) {
-		check(t, f.runtime.Admin().Erase(t.Context(), erased))
+		if erased.Principal == "" {
+			check(t, f.runtime.Admin().EraseTenant(t.Context(), erased.Tenant))
+		} else {
+			check(t, f.runtime.Admin().Erase(t.Context(), erased))
+		}
 		for _, token := range bystanders {
 			for route, got := range f.view(token, routes) {
 				if want := before[token][route]; got != want {
@@ -190,6 +195,19 @@ func TestIsolation_AdminClientChecksItsCaller(t *testing.T) {
 			t.Errorf("erasing %s: got %v, want kind %q", principal, err, want)
 		}
 	}
+}
+
+func TestIsolation_ErasingAnEmptyPrincipalKeepsTheTenant(t *testing.T) {
+	t.Parallel()
+	rt := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(harness.Say("Hello.")))})
+	for _, erase := range []func(context.Context, psych.Scope) error{rt.Admin().StartErasure, rt.Admin().Erase} {
+		err := erase(t.Context(), psych.Scope{Tenant: "acme"})
+		if failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), "EraseTenant") {
+			t.Errorf("got %v, want an error that names EraseTenant", err)
+		}
+	}
+	_, err := rt.Start(t.Context(), harness.Acme, harness.Agent(t, func(*spec.Spec) {}), "hi")
+	check(t, err)
 }
 
 func TestIsolation_DisconnectingATenantsGrantKeepsThoseOfItsUsers(t *testing.T) {

@@ -231,7 +231,7 @@ func TestPrincipal_ExportAndErase(t *testing.T) {
 func TestErase_ServeRemovesFilesOfStoppedNode(t *testing.T) {
 	t.Parallel()
 	store, launchers, acme := harness.NewStore(t), seedFiles(t), psych.Scope{Tenant: "acme"}
-	check(t, harness.Start(t, psych.Options{Store: store}).Admin().Erase(t.Context(), acme))
+	check(t, harness.Start(t, psych.Options{Store: store}).Admin().EraseTenant(t.Context(), acme.Tenant))
 	seed(t, store, "late", time.Now(), journal.RunStarted{Scope: lifecycleAnn}, finished)
 	rt := harness.Start(t, psych.Options{Store: store, Model: harness.ByInput(), Launchers: launchers})
 	var serving sync.WaitGroup

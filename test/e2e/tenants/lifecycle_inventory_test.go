@@ -312,7 +312,7 @@ func TestInventory_DescribesTheStores(t *testing.T) {
 		check(t, s.runtime.Admin().Erase(ctx, lifecycleAnn))
 		s.wantStored("the erasure of ann", lifecycleAnn, func(row inventory.Row) bool { return !row.Erase.Applies(lifecycleAnn) })
 		s.wantStored("the erasure of ann", bob, func(inventory.Row) bool { return true })
-		check(t, s.runtime.Admin().Erase(ctx, acme))
+		check(t, s.runtime.Admin().EraseTenant(ctx, acme.Tenant))
 		s.wantStored("the erasure of acme", acme, func(row inventory.Row) bool { return !row.Erase.Applies(acme) })
 		s.must(s.runtime.Sweep(ctx))
 		s.wantStored("the erasure of acme and an early sweep", other, func(inventory.Row) bool { return true })

@@ -80,7 +80,7 @@ func TestSkills_AreKeptWhileInUse(t *testing.T) {
 		want("Runs of unpublished Specs", "cdef")
 		check(t, s.runtime.Runs().Delete(ctx, unpublished, "test"))
 		want("the deletion of a Run", "cde")
-		check(t, s.runtime.Admin().Erase(ctx, psych.Scope{Tenant: "acme"}))
+		check(t, s.runtime.Admin().EraseTenant(ctx, "acme"))
 		want("an erasure", "c")
 	})
 }
