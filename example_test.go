@@ -306,7 +306,7 @@ func ExampleOutputSchema() {
 	}))
 	defer func() { _ = runtime.Close(ctx) }()
 	version := orPanic(spec.New(spec.Spec{
-		Name: "triage", Model: spec.Model{Model: "any"}, OutputSchema: orPanic(psych.ExactOutputSchema[triage]()),
+		Name: "triage", Model: spec.Model{Model: "any"}, OutputSchema: orPanic(psych.OutputSchema[triage]()),
 	}))
 
 	ann := runtime.As(psych.Scope{Tenant: "acme", Principal: "ann"})

@@ -1,7 +1,6 @@
 package psych
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 
@@ -29,28 +28,21 @@ type Version = spec.Version
 // Spec in Go, use [spec.New].
 func ParseSpec(filename string, data []byte) (Version, error) { return spec.Parse(filename, data) }
 
-// ExactOutputSchema derives a value for [spec.Spec.OutputSchema] from T. It follows the rules of [NewTool], and also
-// enforces the form of times, UUIDs, decimal numbers and base64. The model therefore repairs a response that [Output] could
+// OutputSchema derives a value for [spec.Spec.OutputSchema] from T. It follows the rules of [NewTool], which
+// enforce the form of times, UUIDs, decimal numbers and base64. The model therefore repairs a response that [Output] could
 // not decode, such as a date without a time, or would misread, such as null for a decimal.Decimal.
 //
 // A schema cannot express every rule of a type, so still check the error of [Output]. For example, 2.0 is a valid integer
 // that encoding/json rejects. docs/reference/go.md lists the exceptions.
-func ExactOutputSchema[T any]() (spec.JSON, error) {
-	return derivedOutputSchema(typeschema.ExactOutput(reflect.TypeFor[T]()))
-}
-
-// OutputSchema derives a value for [spec.Spec.OutputSchema] from T, by the rules of [NewTool]. For a new Spec, prefer
-// [ExactOutputSchema].
-//
-// The schema is part of a Spec's Version, so it stays the same across releases for every type that it describes
-// usably. Such a schema can be less precise than a tool's: a time.Time has no format, and a map does not permit null.
 func OutputSchema[T any]() (spec.JSON, error) {
-	return derivedOutputSchema(typeschema.Output(reflect.TypeFor[T]()))
-}
-
-func derivedOutputSchema(schema json.RawMessage, err error) (spec.JSON, error) {
+	schema, err := typeschema.Output(reflect.TypeFor[T]())
 	if err != nil {
 		return "", failure.New(failure.KindSpecInvalid, fmt.Sprintf("cannot derive an output schema: %v", err), err)
 	}
 	return spec.JSON(schema), nil
 }
+
+// ExactOutputSchema is [OutputSchema].
+//
+// Deprecated: Use [OutputSchema].
+func ExactOutputSchema[T any]() (spec.JSON, error) { return OutputSchema[T]() }

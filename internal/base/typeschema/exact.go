@@ -20,21 +20,6 @@ const (
 	base64Pattern = `^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$`
 )
 
-// ExactOutput returns the schema of a Run's final response.
-//
-// If a tool's arguments cannot be decoded, the model gets the error and tries again. Output is decoded only after the Run
-// has completed. So this schema is stricter than that of [Input], and rejects what the type cannot read, as far as a schema
-// can. It is part of a Spec's Version, so it must stay the same across releases.
-func ExactOutput(t reflect.Type) (json.RawMessage, error) {
-	d := newDeriver()
-	d.exact = true
-	root, err := d.root(t)
-	if err != nil {
-		return nil, err
-	}
-	return encodeOutput(root)
-}
-
 // exactScalar returns the schema of a time, a UUID or a decimal number, and nil for any other type. Many libraries define
 // the last two, so it recognizes a type by its name, and confirms that by decoding samples.
 func exactScalar(t reflect.Type) *jsonschema.Schema {

@@ -65,7 +65,7 @@ type (
 const sampleUUID = `"123e4567-E89B-12d3-a456-426614174000"`
 
 func exactSchema(t rapid.TB, described reflect.Type) *schemacheck.Schema {
-	source, err := typeschema.ExactOutput(described)
+	source, err := typeschema.Output(described)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func exactSchema(t rapid.TB, described reflect.Type) *schemacheck.Schema {
 	return schema
 }
 
-func TestExactOutput_AcceptsOnlyTheFormOfAType(t *testing.T) {
+func TestOutput_AcceptsOnlyTheFormOfAType(t *testing.T) {
 	for _, test := range []struct {
 		value any
 		// Spaces separate the values.
@@ -112,7 +112,7 @@ func TestExactOutput_AcceptsOnlyTheFormOfAType(t *testing.T) {
 	}
 }
 
-func TestExactOutput_KnowsTheDaysOfALeapYear(t *testing.T) {
+func TestOutput_KnowsTheDaysOfALeapYear(t *testing.T) {
 	schema := exactSchema(t, reflect.TypeFor[time.Time]())
 	for month := range 14 {
 		for date := range 33 {
@@ -125,8 +125,8 @@ func TestExactOutput_KnowsTheDaysOfALeapYear(t *testing.T) {
 	}
 }
 
-func TestExactOutput_RejectsAnInterfaceWithMethods(t *testing.T) {
-	_, err := typeschema.ExactOutput(withField(reflect.TypeFor[error](), ""))
+func TestOutput_RejectsAnInterfaceWithMethods(t *testing.T) {
+	_, err := typeschema.Output(withField(reflect.TypeFor[error](), ""))
 	if err == nil || !strings.Contains(err.Error(), "use a concrete type") {
 		t.Errorf("got %v", err)
 	}
@@ -171,7 +171,7 @@ var exactLeaves = typesOf(time.Time{}, Decimal{}, UUID{}, []byte{}, stamp{}, mon
 	uint16(0), int32(0), uint64(0), float32(0), json.Number(""), json.RawMessage{}, big.Int{}, []small{}, priority(""), extended{},
 	embedding{}, embeddingPointer{}, tree{}, map[int]bool{})
 
-func TestExactOutput_AValueThatPassesDecodes(t *testing.T) {
+func TestOutput_AValueThatPassesDecodes(t *testing.T) {
 	passing := map[reflect.Type][]string{}
 	for _, leaf := range exactLeaves {
 		schema := exactSchema(t, leaf)
@@ -193,9 +193,9 @@ func TestExactOutput_AValueThatPassesDecodes(t *testing.T) {
 	})
 }
 
-func TestExactOutput_AStringThatMatchesAPatternDecodes(t *testing.T) {
+func TestOutput_AStringThatMatchesAPatternDecodes(t *testing.T) {
 	for _, leaf := range typesOf(time.Time{}, UUID{}, []byte{}) {
-		source, err := typeschema.ExactOutput(leaf)
+		source, err := typeschema.Output(leaf)
 		testfail.On(t, err)
 		var schema struct{ Pattern string }
 		testfail.On(t, json.Unmarshal(source, &schema))
@@ -209,7 +209,7 @@ func TestExactOutput_AStringThatMatchesAPatternDecodes(t *testing.T) {
 }
 
 // docs/reference/go.md lists these exceptions. Each must be an error, and never a wrong value.
-func TestExactOutput_ExceptionsFailToDecode(t *testing.T) {
+func TestOutput_ExceptionsFailToDecode(t *testing.T) {
 	for value, described := range map[string]reflect.Type{
 		`2.0`:                    reflect.TypeFor[int](),
 		`9223372036854775808`:    reflect.TypeFor[int64](),
@@ -226,19 +226,28 @@ func TestExactOutput_ExceptionsFailToDecode(t *testing.T) {
 	}
 }
 
-func TestOutputSchemas_KeepTheirVersions(t *testing.T) {
-	for want, derive := range map[string]func(reflect.Type) (json.RawMessage, error){
-		"88b22ef83551f8064cc3902c197e0b6f3c29646e43ce413f2b4a7571b2cafd26": typeschema.Output,
-		"4f9c563c74a1687383711edee73a61ad4201741e821db70f27572bf4afd8fae5": typeschema.ExactOutput,
-	} {
-		var all []byte
-		for _, leaf := range exactLeaves {
-			schema, err := derive(leaf)
-			testfail.On(t, err)
-			all = append(all, schema...)
+func TestOutput_KeepsItsVersions(t *testing.T) {
+	const want = "4f9c563c74a1687383711edee73a61ad4201741e821db70f27572bf4afd8fae5"
+	var all []byte
+	for _, leaf := range exactLeaves {
+		schema, err := typeschema.Output(leaf)
+		testfail.On(t, err)
+		all = append(all, schema...)
+	}
+	if got := fmt.Sprintf("%x", sha256.Sum256(all)); got != want {
+		t.Errorf("got the digest %s, want %s, for %s", got, want, all)
+	}
+}
+
+func TestInput_RejectsANullThatWouldBeReadAsZero(t *testing.T) {
+	for _, leaf := range typesOf(Decimal{}, money{}, stamp{}, extended{}) {
+		schema, err := typeschema.Input(withField(leaf, ""))
+		testfail.On(t, err)
+		if validate(schema, []byte(`{"V":null}`)) == nil {
+			t.Errorf("%s accepts null", leaf)
 		}
-		if got := fmt.Sprintf("%x", sha256.Sum256(all)); got != want {
-			t.Errorf("got the digest %s, want %s, for %s", got, want, all)
-		}
+		schema, err = typeschema.Input(withField(reflect.PointerTo(leaf), ""))
+		testfail.On(t, err)
+		testfail.On(t, validate(schema, []byte(`{"V":null}`)))
 	}
 }

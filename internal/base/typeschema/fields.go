@@ -39,9 +39,6 @@ func (d *deriver) object(t reflect.Type) (*jsonschema.Schema, error) {
 		s.Properties = map[string]*jsonschema.Schema{}
 	}
 	fields := fieldsOf(t)
-	if !hasReleasedFields(t, fields) {
-		d.corrected = true
-	}
 	for _, f := range fields {
 		property, err := d.property(f)
 		if err != nil {
@@ -82,9 +79,6 @@ func (d *deriver) property(f field) (*jsonschema.Schema, error) {
 func (d *deriver) quoted(plain *jsonschema.Schema, t reflect.Type) *jsonschema.Schema {
 	if t.Kind() == reflect.Pointer {
 		return orNull(d.quoted(plain, t.Elem()))
-	}
-	if t.Kind() != reflect.String {
-		d.corrected = true
 	}
 	if marshalsItself(t) { // encoding/json ignores the option when it writes such a type
 		return plain

@@ -4,18 +4,15 @@ import (
 	"encoding"
 	"encoding/json"
 	"reflect"
+
+	"github.com/google/jsonschema-go/jsonschema"
 )
 
 // UnenforcedEnums returns the fields, as in "shop.Payment.Method", that have an enum which the schema from [Input] does
-// not enforce. These are the fields inside a type with its own UnmarshalJSON, whose schema accepts any value.
+// not enforce. These are the fields inside a type whose UnmarshalJSON reads an unknown form, so that its schema accepts any value.
 func UnenforcedEnums(t reflect.Type) []string {
 	f := enumFinder{seen: map[enumVisit]bool{}}
-	// At the top of the input, the schema has only the type's fields, if it can describe them.
-	if implements[json.Unmarshaler](t) && readsOwnStructure(t) {
-		f.visitParts(t, false)
-	} else {
-		f.visit(t, t.String(), false)
-	}
+	f.visit(t, t.String(), false)
 	return f.found
 }
 
@@ -29,8 +26,8 @@ type enumFinder struct {
 	found []string
 }
 
-// visit searches the type of a field or an element, which name identifies. inCustom means that a type around it has its
-// own UnmarshalJSON.
+// visit searches the type of a field or an element, which name identifies. inCustom means that the schema of a type
+// around it accepts any value.
 func (f *enumFinder) visit(t reflect.Type, name string, inCustom bool) {
 	if t.Kind() == reflect.Pointer && t.Name() == "" {
 		f.visit(t.Elem(), name, inCustom)
@@ -46,7 +43,8 @@ func (f *enumFinder) visit(t reflect.Type, name string, inCustom bool) {
 	if !isCustom && implements[encoding.TextUnmarshaler](t) {
 		return // it is a string
 	}
-	f.visitParts(t, inCustom || isCustom)
+	acceptsAny := isCustom && reflect.DeepEqual(newDeriver().custom(t), &jsonschema.Schema{})
+	f.visitParts(t, inCustom || acceptsAny)
 }
 
 func (f *enumFinder) visitParts(t reflect.Type, inCustom bool) {

@@ -97,6 +97,15 @@ func (p *payment) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, (*plain)(p))
 }
 
+// wrappedPayment is written as a list, so its schema cannot describe its fields.
+type wrappedPayment struct{ Payment payment }
+
+func (w wrappedPayment) MarshalJSON() ([]byte, error) { return json.Marshal([]payment{w.Payment}) }
+
+func (w *wrappedPayment) UnmarshalJSON(data []byte) error {
+	return json.Unmarshal(data, &[]*payment{&w.Payment})
+}
+
 func toolWithInput[In any]() psych.HostTool {
 	return psych.NewTool("refund", "Refunds.", func(context.Context, psych.Scope, In) (string, error) { return "", nil })
 }
@@ -104,12 +113,12 @@ func toolWithInput[In any]() psych.HostTool {
 func TestHostTool_WarnsOfAnUnenforcedEnum(t *testing.T) {
 	t.Parallel()
 	type order struct {
-		Payments []*payment `json:"payments"`
-		Speed    string     `json:"speed" jsonschema:"enum=fast|slow"`
+		Payments []*wrappedPayment `json:"payments"`
+		Speed    string            `json:"speed" jsonschema:"enum=fast|slow"`
 	}
 	for want, tools := range map[string][]psych.HostTool{
 		"[runs_test.payment.Method]": {toolWithInput[order]()},
-		"":                           {toolWithInput[payment](), toolWithInput[order]().WithSchema(`{"type":"object"}`)},
+		"":                           {toolWithInput[payment](), toolWithInput[struct{ Payment payment }](), toolWithInput[order]().WithSchema(`{"type":"object"}`)},
 	} {
 		for _, tool := range tools {
 			logger, logs := warningLogger()

@@ -28,10 +28,10 @@ func repairOutput(t *testing.T, schema spec.JSON, wrong, corrected string) (feed
 	return feedback, result
 }
 
-func TestExactOutputSchema_MakesTheModelRepairADate(t *testing.T) {
+func TestOutputSchema_MakesTheModelRepairADate(t *testing.T) {
 	t.Parallel()
 	type invoice struct{ Due time.Time }
-	schema, err := psych.ExactOutputSchema[invoice]()
+	schema, err := psych.OutputSchema[invoice]()
 	testfail.On(t, err)
 	feedback, result := repairOutput(t, schema, `{"Due":"2026-03-02"}`, `{"Due":"2026-03-02T00:00:00Z"}`)
 	got, err := psych.Output[invoice](result)

@@ -61,17 +61,17 @@ func (s *severity) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, (*string)(s))
 }
 
-// Release 0.5.0 computed these hashes, for the same types and the same Spec.
-func TestOutputSchema_KeepsReleasedVersions(t *testing.T) {
+// A schema is part of a Version, so a change of these hashes needs an upgrade step.
+func TestOutputSchema_KeepsItsVersions(t *testing.T) {
 	t.Parallel()
 	for want, derive := range map[string]func() (spec.JSON, error){
 		"081affbc72e31fdf5be4736f8e070ea4697ea51b1bf647419f38b616fd9359a2": psych.OutputSchema[scalars],
-		"b90f104c605c6aec2b797b863d6e82cdd4743f6107ba67ee2177f5b6d735527d": psych.OutputSchema[collections],
-		"cd57f5129ee57680f0e7e77f1a8445c83156b47034246f9533463cbe2d258026": psych.OutputSchema[standard],
-		"218fa362c600a0a195f6248612f6be6520168b3f0b021f5e90f26f5e6005ee1c": psych.OutputSchema[embedding],
-		"bad5d9c9d5d3cb91f9120962dd8db0e67e2e130132f39f26dc8965cde8c9d0ef": psych.OutputSchema[[]audit],
-		"f495d415b2b4c5f73c278195f1332e61b2a1d39079feaf82ab30443f467d4f4c": psych.OutputSchema[map[string]*audit],
-		"e59b66fdefd7bfbecfb85bca74ad303e8b637c748162228aa28b0e5af929c09c": psych.OutputSchema[*audit],
+		"e56e985084665c90a549feda676b487750d4ead69172e33d6c5cbdbf89f966ac": psych.OutputSchema[collections],
+		"e9750c6ec6b36b2f51415b49e8deef6f918848765db745e19f6348ff5ee1d8ce": psych.OutputSchema[standard],
+		"a3c23bf82a934bbadb15367dcb7c4d1e5162dc7267ae01a777b05856b60795bd": psych.OutputSchema[embedding],
+		"f1d6c79107ac69101d1f217b1a4ebd24a15128b91d51e08d91f2c661d85f3c0e": psych.OutputSchema[[]audit],
+		"dfc2a6cf39d045938ee719927d6163c96ed6b7d29fd631bd9d5cd412162b4fcc": psych.OutputSchema[map[string]*audit],
+		"daf83d9f719c904af974f096de7c33e11a89c206362b79df030258f28cf63f60": psych.OutputSchema[*audit],
 		"7190f25f6e1b0faedd392cda6927579a202acb503f250dce540d2c507d4dac31": psych.OutputSchema[string],
 	} {
 		schema, err := derive()

@@ -2,67 +2,16 @@ package typeschema
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
-
-	"github.com/google/jsonschema-go/jsonschema"
 )
-
-// Output returns the schema of a Run's final response.
-//
-// This schema is part of a Spec's Version, and release 0.5.0 derived it with jsonschema.For. So a type keeps that
-// schema if the responses that it describes can be read into the type, even where [Input] is more precise. For example,
-// a map is not nullable, and a time has no format. Only the types that never worked get the derivation of this package.
-func Output(t reflect.Type) (json.RawMessage, error) {
-	d := newDeriver()
-	root, err := d.root(t)
-	if err != nil || !d.corrected {
-		if released, err := jsonschema.ForType(t, nil); err == nil {
-			return json.Marshal(released)
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return encodeOutput(root)
-}
-
-func encodeOutput(root *jsonschema.Schema) (json.RawMessage, error) {
-	encoded, err := json.Marshal(root)
-	if string(encoded) == "true" { // a Spec needs an object
-		return json.RawMessage("{}"), nil
-	}
-	return encoded, err
-}
-
-// hasReleasedFields reports whether jsonschema.For finds every field of a struct that encoding/json reads. It does not,
-// for example, if an embedded struct has a name in its json tag. It may also find further fields, such as those of an
-// embedded struct with the tag "-". They do no harm, because encoding/json ignores them in a response.
-func hasReleasedFields(t reflect.Type, fields []field) bool {
-	released := map[string]reflect.Type{}
-	for _, declared := range reflect.VisibleFields(t) {
-		tag := declared.Tag.Get("json")
-		if !declared.Anonymous && declared.IsExported() && tag != "-" {
-			name, _, _ := strings.Cut(tag, ",")
-			released[cmp.Or(name, declared.Name)] = declared.Type
-		}
-	}
-	for _, f := range fields {
-		if released[f.jsonName] != f.Type {
-			return false
-		}
-	}
-	return true
-}
 
 // readsOwnStructure reports whether a type with its own UnmarshalJSON appears to read the JSON form that it would have
 // without that method. Only the type's code knows, so this encodes a sample value and decodes it again. The result is
-// false only on clear evidence, because it changes the type's output schema.
+// false only on clear evidence, because the type's schema then accepts any value.
 func readsOwnStructure(t reflect.Type) (reads bool) {
 	sample := reflect.New(t)
 	switch t.Kind() {

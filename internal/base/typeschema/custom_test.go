@@ -83,28 +83,22 @@ func (c *code) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-type embeddingIgnored struct {
-	Base `json:"-"`
-	Name string `json:"name"`
-}
-
-func TestOutput_ChangesOnlyASchemaWhoseResponsesAreMisread(t *testing.T) {
+func TestOutput_DescribesTheStructureOnlyIfTheTypeReadsIt(t *testing.T) {
 	for _, test := range []struct {
-		value any
-		keeps bool
+		value       any
+		isDescribed bool
 	}{
 		{audience{}, true},
 		{price(0), true},
 		{bit(false), true},
 		{customer{}, true},
-		{embeddingIgnored{}, true},
 		{commaList{}, false},
 		{code{}, false},
+		{json.RawMessage{}, false},
 	} {
-		holder := withField(reflect.TypeOf(test.value), "")
-		got, err := typeschema.Output(holder)
-		if keeps := string(got) == released(holder); err != nil || keeps != test.keeps {
-			t.Errorf("%T has the schema %s (%v); the released one is %s", test.value, got, err, released(holder))
+		got, err := typeschema.Output(reflect.TypeOf(test.value))
+		if isDescribed := string(got) != "{}"; err != nil || isDescribed != test.isDescribed {
+			t.Errorf("%T has the schema %s (%v)", test.value, got, err)
 		}
 	}
 }
