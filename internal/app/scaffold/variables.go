@@ -1,6 +1,7 @@
 package scaffold
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -57,10 +58,14 @@ var optionalVariable = regexp.MustCompile(`^\$\{(?:env:)?(\w+):-\}$`)
 
 // requireVariable prepares a value for the secrets file. Clients use "${KEY:-}" for a key that the user may lack, but an
 // empty secret would fail every Run. So requireVariable returns "${KEY}" if the variable has a value now, and otherwise
-// an error. It returns any other value unchanged.
+// an error. It returns any other value unchanged, unless that expands to nothing now, as "${A:-}${B:-}" may.
 func requireVariable(value string) (string, error) {
 	parts := optionalVariable.FindStringSubmatch(value)
 	if parts == nil {
+		expanded, err := envref.Expand(value, os.LookupEnv)
+		if err == nil && strings.TrimSpace(expanded) == "" {
+			return "", errors.New("environment variables make up its whole value, and none of them is set")
+		}
 		return value, nil
 	}
 	required := "${" + parts[1] + "}"
