@@ -59,25 +59,6 @@ func TestRuns_FiltersConversationsAndParts(t *testing.T) {
 	}
 }
 
-func TestRuns_WarnsAboutInvalidQueryParameters(t *testing.T) {
-	t.Parallel()
-	s := newFixture(t)
-	s.start("ann", "hello")
-	for query, want := range map[string]struct {
-		runs    int64
-		warning string
-	}{
-		"limit=5": {1, ""}, "_=1700000000": {1, `"_"`}, "spce=crm": {1, `"spce"`}, "note=100%": {1, "malformed"},
-		"tenant=acme&tenant=globex": {1, `"tenant"`}, "tenant=globex&tenant=acme": {0, `"tenant"`}, "status=done": {0, "completed"},
-	} {
-		got := s.do("root", "GET", "/v1/runs?"+query, nil)
-		if got.status != http.StatusOK || got.Get("runs.#").Int() != want.runs ||
-			got.Get("warnings").Exists() != (want.warning != "") || !strings.Contains(got.Get("warnings.0").Str, want.warning) {
-			t.Errorf("%s: %d %s", query, got.status, got.Raw)
-		}
-	}
-}
-
 func TestRuns_ErrorsNameTheBadInput(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -89,6 +70,7 @@ func TestRuns_ErrorsNameTheBadInput(t *testing.T) {
 	}
 	for _, query := range []string{
 		"since=yesterday", "until=01/02/2026", "since=1h&until=2h", "kind=x", "limit=-1", "tenant=%00", "metadata.=x",
+		"stauts=suspended", "status=done", "tenant=acme&tenant=globex", "note=100%", "logins=mine", "logins=own&logins=own",
 	} {
 		expect(s.do("ann", "GET", "/v1/runs?"+query, nil), query[:strings.IndexAny(query, ".=")])
 	}

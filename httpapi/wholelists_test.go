@@ -153,9 +153,6 @@ func TestListRuns_OmitsTheLoginsOfOthersOnRequest(t *testing.T) {
 		if got := unfiltered.Get("runs.#").Int(); got != journal.DefaultLimit {
 			t.Errorf("without the parameter, got %d Runs", got)
 		}
-		if got := s.must("GET /v1/runs?logins=mine", ""); !got.Get("warnings").Exists() {
-			t.Error("an unknown value has no warning")
-		}
 		custom := newTwoNodesOn(t, func() (closableStore, error) {
 			store, err := s.open()
 			return ownSearchStore{store, store.(journal.Searcher)}, err

@@ -25,11 +25,6 @@ var Statuses = []string{
 
 var errUnknown = errors.New("is unknown; use spec, version, tool, feedback, warning, tenant, principal, status, failed, kind, since, until, metadata.KEY, conversation, q, before or limit")
 
-// IsFilter reports whether name is a query parameter that [ParseFilter] accepts, such as "status" or "metadata.KEY".
-func IsFilter(name string) bool {
-	return !errors.Is(set(&journal.Filter{}, name, []string{""}, time.Time{}), errUnknown)
-}
-
 // ParseFilter returns the filter that query parameters describe. A duration is an age, so since=24h means 24 hours
 // before now. An unknown, repeated or malformed parameter is a [failure.InvalidArguments] that names it.
 func ParseFilter(query url.Values, now time.Time) (journal.Filter, error) {

@@ -1732,7 +1732,6 @@ class AuthorizedResponse(TypedDict):
 
 class ListRunsResponse(TypedDict):
     runs: list[RunInfo]
-    warnings: NotRequired[list[str]]
 
 
 class StartRunRequestHistoryItem(TypedDict):
