@@ -70,7 +70,9 @@ func (p *program) chat(ctx context.Context, session *chat.Session) error {
 			return err
 		}
 	}
-	p.warnOfUnstoredTotals(rt, session.Scope.Tenant)
+	if err := rt.checkStore(session.Scope.Tenant, session.Version); err != nil {
+		return err
+	}
 	p.authorizeOptional(ctx, rt.Runtime, session.Scope, session.Version)
 	session.Runtime = rt.Runtime.Runtime
 	session.Prompt = p.newPrompt()

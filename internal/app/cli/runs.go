@@ -39,20 +39,19 @@ or answer. A serving process then continues the Run, or resume continues it here
 		p.answerCommand(), p.cancelCommand(), p.resumeCommand(), p.retryCommand(), p.removeCommand())
 }
 
-// runsDeployment returns the deployment whose store the commands for Runs use. Without --config, that is psych.db in this
-// directory, unless runtime.yaml names a durable store.
+// runsDeployment returns the deployment whose store the commands for Runs use. A user who omits --config may expect the
+// psych.db in this directory, so it adds a note if runtime.yaml names another store.
 func (p *program) runsDeployment() (*deployment.Deployment, error) {
 	configured, err := deployment.Load(configOrDefault(p.config))
-	switch _, missing := os.Stat(deployment.DefaultStore); {
-	case p.config != "" || missing != nil:
-		return configured, err
-	case err != nil:
-		p.note("using %s in this directory, because %s cannot be used: %s", deployment.DefaultStore, scaffold.ConfigFile, terminal.Printable(err.Error()))
-	case configured.HasStoreOtherThan(deployment.DefaultStore):
-		p.note("using the store that %s names, and not %s in this directory", scaffold.ConfigFile, deployment.DefaultStore)
-		return configured, nil
+	if err != nil {
+		return nil, err
 	}
-	return deployment.Load("")
+	_, err = os.Stat(deployment.DefaultStore)
+	hasDefaultStore := err == nil
+	if p.config == "" && hasDefaultStore && configured.HasStoreOtherThan(deployment.DefaultStore) {
+		p.note("using the store that %s names, and not %s in this directory", scaffold.ConfigFile, deployment.DefaultStore)
+	}
+	return configured, nil
 }
 
 // withRuns opens the configured Runs for one command.
