@@ -36,7 +36,7 @@ func (r *Runtime) Send(ctx context.Context, scope Scope, conversationID string, 
 		message.Choices = []string{"spec " + version.Name()}
 	}
 	if o.replaces != "" {
-		if err := r.replace(ctx, &message, o.replaces); err != nil {
+		if err := r.replace(ctx, &message, o); err != nil {
 			return "", blameContext(ctx, err)
 		}
 	}
@@ -48,7 +48,7 @@ func (r *Runtime) Send(ctx context.Context, scope Scope, conversationID string, 
 }
 
 // replace applies the option [Replacing] to a message.
-func (r *Runtime) replace(ctx context.Context, message *conversation.Message, runID string) (err error) {
+func (r *Runtime) replace(ctx context.Context, message *conversation.Message, o *startOptions) (err error) {
 	if message.Mode != "" {
 		return failure.New(failure.KindInvalidArguments, "Replacing always starts a new Run; omit Steer and Interrupt", nil)
 	}
@@ -63,13 +63,24 @@ func (r *Runtime) replace(ctx context.Context, message *conversation.Message, ru
 	if err != nil {
 		return err
 	}
-	return r.As(message.Scope).handle.service.Replace(ctx, message, runID, len(message.Imported) > 0)
+	replaced, err := r.As(message.Scope).handle.service.Replace(ctx, message, o.replaces, len(message.Imported) > 0)
+	if err != nil {
+		return err
+	}
+	if !o.hasMetadata {
+		message.Metadata = replaced.Metadata
+	}
+	if !o.hasInstructions {
+		message.Instructions = replaced.Instructions
+	}
+	return nil
 }
 
 // Replacing makes [Runtime.Send] put the message in the place of the one that started the given Run, as when the user
 // edits it. To regenerate a response, send the same text again. The new Run starts a branch of the conversation, and its
 // model gets a list of the writes on the old branch. The conversation's unfinished Run is cancelled, so none of its calls can
-// be approved any more. An empty ID has no effect.
+// be approved any more. The message inherits the [Metadata] and [Instructions] of the old one, unless it has those options.
+// An empty ID has no effect.
 //
 // Send fails with [failure.InvalidArguments] if the Run is not in the conversation, if a message is queued, or if [Steer]
 // or [Interrupt] is given too. Every other method rejects this option.

@@ -18,6 +18,8 @@ type startOptions struct {
 	callbacks live.Callbacks
 	// replaces is the argument of [Replacing].
 	replaces string
+	// hasMetadata and hasInstructions mean that the caller has passed those options, even with empty values.
+	hasMetadata, hasInstructions bool
 }
 
 // newSendOptions applies the options of [Runtime.Send] to a request.
@@ -105,13 +107,17 @@ func Metadata(labels map[string]string) StartOption {
 			o.Metadata = map[string]string{}
 		}
 		maps.Copy(o.Metadata, labels)
+		o.hasMetadata = true
 	}
 }
 
 // Instructions adds to the Spec's instructions, for this Run and its retries. The limit is 64 KiB. The model trusts
 // this text, so it must not come from an end user.
 func Instructions(text string) StartOption {
-	return func(o *startOptions) { o.Instructions = text }
+	return func(o *startOptions) {
+		o.Instructions = text
+		o.hasInstructions = true
+	}
 }
 
 // TimeZone sets the IANA zone, such as "Europe/Berlin", in which a Spec with [spec.ContextTime] receives the time. It

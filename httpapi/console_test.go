@@ -1,12 +1,14 @@
 package httpapi_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -111,5 +113,30 @@ func TestReplaces_BranchesAndCancelsTheRunInProgress(t *testing.T) {
 	line := s.do("ann", "GET", "/v1/conversations/"+first, nil).Get("line")
 	if root.Get("text").Str != "I read: again" || line.Raw != `["`+root.Get("run_id").Str+`"]` {
 		t.Errorf("replacing the first message gave %s, and the line %s", root.Raw, line.Raw)
+	}
+}
+
+func TestReplaces_InheritsTheOptionsThatItOmits(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, withSpec(t, "accept_instructions: true"))
+	original := object{"spec": "extra", "input": "hi", "metadata": object{"ticket": "7"}, "instructions": "Use French.", "wait": true}
+	first := s.do("ann", "POST", "/v1/runs", original).Get("run_id").Str
+	for want, body := range map[string]object{
+		"map[ticket:7] Use French.": {},
+		"map[page:2] Use French.":   {"metadata": object{"page": "2"}},
+		"map[ticket:7] Use Dutch.":  {"instructions": "Use Dutch."},
+		"map[] ":                    {"metadata": object{}, "instructions": ""},
+	} {
+		body["input"] = "hello"
+		body["replaces"] = first
+		body["wait"] = true
+		id := s.do("ann", "POST", "/v1/conversations/"+first+"/messages", body).Get("run_id").Str
+		started, err := runstore.Start(t.Context(), s.runtime.Runs().Store(), id)
+		if started == nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(started.Metadata, " ", started.Instructions); got != want {
+			t.Errorf("the edit has %q, want %q", got, want)
+		}
 	}
 }

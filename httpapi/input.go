@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/model"
@@ -28,10 +29,13 @@ type userInput struct {
 	Input        string    `json:"input"`
 	Attachments  uploads   `json:"attachments"`
 	Metadata     labels    `json:"metadata"`
-	Instructions string    `json:"instructions"`
+	Instructions *string   `json:"instructions"`
 	TimeZone     string    `json:"time_zone"`
 	History      history   `json:"history"`
 	Tools        functions `json:"tools"`
+
+	// replaced supplies the options that the body omits, if the message replaces another.
+	replaced agentrun.Replaced
 }
 
 // request validates the message, and converts it to the [admission.Request] that starts a Run of the target's Version.
@@ -39,6 +43,12 @@ func (u userInput) request(r request, target target) (admission.Request, error) 
 	imported, err := u.checkContext(target.version)
 	if err != nil {
 		return admission.Request{}, err
+	}
+	if u.Metadata == nil {
+		u.Metadata = u.replaced.Metadata
+	}
+	if u.Instructions == nil {
+		u.Instructions = &u.replaced.Instructions
 	}
 	metadata, err := target.label(u.Metadata)
 	if err != nil {
@@ -49,7 +59,7 @@ func (u userInput) request(r request, target target) (admission.Request, error) 
 		Input:        u.Input,
 		Attachments:  attachments,
 		Metadata:     metadata,
-		Instructions: u.Instructions,
+		Instructions: *u.Instructions,
 		Imported:     imported,
 		ClientTools:  u.Tools.clientTools(),
 		TimeZone:     u.TimeZone,
@@ -143,7 +153,7 @@ func (h *history) UnmarshalJSON(data []byte) (err error) {
 // accept them, or if a message's role is neither user nor assistant.
 func (u userInput) checkContext(version spec.Version) ([]model.Message, error) {
 	switch {
-	case u.Instructions != "" && !version.Spec().AcceptInstructions:
+	case u.Instructions != nil && *u.Instructions != "" && !version.Spec().AcceptInstructions:
 		return nil, invalid("the Spec %s does not accept instructions; omit them, or set accept_instructions: true in the Spec", version.Name())
 	case len(u.History) > 0 && !version.Spec().AcceptHistory:
 		return nil, invalid("the Spec %s does not accept history; omit it, or set accept_history: true in the Spec", version.Name())

@@ -44,7 +44,8 @@ func (a *API) sendMessage(r request) (response, error) {
 		if body.Mode != "" {
 			return response{}, invalid("replaces always starts a new Run; omit mode")
 		}
-		if err := a.service(r).Replace(r.Context(), &message, body.Replaces, len(body.History) > 0); err != nil {
+		body.replaced, err = a.service(r).Replace(r.Context(), &message, body.Replaces, len(body.History) > 0)
+		if err != nil {
 			return response{}, err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/journal"
@@ -16,21 +17,27 @@ import (
 // deletePage is how many Runs [Service.DeleteConversation] lists at a time.
 const deletePage = 1000
 
+// Replaced holds the options of a replaced message. The new message inherits those that it omits.
+type Replaced struct {
+	Metadata     map[string]string
+	Instructions string
+}
+
 // Replace makes a message take the place of the one with which the Run id started, as an edit does. Once the message is
 // admitted, the conversation's unfinished Runs are cancelled. message.Newest must be the result of [Service.Resolve].
 // imports reports whether the message comes with imported history.
-func (s Service) Replace(ctx context.Context, message *conversation.Message, id string, imports bool) error {
+func (s Service) Replace(ctx context.Context, message *conversation.Message, id string, imports bool) (Replaced, error) {
 	newest := message.Newest
 	if newest.WaitsFor == journal.DependencyConversation { // the new branch would lack the queued message
-		return failure.New(failure.KindInvalidArguments,
+		return Replaced{}, failure.New(failure.KindInvalidArguments,
 			"cannot replace a message while another is queued; cancel the unfinished Runs, or wait for them", errcode.RunUnfinished)
 	}
 	found, err := s.Resolve(ctx, id)
 	if err != nil {
-		return err
+		return Replaced{}, err
 	}
 	if found == nil || found.Conversation != newest.Conversation {
-		return Invalid("the message to replace must be that of a Run of this conversation")
+		return Replaced{}, Invalid("the message to replace must be that of a Run of this conversation")
 	}
 	replaced, err := s.Runs().Started(ctx, id)
 	for err == nil && replaced != nil && replaced.Retries != "" { // a retry has no message of its own
@@ -38,11 +45,11 @@ func (s Service) Replace(ctx context.Context, message *conversation.Message, id 
 	}
 	switch {
 	case err != nil:
-		return err
+		return Replaced{}, err
 	case replaced == nil:
-		return Invalid("the message to replace has been deleted")
+		return Replaced{}, Invalid("the message to replace has been deleted")
 	case replaced.Follows == "" && replaced.Imported > 0 && !imports:
-		return Invalid("the message to replace came with history; send that again, or start a new conversation")
+		return Replaced{}, Invalid("the message to replace came with history; send that again, or start a new conversation")
 	}
 	message.Conversation = newest.Conversation
 	message.Branch = true
@@ -53,7 +60,7 @@ func (s Service) Replace(ctx context.Context, message *conversation.Message, id 
 	if len(unfinished) > 0 {
 		message.Supersede = func(ctx context.Context) error { return s.Cancel(ctx, unfinished...) }
 	}
-	return err
+	return Replaced{Metadata: runmeta.WithoutInternal(replaced.Metadata), Instructions: replaced.Instructions}, err
 }
 
 // Cancel cancels Runs of the caller in the given order, and skips those that have finished.

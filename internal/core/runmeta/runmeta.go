@@ -31,6 +31,16 @@ const SendSince = "0.9.0"
 // IsInternal reports whether the runtime sets a key for its own use.
 func IsInternal(key string) bool { return strings.HasPrefix(key, "psych.") || key == A2AContext }
 
+// WithoutInternal returns the entries of metadata that the caller has set, or nil if there are none.
+func WithoutInternal(metadata map[string]string) map[string]string {
+	own := maps.Clone(metadata)
+	maps.DeleteFunc(own, func(key, _ string) bool { return IsInternal(key) })
+	if len(own) == 0 {
+		return nil
+	}
+	return own
+}
+
 // Check fails with [failure.InvalidArguments] if metadata cannot be stored and searched.
 func Check(metadata map[string]string) error {
 	if len(metadata) == 0 {

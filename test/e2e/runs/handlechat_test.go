@@ -14,6 +14,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/model"
@@ -188,6 +189,26 @@ func TestUser_ConversationListsEachQuestionOnce(t *testing.T) {
 		}
 		if len(exchange.Attachments) != 1 {
 			t.Errorf("the steering message has the attachments %+v", exchange.Attachments)
+		}
+	})
+}
+
+func TestReplacing_InheritsTheOptionsThatItOmits(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		d := newHandleDesk(t, psych.Options{})
+		chat := d.newChat(harness.Acme)
+		original, _ := chat.send("hello", psych.Metadata(map[string]string{"ticket": "7"}), psych.Instructions("Use French."))
+		for want, options := range map[string][]psych.StartOption{
+			"map[ticket:7] Use French.": nil,
+			"map[] ":                    {psych.Metadata(nil), psych.Instructions("")},
+		} {
+			edited, _ := chat.send("hello", append(options, psych.Replacing(original))...)
+			started, err := runstore.Start(t.Context(), d.runtime.Runs().Store(), edited)
+			check(t, err)
+			if got := fmt.Sprint(started.Metadata, " ", started.Instructions); got != want {
+				t.Errorf("the edit has %q, want %q", got, want)
+			}
 		}
 	})
 }
