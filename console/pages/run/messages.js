@@ -228,7 +228,7 @@ function ending(run, { trace, draft, reasoning }, { files, collapsed }) {
     serverOutage(records),
     !finished && run.status === "running" && !isQueued(run) && h("span", { class: "typing", role: "img", "aria-label": "The agent is working" }),
     run.status === "suspended" && stateBadge(run),
-    finished?.text && finished.text !== lastText && h(Markdown, { source: finished.text, files }),
+    finished?.text && !(lastText && finished.text.endsWith(lastText)) && h(Markdown, { source: finished.text, files }),
     finished?.output && [h("h3", { class: "label" }, outputLabel), block(finished.output, outputLabel, textOrJSON)],
     finished?.state === "failed" && (finished.text || finished.output) && unfinishedWork(),
     run.reached_length_limit ? tooLong() : incomplete(finished?.incomplete_text, files) || unsuccessful,

@@ -33,6 +33,8 @@ type view struct {
 	activity   terminal.Activity
 	// midLine means that the model's text has left the cursor inside a line.
 	midLine bool
+	// hasCalls means that the model's latest response has calls.
+	hasCalls bool
 	// reasoning is the last line of the model's reasoning, which is printed once it is complete.
 	reasoning strings.Builder
 }
@@ -112,6 +114,12 @@ func (v *view) showRecord(record journal.Record) {
 	case journal.Resumed:
 		if len(entry.Arguments) > 0 {
 			v.print(lines)
+		}
+	case journal.ModelCallFinished:
+		v.hasCalls = len(entry.ToolCalls) > 0
+	case journal.RunFinished:
+		if v.hasCalls && entry.Text != "" { // the reports of sub-agents at a limit, which were not streamed
+			v.write(entry.Text + "\n")
 		}
 	}
 	v.print(warnings)

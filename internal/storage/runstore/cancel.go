@@ -64,8 +64,10 @@ func cancel(ctx context.Context, store journal.Store, id string, request journal
 		switch {
 		case state.Finished != nil:
 			return nil, failure.New(failure.KindInvalidArguments, fmt.Sprintf("run %s has already finished (%s)", id, state.Finished.State), errFinished)
-		case state.Cancelled != nil:
+		case state.Cancelled != nil && hasChildren:
 			return nil, nil
+		case state.Cancelled != nil: // as after [Delegation.relayAnswersAndCancel]
+			return finish(state, now), nil
 		case hasChildren:
 			return []journal.Entry{request}, nil
 		default:

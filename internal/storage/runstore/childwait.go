@@ -7,7 +7,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -26,6 +30,8 @@ func (d Delegation) shown() []journal.Call {
 }
 
 func isDecided(call journal.Call) bool { return call.Wait != nil && call.Decision != nil }
+
+func isAnswered(call journal.Call) bool { return isDecided(call) && isAnswer(*call.Decision) }
 
 func isPending(call journal.Call) bool { return call.Wait != nil && call.Decision == nil }
 
@@ -53,6 +59,26 @@ func (d Delegation) relay(child *journal.State, _ time.Time) (entries []journal.
 		}
 	}
 	return entries, nil
+}
+
+// relayAnswersAndCancel is like [Delegation.relay] for a child that is being stopped. It passes down only the user's answers
+// to questions, which would otherwise be recorded as not given. The cancellation is in the same append, so the child cannot
+// act on them.
+func (d Delegation) relayAnswersAndCancel(child *journal.State, now time.Time) ([]journal.Entry, error) {
+	decisions, err := d.relay(child, now)
+	answers := slices.DeleteFunc(decisions, func(entry journal.Entry) bool { return !isAnswer(entry.(journal.Resumed)) })
+	if len(answers) == 0 || child.Finished != nil {
+		return nil, err
+	}
+	return append(answers, journal.CancelRequested{}), err
+}
+
+// isAnswer reports whether a decision is the user's answer to a call of ask_user.
+func isAnswer(decision journal.Resumed) bool { return answerOf(decision).Exists() }
+
+func answerOf(decision journal.Resumed) gjson.Result {
+	form := inputtool.Forms[toolkind.AskUser]
+	return form.Content(decision.Answer).Get(form.Required)
 }
 
 // origin returns the value that identifies a wait of the child in the parent's journal. It names the Run, call and
