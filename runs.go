@@ -173,8 +173,9 @@ func (r Runs) DeleteFeedback(ctx context.Context, id string, by Scope) error {
 type DecisionOption func(*approval.Decision)
 
 // Seen restricts a decision to the requests for approval or input that existed at sequence number seq, which
-// should be the last record that the user has read; see [Result]. Without this option, the decision applies to
-// the currently pending request, which may be a later one from the same call.
+// should be the last record that the user has read; see [Result]. Without this option, an approval could be a
+// repeat. So it fails for a request that was made after the call's first approval or denial, or after the Run's first
+// if the call ID is empty. Any other decision applies to the pending request.
 func Seen(seq int64) DecisionOption {
 	return func(decision *approval.Decision) { decision.Seen = seq }
 }

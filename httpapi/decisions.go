@@ -17,8 +17,7 @@ type decision struct {
 	responseMode
 
 	CallID string `json:"call_id"`
-	// Seen is the Run's last sequence number when the client read it. If it is 0, the decision applies to
-	// whatever the Run is waiting for now.
+	// Seen is the Run's last sequence number when the client read it. See [agentrun.Decision.Seen].
 	Seen int64 `json:"seen"`
 }
 

@@ -291,7 +291,7 @@ func TestIdempotency_Rules(t *testing.T) {
 	want(409, "run_unfinished", "all", "DELETE /v1/runs/{run}", "", key...)
 	want(409, "run_unfinished", "all", "DELETE /v1/conversations/{run}", "")
 	want(409, "run_unfinished", "all", "POST /v1/runs/{run}/follow-up", `{"input":"a"}`, key...)
-	want(200, "", "cho", "POST /v1/runs/{run}/approve", `{"wait":true}`, key...)
+	want(200, "", "cho", "POST /v1/runs/{run}/approve", `{"wait":true,"seen":1000}`, key...)
 	want(409, "run_finished", "all", "POST /v1/runs/{run}/cancel", "", key...)
 	want(409, "not_retryable", "all", "POST /v1/runs/{run}/retry", "")
 	started, followed := want(202, "", "all", "POST /v1/runs", `{"spec":"support","input":"a"}`, key...), ""

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -179,7 +180,7 @@ func (s *testCluster) decideRefunds(id string, approved map[refund]bool) (finish
 		if args.Conversation%3 == 0 && args.Turn == lostTurn+1 {
 			err = s.load.runtime.Runs().Deny(s.t.Context(), id, call.CallID, "approver", "")
 		} else {
-			err = s.load.runtime.Runs().Approve(s.t.Context(), id, call.CallID, "approver")
+			err = s.load.runtime.Runs().Approve(s.t.Context(), id, call.CallID, "approver", psych.Seen(state.Seq))
 			approved[args] = approved[args] || err == nil
 		}
 		if err != nil { // the Run was not suspended yet, or has moved on

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -50,11 +51,13 @@ func (p project) send(message string, flags ...string) (string, journal.RunFinis
 	id := regexp.MustCompile(`run_\w+`).FindString(p.run("", "runs", "ls", "--limit=1"))
 	for range maxTurns + 1 {
 		var entries []journal.Entry
+		var seen int64
 		waiting := map[string]bool{}
 		for line := range strings.Lines(p.run("", "runs", "records", id)) {
 			var record journal.Record
 			check(p.t, json.Unmarshal([]byte(line), &record))
 			entries = append(entries, record.Entry)
+			seen = record.Seq
 			switch entry := record.Entry.(type) {
 			case journal.Suspended:
 				waiting[entry.CallID] = true
@@ -66,7 +69,7 @@ func (p project) send(message string, flags ...string) (string, journal.RunFinis
 			}
 		}
 		for call := range waiting {
-			p.run("", "runs", "approve", id, "--call", call, "--by=test")
+			p.run("", "runs", "approve", id, "--call", call, "--seen", strconv.FormatInt(seen, 10), "--by=test")
 		}
 		p.run("", "runs", "resume", id, "--out=out")
 	}

@@ -85,7 +85,7 @@ func (d *deployment) converse(u *user) {
 		})
 		time.Sleep(d.upTo(2 * time.Second))
 		for _, wait := range result.Waits {
-			d.request(func(ctx context.Context, n *node) error { return d.decide(ctx, n, u, runID, wait) })
+			d.request(func(ctx context.Context, n *node) error { return d.decide(ctx, n, u, runID, wait, result.Seq) })
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (d *deployment) request(send func(context.Context, *node) error) {
 }
 
 // decide resumes a Run that waits for a login, or approves or denies a refund as its script specifies.
-func (d *deployment) decide(ctx context.Context, n *node, u *user, runID string, wait journal.Suspended) error {
+func (d *deployment) decide(ctx context.Context, n *node, u *user, runID string, wait journal.Suspended, seen int64) error {
 	if wait.Reason == journal.ReasonAuthorization {
 		_, err := n.runtime.Resume(context.WithoutCancel(ctx), runID) // the connection then starts another login
 		return err
@@ -136,5 +136,5 @@ func (d *deployment) decide(ctx context.Context, n *node, u *user, runID string,
 	if call.willBeDenied {
 		return n.runtime.As(u.Scope).Deny(ctx, runID, wait.CallID, "no")
 	}
-	return n.runtime.AsApprover(u.Scope).Approve(ctx, runID, wait.CallID)
+	return n.runtime.AsApprover(u.Scope).Approve(ctx, runID, wait.CallID, psych.Seen(seen))
 }

@@ -96,6 +96,11 @@ func (h *Handler) decide(ctx context.Context, message *a2a.Message, run *agentru
 		if decisions, err = h.readDecisions(message, run); err != nil {
 			return nil, err
 		}
+		if applies, err = h.identifiesApprovals(ctx, run, decisions); err != nil {
+			return nil, err
+		}
+	}
+	if applies {
 		note = strconv.FormatInt(run.Seq, 10)
 	}
 	if err := h.Features().Notes.PutNote(ctx, h.Caller.Scope, noteName(message), []byte(note), inventory.A2ADecision.Lifetime); err != nil {
@@ -108,6 +113,20 @@ func (h *Handler) decide(ctx context.Context, message *a2a.Message, run *agentru
 		return h.decideAgain(ctx, message, cmp.Or(seen, refusedSeq))
 	}
 	return h.record(ctx, run, decisions, false)
+}
+
+// identifiesApprovals reports whether none of the approvals among decisions may be meant for an earlier wait of its call.
+func (h *Handler) identifiesApprovals(ctx context.Context, run *agentrun.Snapshot, decisions []agentrun.Decision) (bool, error) {
+	for _, wait := range decidable(run) {
+		approves := func(d agentrun.Decision) bool { return d.Action == waitkind.Approve && d.CallID == wait.CallID }
+		if !slices.ContainsFunc(decisions, approves) {
+			continue
+		}
+		if identified, err := h.IsIdentified(ctx, run, wait); !identified || err != nil {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // decideAgain records those decisions of a repeated message that its first request did not. A message that was
@@ -172,8 +191,10 @@ func (h *Handler) readDecisions(message *a2a.Message, run *agentrun.Snapshot) ([
 		}
 		decisions = append(decisions, d)
 	}
-	for i := range decisions {
-		decisions[i].Seen = run.Seq
+	// A task's status shows its waits, but not the messages that the Run has received since.
+	for i, d := range decisions {
+		decided := slices.IndexFunc(waits, func(wait agentrun.Wait) bool { return wait.CallID == d.CallID })
+		decisions[i].Seen = waits[decided].Seq
 	}
 	return decisions, h.Check(run.Started.Scope, decisions...) // before the message is noted
 }

@@ -33,7 +33,8 @@ type Decision struct {
 	// CallID identifies the call that the decision is for. It may be empty if only one call is waiting.
 	CallID string
 	// Seen is the sequence number of the Run's last record when the caller read the Run. The decision is not applied to
-	// a wait that started after that record, because the user has not seen it. 0 means no such limit.
+	// a wait that started after that record, because the user has not seen it. Without it, an approval applies only to a
+	// wait that started before the first approval or denial of that call, or of the Run if CallID is empty too.
 	Seen int64
 	// DecidedBy is the person who approved or denied the call, according to a backend. Only a token with the roles
 	// delegate and approver may set it.
@@ -55,6 +56,9 @@ type Decision struct {
 	// Context, if set together with a Result, replaces the instructions and tools that the client has supplied for the
 	// Run. It applies from the Run's next turn.
 	Context *journal.ClientContext
+
+	// sent becomes [runstore.DecisionChecks.Sent].
+	sent *runstore.Sent
 }
 
 // Verdict converts a protocol's "approved" field to the action Approve or Deny.

@@ -112,7 +112,9 @@ func (r Recorder) record(ctx context.Context, store journal.Store, id string, d 
 	default:
 		return Invalid("the action %q cannot be recorded", d.Action)
 	}
-	return runstore.Decide(ctx, store, id, r.convert(d), r.Checks)
+	checks := r.Checks
+	checks.Sent = d.sent
+	return runstore.Decide(ctx, store, id, r.convert(d), checks)
 }
 
 // Cancel records the cancellation of a Run, and notifies the process that executes it. It fails with

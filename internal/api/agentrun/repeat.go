@@ -56,6 +56,7 @@ func (s Service) DecideOnce(ctx context.Context, key idempotency.Key, id string,
 		if first, err = s.firstArrival(ctx, key, id, d); err != nil {
 			return err
 		}
+		d.sent = &runstore.Sent{CallID: d.CallID, Seen: d.Seen} // a new key does not show that its sender has read the Run
 		d.CallID = cmp.Or(d.CallID, first.CallID)
 		d.Seen = min(cmp.Or(d.Seen, first.Seq), first.Seq)
 		if d.CallID == "" {

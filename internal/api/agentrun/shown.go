@@ -40,6 +40,18 @@ func (s Service) WasShown(ctx context.Context, run *Snapshot, wait Wait) (bool, 
 	return note != nil, runstore.Failure(err)
 }
 
+// IsIdentified reports whether an approval that names the call of a wait can mean only that wait. One call may need several
+// approvals, as when a sub-agent makes two refunds. Each wait after the first must then have been shown to the caller.
+func (s Service) IsIdentified(ctx context.Context, run *Snapshot, wait Wait) (bool, error) {
+	if shown, err := s.WasShown(ctx, run, wait); shown || err != nil {
+		return shown, err
+	}
+	_, decision, _, err := s.findDecision(ctx, run.RunID, wait.Seq-1, func(earlier journal.Suspended) bool {
+		return earlier.CallID == wait.CallID && earlier.Reason == journal.ReasonApproval
+	})
+	return decision == nil, runstore.Failure(err)
+}
+
 // BeforeDecision returns the sequence number just before the caller's latest decision on a call, so that a stream of
 // the records after it starts with that decision. An empty callID matches any call. The result is 0 if there is no such
 // decision.

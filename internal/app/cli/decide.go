@@ -74,9 +74,12 @@ func (p *program) approveCommand() *cobra.Command {
 		Use:   "approve ID --by NAME",
 		Short: "Approve a held call",
 		Long: `Approve a held call; "runs show" prints it, with the user's later messages, the earlier
-calls of its tool and the number for --seen. --arguments replaces all of its arguments.
-They must match the tool's schema and must not be denied by a rule of the configuration
-or of the tenant. Otherwise the command exits with 2, and the call keeps waiting.
+calls of its tool and the number for --seen. Once the Run has had a decision, a newer
+call needs --call, and a call that waits again needs --seen too.
+
+--arguments replaces all of the call's arguments. They must match the tool's schema and
+must not be denied by a rule of the configuration or of the tenant. Otherwise the
+command exits with 2, and the call keeps waiting.
 With approvals.by_other, --by must name someone other than the Run's user.`,
 		Example: `  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --config runtime.yaml
   runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --arguments '{"order": 1043, "amount": 50}'`,

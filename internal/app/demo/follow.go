@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"time"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -67,7 +68,7 @@ func (d *demonstration) react(ctx context.Context, run *followedRun, entry journ
 	case journal.Suspended:
 		if entry.Reason == journal.ReasonApproval {
 			d.facts.approved[run.id] = time.Now()
-			return d.runtime.Runs().Approve(ctx, run.id, entry.CallID, approver)
+			return d.runtime.Runs().Approve(ctx, run.id, entry.CallID, approver, psych.Seen(run.printed))
 		}
 	case journal.RunFinished:
 		if entry.Error != nil {

@@ -257,6 +257,7 @@ func (o *observed) isPossibleRepeat(runtime *psych.Runtime, wait journal.Suspend
 func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID string, wait journal.Suspended) error {
 	record := func(d agentrun.Decision) error {
 		d.CallID = wait.CallID
+		d.Seen = o.Seq
 		return agentrun.NewRecorder(agentrun.EngineOf(runtime), decider).Record(ctx, runID, d)
 	}
 	id := [2]string{runID, wait.CallID}

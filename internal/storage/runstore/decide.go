@@ -22,11 +22,13 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 	if decision.By == "" {
 		return failure.New(failure.KindInvalidArguments, "a decision needs the name of the user who makes it", nil)
 	}
+	sent := *cmp.Or(checks.Sent, &Sent{CallID: decision.CallID, Seen: decision.Seen})
+	earlier := firstDecisions{}
 	var child *journal.State
-	err := write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
+	err := writeObserving(ctx, store, id, earlier.observe, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
 		if state.Started.Parent != nil {
 			child = state
-			return nil, nil
+			return nil, earlier.check(state, decision, sent, now)
 		}
 		// If the append conflicts, this function runs again with a newer state, in which the Run may be waiting on a
 		// new request. The user has not seen that request. So remember the sequence number from the first attempt,
@@ -40,12 +42,15 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 			return approval.Abandon(state, expired.Wait), err
 		}
 		if err == nil {
+			err = earlier.check(state, decision, sent, now)
+		}
+		if err == nil {
 			err = checks.checkEntry(ctx, store, state, &resumed, now)
 		}
 		return []journal.Entry{resumed}, err
 	})
-	if child != nil {
-		return decideOnRoot(ctx, store, child, decision, checks)
+	if child != nil && err == nil {
+		return decideOnRoot(ctx, store, child, decision, sent, checks)
 	}
 	return err
 }
@@ -108,7 +113,7 @@ func CheckDecisions(ctx context.Context, store journal.Store, id string, decisio
 // decideOnRoot takes a decision that was addressed to a sub-agent's Run, and records it on the same wait of the root
 // Run. From there it is passed down to the child. If both Runs accepted decisions, one user could approve a call on the
 // root while another denied it on the child.
-func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State, decision approval.Decision, checks DecisionChecks) error {
+func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State, decision approval.Decision, sent Sent, checks DecisionChecks) error {
 	resumed, err := approval.Decide(child, decision, time.Now())
 	if err != nil {
 		return err
@@ -121,11 +126,18 @@ func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State
 	}
 	for _, shown := range root.Waiting() {
 		origin.Agent = shown.Wait.Origin.Agent
-		if shown.Wait.Origin == origin {
-			decision.CallID = shown.CallID
-			decision.Seen = root.Seq
-			return Decide(ctx, store, root.RunID, decision, checks)
+		if shown.Wait.Origin != origin {
+			continue
 		}
+		decision.CallID = shown.CallID
+		decision.Seen = root.Seq
+		if sent.Seen != 0 {
+			// The number belongs to the sub-agent's Run. It shows that the user has read the request, but not that they have
+			// read a message which the root has received since.
+			decision.Seen = shown.WaitSeq
+		}
+		checks.Sent = nil
+		return Decide(ctx, store, root.RunID, decision, checks)
 	}
 	return invalid("run %s belongs to a sub-agent, and its root %s does not show this request now; decide it on the root", child.RunID, root.RunID)
 }
@@ -161,11 +173,18 @@ const maxAttempts = 20
 // appends the entries and returns the error. But if the first entry is a [journal.Resumed], the error means that this
 // decision was rejected, and nothing is appended.
 func write(ctx context.Context, store journal.Store, id string, decide func(*journal.State, time.Time) ([]journal.Entry, error)) error {
+	return writeObserving(ctx, store, id, nil, decide)
+}
+
+// writeObserving is like [write], but passes the Run's records to observe before each call of decide.
+func writeObserving(
+	ctx context.Context, store journal.Store, id string, observe func(journal.Record), decide func(*journal.State, time.Time) ([]journal.Entry, error),
+) error {
 	refund := memory.Mark(ctx)
 	defer refund()
 	for attempt := 1; ; attempt++ {
 		refund()
-		summary, err := Retain(ctx, store, id, nil)
+		summary, err := Retain(ctx, store, id, observe)
 		if err != nil {
 			return err
 		}

@@ -32,6 +32,8 @@ type DecisionChecks struct {
 	// NotDelegate is set for an API caller who is not a delegate that acts for the Run's user. Such a caller may not claim
 	// or answer a call of a tool that is [journal.ClientTool.DelegateOnly].
 	NotDelegate bool
+	// Sent is set if the decision's call ID or Seen was filled in after it arrived, as for an idempotency key.
+	Sent *Sent
 }
 
 // checkCaller returns an error if the caller may not supply the result that a wait is for.

@@ -114,7 +114,7 @@ func TestNotice_LateAnswerDoesNotReachQuestionWithSameText(t *testing.T) {
 func TestDecision_StreamStartsAtTheDecision(t *testing.T) {
 	f := newProtocolFixture(t)
 	run := f.send("ann", http.MethodPost, f.nodes[0].url+"/v1/runs", `{"spec":"support","input":"write twice","wait":true}`).Get("run_id").Str
-	for _, body := range []string{`{"stream":true,"call_id":"c1_0"}`, `{"stream":true}`} {
+	for _, body := range []string{`{"stream":true,"call_id":"c1_0"}`, `{"stream":true,"seen":1000}`} {
 		waiting := f.send("ann", http.MethodGet, f.nodes[0].url+"/v1/runs/"+f.awaitNewest("suspended"), "")
 		first := f.decideOverHTTP(run, "approve", body)
 		if first.Get("type").Str != "resumed" || first.Get("call_id").Str != waiting.Get("waits.0.call_id").Str {

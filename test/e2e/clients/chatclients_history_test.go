@@ -40,7 +40,8 @@ func (c chatUI) post(texts ...string) chatReply {
 
 func (f *chatFixture) approve(run string) {
 	f.t.Helper()
-	if got := f.do("cho", "POST /v1/runs/"+run+"/approve", "{}"); got.status >= http.StatusBadRequest {
+	seen := gjson.Get(f.do("cho", "GET /v1/runs/"+run, "").body, "seq").Raw
+	if got := f.do("cho", "POST /v1/runs/"+run+"/approve", `{"seen":`+seen+`}`); got.status >= http.StatusBadRequest {
 		f.t.Fatalf("the approval got %d %s", got.status, got.body)
 	}
 }

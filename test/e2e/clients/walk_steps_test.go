@@ -34,6 +34,7 @@ var walkActions = []struct {
 	{"sdk-retry", 2, takenStep.sdkRetry},
 	{"approve", 6, func(s takenStep) { s.approve(false) }},
 	{"amend", 2, func(s takenStep) { s.approve(true) }},
+	{"approve-twice", 2, takenStep.approveTwice},
 	{"approve-all", 2, takenStep.approveAll},
 	{"take-back", 2, takenStep.takeBack},
 	{"deny", 2, takenStep.deny},
@@ -245,6 +246,20 @@ func (s takenStep) approve(amends bool) {
 	}
 	body := fmt.Sprintf(`{"call_id":%s,"seen":%s,"arguments":%s}`, wait.Get("call_id").Raw, run.Get("seq").Raw, arguments)
 	s.world.do("ann", "POST /v1/runs/"+run.run+"/approve", body)
+}
+
+// approveTwice approves a call as a script does that sends no seen, and repeats its request after a timeout. The log notes only
+// one approval, so the checks fail if the repeat approves a later wait.
+func (s takenStep) approveTwice() {
+	run, wait := s.wait()
+	if !wait.Exists() {
+		return
+	}
+	s.world.approved(cmp.Or(wait.Get("origin.call_id").Str, wait.Get("call_id").Str), wait.Get("arguments").Raw)
+	route := "POST /v1/runs/" + run.run + "/approve"
+	s.world.do("ann", route, fmt.Sprintf(`{"call_id":%s,"seen":%s}`, wait.Get("call_id").Raw, run.Get("seq").Raw))
+	time.Sleep(walkQuiet)
+	s.world.do("ann", route, fmt.Sprintf(`{"call_id":%s}`, wait.Get("call_id").Raw))
 }
 
 // resume approves a call in AG-UI. It reports false unless the chat shows exactly one wait, which is of the given Run.

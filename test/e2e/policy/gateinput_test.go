@@ -141,7 +141,7 @@ func TestGate_ChecksAnEditWithTheLabelsOfTheRunsClient(t *testing.T) {
 		n.call(client{token: "ann", spec: "agent"}, "shop__find", "{}")
 		n.held(n.decideAndResume(id, false), "small")
 
-		err := n.runtime.Runs().Approve(t.Context(), id, "", "cho", psych.WithArguments([]byte(largeRefund)))
+		err := n.runtime.Runs().Approve(t.Context(), id, "", "cho", n.seen(id), psych.WithArguments([]byte(largeRefund)))
 		wantContains(t, fmt.Sprint(err), "cannot use the edited arguments", "the rule large")
 		n.held(id, "small")
 	})

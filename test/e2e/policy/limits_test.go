@@ -129,7 +129,7 @@ func (n *node) held(id, rule string) journal.Suspended {
 func (n *node) decideAndResume(id string, approve bool, options ...psych.DecisionOption) string {
 	n.t.Helper()
 	if approve {
-		check(n.t, n.runtime.Runs().Approve(n.t.Context(), id, "", "cho", options...))
+		check(n.t, n.runtime.Runs().Approve(n.t.Context(), id, "", "cho", append(options, n.seen(id))...))
 	} else {
 		check(n.t, n.runtime.Runs().Deny(n.t.Context(), id, "", "cho", "no"))
 	}

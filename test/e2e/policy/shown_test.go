@@ -29,6 +29,14 @@ func (n *node) waits(id string) []journal.Suspended {
 	return result.Waits
 }
 
+// seen returns the option of an approver who has just read a Run.
+func (n *node) seen(id string) psych.DecisionOption {
+	n.t.Helper()
+	result, err := n.runtime.Runs().Get(n.t.Context(), id)
+	check(n.t, err)
+	return psych.Seen(result.Seq)
+}
+
 // namedTotals returns the rules whose totals a wait names.
 func namedTotals(wait journal.Suspended) (rules []string) {
 	for _, reason := range wait.Reasons {
@@ -43,6 +51,7 @@ func namedTotals(wait journal.Suspended) (rules []string) {
 func (n *node) approveAll(id string, count int, totals ...string) {
 	n.t.Helper()
 	waits := n.waits(id)
+	seen := n.seen(id)
 	if len(waits) != count {
 		n.t.Fatalf("the Run has the waits %+v, want %d", waits, count)
 	}
@@ -50,7 +59,7 @@ func (n *node) approveAll(id string, count int, totals ...string) {
 		if !slices.Equal(namedTotals(wait), totals) {
 			n.t.Fatalf("the wait says %q, want the totals %v", wait.Because, totals)
 		}
-		check(n.t, n.runtime.Runs().Approve(n.t.Context(), id, wait.CallID, "cho"))
+		check(n.t, n.runtime.Runs().Approve(n.t.Context(), id, wait.CallID, "cho", seen))
 	}
 	n.wait(n.runtime.Resume(n.t.Context(), id))
 }

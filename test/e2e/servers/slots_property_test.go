@@ -94,7 +94,7 @@ func (c slotChat) play() {
 		result, err := c.runtime.Wait(c.t.Context(), id)
 		for result.State == psych.StateSuspended {
 			time.Sleep(c.approvalDelay)
-			testfail.Note(c.t, c.runtime.AsApprover(c.scope).Approve(c.t.Context(), id, result.Waits[0].CallID))
+			testfail.Note(c.t, c.runtime.AsApprover(c.scope).Approve(c.t.Context(), id, result.Waits[0].CallID, psych.Seen(result.Seq)))
 			result, err = c.runtime.Wait(c.t.Context(), id)
 		}
 		if result.State != journal.StateCompleted || strings.Count(result.Text, "#") != len(c.calls) {
