@@ -58,7 +58,7 @@ function Conversation({ api, spec, token, id, messages, running }: Thread & Hist
       <div role="log" aria-busy={busy}>
         {chat.messages.flatMap(({ id: message, role, parts }) =>
           parts.map((part, i) => {
-            const loadRun = () => fetch(`${api}/v1/runs/${message}`, { headers }); // a response has the ID of its Run
+            const loadRun = () => fetch(`${api}/v1/runs/${message.split("-")[0]}`, { headers }); // a response's ID starts with its Run's
             if (isToolUIPart(part)) return <Call key={`${message}/${part.toolCallId}`} part={part} chat={chat} loadRun={loadRun} />;
             return part.type === "text" && <p key={`${message}/${i}`} className={role}>{part.text}</p>;
           }),

@@ -31,8 +31,8 @@ type Login struct {
 	//
 	// A user who is asked to connect a server may leave that chat, and repeat their request in a new one. If the login
 	// resumed both Runs, both would carry out the request. So a request to connect stays open, unless its Run is listed
-	// or For is nil. The same applies to a Run that [Service.AwaitUser] has marked. Any other Run that cannot continue
-	// without the server resumes.
+	// or For is nil. The same applies to the Run of a chat; see [Service.awaitsUser]. Any other Run that cannot
+	// continue without the server, such as a job's, resumes.
 	For []string
 }
 
@@ -110,7 +110,7 @@ func loginWaits(run *journal.State) (waits []loginWait) {
 // FinishLogin is like [Service.ResumeFor] for a login whose grant has just been stored. It also notifies the Runs that are
 // about to suspend for it.
 func (s Service) FinishLogin(ctx context.Context, login Login) (resumed []string, _ error) {
-	w := s.newWaker(func(run *journal.State) bool { return login.endsWait(run) || login.mayBeMissed(run) })
+	w := s.newWaker(func(run *journal.State) bool { return s.resumes(ctx, login, run) || login.mayBeMissed(run) })
 	// The running Runs come first, so that one which suspends in the meantime is in at least one of the two lists.
 	if err := w.wakeRunning(ctx); err != nil {
 		return w.resumed, err
@@ -121,7 +121,7 @@ func (s Service) FinishLogin(ctx context.Context, login Login) (resumed []string
 
 // ResumeFor resumes the caller's Runs that are suspended for a login, and returns their IDs.
 func (s Service) ResumeFor(ctx context.Context, login Login) (resumed []string, _ error) {
-	w := s.newWaker(login.endsWait)
+	w := s.newWaker(func(run *journal.State) bool { return s.resumes(ctx, login, run) })
 	err := w.wakeSuspended(ctx, login)
 	return w.resumed, err
 }
@@ -144,28 +144,73 @@ func (s Service) mayHaveGrant(ctx context.Context, run *journal.State) bool {
 	})
 }
 
-// AwaitUser is called when a chat's response ends with the notice of a required login. If the Run has not had a turn, the
-// user may well press Regenerate or ask in another chat, and each attempt leaves a waiting Run with the same request.
-// AwaitUser marks such a Run, so that a login for another Run does not resume it; see [Login.For]. It marks no step-up, in
-// which the server demands more scopes of a user who has logged in.
+// ChatLabel is the metadata key with which a front end on the HTTP API, such as the console, marks the messages of a chat.
+// Their Runs are treated like those that [Service.AwaitUser] has marked.
+const ChatLabel = "psych.chat"
+
+// These are the values of the note [inventory.ChatLogin].
+const (
+	// markFirstLogin means that the Run has had no turn, and that its user has no grant.
+	markFirstLogin = "\x01"
+	markLaterLogin = "\x02"
+)
+
+// AwaitUser is called when a chat's response ends with the notice of a required login. The user may well press Regenerate or
+// ask in another chat, and each attempt leaves a waiting Run with the same request. AwaitUser marks such a Run, so that a
+// login for another Run does not resume it; see [Login.For].
 func (s Service) AwaitUser(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), runstore.Timeout)
 	defer cancel()
 	run, err := s.Runs().Summarize(ctx, id)
-	if err != nil || run.Turn > 0 || s.mayHaveGrant(ctx, &run.State) {
+	if err != nil {
 		return err
 	}
-	return s.Features().Notes.PutNote(ctx, s.Caller.Scope, inventory.ChatLogin.Name(id), []byte{1}, inventory.ChatLogin.Lifetime)
+	mark := markFirstLogin
+	if run.Turn > 0 || s.mayHaveGrant(ctx, &run.State) {
+		mark = markLaterLogin
+	}
+	return s.Features().Notes.PutNote(ctx, s.Caller.Scope, inventory.ChatLogin.Name(id), []byte(mark), inventory.ChatLogin.Lifetime)
 }
 
-// awaitsUser reports whether [Service.AwaitUser] has marked a Run, and the Run has had no turn since. It is false after an
-// error, so that the login resumes the Run.
-func (s Service) awaitsUser(ctx context.Context, id string) bool {
-	if mark, _ := s.Features().Notes.Note(ctx, s.Caller.Scope, inventory.ChatLogin.Name(id)); mark == nil {
+// resumes reports whether a login resumes a suspended Run.
+func (s Service) resumes(ctx context.Context, login Login, run *journal.State) bool {
+	if !login.endsWait(run) {
 		return false
 	}
-	run, err := s.Runs().Summarize(ctx, id)
-	return err == nil && run.Turn == 0
+	waits, err := s.awaitsUser(ctx, login, run)
+	if err != nil {
+		s.Engine.Logger.Warn("cannot resume run after consent", zap.String("run", run.RunID), zap.Error(err))
+		return false
+	}
+	return !waits
+}
+
+// awaitsUser reports whether a Run or its root belongs to a chat that a login is not for.
+//
+// A login that lists no Run comes from a page of settings. It leaves only those chats waiting that have had no turn. A Run
+// that needs more scopes must continue, because only its repeated request makes the server name them.
+func (s Service) awaitsUser(ctx context.Context, login Login, run *journal.State) (bool, error) {
+	root := run.RunID
+	if parent := run.Started.Parent; parent != nil {
+		root = parent.Root
+	}
+	isInTree := func(listed string) bool { return runstore.InTree(root, listed) }
+	if login.For == nil || slices.ContainsFunc(login.For, isInTree) {
+		return false, nil
+	}
+	isFromChat := len(login.For) > 0
+	hasHadTurn := run.Turn > 0 || root != run.RunID
+	if !isFromChat && hasHadTurn {
+		return false, nil
+	}
+	if run.Started.Metadata[ChatLabel] != "" {
+		return true, nil
+	}
+	mark, err := s.Features().Notes.Note(ctx, s.Caller.Scope, inventory.ChatLogin.Name(root))
+	if isFromChat {
+		return mark != nil, err
+	}
+	return string(mark) == markFirstLogin, err
 }
 
 func (s Service) ownRuns(status journal.Status) journal.Query {
@@ -216,7 +261,7 @@ func (w *waker) wakeSuspended(ctx context.Context, login Login) error {
 				return nil
 			}
 			query.Before = run.RunID
-			if w.mayResume(ctx, login, run) {
+			if login.mayResume(run) {
 				w.wake(ctx, run.RunID)
 			}
 		}
@@ -225,15 +270,8 @@ func (w *waker) wakeSuspended(ctx context.Context, login Login) error {
 
 // mayResume reports whether a login may concern a suspended Run. The summary has only the reason of the Run's first wait. A
 // listed Run may wait for an approval first, and for the login second, so the result is true for it in any case.
-func (w *waker) mayResume(ctx context.Context, login Login, run journal.Summary) bool {
-	switch {
-	case login.lists(run.RunID):
-		return true
-	case run.Reason != journal.ReasonAuthorization:
-		return false
-	default:
-		return login.For == nil || !w.awaitsUser(ctx, run.RunID)
-	}
+func (l Login) mayResume(run journal.Summary) bool {
+	return l.lists(run.RunID) || run.Reason == journal.ReasonAuthorization
 }
 
 // wake wakes a Run and its sub-agents, if they are selected. It only logs an error, so that the other Runs still continue.

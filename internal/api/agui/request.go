@@ -86,7 +86,7 @@ func Parse(body chat.Body, events *chat.Events) (*chat.Request, chat.Encoder, er
 	if in.ThreadID == "" || in.RunID == "" || len(in.RunID) > maxRunID {
 		return nil, nil, agentrun.Invalid("threadId and runId are required, and limited to %d bytes", maxRunID)
 	}
-	r := &chat.Request{Thread: in.ThreadID, Key: in.RunID}
+	r := &chat.Request{Thread: in.ThreadID, Key: in.RunID, ResumesWaits: true}
 	// The protocol leaves the meaning of forwardedProps to each server, and this one has no use for it.
 	if !chat.IsEmpty(in.ForwardedProps) {
 		r.Ignore("forwardedProps")

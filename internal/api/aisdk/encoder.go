@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
@@ -34,6 +35,9 @@ type encoder struct {
 	// broken off in that text, so Start removes the step and the text is sent again.
 	continued    string
 	hasLooseText bool
+	// continuedID is the ID of that message. earlier counts the client's other assistant messages by their Run.
+	continuedID string
+	earlier     map[string]int
 	// announced holds the calls and approval requests that the client already has, according to its request. decided
 	// holds the calls that the user has approved or denied, and denied only the latter.
 	announced, decided, denied map[chat.ID]bool
@@ -53,6 +57,7 @@ type encoder struct {
 func newEncoder(events *chat.Events) *encoder {
 	return &encoder{
 		events:     events,
+		earlier:    map[string]int{},
 		announced:  map[chat.ID]bool{},
 		decided:    map[chat.ID]bool{},
 		denied:     map[chat.ID]bool{},
@@ -66,8 +71,24 @@ func NewReplay(events *chat.Events) chat.Encoder { return newEncoder(events) }
 
 func (e *encoder) add(chunkType string) { e.events.AddText(`{"type":`, chunkType, "}") }
 
+// partSeparator precedes the number in the ID of a Run's second or later message.
+const partSeparator = "-p"
+
+// messageID returns the ID of the message that the stream writes. If the user's message has steered a Run, the client already
+// has a message with that Run's ID. The rest of the Run then needs a message with another ID, such as run_…-p2.
+func (e *encoder) messageID(run string) string {
+	switch {
+	case e.continued == run:
+		return e.continuedID
+	case e.earlier[run] > 0:
+		return run + partSeparator + strconv.Itoa(e.earlier[run]+1)
+	default:
+		return run
+	}
+}
+
 func (e *encoder) Start(run string) {
-	e.events.AddText(`{"type":"start","messageId":`, run, "}")
+	e.events.AddText(`{"type":"start","messageId":`, e.messageID(run), "}")
 	if e.continued != run {
 		*e = *newEncoder(e.events)
 	} else if e.hasLooseText {

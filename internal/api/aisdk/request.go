@@ -103,7 +103,7 @@ func Parse(data chat.Body, events *chat.Events) (*chat.Request, chat.Encoder, er
 	if b.Message != nil {
 		b.Messages = append(b.Messages, *b.Message)
 	}
-	if i := slices.IndexFunc(b.Messages, func(m message) bool { return m.ID == b.MessageID && chat.IsRunID(m.ID) }); i >= 0 {
+	if i := slices.IndexFunc(b.Messages, func(m message) bool { return m.ID == b.MessageID && chat.IsRunID(m.run()) }); i >= 0 {
 		b.Messages = b.Messages[:i+1]
 	}
 	e := newEncoder(events)
@@ -115,10 +115,11 @@ func Parse(data chat.Body, events *chat.Events) (*chat.Request, chat.Encoder, er
 		case "user":
 			r.AddUserMessage(m.ID, text, files)
 		case "assistant":
-			r.Messages = append(r.Messages, chat.Message{Role: model.RoleAssistant, Text: text, Run: m.ID, Results: m.countResults()})
-			if i == len(b.Messages)-1 && chat.IsRunID(m.ID) {
+			r.Messages = append(r.Messages, chat.Message{Role: model.RoleAssistant, Text: text, Run: m.run(), Results: m.countResults()})
+			if i == len(b.Messages)-1 && chat.IsRunID(m.run()) {
 				addLastResponse(r, e, m)
 			} else {
+				e.earlier[m.run()]++
 				r.Earlier = append(r.Earlier, m.results()...)
 			}
 		default:
@@ -179,12 +180,19 @@ func (m message) content() (string, []chat.File) {
 	return strings.Join(texts, "\n\n"), files
 }
 
+// run returns the Run of an assistant message. That is its ID, without the suffix that [encoder.messageID] may have added.
+func (m message) run() string {
+	run, _, _ := strings.Cut(m.ID, partSeparator)
+	return run
+}
+
 // addLastResponse records in r and e which calls and results of the assistant message m the client already has. It also
 // adds the user's decisions and tool outputs in m to r.Replies. m must be the request's last message, which the
 // response will continue.
 func addLastResponse(r *chat.Request, e *encoder, m message) {
-	r.Known = chat.Known{Run: m.ID}
-	e.continued = m.ID
+	r.Known = chat.Known{Run: m.run()}
+	e.continued = m.run()
+	e.continuedID = m.ID
 	for _, p := range m.Parts {
 		id, isCall := chat.ParseID(p.ToolCallID)
 		switch {
@@ -193,7 +201,7 @@ func addLastResponse(r *chat.Request, e *encoder, m message) {
 			clear(e.stepCalls)
 		case p.Type == "reasoning", p.Type == "text", p.Type == "file":
 			e.hasLooseText = true
-		case isCall && id.Run == m.ID:
+		case isCall && id.Run == m.run():
 			e.hasLooseText = false
 			addCall(r, e, id, p)
 		}

@@ -1,12 +1,16 @@
 package clients_test
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -190,13 +194,75 @@ func TestChatLogin_ResumesARunThatHasHadATurn(t *testing.T) {
 	})
 }
 
-func TestChatLogin_ResumesAStepUp(t *testing.T) {
+// The wiki's tools are known, so each chat's Run finds out only in its first turn that it needs a login.
+func TestChatLogin_ContinuesOnlyItsChatAfterATurn(t *testing.T) {
 	t.Parallel()
-	startWithReading := func(status int, challenge map[string]string) {
-		if status == http.StatusUnauthorized {
-			challenge["scope"] = "read"
+	find := harness.Steps("wiki__find {}")
+	senders := maps.Clone(chatSenders)
+	senders["the HTTP API with the label"] = func(a *assistant, _ string, _ ...string) string {
+		body := object{"spec": "waits", "input": a.input, "metadata": object{"psych.chat": "mine"}, "wait": true}
+		a.run = a.post("/v1/runs", body).Get("run_id").Str
+		return ""
+	}
+	for agent, input := range map[string]string{"an agent": find, "a sub-agent": harness.Steps(helperCall(find))} {
+		for name, send := range senders {
+			t.Run(agent+", "+name, func(t *testing.T) {
+				t.Parallel()
+				a := newAssistant(t)
+				a.add("wiki", mcptest.Protection{Scopes: map[string][]string{mcptest.CallOf("find"): {"more"}}, Challenge: startWithReading})
+				a.requireServers().withHelper().start().logIn("wiki")
+				a.input = input
+				job := a.send(find).run
+				a.rest(psych.StateSuspended)
+				send(a, "left")
+				a.run = cmp.Or(a.rest(psych.StateSuspended).Waits[0].Origin.RunID, a.run) // the Run that makes the call
+				left := a.run
+				records := a.recordCount()
+				send(a, "linked")
+				a.rest(psych.StateSuspended)
+				a.logInFor([]string{a.run})
+				contains(t, a.answer(), "found in wiki")
+				a.run = job
+				contains(t, a.answer(), "found in wiki")
+				a.run = left
+				equal(t, "the records of the other chat", a.recordCount(), records)
+			})
 		}
 	}
+}
+
+// The chat's first response ends with the approval, and only its second with the login.
+func TestChatLogin_ContinuesOnlyItsChatAfterAnApproval(t *testing.T) {
+	t.Parallel()
+	a := newAssistant(t)
+	a.add("wiki", mcptest.Protection{Scopes: map[string][]string{mcptest.CallOf("find"): {"more"}}, Challenge: startWithReading})
+	a.options.Approvals = approval.Rules{Always: []string{"wiki__find"}}
+	a.requireServers().start().logIn("wiki")
+	a.token = "approver"
+	a.input = harness.Steps("wiki__find {}")
+	approveIn := func(thread string) {
+		a.thread = thread
+		showAISDK(a.exchange)
+		contains(t, decideAISDK(a.exchange, choice{action: waitkind.Approve}), loginNotice)
+	}
+	approveIn("left")
+	left := a.run
+	records := a.recordCount()
+	approveIn("linked")
+	a.logInFor([]string{a.run})
+	contains(t, a.answer(), "found in wiki")
+	a.run = left
+	equal(t, "the records of the other chat", a.recordCount(), records)
+}
+
+func startWithReading(status int, challenge map[string]string) {
+	if status == http.StatusUnauthorized {
+		challenge["scope"] = "read"
+	}
+}
+
+func TestChatLogin_ResumesAStepUp(t *testing.T) {
+	t.Parallel()
 	for _, request := range []string{mcptest.CallOf("find"), "tools/list"} {
 		for name, send := range chatSenders {
 			t.Run(request+", "+name, func(t *testing.T) {

@@ -93,20 +93,6 @@ func TestLogin_DoesNotResumeAWithdrawnRequest(t *testing.T) {
 	equal(t, "the calls", a.wikiCalls(), 0)
 }
 
-// The user has logged in and writes again, as the notice advises. The Run now needs a login that they have not seen yet.
-func TestLogin_AReplyToAnOldNoticeGetsTheNewOne(t *testing.T) {
-	t.Parallel()
-	a := newAssistant(t, "wiki", "crm").requireServers().start()
-	a.input = harness.Steps("wiki__find {}")
-	showOpenAI(a.exchange)
-	first := a.run
-	a.logIn(a.rest(psych.StateSuspended).Waits[0].Server)
-	next := a.rest(psych.StateSuspended).Waits[0].Server
-	got := a.openAI(object{"role": "assistant", "content": a.text}, object{"role": "user", "content": "Done"})
-	contains(t, got.Raw, "The server "+next+" needs")
-	equal(t, "the Run that responds", a.run, first)
-}
-
 // Each of the Run's two servers needs a login, but the Run shows only one at a time.
 func TestLogin_WorksInEitherOrder(t *testing.T) {
 	t.Parallel()

@@ -100,6 +100,8 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"an edit of a steering message":        "send single hang; steer chat; release; edit ai-sdk chat",
 		"an edit of a queued message":          "send single hang; queue chat; edit ai-sdk chat",
 		"a total that was not shown":           "send single drop; self-approve; raise; raise; vouch; approve",
+		"a repeated approval":                  "send single drop; raise; raise; approve-twice; send delegate drop drop; approve-twice",
+		"a message after a login":              "send ai-sdk wiki; connect + send ai-sdk chat; disconnect; send openai wiki; connect + send openai chat",
 		"messages behind a waiting call":       "send single drop; steer chat; queue chat; queue chat; cancel; take-back single; approve-all",
 		"writes besides a waiting call":        "send chat; send parallel drop; follow delegate 1; approve-all; regenerate; delete 1",
 		"a sibling's lost write":               "send siblings drop; answer; approve-all",
