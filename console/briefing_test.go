@@ -33,21 +33,38 @@ func (s *fixture) checkCalled(tool string, want ...string) {
 	}
 }
 
+// The approver's page was loaded before the message, and finds it only at the first click.
+func TestApprover_HasSeenTheMessageThatStoppedTheirApproval(t *testing.T) {
+	s := newFixture(t)
+	requester := s.signIn("ann", drive.Look{})
+	approver := s.signIn("cho", drive.Look{})
+	scenario(t, requester, "briefing.js", "requestDrop", nil, nil)
+	scenario(t, approver, "briefing.js", "openQueue", nil, nil)
+	scenario(t, requester, "briefing.js", "steerWhileWaiting", nil, nil)
+	var seqs [2]int64
+	scenario(t, approver, "briefing.js", "approveAfterMessage", nil, &seqs)
+	if seen, message := seqs[0], seqs[1]; seen < message {
+		t.Errorf("the approval has seen record %d, but the message is record %d", seen, message)
+	}
+}
+
 func TestApprover_SeesALaterMessageAndAnEarlierWrite(t *testing.T) {
 	s := newFixture(t)
 	given := object{"screenshots": *screenshots}
 	requester := s.signIn("ann", drive.Look{})
 	approver := s.signIn("cho", drive.Look{})
-	for _, step := range []struct {
-		page *drive.Page
-		name string
-	}{
-		{requester, "requestDrop"}, {approver, "openQueue"},
-		{requester, "takeItBack"}, {approver, "approveTooLate"},
-		{requester, "cancelAndSend"},
-	} {
-		scenario(t, step.page, "briefing.js", step.name, given, nil)
-		checkAccessible(t, step.page)
+	for _, given["queues"] = range []bool{true, false} {
+		for _, step := range []struct {
+			page *drive.Page
+			name string
+		}{
+			{requester, "requestDrop"}, {approver, "openQueue"},
+			{requester, "takeItBack"}, {approver, "approveTooLate"},
+			{requester, "cancelAndSend"},
+		} {
+			scenario(t, step.page, "briefing.js", step.name, given, nil)
+			checkAccessible(t, step.page)
+		}
 	}
 	s.checkCalled("drop")
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/mcptest"
 	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/spec"
@@ -63,6 +64,37 @@ func TestAuthorization_ResumesAChatsRequestOnlyFromItsLink(t *testing.T) {
 	`, object{"url": s.url, "api": s.apiURL}, &statuses)
 	if !slices.Equal(statuses, []string{"suspended", "suspended"}) {
 		t.Errorf("the linked Run after the login, and the other Run in the end, are %q", statuses)
+	}
+}
+
+// A user has ignored the login in one chat, and asked again in another. A job waits for the same server.
+func TestAuthorization_ContinuesOnlyItsOwnChat(t *testing.T) {
+	s := newFixture(t)
+	job := s.start("ann", "sales", "crm__contacts {}")
+	var left string
+	s.signIn("ann", drive.Look{}).Do(`
+		const ask = async () => {
+			await page.goto(given.url + "#/chat?agent=sales");
+			await page.locator(".welcome").waitFor();
+			await page.getByRole("textbox", { name: "Message" }).fill("crm__contacts {}");
+			await page.keyboard.press("Enter");
+			await page.getByRole("button", { name: "Authorize" }).waitFor();
+			return page.url().split("/").at(-1);
+		};
+		const left = await ask();
+		await ask();
+		await page.getByRole("button", { name: "Authorize" }).click();
+		await page.getByText("I read: Ann and Bob").first().waitFor();
+		await page.goto(given.url + "#/run/" + given.job);
+		await page.getByText("I read: Ann and Bob").first().waitFor();
+		return left;
+	`, object{"url": s.url, "job": job}, &left)
+	result, err := s.runtime.Runs().Get(t.Context(), left)
+	if err != nil || result.State != psych.StateSuspended {
+		t.Errorf("the other chat is %s (%v)", result.State, err)
+	}
+	if calls := len(s.crm.Requests(mcptest.CallOf("contacts"))); calls != 2 {
+		t.Errorf("the server has received %d calls, want those of the job and of one chat", calls)
 	}
 }
 

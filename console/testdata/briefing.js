@@ -47,7 +47,7 @@ export async function openQueue(page) {
 
 /** @type {Scenario} */
 export async function takeItBack(page, given) {
-  await say(page, correction);
+  await (given.queues ? sayNow(page, "Queue", correction) : say(page, correction));
   await see(page, "The call is still waiting for approval.");
   await later(page).getByText(correction).waitFor();
   await page.reload();
@@ -65,6 +65,19 @@ export async function approveTooLate(page, given) {
   await look(page, given, "later-approver");
 }
 
+/**
+ * Approves a call after the page has shown a steering message, and returns the approval's seen and that message's seq.
+ * @type {Scenario}
+ */
+export async function approveAfterMessage(page) {
+  await press(page, "Approve");
+  await page.getByRole("alert").getByText("Nothing was approved, because the user has sent a new message.").waitFor();
+  const responded = page.waitForResponse("**/approve");
+  await press(page, "Approve");
+  const response = await responded;
+  return [response.request().postDataJSON().seen, (await response.json()).messages[0].seq];
+}
+
 /** @type {Scenario} */
 export async function cancelAndSend(page) {
   await press(page, "Cancel the call and send my message");
@@ -75,8 +88,8 @@ export async function cancelAndSend(page) {
 
 /** @type {Scenario} */
 export async function steerWhileWaiting(page) {
-  await sayNow(page, "Steer", "thanks");
-  await page.getByRole("button", { name: "Cancel the call", exact: true }).waitFor();
+  await say(page, "thanks");
+  await see(page, "The call is still waiting for approval.");
 }
 
 /** @type {Scenario} */

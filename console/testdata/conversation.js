@@ -7,7 +7,7 @@ import { capture, follow, followUp, press, say, sayNow, see, visit } from "./hel
 
 /** @param {Page} page @param {"Queue" | "Steer" | "Interrupt"} mode @param {string} input */
 async function send(page, mode, input) {
-  await (mode === "Queue" ? say(page, input) : sayNow(page, mode, input));
+  await (mode === "Steer" ? say(page, input) : sayNow(page, mode, input));
   await page.locator(".message", { hasText: input }).first().waitFor();
 }
 

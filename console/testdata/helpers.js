@@ -96,7 +96,7 @@ export async function say(page, input) {
 
 /**
  * Sends a message while the agent is working, through the menu beside Stop.
- * @param {Page} page @param {"Steer" | "Interrupt"} mode @param {string} input
+ * @param {Page} page @param {"Queue" | "Interrupt"} mode @param {string} input
  */
 export async function sayNow(page, mode, input) {
   await page.getByRole("button", { name: "Send the message", disabled: false }).waitFor();

@@ -1,7 +1,7 @@
 // Scenarios for people_test.go: the tasks of someone who uses an agent, builds one, or approves its calls.
 import assert from "node:assert/strict";
 import { geometryProblems } from "./geometry.js";
-import { capture, editor, follow, messageBox, press, say, sayNow, see, submit, visit, write } from "./helpers.js";
+import { capture, editor, follow, messageBox, press, say, see, submit, visit, write } from "./helpers.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -151,7 +151,7 @@ export async function steer(page) {
   await say(page, "ponder this");
   await page.locator("details.reasoning").waitFor();
   const sent = page.waitForResponse((response) => response.request().method() === "POST" && response.url().endsWith("/messages"));
-  await sayNow(page, "Steer", "and be brief");
+  await say(page, "and be brief");
   await sent;
 }
 

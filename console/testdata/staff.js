@@ -150,7 +150,7 @@ export async function stopAnswer(page, given) {
   await press(page, "Other ways to send");
   await capture(page, given, "ways-to-send");
   await page.keyboard.press("Escape");
-  await page.getByRole("button", { name: /^Steer/ }).waitFor({ state: "detached" });
+  await page.getByRole("button", { name: /^Queue/ }).waitFor({ state: "detached" });
   await press(page, "Stop");
   await see(page, "this answer is incomplete");
   await page.reload();

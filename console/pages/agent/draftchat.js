@@ -19,7 +19,8 @@ export function DraftChat({ route, definition, caller, conversation, setConversa
   /** @param {import("../chat/composer.js").Message} message @param {import("../api.js").Transfer} transfer */
   async function send(message, transfer) {
     try {
-      const run = await post(route, { ...message, definition, conversation, grants: consent.given ? consent.urls : undefined }, transfer);
+      const mode = conversation ? message.mode : undefined;
+      const run = await post(route, { ...message, mode, definition, conversation, grants: consent.given ? consent.urls : undefined }, transfer);
       setConversation(conversation ?? run.run_id);
     } catch (failure) {
       const listed = /^this draft would act with your own OAuth grants.*?"grants": (\[.*\])$/.exec(messageOf(failure));

@@ -68,6 +68,9 @@ function explain(error, { attachments }) {
   return "";
 }
 
+// A user may ask for the same thing in two chats. With this label, a login from one does not resume the other.
+const chatLabel = { "psych.chat": "console" };
+
 /**
  * Returns a function that posts a message. Repeating a failed request reuses its idempotency key, so a lost response
  * cannot deliver the message twice.
@@ -75,7 +78,8 @@ function explain(error, { attachments }) {
  */
 export function usePost() {
   const last = useRef({ request: "", key: "" });
-  return async (route, body, transfer) => {
+  return async (route, message, transfer) => {
+    const body = { ...message, metadata: chatLabel };
     const request = route + JSON.stringify({ ...body, mode: undefined });
     if (request !== last.current.request) last.current = { request, key: "console-" + crypto.getRandomValues(new Uint32Array(4)).join("-") };
     /** @type {Run} */
@@ -112,9 +116,9 @@ export function fileChips(label, names, remove) {
     h("button", { type: "button", class: "quiet small", "aria-label": `Remove ${plain(name)}`, onClick: () => remove(i) }, icon("x")))));
 }
 
-// Send queues a message behind the agent's work. These are the other ways to deliver it.
+// Send steers a working agent, because the message may be "Stop". These are the other ways to deliver it.
 const modes = [
-  ["steer", "Steer", "The agent reads it at its next step."],
+  ["queue", "Queue", "The agent reads it when it has finished."],
   ["interrupt", "Interrupt", "The agent stops, and then reads it."],
 ];
 
@@ -178,7 +182,7 @@ export function Composer({ send, stop, focusKey, unsent, children }) {
   /** @param {Event} event */
   function onSubmit(event) {
     event.preventDefault();
-    submit(stop && "queue");
+    submit("steer"); // the agent may be working although the page does not show that yet
   }
 
   return h("form", { class: "composer", onSubmit }, errorBox(error), children,

@@ -40,7 +40,7 @@ export function Chat({ id, caller, params, menu }) {
     if (id) return post(path`/conversations/${found?.id ?? id}/messages`, message, transfer);
     if (!agentName) throw new Error(agents.data?.length === 0 ? "No agent is available to you." : "The agents have not been loaded yet. Try again.");
     const from = location.hash;
-    const run = await post("/runs", { ...message, spec: agentName }, transfer);
+    const run = await post("/runs", { ...message, mode: undefined, spec: agentName }, transfer);
     if (location.hash !== from) return run; // the user has left during an upload
     // The user may be typing the next message, so it moves only once the page shows the new conversation.
     addEventListener("hashchange", () => unsentIn(caller, run.run_id).prepend(unsent.take()), { once: true });

@@ -23,8 +23,8 @@ import (
 
 // Help describes what a user can type.
 const Help = `/attach FILE     attach an image or file to the next message
-/queue TEXT      send TEXT when the agent has finished; the default while it works
-/steer TEXT      show TEXT to the working agent at its next turn
+/steer TEXT      show TEXT to the working agent before its next write; the default
+/queue TEXT      send TEXT when the agent has finished
 /interrupt TEXT  stop the working agent, and send the queued messages with TEXT
 /new             start a new conversation
 /exit            leave when the agent has finished; Ctrl-D also works
@@ -58,6 +58,8 @@ type Session struct {
 	// question is the prompt for a message, and interrupts receives Ctrl-C while no prompt is open.
 	question   terminal.Question
 	interrupts chan os.Signal
+	// steered counts the messages that were added to a pending Run.
+	steered int
 	// leaving means that the session ends after the pending Runs.
 	leaving bool
 }
@@ -133,7 +135,7 @@ func (s *Session) handle(ctx context.Context, line string) error {
 	if s.Prompt.Interactive() && commandWord.MatchString(line) {
 		return fmt.Errorf("unknown command %s; /help lists the commands, and \"/queue %[1]s\" sends it as a message", line)
 	}
-	return s.send(ctx, line, queue)
+	return s.send(ctx, line, steer)
 }
 
 // commandWord matches a line that looks like a command, such as "/exti", but not "/etc/hosts" or "/tmp is full".
@@ -215,7 +217,7 @@ func (s *Session) send(ctx context.Context, input string, how mode) error {
 		}
 		return err
 	}
-	confirmation := "queued; /steer TEXT or /interrupt TEXT would not wait"
+	confirmation := "queued until the agent has finished"
 	switch how {
 	case steer:
 		options = append(options, psych.Steer())
@@ -234,6 +236,7 @@ func (s *Session) send(ctx context.Context, input string, how mode) error {
 	}
 	if slices.ContainsFunc(s.pending, func(m message) bool { return m.runID == id }) {
 		confirmation = "the agent will read this at its next turn"
+		s.steered++
 	} else {
 		s.pending = append(s.pending, message{runID: id, text: input, queued: true})
 	}

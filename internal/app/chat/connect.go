@@ -25,7 +25,7 @@ type LogIn func(ctx context.Context, scope psych.Scope, server spec.Server) erro
 var connectAnswers = map[string]bool{"y": true, "yes": true, "": false, "n": false, "no": false}
 
 // connect asks whether to connect an on-demand server, until the user has logged in or declined.
-func (d Decider) connect(ctx context.Context, wait journal.Suspended) error {
+func (d *Decider) connect(ctx context.Context, wait journal.Suspended) error {
 	if !d.CanAuthorize {
 		return d.record(ctx, wait, agentrun.Decision{Action: waitkind.Deny, Why: "a login needs a terminal"})
 	}
@@ -51,7 +51,7 @@ func (d Decider) connect(ctx context.Context, wait journal.Suspended) error {
 }
 
 // logIn logs the Run's user in to the server of a wait. A resumed Run has no Spec file, so the settings come from its journal.
-func (d Decider) logIn(ctx context.Context, wait journal.Suspended) error {
+func (d *Decider) logIn(ctx context.Context, wait journal.Suspended) error {
 	run, err := runstore.Summarize(ctx, d.Recorder.Store, d.RunID)
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func (s *Session) logIn(ctx context.Context, scope psych.Scope, server spec.Serv
 // connectPrompt reads the answers to the requests of one suspended Run to connect servers. The user may write their next
 // message instead, which declines that request and the remaining ones.
 type connectPrompt struct {
-	session *Session
+	read func(ctx context.Context, label string) (string, error)
 	// message is that message, or "". The caller sends it.
 	message string
 }
@@ -98,7 +98,7 @@ func (p *connectPrompt) ask(ctx context.Context, label string) (string, error) {
 	if p.message != "" {
 		return "no", nil
 	}
-	line, err := p.session.ask(ctx, label)
+	line, err := p.read(ctx, label)
 	if err != nil {
 		return "", err
 	}

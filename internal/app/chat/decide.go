@@ -37,7 +37,7 @@ type Decider struct {
 }
 
 // Decide prompts for one decision and records it. The caller resumes the Run after its last wait.
-func (d Decider) Decide(ctx context.Context, wait journal.Suspended) (err error) {
+func (d *Decider) Decide(ctx context.Context, wait journal.Suspended) (err error) {
 	switch {
 	case wait.Deniable:
 		err = d.connect(ctx, wait)
@@ -55,13 +55,13 @@ func (d Decider) Decide(ctx context.Context, wait journal.Suspended) (err error)
 	return err
 }
 
-func (d Decider) record(ctx context.Context, wait journal.Suspended, made agentrun.Decision) error {
+func (d *Decider) record(ctx context.Context, wait journal.Suspended, made agentrun.Decision) error {
 	made.CallID = wait.CallID
 	made.Seen = d.Seq
 	return d.Recorder.Record(ctx, d.RunID, made)
 }
 
-func (d Decider) ask(ctx context.Context, label string) (string, error) {
+func (d *Decider) ask(ctx context.Context, label string) (string, error) {
 	line, err := d.Ask(ctx, label)
 	return strings.TrimSpace(line), err
 }
@@ -75,7 +75,7 @@ func forAgent(wait journal.Suspended) string {
 }
 
 // authorize offers to repeat an authorization that has failed or timed out. Consent is not recorded.
-func (d Decider) authorize(ctx context.Context, wait journal.Suspended) error {
+func (d *Decider) authorize(ctx context.Context, wait journal.Suspended) error {
 	if d.CanAuthorize {
 		line, err := d.ask(ctx, "Try again to authorize "+visible.Line(wait.Server)+forAgent(wait)+"? [y/N] ")
 		if err != nil || slices.Contains([]string{"y", "yes"}, strings.ToLower(line)) {
@@ -85,7 +85,7 @@ func (d Decider) authorize(ctx context.Context, wait journal.Suspended) error {
 	return fmt.Errorf("server %q %w%s: %s", wait.Server, ErrNotAuthorized, forAgent(wait), wait.Because)
 }
 
-func (d Decider) approve(ctx context.Context, wait journal.Suspended) error {
+func (d *Decider) approve(ctx context.Context, wait journal.Suspended) error {
 	briefing, err := agentrun.NewBriefer(d.Recorder.Store).BriefRun(ctx, d.RunID)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func (d Decider) approve(ctx context.Context, wait journal.Suspended) error {
 
 // approveEdited approves a call with other arguments, and prompts for them if they are empty. It returns false if
 // the user must be asked again, because the arguments are missing or invalid.
-func (d Decider) approveEdited(ctx context.Context, wait journal.Suspended, arguments string) (decided bool, err error) {
+func (d *Decider) approveEdited(ctx context.Context, wait journal.Suspended, arguments string) (decided bool, err error) {
 	if arguments == "" {
 		if arguments, err = d.ask(ctx, "Approve with these arguments instead (JSON; empty to go back): "); arguments == "" || err != nil {
 			return err != nil, err
@@ -138,7 +138,7 @@ func (d Decider) approveEdited(ctx context.Context, wait journal.Suspended, argu
 	return true, err
 }
 
-func (d Decider) answer(ctx context.Context, wait journal.Suspended) error {
+func (d *Decider) answer(ctx context.Context, wait journal.Suspended) error {
 	requests, err := elicitation.Parse(wait.Input.Requests)
 	if err != nil {
 		return err

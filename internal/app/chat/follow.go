@@ -141,7 +141,7 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 		return err
 	}
 	view.pause()
-	decider := Decider{
+	decider := &Decider{
 		Recorder:     agentrun.NewRecorder(agentrun.EngineOf(s.Runtime), s.By),
 		RunID:        s.LastRun,
 		Seq:          state.Seq,
@@ -150,9 +150,10 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 		LogIn:        s.logIn,
 	}
 	decider.Recorder.Caller = state.Started.Scope // whatever name they give, the person in the chat is the Run's user
-	connecting := connectPrompt{session: s}
+	ask := func(ctx context.Context, label string) (string, error) { return s.ask(ctx, label, &decider.Seq) }
+	connecting := connectPrompt{read: ask}
 	for _, wait := range state.Waits() {
-		decider.Ask = s.ask
+		decider.Ask = ask
 		if wait.Deniable {
 			decider.Ask = connecting.ask
 		}
@@ -166,8 +167,13 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 		}
 	}
 	if connecting.message != "" {
-		// The message may need the server too. This Run cannot ask for it again, so the message gets a Run of its own.
-		s.report(s.send(ctx, connecting.message, queue))
+		// The message may need the server too. This Run cannot ask for it again, so the message interrupts it and gets a Run
+		// of its own. That would discard the user's other decisions, if there were any.
+		how := steer
+		if runstore.WaitsOnlyToConnect(&state.State) {
+			how = interrupt
+		}
+		s.report(s.send(ctx, connecting.message, how))
 	}
 	// Busy means that a serving process on the same store has claimed the Run.
 	if _, err := s.Runtime.Resume(ctx, s.LastRun); failure.KindOf(err) != failure.KindBusy {
@@ -176,8 +182,9 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 	return nil
 }
 
-// ask reads a decision. Commands still work, and a line that the user had started earlier remains a message.
-func (s *Session) ask(ctx context.Context, label string) (string, error) {
+// ask reads a decision. Commands still work, and a line that the user had started earlier remains a message. If such a
+// message is the only record after *seen, ask advances *seen, because the user knows what they have just typed.
+func (s *Session) ask(ctx context.Context, label string, seen *int64) (string, error) {
 	question := &terminal.Question{Label: label, Fresh: true}
 	for {
 		s.Prompt.Next(question)
@@ -186,6 +193,7 @@ func (s *Session) ask(ctx context.Context, label string) (string, error) {
 		}
 		line := s.read(ctx, question)
 		wasLeaving := s.leaving
+		steeredBefore := s.steered
 		if line.Err != nil {
 			return "", s.undecided(line.Err)
 		}
@@ -202,6 +210,9 @@ func (s *Session) ask(ctx context.Context, label string) (string, error) {
 		state, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), s.LastRun)
 		if err != nil || state.Cancelled != nil || state.Finished != nil {
 			return "", cmp.Or(err, errCancelled)
+		}
+		if s.steered > steeredBefore && state.Seq == *seen+1 {
+			*seen = state.Seq
 		}
 	}
 }

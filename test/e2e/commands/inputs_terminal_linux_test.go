@@ -130,8 +130,8 @@ func TestChat_QueuesAndSteersWhileAgentWorks(t *testing.T) {
 	s.answer(idlePrompt, "/exti")
 	s.answer(`unknown command /exti.*\n>`, "first")
 	model.WaitFor(1)
-	s.answer(`thinking.*\n>`, "second")
-	s.answer(`\(queued.*\n>`, "/steer briefly")
+	s.answer(`thinking.*\n>`, "/queue second")
+	s.answer(`\(queued.*\n>`, "briefly")
 	s.expect(`next turn\).*\n>$`)
 	s.press("a draft")
 	s.expect("> a draft$")
@@ -157,7 +157,7 @@ func TestChat_InterruptsAndStops(t *testing.T) {
 	s.answer(idlePrompt, "/interrupt second")
 	s.answer(approvePrompt, "/interrupt third")
 	model.WaitFor(3)
-	s.answer(`sending: third.*`+idlePrompt, "dropped")
+	s.answer(`sending: third.*`+idlePrompt, "/queue dropped")
 	s.expect(`\(queued.*\n>$`)
 	s.press(ctrlC)
 	s.answer(`\(not sent: dropped\)`+idlePrompt, "fourth")
@@ -188,11 +188,12 @@ func TestChat_DecidesForSubAgent(t *testing.T) {
 	s.expect("> y$")
 	close(release)
 	s.answer(`finish your message.*> y`, "") // the draft must not approve the call
-	s.answer(`\(queued.*Approve desk__visit for helper`+approvePrompt, "y")
-	s.answer(`Again\?\nAnswer \(empty to decline\):`, "no")
-	s.answer(`helper completed as run_\S+\s+called desk__visit.*root's reply.*second reply`+idlePrompt, "/exit")
+	s.answer(`next turn\).*Approve desk__visit for helper`+approvePrompt, "y")
+	s.answer(`Again\?\nAnswer \(empty to decline\):`, "/queue later")
+	s.answer(`\(queued.*Answer \(empty to decline\):`, "no")
+	s.answer(`helper completed as run_[^\n]+\s+called desk__visit.*root's reply.*second reply`+idlePrompt, "/exit")
 	s.exit(0)
-	if got := model.Requests()[3].Messages; got[len(got)-1].Content != "no" || userMessages(model) != "go|y" {
+	if got := model.Requests()[3].Messages; got[len(got)-1].Content != "no" || userMessages(model) != "go|y|later" {
 		t.Errorf("the sub-agent saw %v, and the root %q", got, userMessages(model))
 	}
 	queued := s.expect(`--continue (run_\w+)`)[1]

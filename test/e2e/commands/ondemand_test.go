@@ -132,7 +132,7 @@ func TestOnDemand_GuideWorksInBrowser(t *testing.T) {
 			"name":        name,
 			"screenshots": *screenshots,
 		}
-		page.Do(`const { capture, follow, press, say, see } = await import(given.helpers);`+script+`await capture(page, given, given.name);`, given, nil)
+		page.Do(`const { capture, follow, press, say, sayNow, see } = await import(given.helpers);`+script+`await capture(page, given, given.name);`, given, nil)
 		for _, violation := range page.Violations() {
 			t.Errorf("%s: %+v", name, violation)
 		}
@@ -207,7 +207,7 @@ func TestOnDemand_GuideWorksInBrowser(t *testing.T) {
 	step("queued", `
 		await say(page, "Find the holidays in Notion");
 		await page.locator(".exchange", { hasText: "Find the holidays" }).waitFor();
-		await say(page, "Never mind");
+		await sayNow(page, "Queue", "Never mind");
 		await page.locator(".exchange", { hasText: "Never mind" }).waitFor();
 	`)
 	release()
