@@ -205,6 +205,7 @@ func writeObserving(
 		if err != nil {
 			return Failure(err)
 		}
+		_ = UnsentIn(state, entries).Uncount(ctx, store) // the outcomes are stored in any case
 		standing, _ := summary.Standing.After(records)
 		wakeup.Send(ctx, store, wakeup.For(id, state.Started, standing))
 		if entries[len(entries)-1].Type() == journal.TypeRunFinished && state.Started.Parent == nil {
