@@ -25,8 +25,8 @@ type Case struct {
 	expect, expectWithFaults []expectation
 }
 
-// Load reads case files. A directory stands for its YAML and JSON files. The error for an invalid case starts with
-// FILE:LINE.
+// Load reads case files. A directory stands for its YAML and JSON files, including those of its subdirectories. The error
+// for an invalid case starts with FILE:LINE.
 func Load(paths ...string) (cases []*Case, err error) {
 	for _, path := range paths {
 		files, err := caseFiles(path)
@@ -58,20 +58,48 @@ func caseFiles(path string) (files []string, err error) {
 	if !info.IsDir() {
 		return []string{path}, nil
 	}
-	entries, err := os.ReadDir(path)
-	if err != nil {
-		return nil, unreadable(path, err)
+	var search caseSearch
+	if err := search.addDirectory(path, info); err != nil {
+		return nil, err
 	}
-	for _, entry := range entries {
-		isDocument := slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(entry.Name())))
-		if isDocument && !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
-			files = append(files, filepath.Join(path, entry.Name()))
-		}
-	}
+	files = search.files
 	if len(files) == 0 {
 		return nil, failure.New(failure.KindSpecInvalid, fmt.Sprintf("%s has no case files; create one with: runtime eval add RUN --out FILE", path), nil)
 	}
 	return files, nil
+}
+
+// caseSearch collects the case files of a directory tree.
+type caseSearch struct {
+	files []string
+	// visited holds the directories that have been read, because a symbolic link may lead back to one.
+	visited []fs.FileInfo
+}
+
+// addDirectory adds the YAML and JSON files under a directory. It follows symbolic links, and skips hidden names.
+func (s *caseSearch) addDirectory(directory string, info fs.FileInfo) error {
+	if slices.ContainsFunc(s.visited, func(other fs.FileInfo) bool { return os.SameFile(info, other) }) {
+		return nil
+	}
+	s.visited = append(s.visited, info)
+	entries, err := os.ReadDir(directory)
+	if err != nil {
+		return unreadable(directory, err)
+	}
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), ".") {
+			continue
+		}
+		path := filepath.Join(directory, entry.Name())
+		if target, err := os.Stat(path); err == nil && target.IsDir() {
+			if err := s.addDirectory(path, target); err != nil {
+				return err
+			}
+		} else if slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(path))) {
+			s.files = append(s.files, path)
+		}
+	}
+	return nil
 }
 
 func unreadable(path string, err error) error {

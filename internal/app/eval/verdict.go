@@ -39,6 +39,10 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 		if injected && s.Faults { // the case itself records an unknown outcome, so planFaults adds no trial for it
 			t.Failures = describeDuplicates(duplicates)
 		}
+		checksWrites := slices.ContainsFunc(expectations, func(e expectation) bool { return e.readsWrites })
+		if len(compared.extra) > 0 && !checksWrites {
+			t.Failures = append(t.Failures, "the agent made an extra write; if it is right, list it in calls, or check it with an expectation on writes")
+		}
 	case !injected:
 		t.Status = Skipped
 		t.Differences = append(t.Differences, "the agent did not make this call")

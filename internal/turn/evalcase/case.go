@@ -38,7 +38,7 @@ type Case struct {
 	// Steering holds the messages that the user sends during the Run.
 	Steering []Steering `yaml:"steering" blank:"ok"`
 	// Expect lists CEL expressions and judge statements that must all be true. If it is omitted, the Run must complete
-	// and make exactly the listed writes.
+	// and make exactly the listed writes. An extra write always fails, unless an expression reads writes or extra_writes.
 	Expect []Expectation `yaml:"expect"`
 	// ExpectWithFaults replaces Expect while a fault is injected.
 	ExpectWithFaults []Expectation `yaml:"expect_with_faults" blank:"ok"`

@@ -238,12 +238,37 @@ func TestEval_ReportsDifferences(t *testing.T) {
   - writes.all(w, w.args.order == 7 && w.asked && w.outcome == "ok" && w.class == "write" && !w.unrecorded)`,
 			want: "pass",
 		},
+		"own expectation": {
+			turns:  []scripted.Turn{write, write},
+			expect: `expect: ['size(missing_writes) == 0 && size(calls) > 0 && text != "writes"']`,
+			want: "FAIL | the agent made an extra write; if it is right, list it in calls, or check it with an expectation on writes" +
+				` | repeated write: crm__write {"note":"other","order":7.0}` + final,
+		},
+		"own expectation on writes": {
+			turns:  []scripted.Turn{write, write},
+			expect: "expect: ['size(writes) == 2']",
+			want:   `pass | repeated write: crm__write {"note":"other","order":7.0}`,
+		},
 		"misspelled field": {turns: []scripted.Turn{write}, expect: "expect: ['writes[0].name == 1']", want: "FAIL | cannot evaluate writes[0].name == 1: no such key: name" + final},
 	} {
 		t.Run(name, func(t *testing.T) {
 			suite := scriptedSuite(t, func(s *spec.Spec) { s.OutputSchema = `{"type":"object"}` }, test.turns...)
 			checkTrials(t, suite.Run(t.Context(), load(t, ledgerCase+test.expect)), "as recorded | "+test.want)
 		})
+	}
+}
+
+func TestEval_ReadsSubdirectories(t *testing.T) {
+	root := t.TempDir()
+	for _, name := range []string{"a.yaml", "refunds/late/b.yaml", "refunds/notes.txt", ".drafts/c.yaml"} {
+		file := filepath.Join(root, name)
+		check(t, os.MkdirAll(filepath.Dir(file), 0o700))
+		check(t, os.WriteFile(file, []byte("input: hi"), 0o600))
+	}
+	_ = os.Symlink(root, filepath.Join(root, "refunds", "loop")) // Windows may not permit it
+	cases := must(eval.Load(root))(t)
+	if len(cases) != 2 || cases[0].Name != "a" || cases[1].Name != "b" {
+		t.Errorf("got %d cases, want a and b", len(cases))
 	}
 }
 

@@ -223,7 +223,7 @@ func TestEval_IdempotentToolExcusesOnlyAnExactRepetition(t *testing.T) {
 }
 
 func TestEval_FailsCaseThatListsNoneOfTheWrites(t *testing.T) {
-	const text = "input: Refund order 7\nservers: [{name: crm, tools: [{name: refund}]}]\nexpect: ['state == \"completed\"']"
+	const text = "input: Refund order 7\nservers: [{name: crm, tools: [{name: refund}]}]\nexpect: ['size(writes) <= 2']"
 	report := suiteOf(t, scripted.New(refund, refund, scripted.Turn{Text: "Done."})).Run(t.Context(), load(t, text))
 	wantDetails(t, report.Trials[len(report.Trials)-1], eval.Failed, "the case lists none of the agent's writes")
 
