@@ -60,7 +60,7 @@ func eachStore(t *testing.T, test func(*stores)) {
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
 		runs, tokens := filepath.Join(t.TempDir(), "psych.db"), filepath.Join(t.TempDir(), "tokens.db")
-		s := &stores{t: t, journal: opened(sqlite.Open(t.Context(), runs))(t), tokens: opened(tokensqlite.Open(t.Context(), tokens))(t)}
+		s := &stores{t: t, journal: opened(sqlite.Open(t.Context(), runs))(t), tokens: harness.Sealed(t, opened(tokensqlite.Open(t.Context(), tokens))(t))}
 		s.db = opened(sql.Open("sqlite", runs+"?_pragma=busy_timeout(60000)"))(t)
 		const list = `SELECT $1 || name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'`
 		s.tables = slices.Concat(column(t, s.db, list, "psych_journal."), column(t, opened(sql.Open("sqlite", tokens))(t), list, "psych_tokens."))
@@ -69,7 +69,7 @@ func eachStore(t *testing.T, test func(*stores)) {
 	t.Run("postgres", func(t *testing.T) {
 		t.Parallel()
 		url := postgrestest.Start(t).Database()
-		s := &stores{t: t, journal: opened(postgres.Open(t.Context(), url))(t), tokens: opened(tokenpostgres.Open(t.Context(), url))(t)}
+		s := &stores{t: t, journal: opened(postgres.Open(t.Context(), url))(t), tokens: harness.Sealed(t, opened(tokenpostgres.Open(t.Context(), url))(t))}
 		opened(members.Open(t.Context(), url))(t)
 		s.db = opened(sql.Open("pgx", url+"?search_path=psych_journal"))(t)
 		s.tables = column(t, s.db, `SELECT schemaname || '.' || tablename FROM pg_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema')`)
