@@ -92,6 +92,7 @@ var inheritanceTable = []inheritanceRow{
 	// A queued Run gets its history from a later record, and then passes it on like any other Run.
 	{"Queued", nothing, nothing, nothing, nothing, small, true},
 	{"Interrupts", nothing, nothing, nothing, nothing, small, "run_earlier"},
+	{"Replacement", nothing, nothing, nothing, nothing, small, true},
 
 	// The conversation so far.
 	{"History", "History", "History", nothing, "History", sized, append(slices.Clone(plainHistory), plainHistory...)},

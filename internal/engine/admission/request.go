@@ -138,6 +138,8 @@ type Position struct {
 	Queued bool
 	// Interrupts is the ID of the Run in progress that this message aborts, or "".
 	Interrupts string
+	// Replacement is as in [journal.RunStarted].
+	Replacement bool
 }
 
 // Validate makes the checks that need only the request itself, and returns its normalized copy with the Run's ID.

@@ -3,7 +3,10 @@ package admission
 import (
 	"cmp"
 	"context"
+	"fmt"
 
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
@@ -54,6 +57,11 @@ func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request
 	if err != nil {
 		return Request{}, err
 	}
+	if earlierRetry == nil { // otherwise the request starts nothing
+		if err := a.checkNotReplaced(ctx, state); err != nil {
+			return Request{}, err
+		}
+	}
 	original := state.Started
 	added := state.NextClientContext()
 	if earlierRetry != nil {
@@ -75,6 +83,18 @@ func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request
 		r.ClientTools = added.Tools
 	}
 	return r, nil
+}
+
+// checkNotReplaced fails if the user has edited a Run's message, or an earlier one. A retry would carry out the request that
+// they have withdrawn.
+func (a *Admitter) checkNotReplaced(ctx context.Context, retried *runstore.Followed) error {
+	replacement, err := retried.ReplacedBy(ctx, a.Store)
+	if err != nil || replacement == "" {
+		return err
+	}
+	message := fmt.Sprintf("cannot retry run %s: an edit or a Regenerate has replaced it with run %s; continue from that run, or send the message again",
+		retried.RunID, replacement)
+	return failure.New(failure.KindInvalidArguments, message, errcode.NotRetryable)
 }
 
 // retryKey returns the idempotency key of a Run's retry. A second retry would start from the same turn, and repeat the

@@ -26,7 +26,7 @@ func (d *delivery) branch(ctx context.Context, follows string) (Delivery, error)
 			return Delivery{}, cmp.Or(err, runlog.UnknownRun(follows))
 		}
 	}
-	at := admission.Position{ID: admission.NewRunID(), Conversation: d.Conversation}
+	at := admission.Position{ID: admission.NewRunID(), Conversation: d.Conversation, Replacement: true}
 	if d.Key != "" {
 		idOf := func(key string) string { return "run_" + digest("branch", d.Conversation, key) }
 		key, err := runstore.UnusedKey(ctx, d.Store, d.Scope.Tenant, d.Key, idOf)

@@ -61,12 +61,9 @@ func LoadFollowed(ctx context.Context, store journal.Store, roster runlog.Roster
 // branches of the conversation, of Runs in the other conversations of the new Run's thread, and of f's sub-agents that
 // have not reported theirs. queued is the new Run's ID if that Run is already stored, and otherwise "".
 func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *journal.HistoryJoined, thread runlog.Thread, queued string) (err error) {
-	runs := f.roster.Runs
-	if !f.roster.Filled {
-		runs, err = searchRoster(ctx, store, f.Started.Scope, cmp.Or(f.Started.Conversation, f.RunID))
-		if err != nil {
-			return err
-		}
+	runs, err := f.conversationRuns(ctx, store)
+	if err != nil {
+		return err
 	}
 	isComplete := len(runs) > 0 && len(runs) < runlog.MaxRoster
 	runs = runs[slices.Index(runs, queued)+1:] // the next Run reads those that are newer than the queued one
