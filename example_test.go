@@ -207,7 +207,7 @@ func ExampleRuntime_AsApprover() {
 		return
 	}
 	defer func() { _ = runtime.Close(ctx) }()
-	version, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "any"}, Tools: []string{"refund"}, CallOrder: spec.CallOrderStrict})
+	version, err := spec.New(spec.Spec{Name: "support", Model: spec.Model{Model: "any"}, Tools: []string{"refund"}})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -410,7 +410,7 @@ func Example_policy() {
 		Model:  psych.UseModel(scripted.New(scripted.Turn{ToolCalls: []scripted.Call{{Name: "restock"}}}, scripted.Turn{Text: "Done."})),
 	}))
 	defer func() { _ = runtime.Close(ctx) }()
-	version := orPanic(psych.ParseSpec("stock.yaml", []byte("{name: stock, model: any, tools: [restock], call_order: strict}")))
+	version := orPanic(psych.ParseSpec("stock.yaml", []byte("{name: stock, model: any, tools: [restock]}")))
 
 	for _, name := range []string{"ann", "bob"} {
 		user := runtime.As(psych.Scope{Tenant: "acme", Principal: name})

@@ -49,8 +49,8 @@ type Result struct {
 	// UnknownCalls lists the first 100 writes that were sent and got no result, including those of programs and sub-agents.
 	// Each may have taken effect, even if the Run completed.
 	UnknownCalls []journal.UnknownCall
-	// Refused lists the first 100 calls that were never made, for example because they needed an approval that an
-	// in-memory Run cannot wait for. The model receives an error for each, so the Run may still complete.
+	// Refused lists the first 100 calls that were never made, for example because a rule or an approver denied
+	// them. The model receives an error for each, so the Run may still complete.
 	Refused []journal.RefusedCall
 	// Files lists the files that the Run has written or received from tools so far, without their contents; see
 	// [Runs.ReadFile].

@@ -18,6 +18,7 @@ func (m *machine) proceed() {
 		return
 	}
 	overrun := budget.Overrun(m.spec.Limits, budget.SpentByTree(m.log))
+	missingStore := m.missingStoreError()
 	switch {
 	case m.hasReportedNearLimit():
 		// An older process would take this report for a final answer, so the report must share an append with the Run's
@@ -54,6 +55,10 @@ func (m *machine) proceed() {
 		// No work is left. So the Run completes even if the cases below would stop it, because it is overdue or too large, or
 		// because its process is shutting down.
 		m.end(journal.StateCompleted, nil)
+
+	case missingStore != nil:
+		// The cases below would let the model continue without its write; see unapproved.go.
+		m.fail(missingStore)
 
 	case m.isOverdue():
 		// The remaining time belongs to this sub-agent's parent, so it is too late for the report that the next case prepares.

@@ -225,7 +225,12 @@ func TestTotal_ShowsItsLimitIfTheCallCannotWait(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		s := newTill(t, false)
 		n := s.start(psych.Options{}, dailyRefunds(250, "user", journal.VerdictAsk))
-		wantContains(t, s.runAs(n, "ann", inTurns(refundOf(200), refundOf(100))), "requires approval", "limit of 250", "of which 200 is used")
+		run := must(n.runtime.Start(t.Context(), harness.Acme, s.version, inTurns(refundOf(200), refundOf(100))))(t)
+		result, err := run.Wait(t.Context())
+		if err == nil || len(result.Refused) != 1 {
+			t.Fatalf("the Run ended %+v, with the error %v", result, err)
+		}
+		wantContains(t, result.Refused[0].Error.Message, "requires approval", "limit of 250", "of which 200 is used")
 		s.wantRefunds(200)
 	})
 }

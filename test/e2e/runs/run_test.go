@@ -41,7 +41,6 @@ func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 		harness.Call("nothing", "zzzzzzzzzzz", `{}`),
 		harness.Call("ungranted", "crm__secret", `{}`),
 		harness.Call("unfit", "crm__strict", `{"n":"one"}`),
-		harness.Call("held", "crm__drop", `{}`),
 	), harness.Say("done"))
 	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(port), MCP: &psych.MCP{}})
 	got := harness.RunAgent(t, runtime, harness.Agent(t, nil, spec.Server{
@@ -62,7 +61,6 @@ func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 		"nothing":   {journal.OutcomeRefused, failure.KindUnknownTool, `the tool "zzzzzzzzzzz" does not exist`},
 		"ungranted": {journal.OutcomeRefused, failure.KindAccessDenied, "you are not permitted to use it"},
 		"unfit":     {journal.OutcomeRefused, failure.KindInvalidArguments, "do not match its input schema"},
-		"held":      {journal.OutcomeRefused, failure.KindApprovalDenied, "requires approval, which nobody can give in this run"},
 	} {
 		outcome := got.Finished[id]
 		kind := failure.Kind("")
@@ -73,10 +71,8 @@ func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 			t.Errorf("%s: got %s, %s, %q; want %s, %s, %q", id, outcome.Outcome, kind, outcome.Result, want.outcome, want.kind, want.text)
 		}
 	}
-	for id, setting := range map[string]string{"ungranted": "the Spec does not grant it", "held": "approvals.selectors: []"} {
-		if outcome := got.Finished[id]; !strings.Contains(outcome.Error.Message, setting) {
-			t.Errorf("%s: the operator reads %q, want %q", id, outcome.Error.Message, setting)
-		}
+	if message := got.Finished["ungranted"].Error.Message; !strings.Contains(message, "the Spec does not grant it") {
+		t.Errorf("the operator reads %q", message)
 	}
 	if len(got.Started) != 2 || got.End.State != journal.StateCompleted {
 		t.Errorf("%d calls started and the run ended %s", len(got.Started), got.End.State)
@@ -90,7 +86,7 @@ func TestRun_RejectsInvalidCallsAndExecutesSiblings(t *testing.T) {
 	for _, message := range history[2:] {
 		order = append(order, message.CallID)
 	}
-	if want := []string{"good", "empty", "cut", "null", "list", "twice", "typo", "nothing", "ungranted", "unfit", "held"}; !slices.Equal(order, want) {
+	if want := []string{"good", "empty", "cut", "null", "list", "twice", "typo", "nothing", "ungranted", "unfit"}; !slices.Equal(order, want) {
 		t.Errorf("the model reads the results in the order %q", order)
 	}
 }
