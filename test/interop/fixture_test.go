@@ -10,7 +10,6 @@ import (
 	"go.uber.org/goleak"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -18,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // TestMain raises the parallelism, because the scenarios spend most of their time waiting.
@@ -67,7 +67,7 @@ func newFixture(t testing.TB, p peer, at server) *fixture {
 	h := &fixture{t: t, peer: p, server: at, model: &manualModel{runs: map[string]*conversation{}}}
 	h.since = h.sync()
 	runtime, err := psych.New(psych.Options{
-		Model: psych.UseModel(h.model), Approvals: approval.Rules{Selectors: []string{}},
+		Model: psych.UseModel(h.model), Approvals: harness.NoHolds,
 		// With a long TTL, only a change notification causes another listing.
 		MCP: &psych.MCP{Secrets: tokens{}, CatalogueTTL: time.Hour},
 		Egress: egress.Policy{
