@@ -78,7 +78,8 @@ func TestApproval_LiftsOnlyTheTotalsThatItsWaitNamed(t *testing.T) {
 			t.Errorf("the reasons are %s", got)
 		}
 		wantContains(t, wait.Because, "the selector @write, and by the rule daily-user (adding 200 would exceed the limit of 250")
-		n.approveAll(id, 2, "daily-user")
+		n.approveAll(id, 1, "daily-user")
+		n.approveAll(id, 1, "daily-user") // the total is checked when a call's turn comes
 		s.wantRefunds(200, 200, 200)
 		wantContains(t, n.waits(n.run(s.version, inTurns(refundOf(1))))[0].Because, "of which 600 is used")
 	})
