@@ -3,6 +3,7 @@ package run
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -13,7 +14,7 @@ import (
 // This file has the invariant that no lost write is repeated without an approval, and a model that tries to repeat them.
 
 var (
-	useRepeats = feature("repeats of lost writes")
+	faultRepeats = fault("repeats of lost writes")
 	// faultVanishingNote is a note that an append finds, and that expires before the gate reads it.
 	faultVanishingNote = fault("vanishing note")
 )
@@ -55,9 +56,16 @@ func (l *lostWrites) wasRepeated(arguments string) bool {
 // declaresWrite reports whether a tool is known to write. The servers' tool "set" has no annotations.
 func declaresWrite(tool string) bool { return strings.HasSuffix(tool, "__drop") || tool == "must" }
 
-// repeatLostWrite sometimes turns a call into an exact repeat of a write that any Run of the tree has lost.
+// repeatLostWrite sometimes turns a call into an exact repeat of a write that any Run of the tree has lost, or another chat of
+// the same user.
 func (m simModel) repeatLostWrite(call *model.ToolCall) {
-	if len(m.lost.all) == 0 || !m.sometimes(useRepeats, 2) {
+	if m.sometimes(faultRepeats, 30) {
+		tool := pick(m.simulation, "a__drop", "a__set", "must")
+		elsewhere := journal.EarlierCall{RunID: "run_other", CallID: m.unique("other"), At: time.Now().UTC()}
+		elsewhere.Arguments = simArguments(tool, elsewhere.CallID)
+		m.lost.all = append(m.lost.all, &lostWrite{EarlierCall: elsewhere, tool: tool, hasNote: true})
+	}
+	if len(m.lost.all) == 0 || !m.sometimes(faultRepeats, 4) {
 		return
 	}
 	lost := pick(m.simulation, m.lost.all...)
