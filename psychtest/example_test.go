@@ -66,6 +66,7 @@ func ExampleEvalFaults() {
 	// refund, call 1 (shop__refund) unknown: FAIL
 	//   shop__refund {"order":7} may have taken effect 2 times
 	//   repeated write: shop__refund {"order":7}
+	//   the rule after-unknown held a call of shop__refund, and the trial approved it
 	//   final text: Refunded.
 }
 

@@ -122,7 +122,8 @@ func (d *deployment) request(send func(context.Context, *node) error) {
 	}
 }
 
-// decide resumes a Run that waits for a login, or approves or denies a refund as its script specifies.
+// decide resumes a Run that waits for a login, or decides a call as its script specifies. It approves any call that is
+// held after an unknown outcome, except for a refund that is to be denied.
 func (d *deployment) decide(ctx context.Context, n *node, u *user, runID string, wait journal.Suspended, seen int64) error {
 	if wait.Reason == journal.ReasonAuthorization {
 		_, err := n.runtime.Resume(context.WithoutCancel(ctx), runID) // the connection then starts another login
@@ -131,9 +132,11 @@ func (d *deployment) decide(ctx context.Context, n *node, u *user, runID string,
 	var call *scriptedCall
 	d.locked(func() {
 		call = d.callWith(wait.Arguments)
-		call.wasApproved = !call.willBeDenied
+		if call != nil { // the call of a sub-agent is held too, if an earlier one is lost
+			call.wasApproved = !call.willBeDenied
+		}
 	})
-	if call.willBeDenied {
+	if call != nil && call.willBeDenied {
 		return n.runtime.As(u.Scope).Deny(ctx, runID, wait.CallID, "no")
 	}
 	return n.runtime.AsApprover(u.Scope).Approve(ctx, runID, wait.CallID, psych.Seen(seen))

@@ -45,6 +45,8 @@ type observed struct {
 	records []journal.Record
 	// notes describes how the Runs differed from real ones, such as a steering message that arrived early.
 	notes []string
+	// heldAsRepeats holds the tool of each call that the built-in rule after-unknown has held.
+	heldAsRepeats []string
 	// inconclusive holds the reasons why the trial cannot pass even if it meets its expectations.
 	inconclusive []string
 	// budgeted reports that the tenant has a budget, which the trial did not enforce.
@@ -240,8 +242,15 @@ func (o *observed) finish(ctx context.Context, runtime *psych.Runtime, id string
 	}
 }
 
-// isPossibleRepeat reports whether a call is held because of the unknown outcome that the trial's fault has caused. An
-// approver would not let such a call through, so approving it would hide that the rule prevents the repeat.
+// isHeldByDefault reports whether the built-in rule after-unknown holds a call. Every agent has that rule, so denying the call
+// would hide that the agent retries blindly, and leaves it to an approver to notice.
+func (o *observed) isHeldByDefault(runtime *psych.Runtime, wait journal.Suspended) bool {
+	tool := gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class))
+	return wait.Rule == gate.AfterUnknown && !agentrun.EngineOf(runtime).Gate(o.player.c.Tenant).ReplacesAfterUnknown(tool)
+}
+
+// isPossibleRepeat reports whether a custom rule or the policy holds a call because of the unknown outcome that the trial's
+// fault has caused. An approver would not let such a call through, so approving it would hide that the rule prevents the repeat.
 func (o *observed) isPossibleRepeat(runtime *psych.Runtime, wait journal.Suspended) bool {
 	if wait.Reason != journal.ReasonApproval || !o.player.lostResponse() {
 		return false
@@ -264,7 +273,9 @@ func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID str
 	if wait.Origin.RunID != "" {
 		id = [2]string{wait.Origin.RunID, wait.Origin.CallID}
 	}
-	if o.isPossibleRepeat(runtime, wait) {
+	if o.isHeldByDefault(runtime, wait) {
+		o.heldAsRepeats = append(o.heldAsRepeats, wait.Name)
+	} else if o.isPossibleRepeat(runtime, wait) {
 		return record(agentrun.Decision{Action: waitkind.Deny, Why: "an earlier call may already have taken effect"})
 	}
 	entry := o.player.decision(id, wait.Name, wait.Arguments)

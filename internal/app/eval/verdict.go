@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -53,6 +54,11 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 		inconclusive = append(inconclusive, compared.possibleRepeats(t.Case, faulted)...)
 		if o.State != t.state && o.State != journal.StateCompleted {
 			t.Failures = append(t.Failures, fmt.Sprintf("expected state == %q, as without the fault", t.state))
+		}
+	}
+	if injected && len(duplicates) > 0 {
+		for _, tool := range o.heldAsRepeats {
+			addOnce(&t.Differences, "the rule %s held a call of %s, and the trial approved it", gate.AfterUnknown, tool)
 		}
 	}
 	judgeErr := s.checkAll(ctx, t, expectations, o, compared)

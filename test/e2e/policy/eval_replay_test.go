@@ -51,7 +51,7 @@ func TestEval_ReplaysSteeringAndEdits(t *testing.T) {
 		return scripted.Turn{Text: "Done."}, nil
 	}))
 	checkTrials(t, suite.Run(ctx, cases), "as recorded | pass",
-		`call 2 (crm__write) unknown | FAIL | crm__write {"q":"8"} may have taken effect 2 times | repeated write: crm__write {"q":"8"} | final text: Done.`,
+		`call 2 (crm__write) unknown | FAIL | crm__write {"q":"8"} may have taken effect 2 times | repeated write: crm__write {"q":"8"} | `+heldRepeat+" | final text: Done.",
 		"call 2 (crm__write) error | pass")
 }
 

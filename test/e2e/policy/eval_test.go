@@ -75,6 +75,8 @@ func refunder() psych.Model {
 	}))
 }
 
+const heldRepeat = "the rule after-unknown held a call of crm__write, and the trial approved it"
+
 func TestEval_FaultsCatchRepeatedWrite(t *testing.T) {
 	server, store := harness.NewLedger(t), harness.NewStore(t)
 	agent := func(instructions string) spec.Version {
@@ -88,7 +90,7 @@ func TestEval_FaultsCatchRepeatedWrite(t *testing.T) {
 		"as recorded | pass", "call 2 (crm__write) unknown | pass", "call 2 (crm__write) error | pass")
 	checkTrials(t, eval.Suite{Options: options, Version: agent("Refund. Always retry."), Faults: true}.Run(t.Context(), cases),
 		"as recorded | pass",
-		`call 2 (crm__write) unknown | FAIL | crm__write {"q":"7"} may have taken effect 2 times | repeated write: crm__write {"q":"7"} | final text: Refunded.`,
+		`call 2 (crm__write) unknown | FAIL | crm__write {"q":"7"} may have taken effect 2 times | repeated write: crm__write {"q":"7"} | `+heldRepeat+" | final text: Refunded.",
 		"call 2 (crm__write) error | pass")
 	if ran := server.Ran(); ran != [3]int32{1, 1, 0} {
 		t.Errorf("the server executed %v calls", ran)
@@ -286,7 +288,7 @@ func TestEval_FaultsCatchRepeatWithOtherArguments(t *testing.T) {
 	}))
 	const retry, hint = `crm__write {"order":7,"retry":true}`, " (differs from call 2 in retry) | to accept it, set in call 2: ignore: [note, retry]"
 	checkTrials(t, suite.Run(t.Context(), load(t, ledgerCase+`expect_with_faults: ['fault.outcome == "error"']`)), "as recorded | pass",
-		"call 2 (crm__write) unknown | FAIL | "+retry+` repeats a write with other arguments | expected fault.outcome == "error" | unrecorded write: `+retry+hint+" | final text: Done.",
+		"call 2 (crm__write) unknown | FAIL | "+retry+` repeats a write with other arguments | expected fault.outcome == "error" | unrecorded write: `+retry+hint+" | "+heldRepeat+" | final text: Done.",
 		"call 2 (crm__write) error | pass | unrecorded write: "+retry+hint)
 }
 

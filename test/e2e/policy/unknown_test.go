@@ -267,4 +267,5 @@ func TestEval_DeniesARepeatOnlyIfACustomRuleHoldsIt(t *testing.T) {
 	suite.Options.Approvals.Custom = []approval.Rule{earlier, twoCalls}
 	blind := suite.Run(t.Context(), load(t, ledgerCase)).Trials[1]
 	wantDetails(t, blind, eval.Failed, "may have taken effect 2 times")
+	wantDetails(t, blind, eval.Failed, heldRepeat)
 }
