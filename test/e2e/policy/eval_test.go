@@ -324,7 +324,7 @@ func TestEval_AnswersProgramsFromTheCase(t *testing.T) {
 	const retrying = `{"code":"try:\n  await crm__write(order=7)\nexcept ToolError:\n  await crm__write(order=7)"}`
 	suite.Faults, suite.Options.Model = true, psych.UseModel(scripted.New(call("run_code", retrying), scripted.Turn{Text: "{}"}))
 	checkTrials(t, suite.Run(t.Context(), load(t, ledgerCase)), "as recorded | pass",
-		`call 2 (crm__write) unknown | FAIL | crm__write {"order":7} may have taken effect 2 times | repeated write: crm__write {"order":7} | final text: {}`,
+		`call 2 (crm__write) unknown | FAIL | crm__write {"order":7} may have taken effect 2 times | repeated write: crm__write {"order":7} | `+heldRepeat+" | final text: {}",
 		"call 2 (crm__write) error | pass")
 }
 
