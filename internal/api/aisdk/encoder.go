@@ -373,8 +373,7 @@ func finishReason(end chat.End) string {
 }
 
 // addFiles adds a file part for each file. The file's own URL needs a bearer token, which a browser does not send for a
-// link or an image. So the part has a data URL instead whenever the file's content is available. The protocol's chunk
-// has no field for a file name, so the name is in the metadata.
+// link or an image. So the part has a data URL instead whenever the file's content is available.
 func (e *encoder) addFiles(files []agentrun.File) {
 	for _, file := range files {
 		url := file.URL
@@ -386,6 +385,7 @@ func (e *encoder) addFiles(files []agentrun.File) {
 			"type":             "file",
 			"url":              url,
 			"mediaType":        file.MediaType,
+			"filename":         file.Name(),
 			"providerMetadata": chat.Object{"psych": file},
 		})
 	}

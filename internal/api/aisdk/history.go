@@ -66,7 +66,9 @@ func (e historyEncoder) End(end chat.End) {
 // chunk is one decoded event of the UI message stream. The values that assemble copies without inspecting them are kept
 // as raw JSON.
 type chunk struct {
-	Type, MessageID, Delta, ToolCallID, ToolName, ErrorText, ApprovalID, Reason, ID, URL, MediaType string
+	Type, MessageID, Delta, ToolCallID, ToolName, ErrorText, ApprovalID, Reason, ID string
+
+	URL, MediaType, Filename string
 
 	Input, Output, Data, ProviderMetadata, ApprovalDescriptor json.RawMessage
 	Dynamic                                                   bool
@@ -131,7 +133,7 @@ func (c chunk) newPart() (part chat.Object) {
 	case "reasoning-start":
 		part = chat.Object{"type": "reasoning", "id": c.ID, "text": "", "state": "done"}
 	case "file":
-		part = chat.Object{"type": "file", "url": c.URL, "mediaType": c.MediaType}
+		part = chat.Object{"type": "file", "url": c.URL, "mediaType": c.MediaType, "filename": c.Filename}
 	case "data-output":
 		part = chat.Object{"type": c.Type, "id": c.ID, "data": c.Data}
 	case "tool-input-available":

@@ -78,6 +78,13 @@ func TestFiles_ReachEveryProtocol(t *testing.T) {
 		Get(`#(type=="file")#`)
 	equal(t, "AI SDK", parts.Get("0.[url,mediaType,providerMetadata.psych.path]").Raw, `["data:application/octet-stream;base64,`+page+`","text/html","/files/a #1.html"]`)
 	f.wantDownload("AI SDK", parts.Get("2.url").Str, large)
+	equal(t, "AI SDK", parts.Get("0.filename").Str, "a #1.html")
+	loaded, err := httpClient(t, "ann").Get(f.nodes[1].url + "/v1/specs/other/ai-sdk/t/messages")
+	check(t, err)
+	defer loaded.Body.Close()
+	if messages, _ := io.ReadAll(loaded.Body); !strings.Contains(string(messages), `"filename":"a #1.html"`) {
+		t.Errorf("the loaded messages lack the file's name: %.300s", messages)
+	}
 
 	user := []object{{"id": "m", "role": "user", "content": writeFiles}}
 	custom := f.events("/v1/specs/other/ag-ui", object{"threadId": "u", "runId": "r", "messages": user}).Get(`#(name=="psych.file")#.value`)
