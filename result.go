@@ -27,7 +27,8 @@ type Result struct {
 	// Seq is the sequence number of the last record. Pass it to [Seen] when deciding.
 	Seq int64
 	// Text is the model's final response, if the Run completed or that response crossed a limit of tokens or cost. If the Run
-	// failed at a limit, Text is the report that limits.wrap_up requests.
+	// failed at a limit, Text is the report that limits.wrap_up requests, or else has those of finished sub-agents. A report
+	// that the model wrote beside its last call precedes the response.
 	Text string
 	// IncompleteText is what the model had written of its response when a cancellation, an interrupt or the deadline ended it.
 	IncompleteText string

@@ -30,6 +30,7 @@ func (r *Request) ReadMetadata(header http.Header) error {
 		r.Ignore("metadata")
 	}
 	r.Metadata = metadata
+	r.hasMetadataHeader = true
 	return nil
 }
 

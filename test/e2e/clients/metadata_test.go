@@ -303,6 +303,17 @@ func TestMetadataHeader_SetsTheMetadataOfANewRun(t *testing.T) {
 	}
 }
 
+func TestMetadataHeader_AnEditWithoutItInherits(t *testing.T) {
+	for want, header := range map[string][]string{`{"workspace":"w_1"}`: nil, `{"page":"2"}`: {"page=2"}, "{}": {""}} {
+		harness.Virtual(t, func(t testing.TB) {
+			f := newProductFixture(t)
+			f.do(aiSDK, fmt.Sprintf(chatProtocols[aiSDK], "hi", "", ""), "workspace=w_1")
+			f.do(aiSDK, fmt.Sprintf(chatProtocols[aiSDK], harness.Steps("shop__find {}"), "", ""), header...)
+			f.wantSent(want)
+		})
+	}
+}
+
 func numberedEntries(count int) string {
 	var entries []string
 	for i := range count {
