@@ -33,16 +33,18 @@ type scratchStore struct {
 	// turn is that Run's latest turn with a response. A Run repeats its append after a conflict, and the same response must
 	// not trigger a second delivery.
 	turn int
+	// started holds the IDs of the calls that have started in that turn.
+	started map[string]bool
 	// notes describes the steering messages that were delivered earlier than the case specifies, or not at all.
 	notes []string
 	// budgeted reports that the tenant has a budget, which the trial did not enforce. The report warns about that.
 	budgeted bool
 }
 
-// steeringMessage is a message that arrives once the given number of turns have a response.
+// steeringMessage is a message and the moment of its arrival, as in [evalcase.Steering].
 type steeringMessage struct {
-	afterTurn int
-	entry     journal.MessageReceived
+	afterTurn, beforeCall int
+	entry                 journal.MessageReceived
 }
 
 // steer selects the Run that receives the steering messages.
@@ -60,17 +62,30 @@ func (s *scratchStore) deliver(ctx context.Context, runID string, seq int64, nex
 	if runID != s.steered || len(s.steering) == 0 {
 		return nil
 	}
-	turn := 0
+	// endedTurn is the latest turn whose calls have all finished.
+	endedTurn := 0
 	for _, record := range next {
-		if response, ok := record.Entry.(journal.ModelCallFinished); ok && response.Turn > s.turn {
-			turn = response.Turn
-			s.turn = response.Turn
-			if len(response.ToolCalls) == 0 { // the Run would finish without the message
-				turn = max(turn, s.steering[0].afterTurn)
+		switch entry := record.Entry.(type) {
+		case journal.ModelCallFinished:
+			if entry.Turn <= s.turn {
+				continue
 			}
+			s.turn = entry.Turn
+			s.started = map[string]bool{}
+			if len(entry.ToolCalls) == 0 { // the Run would finish without the message
+				endedTurn = max(s.turn, s.steering[0].afterTurn)
+			}
+		case journal.ToolCallStarted:
+			s.started[entry.CallID] = true
+		case journal.TurnStarted:
+			endedTurn = max(endedTurn, entry.Turn-1)
 		}
 	}
-	for ; len(s.steering) > 0 && s.steering[0].afterTurn <= turn; s.steering, seq = s.steering[1:], seq+1 {
+	isDue := func(message steeringMessage) bool {
+		hasReachedCall := message.afterTurn == s.turn && message.beforeCall > 0 && len(s.started) >= message.beforeCall
+		return hasReachedCall || message.afterTurn <= endedTurn
+	}
+	for ; len(s.steering) > 0 && isDue(s.steering[0]); s.steering, seq = s.steering[1:], seq+1 {
 		entry := s.steering[0].entry
 		if recorded := s.steering[0].afterTurn; recorded > s.turn {
 			addOnce(&s.notes, "the message %.60q arrived after turn %d instead of %d, because the agent finished sooner", entry.Input, s.turn, recorded)

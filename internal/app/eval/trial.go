@@ -178,7 +178,7 @@ func steeringOf(version spec.Version, c *evalcase.Case) (messages []steeringMess
 		if message.Untrusted {
 			key = trust.A2AKeyPrefix
 		}
-		messages = append(messages, steeringMessage{message.AfterTurn, journal.MessageReceived{
+		messages = append(messages, steeringMessage{message.AfterTurn, message.BeforeCall, journal.MessageReceived{
 			Key:         key,
 			Input:       message.Input,
 			TypedFrom:   evalcase.TypedFrom(message.Input, message.Typed),

@@ -72,7 +72,10 @@ type Case struct {
 // Steering is a user's message to a Run in progress.
 type Steering struct {
 	// AfterTurn is the number of turns that precede the message. An agent that would finish sooner gets it then.
-	AfterTurn   int    `yaml:"after_turn"`
+	AfterTurn int `yaml:"after_turn"`
+	// BeforeCall makes the message arrive during the last of those turns, just before the call with this number starts. The
+	// first is 1, and a program's calls count too. The turn's remaining writes are then refused.
+	BeforeCall  int    `yaml:"before_call"`
 	Input       string `yaml:"input"`
 	Attachments []Part `yaml:"attachments" blank:"ok"`
 	// Untrusted is as in the case.

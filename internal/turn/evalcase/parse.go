@@ -73,6 +73,9 @@ func (c *Case) checkTask(found *document.Problems) {
 			found.Add(path+".after_turn", "after_turn must be at least %d; list the messages in the order in which they arrive", earliest)
 		}
 		earliest = max(earliest, message.AfterTurn)
+		if message.BeforeCall < 0 {
+			found.Add(path+".before_call", "before_call must be at least 1; omit it for a message that follows the turn's calls")
+		}
 		checkTyped(path+".typed", message.Input, message.Typed, found)
 		checkParts(path+".attachments", message.Attachments, found)
 		checkTime(path, message.Time, message.TimeZone, found)

@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -65,6 +66,8 @@ type recorder struct {
 	capacity int64
 	// defined holds the server and the name of each tool in the case.
 	defined map[[2]string]bool
+	// startedBefore is how many calls of the root's current turn had started when its first unread message arrived.
+	startedBefore int
 }
 
 func (r *recorder) note(text string) {
@@ -139,6 +142,9 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 				Time:        recordedTime(version, record),
 				TimeZone:    message.TimeZone,
 			})
+		}
+		if isRoot {
+			r.placeSteering(&log, record.Entry)
 		}
 		if err == nil {
 			err = log.Apply(record)
@@ -305,7 +311,7 @@ func (r *recorder) addCall(call *journal.Call, kinds toolkind.Set) {
 	switch {
 	case started == nil && !denied, kind.Eval == toolkind.Executed && started != nil && call.Approval == nil:
 		return
-	case finished.Outcome == journal.OutcomeRefused && finished.NewSession != "": // the call had started, but was not sent
+	case finished.Outcome == journal.OutcomeRefused && (finished.NewSession != "" || finished.Rule == stale.ByMessage): // it was not sent
 		return
 	case kind.Kind == toolkind.Connect: // the decision is about the server that the arguments name
 	case kind.Eval != toolkind.Recorded:

@@ -367,6 +367,8 @@ func TestEval_StopsTheWritesThatAMessageStopped(t *testing.T) {
 		wantContains(t, text, placement)
 		options := psych.Options{Model: psych.UseModel(harness.ScriptFollower{}), MCP: &psych.MCP{}, Approvals: approval.Rules{Selectors: []string{}}}
 		cases := load(t, strings.Replace(text, "expect:\n", fmt.Sprintf("expect:\n  - size(writes) == %v\n", during), 1))
-		checkTrials(t, eval.Suite{Options: options, Version: s.version}.Run(t.Context(), cases), "as recorded | pass")
+		if report := (eval.Suite{Options: options, Version: s.version}).Run(t.Context(), cases); report.Count(eval.Passed) != 1 {
+			t.Errorf("with a message during write %v:\n%s", during, report.Table())
+		}
 	}
 }
