@@ -248,8 +248,8 @@ func (s takenStep) approve(amends bool) {
 	s.world.do("ann", "POST /v1/runs/"+run.run+"/approve", body)
 }
 
-// approveTwice approves a call as a script does that sends no seen, and repeats its request after a timeout. The log notes only
-// one approval, so the checks fail if the repeat approves a later wait.
+// approveTwice approves a call. A moment later, a colleague's script approves it too, without seen. That must be rejected, even
+// if the call waits again by then.
 func (s takenStep) approveTwice() {
 	run, wait := s.wait()
 	if !wait.Exists() {
@@ -257,9 +257,14 @@ func (s takenStep) approveTwice() {
 	}
 	s.world.approved(cmp.Or(wait.Get("origin.call_id").Str, wait.Get("call_id").Str), wait.Get("arguments").Raw)
 	route := "POST /v1/runs/" + run.run + "/approve"
-	s.world.do("ann", route, fmt.Sprintf(`{"call_id":%s,"seen":%s}`, wait.Get("call_id").Raw, run.Get("seq").Raw))
+	callID := wait.Get("call_id").Raw
+	if s.world.do("ann", route, fmt.Sprintf(`{"call_id":%s,"seen":%s}`, callID, run.Get("seq").Raw)).status != http.StatusOK {
+		return
+	}
 	time.Sleep(walkQuiet)
-	s.world.do("ann", route, fmt.Sprintf(`{"call_id":%s}`, wait.Get("call_id").Raw))
+	if s.world.do("portal", route, fmt.Sprintf(`{"call_id":%s,"decided_by":"script"}`, callID)).status == http.StatusOK {
+		s.world.report("a second approval of %s without seen was accepted", callID)
+	}
 }
 
 // resume approves a call in AG-UI. It reports false unless the chat shows exactly one wait, which is of the given Run.
