@@ -55,3 +55,28 @@ func TestOIDC_ReadsTheUsersName(t *testing.T) {
 		}
 	}
 }
+
+func TestOIDC_RejectsAnUnverifiedAddressAsThePrincipal(t *testing.T) {
+	t.Parallel()
+	p := newProvider(t)
+	const address = "ann@acme.example"
+	const prefixed = "https://acme.example/email"
+	for _, c := range []struct {
+		principal string
+		claims    map[string]any
+		rejected  bool
+	}{
+		{"email", map[string]any{"email": address, "email_verified": false}, true},
+		{"email", map[string]any{"email": address, "email_verified": "false"}, true},
+		{prefixed, map[string]any{prefixed: address, prefixed + "_verified": false}, true},
+		{"email", map[string]any{"email": address, "email_verified": true}, false},
+		{"email", map[string]any{"email": address}, false},
+		{"sub", map[string]any{"email": address, "email_verified": false}, false},
+	} {
+		callers := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, Tenant: "org.id", Principal: c.principal})
+		_, err := callers.Authenticate(t.Context(), p.sign(t, jose.SigningKey{}, c.claims))
+		if isUnknown(err) != c.rejected || (err == nil) == c.rejected {
+			t.Errorf("the principal %s with %v: got %v, want rejected = %t", c.principal, c.claims, err, c.rejected)
+		}
+	}
+}

@@ -171,13 +171,22 @@ func TestOIDC_RateLimitsKeyFetches(t *testing.T) {
 	}
 }
 
-func TestOIDC_OnlyOperatorAndApproverHaveDefaultNames(t *testing.T) {
+func TestOIDC_NoRoleHasADefaultName(t *testing.T) {
 	p := newProvider(t)
-	token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": []string{"admin", "delegate", "metrics", "self_approver", "", "owners"}})
-	for name, want := range map[string]bool{"": false, "others": false, "owners": true} {
-		caller, err := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, AdminIs: name, DelegateIs: name, MetricsIs: name, SelfApproverIs: name}).Authenticate(t.Context(), token)
-		if err != nil || caller.Is(access.Admin) != want || caller.Is(access.Delegate) != want || caller.Is(access.Metrics) != want || caller.Is(access.SelfApprover) != want {
-			t.Errorf("AdminIs %q: got %v, %v", name, caller, err)
+	token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": []string{"operator", "approver", "admin", "delegate", "metrics", "self_approver", "", "owners"}})
+	for name, want := range map[string]int{"": 0, "others": 0, "owners": 6} {
+		caller, err := access.NewOIDC(access.OIDCOptions{
+			Issuer:         p.URL,
+			Audiences:      []string{"psych"},
+			OperatorIs:     name,
+			ApproverIs:     name,
+			AdminIs:        name,
+			DelegateIs:     name,
+			MetricsIs:      name,
+			SelfApproverIs: name,
+		}).Authenticate(t.Context(), token)
+		if err != nil || len(caller.Roles) != want {
+			t.Errorf("with the name %q for each role: got %v, %v; want %d roles", name, caller.Roles, err, want)
 		}
 	}
 }

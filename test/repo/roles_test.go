@@ -7,7 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// Readers copy the examples, and an unrelated group of theirs may have the default name of a role.
+// Readers copy the examples, and no one has a role that the example does not name.
 func TestDocs_OIDCExamplesNameTheirRoles(t *testing.T) {
 	hasField := func(example, name string) bool {
 		return regexp.MustCompile(`(?m)^[^#\n]*\b` + name + `:`).MatchString(example)

@@ -1,21 +1,22 @@
 package preflight
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/psych-systems/psych-go/config"
 )
 
-// RoleWarnings warns if http.oidc names the claim that holds the roles, but keeps the default name of the operator role.
-// Such a claim often lists a directory's groups, and an unrelated group may be called "operator".
+// RoleWarnings warns if http.oidc names the claim that holds the roles, but none of the roles. The claim then has no effect.
 func RoleWarnings(deployed config.Config) []string {
 	if deployed.HTTP == nil || deployed.HTTP.OIDC == nil {
 		return nil
 	}
 	provider := deployed.HTTP.OIDC
-	if provider.Roles == "" || provider.Operator != "" {
+	anyRole := cmp.Or(provider.Operator, provider.Approver, provider.SelfApprover, provider.Admin, provider.Delegate, provider.Metrics)
+	if provider.Roles == "" || anyRole != "" {
 		return nil
 	}
-	return []string{fmt.Sprintf(`anyone with the name "operator" in the claim %q can read every tenant's Runs; under http.oidc, add `+
-		`"operator: NAME" with the name of your operators' role or group, or "operator: operator" to keep this`, provider.Roles)}
+	return []string{fmt.Sprintf(`no one gets a role from the claim %q, because http.oidc names no role; under http.oidc, add `+
+		`a line such as "approver: NAME" or "operator: NAME" with the provider's name for that role or group`, provider.Roles)}
 }
