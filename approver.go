@@ -27,7 +27,7 @@ func (r *Runtime) AsApprover(scope Scope) Approver {
 	return Approver{r.newHandle(access.Caller{Scope: scope, Roles: []access.Role{access.Approver}})}
 }
 
-// Search lists the tenant's Runs that match filter, newest first. It ignores the filter's Tenant. The status
+// Search lists the tenant's Runs that match filter, newest first. It fails if filter names another tenant. The status
 // [journal.StatusSuspended] selects the Runs that wait for a decision.
 func (a Approver) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
 	filter, err := a.handle.visibleFilter(ctx, filter)

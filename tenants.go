@@ -35,11 +35,12 @@ import (
 // Tenant is one tenant's policy. The zero value permits everything except launchers.
 //
 // In a map of tenants, the entry "*" applies to every tenant without an entry of its own.
-// Entries are not merged. Patterns are exact names, or prefixes followed by "*".
+// Entries are not merged, so the others must set each field by which "*" restricts tenants, or name it in Lifts.
+// Patterns are exact names, or prefixes followed by "*".
 type Tenant struct {
 	// Servers reserves aliases: a Spec may use such an alias only for the given URL.
 	Servers map[string]string
-	// Allow lists patterns of permitted tools, by alias. Nil permits everything. Otherwise
+	// Allow lists patterns of permitted tools, by alias. Nil and {"*": {"*"}} permit everything. Otherwise
 	// a server without patterns is closed: it offers no tools and receives no request.
 	Allow map[string][]string
 	// DenyHosts narrows the process's egress for this tenant.
@@ -81,6 +82,9 @@ type Tenant struct {
 	// IdentityURLs lists the servers for which a Spec that the tenant's admin publishes may set [spec.Server.Identity].
 	// Nil permits none. It does not limit the operator's Specs.
 	IdentityURLs []string
+	// Lifts names the restrictions of the entry "*" that this tenant omits on purpose. It takes the names of the
+	// configuration file, such as "budget" or "allow".
+	Lifts []string
 }
 
 func compilePolicy(tenants map[string]Tenant) (*policy.Policy, error) {
@@ -147,6 +151,7 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 	}
 	r.admin.Registry.OnErasure = r.dropCached
 	r.planes.CheckErasure = r.admin.CheckErasure
+	r.planes.Approvals = r.approvals.Load
 	r.sources = &schedules.Sources{
 		Sync:          r.admin.Sync,
 		StoredToken:   r.admin.TokenCaller,

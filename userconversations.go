@@ -20,7 +20,7 @@ import (
 )
 
 // Conversations lists the user's conversations that match filter, the most recently continued first. It ignores the
-// filter's Tenant and Principal. For the next page, set Before to the LastRunID of the last entry.
+// filter's Principal, and fails if it names another tenant. For the next page, set Before to the LastRunID of the last entry.
 func (u User) Conversations(ctx context.Context, filter journal.Filter) ([]journal.Conversation, error) {
 	filter, err := u.handle.visibleFilter(ctx, filter)
 	if err != nil {

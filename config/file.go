@@ -152,6 +152,7 @@ func Parse(file string, data []byte) (Config, error) {
 	config.IdentityIssuer = in.IdentityIssuer
 	config.Timeouts = in.Timeouts
 	config.Tenants = in.Tenants
+	recordLifts(config.Tenants, source)
 	config.Approvals = in.Approvals
 	config.Catalogue = in.Catalogue
 	config.Rules = in.Rules

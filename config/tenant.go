@@ -18,7 +18,7 @@ import (
 type Tenant struct {
 	// Servers maps server aliases to URLs. A Spec of this tenant may use a listed alias only for that URL.
 	Servers map[string]string `yaml:"servers"`
-	// Allow lists patterns of permitted tools by server alias. If omitted, all tools are permitted. Otherwise
+	// Allow lists patterns of permitted tools by server alias. If it is omitted or {"*": ["*"]}, all tools are permitted. Otherwise
 	// a server that is unlisted or has an empty list cannot be used.
 	Allow map[string][]string `yaml:"allow,nonnull"`
 	// Egress further restricts outbound connections.
@@ -54,7 +54,13 @@ type Tenant struct {
 	// IdentityURLs lists the URLs of the MCP servers for which a Spec that the tenant's admin publishes may set identity. The
 	// default is none.
 	IdentityURLs []string `yaml:"identity_urls"`
+
+	lifts []string
 }
+
+// Lifts returns the value of psych.Tenant.Lifts for a tenant from [Parse]. It names fields that the file mentions, because
+// their values cannot tell "budget: {}" from an omitted budget.
+func (t Tenant) Lifts() []string { return t.lifts }
 
 // TenantApprovals holds the approval setting that a tenant may turn on for itself.
 type TenantApprovals struct {
@@ -99,6 +105,14 @@ func validateTenants(tenants map[string]Tenant, models map[string]Model, found *
 	}
 }
 
+// recordLifts sets the value of [Tenant.Lifts] for the tenants of a file.
+func recordLifts(tenants map[string]Tenant, source *document.Source) {
+	for name, tenant := range tenants {
+		tenant.lifts = policy.LiftsIn(func(path string) bool { return source.Has(document.Join("$.tenants", name) + "." + path) })
+		tenants[name] = tenant
+	}
+}
+
 func tenantNameProblem(name string) string {
 	if _, err := messages.NewScope(name, ""); err != nil || strings.TrimSpace(name) != name {
 		return "must be a name without control characters and without surrounding spaces"
@@ -119,7 +133,9 @@ func (t Tenant) validate(path string, found *document.Problems) {
 	}
 	for alias, patterns := range t.Allow {
 		at := document.Join(path+".allow", alias)
-		validateAlias(at, alias, found)
+		if !policy.AllowsAll(t.Allow) {
+			validateAlias(at, alias, found)
+		}
 		for i, pattern := range patterns {
 			if !narrow.ValidPattern(pattern) {
 				found.Add(document.Index(at, i), "the pattern %.80q must be a tool name, or a prefix followed by \"*\"", pattern)

@@ -25,7 +25,15 @@ func putTenant(c admin.Client, r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	tenant, err := c.PutTenant(r.Context(), r.managedTenant(), policy, r.etag())
+	put := c.PutTenant
+	switch r.URL.Query().Get("restore") {
+	case "true":
+		put = c.RestoreTenant
+	case "false", "":
+	default:
+		return response{}, invalid("restore must be true or false")
+	}
+	tenant, err := put(r.Context(), r.managedTenant(), policy, r.etag())
 	return r.stored(tenant, tenant.Meta), err
 }
 

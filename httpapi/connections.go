@@ -17,13 +17,27 @@ func (r request) restrict(tenant, principal string) (string, string) {
 	return agentrun.Restrict(r.caller, tenant, principal)
 }
 
+// queriedOwners returns the query's tenant and principal, restricted to what the caller may see. It fails if the query
+// names a tenant that the caller may not list.
+func (r request) queriedOwners() (messages.Scope, error) {
+	query := r.URL.Query()
+	if err := agentrun.CheckTenantFilter(r.caller, query.Get("tenant")); err != nil {
+		return messages.Scope{}, err
+	}
+	tenant, principal := r.restrict(query.Get("tenant"), query.Get("principal"))
+	return messages.Scope{Tenant: tenant, Principal: principal}, nil
+}
+
 func (a *API) listConnections(r request) (response, error) {
-	tenant, principal := r.restrict(r.URL.Query().Get("tenant"), r.URL.Query().Get("principal"))
-	connections, err := a.Runtime.Connections(r.Context(), tenant)
+	owners, err := r.queriedOwners()
+	if err != nil {
+		return response{}, err
+	}
+	connections, err := a.Runtime.Connections(r.Context(), owners.Tenant)
 	mask := a.urlMask(r)
 	visible := []report.Connection{}
 	for _, connection := range connections {
-		if r.caller.Sees(connection.Scope) && (principal == "" || principal == connection.Scope.Principal) {
+		if r.caller.Sees(connection.Scope) && (owners.Principal == "" || owners.Principal == connection.Scope.Principal) {
 			visible = append(visible, mask.connection(report.ConnectionOf(connection)))
 		}
 	}

@@ -38,7 +38,7 @@ func TestFeedback_IsOnePerUserAndFindsItsRun(t *testing.T) {
 		{"cho", "GET", "/v1/stats?group_by=version", nil, 200, "groups.#.[version,runs,turns,feedback.negative]", `[["` + version + `",2,2,1]]`},
 		{"cho", "GET", "/v1/stats?group_by=principal", nil, 200, "groups.#.principal", `["ann","bob"]`},
 		{"bob", "GET", "/v1/stats?group_by=principal&principal=ann", nil, 200, "groups.#.principal", `["bob"]`},
-		{"eve", "GET", "/v1/stats?group_by=version&tenant=acme", nil, 200, "groups", `[]`},
+		{"eve", "GET", "/v1/stats?group_by=version&tenant=acme", nil, 403, "", ""},
 		{"cho", "GET", "/v1/stats?group_by=day", nil, 400, "", ""},
 		{"cho", "GET", "/v1/stats?group_by=version&step=1h", nil, 400, "", ""},
 		{"ann", "DELETE", route, nil, 200, "", ""},

@@ -13,14 +13,12 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// grantOwners returns the Scope of the stored grants that match the query and that the caller may see.
-func grantOwners(r request) messages.Scope {
-	tenant, principal := r.restrict(r.URL.Query().Get("tenant"), r.URL.Query().Get("principal"))
-	return messages.Scope{Tenant: tenant, Principal: principal}
-}
-
 func (a *API) listGrants(r request) (response, error) {
-	grants, err := a.Runtime.Grants(r.Context(), grantOwners(r))
+	owners, err := r.queriedOwners()
+	if err != nil {
+		return response{}, err
+	}
+	grants, err := a.Runtime.Grants(r.Context(), owners)
 	mask := a.urlMask(r)
 	listed := make([]report.StoredGrant, len(grants))
 	for i, grant := range grants {
@@ -74,10 +72,13 @@ func (a *API) disconnectGrant(r request) (response, error) {
 	return response{body: map[string]int{"closed": closed}}, err
 }
 
-// findGrant looks up a grant among those of [grantOwners]. An ID does not reveal its owner, so the grants must be read
+// findGrant looks up a grant among those of [request.queriedOwners]. An ID does not reveal its owner, so the grants must be read
 // one by one. An approver or operator may see thousands, so findGrant reads the caller's own first.
 func (a *API) findGrant(r request, id string) (psych.StoredGrant, error) {
-	visible := grantOwners(r)
+	visible, err := r.queriedOwners()
+	if err != nil {
+		return psych.StoredGrant{}, err
+	}
 	likely := messages.Scope{
 		Tenant:    cmp.Or(visible.Tenant, r.caller.Scope.Tenant),
 		Principal: cmp.Or(visible.Principal, r.caller.Scope.Principal),

@@ -134,9 +134,12 @@ func TestConversations_SearchCoversOwnTitlesAndFirstMessages(t *testing.T) {
 			t.Errorf("%+v: got %d with %q", one, got.status, ids)
 		}
 	}
-	for _, more := range []string{"&principal=ann", "&tenant=globex", "&thread=a", "&search=b", "%00", "%ff"} {
+	for _, more := range []string{"&principal=ann", "&thread=a", "&search=b", "%00", "%ff"} {
 		if got := s.do("cho", "GET", "/v1/conversations?search=a"+more, nil); got.status != http.StatusBadRequest {
 			t.Errorf("%s: got %d %s", more, got.status, got.Raw)
 		}
+	}
+	if got := s.do("root", "GET", "/v1/conversations?search=a&tenant=globex", nil); got.status != http.StatusBadRequest {
+		t.Errorf("an operator searches another tenant: got %d %s", got.status, got.Raw)
 	}
 }

@@ -23,6 +23,7 @@ func TestPutTenant_RejectsWhatAnOlderProcessCannotRead(t *testing.T) {
 	total := func(of string) object {
 		return rule("total", object{"of": of, "max": 5, "per": "tenant", "period": "day"})
 	}
+	const allowsAll = `allow: {"*": ["*"]}`
 	tenants := 0
 	// The commits of releases 0.6.0 to 0.8.0 name the release before them.
 	for column, owner := range []string{"a_v0.5.0+dev_s", "a_v0.6.0+dev_s", "a_v0.7.0+dev_s"} {
@@ -36,6 +37,8 @@ func TestPutTenant_RejectsWhatAnOlderProcessCannotRead(t *testing.T) {
 			{object{"approvals": object{"by_other": false}}, [3]string{"approvals, approvals.by_other", "approvals, approvals.by_other"}},
 			{rule("when", "args.amounts.sum() > 5"), [3]string{"sum()", "sum()"}},
 			{total("args.amounts.sum()"), [3]string{"rules.*.total, sum()", "sum()"}},
+			{object{"allow": object{"*": []string{"*"}}}, [3]string{allowsAll, allowsAll, allowsAll}},
+			{object{"allow": object{"crm": []string{"*"}}}, [3]string{}},
 			{total("args.amount"), [3]string{"rules.*.total"}},
 			{rule("when", "size(unknown) > 0"), [3]string{"unknown"}},
 			{object{"budget": object{"per_user": object{"daily": object{"max_tokens": 5}}}}, [3]string{"budget.per_user"}},

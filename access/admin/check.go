@@ -22,7 +22,8 @@ func (c Client) CheckSpec(ctx context.Context, tenant string, version spec.Versi
 	return err
 }
 
-// CheckTenant returns the error or the warnings of [Client.PutTenant], apart from those about the ETag. It stores nothing.
+// CheckTenant returns the error or the warnings of [Client.PutTenant], apart from those about the ETag and about a deleted
+// tenant's data. It stores nothing.
 func (c Client) CheckTenant(ctx context.Context, name string, policy []byte) (warnings []string, err error) {
 	if err := c.CheckWrite(name); err != nil {
 		return nil, err

@@ -71,6 +71,8 @@ type Client struct {
 	data      *lifecycle.Manager
 	caller    access.Caller
 	fileSpecs map[string]spec.Version
+	// keepsTenantSpecs is set by [Client.KeepingTenantSpecs].
+	keepsTenantSpecs bool
 }
 
 // New is called by package psych. Use psych.Runtime.Admin instead.
@@ -90,6 +92,13 @@ func (c Client) As(caller access.Caller) Client {
 // WithSpecs returns a client that treats the Specs published from files as read-only.
 func (c Client) WithSpecs(files map[string]spec.Version) Client {
 	c.fileSpecs = files
+	return c
+}
+
+// KeepingTenantSpecs returns a client that fails with [ErrConflict] instead of publishing a Spec for [Platform] that would
+// replace tenants' own Specs of that name. Use it if Platform is only a default, which the user has not chosen.
+func (c Client) KeepingTenantSpecs() Client {
+	c.keepsTenantSpecs = true
 	return c
 }
 

@@ -35,13 +35,8 @@ func (c Client) SpecReach(ctx context.Context, tenant, name string) (Reach, erro
 	if tenant == Platform {
 		candidates = policy.Names()
 		reach.Unlisted = policy.CheckSpec(Platform, name) == nil
-		for _, own := range c.host.ListAll(registry.KindSpec) {
-			if own.Name == name && own.Tenant != Platform && policy.CheckSpec(own.Tenant, name) == nil {
-				reach.Replaces = append(reach.Replaces, own.Tenant)
-			}
-		}
-		slices.Sort(reach.Replaces)
-		reach.Replaces = reach.Replaces[:min(len(reach.Replaces), maxReached)]
+		owners := c.ownersOf(name)
+		reach.Replaces = append(reach.Replaces, owners[:min(len(owners), maxReached)]...)
 	} else if c.findSpec(Platform, name).Name != "" {
 		return reach, nil // the platform's Spec takes precedence
 	}
@@ -54,4 +49,32 @@ func (c Client) SpecReach(ctx context.Context, tenant, name string) (Reach, erro
 		}
 	}
 	return reach, nil
+}
+
+// ownersOf returns the sorted tenants that have their own Spec with a name, and may use that name.
+func (c Client) ownersOf(name string) []string {
+	policy := c.host.Planes.Policy()
+	var owners []string
+	for _, own := range c.host.ListAll(registry.KindSpec) {
+		if own.Name == name && own.Tenant != Platform && policy.CheckSpec(own.Tenant, name) == nil {
+			owners = append(owners, own.Tenant)
+		}
+	}
+	slices.Sort(owners)
+	return owners
+}
+
+// checkKeepsTenantSpecs enforces [Client.KeepingTenantSpecs]. An operator who edits one tenant's Spec and forgets to name
+// the tenant would give all tenants that copy, and its servers would get their secrets. If the platform already has
+// the name, the tenants' own Specs are not in use, and so nothing is replaced.
+func (c Client) checkKeepsTenantSpecs(tenant, name string) error {
+	if !c.keepsTenantSpecs || tenant != Platform || c.findSpec(Platform, name).Name != "" {
+		return nil
+	}
+	owners := c.ownersOf(name)
+	if len(owners) == 0 {
+		return nil
+	}
+	return conflict("no tenant is named, so this would replace the Spec %q of every tenant that has its own, such as %q; "+
+		"name the tenant with tenant=NAME (--tenant NAME), or replace them all with tenant=* (--tenant '*')", name, owners[0])
 }

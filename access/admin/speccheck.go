@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
@@ -41,7 +42,7 @@ func (c Client) checkSpec(tenant string, version spec.Version) (markers []journa
 			return nil, err
 		}
 	}
-	return markers, cmp.Or(checkTree(definition, c.checkReferences), c.host.Register(version))
+	return markers, cmp.Or(checkTree(definition, c.checkReferences), c.host.Register(version), c.checkKeepsTenantSpecs(tenant, definition.Name))
 }
 
 // checkTree applies check to a Spec and to those of all its sub-agents, as they are written. That includes the parts
@@ -88,18 +89,32 @@ func (c Client) checkSpecPolicy(tenant string, definition spec.Spec) error {
 // tenantAuthor holds what the checks of a Spec and of all its sub-agents share.
 type tenantAuthor struct {
 	// own holds the names of the secrets that the tenant's admin has stored.
-	own    map[string]bool
-	exempt policy.Exemptions
+	own map[string]bool
+	// operators holds the names of the secrets that an operator has stored. A name can be in both sets, for different principals.
+	operators map[string]bool
+	// sharedAliases returns the result of [Client.sharedAliases], which it computes on first use.
+	sharedAliases func() map[string][]string
+	exempt        policy.Exemptions
 	// marked holds the keys of the markers so far.
 	marked map[journal.ResourceKey]bool
 }
 
 func (c Client) authorOf(tenant string) tenantAuthor {
-	own := map[string]bool{}
-	for _, entry := range c.host.List(registry.KindSecret, tenant) {
-		own[entry.Name] = own[entry.Name] || entry.Secret.ByTenant
+	author := tenantAuthor{
+		own:           map[string]bool{},
+		operators:     map[string]bool{},
+		sharedAliases: sync.OnceValue(func() map[string][]string { return c.sharedAliases(tenant) }),
+		exempt:        c.host.Planes.Policy().Exemptions(c.host.Approvals(), tenant),
+		marked:        map[journal.ResourceKey]bool{},
 	}
-	return tenantAuthor{own, c.host.Planes.Policy().Exemptions(c.host.Approvals(), tenant), map[journal.ResourceKey]bool{}}
+	for _, entry := range c.host.List(registry.KindSecret, tenant) {
+		if entry.Secret.ByTenant {
+			author.own[entry.Name] = true
+		} else {
+			author.operators[entry.Name] = true
+		}
+	}
+	return author
 }
 
 // checkTenantAuthor applies the additional restrictions for a Spec whose publisher is not an operator. It
@@ -145,6 +160,9 @@ func (c Client) checkTenantAuthor(tenant string, author tenantAuthor, definition
 				author.marked[marker.ResourceKey] = true
 				markers = append(markers, marker)
 			}
+		}
+		if err := c.checkLentAlias(author, server, use); err != nil {
+			return nil, inField(definition.ServerField(i)+".name", err)
 		}
 	}
 	return markers, nil

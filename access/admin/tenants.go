@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -75,8 +77,21 @@ func tenantOf(entry *registry.Entry) Tenant {
 
 // PutTenant creates a tenant or replaces its whole policy, which is YAML or JSON. Without the
 // operator role, the caller can only narrow an existing policy. It fails with [ErrConflict] while a process of an
-// older release that could not read the policy shares the store.
+// older release that could not read the policy shares the store, and for a deleted tenant whose data remains.
+//
+// A policy inherits nothing from that of [Platform], so it must mention each field by which that one restricts tenants.
+// It may omit a field that the tenant's current policy omits too.
 func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag string) (Tenant, error) {
+	return c.putTenant(ctx, name, policy, etag, false)
+}
+
+// RestoreTenant is like [Client.PutTenant], but also accepts a deleted tenant whose data remains. Whoever then signs in to
+// the tenant gets the conversations, logins, memory and schedules of their principal.
+func (c Client) RestoreTenant(ctx context.Context, name string, policy []byte, etag string) (Tenant, error) {
+	return c.putTenant(ctx, name, policy, etag, true)
+}
+
+func (c Client) putTenant(ctx context.Context, name string, policy []byte, etag string, restore bool) (Tenant, error) {
 	if err := c.CheckWrite(name); err != nil {
 		return Tenant{}, err
 	}
@@ -93,6 +108,11 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 		if err != nil {
 			return nil, err
 		}
+		if !restore {
+			if err := c.checkNoDataRemains(ctx, name); err != nil {
+				return nil, err
+			}
+		}
 		var before []byte
 		if old := c.host.Get(key); old != nil {
 			before = old.Data
@@ -106,6 +126,24 @@ func (c Client) PutTenant(ctx context.Context, name string, policy []byte, etag 
 	tenant := tenantOf(entry)
 	tenant.Warnings = c.ruleWarnings(name, settings)
 	return tenant, nil
+}
+
+// checkNoDataRemains fails for a deleted tenant that still has data, which a new customer with the same name would get.
+// A tenant that has only used the policy of [Platform] so far keeps its data when it gets its own.
+func (c Client) checkNoDataRemains(ctx context.Context, name string) error {
+	isDeleted := c.host.Get(tenantKey(name)) == nil && c.host.Planes.Policy().Knows(name)
+	if !isDeleted {
+		return nil
+	}
+	remains, err := c.data.HasData(ctx, name)
+	if err != nil {
+		return failure.New(failure.KindBusy, "cannot check whether data of the deleted tenant remains; try again later", err)
+	}
+	if remains {
+		return conflictWith(errcode.NameTaken, "tenant %q was deleted, but its conversations, logins, memory or schedules remain; "+
+			"choose another name for a new customer, or give the data back to the same customer with restore=true (--restore)", name)
+	}
+	return nil
 }
 
 // describePolicyChange returns the detail of an audit record, such as "approvals; widened: approvals.by_other is now off".
@@ -160,7 +198,20 @@ func (c Client) checkPolicyChange(name string, settings policy.Tenant, data []by
 	if changes := slices.Concat(escalations.Widened, escalations.Other); len(changes) > 0 && !c.isOperator() {
 		return nil, denied("widening a policy also needs the operator role: %s", strings.Join(changes, "; "))
 	}
-	return escalations.Widened, nil
+	return escalations.Widened, current.CheckOmissions(name, settings, c.storedSettings(name))
+}
+
+// storedSettings returns a tenant's stored policy, or nil if it has none that this release can read.
+func (c Client) storedSettings(name string) *policy.Tenant {
+	entry := c.host.Get(tenantKey(name))
+	if entry == nil {
+		return nil
+	}
+	settings, err := registry.DecodeTenant(entry.Data)
+	if err != nil {
+		return nil
+	}
+	return &settings
 }
 
 // ruleWarnings describes the rules of a tenant's policy that can never apply.
@@ -184,7 +235,7 @@ func (c Client) publishedFor(tenant string) (versions []spec.Version) {
 }
 
 // DeleteTenant deletes a tenant's stored policy, Specs, secrets and tokens, and keeps its Runs and
-// grants. The tenant is denied until it has a policy again. The caller needs the operator role.
+// grants. The tenant is denied until [Client.RestoreTenant]. The caller needs the operator role.
 func (c Client) DeleteTenant(ctx context.Context, name, etag string) error {
 	if err := c.checkRemoval(name); err != nil {
 		return err

@@ -75,7 +75,7 @@ func storeCounter(p *process, binary string, peers *peers) (kept counter) {
 		_, err := as.request("PUT", path, body)
 		check(p.t, err)
 	}
-	put(operator, "tenants/wayne", fmt.Sprintf(`{"identity_urls": ["%s/tickets"]}`, peers.origin))
+	put(operator, "tenants/wayne", fmt.Sprintf(`{"identity_urls": ["%[1]s/tickets"], "servers": {"tickets": "%[1]s/tickets"}}`, peers.origin))
 	kept.Token = operator.post("tenants/wayne/tokens", `{"principal": "walt", "roles": ["admin"]}`).Get("token").Str
 	user := p.as(kept.Token)
 	put(user, "specs/stored", counterSpec("stored", peers))

@@ -162,8 +162,10 @@ func TestIdentity_NeedsTheOperatorsPermission(t *testing.T) {
 	if calls := shop.Requests("tools/call"); len(calls) != 1 || claimsOf(calls[0].Token()).Get("sub").Str != operator {
 		t.Errorf("the operator's draft made the calls %v", calls)
 	}
-	d.request(http.StatusCreated, operator, "PUT /v1/tenants/acme", `{"identity_urls":["`+shop.URL()+`"]}`, create...)
-	wantDenial(admin, "PUT /v1/specs/desk", shopSpec("desk", shop.URL()+"/other"), "identity_urls", create...)
+	policy := fmt.Sprintf(`{"identity_urls":[%[1]q],"servers":{"shop":%[1]q,"other":"%[1]s/other"}}`, shop.URL())
+	d.request(http.StatusCreated, operator, "PUT /v1/tenants/acme", policy, create...)
+	unlisted := strings.Replace(shopSpec("desk", shop.URL()+"/other"), `"shop"`, `"other"`, 1)
+	wantDenial(admin, "PUT /v1/specs/desk", unlisted, "identity_urls", create...)
 	d.request(http.StatusCreated, admin, "PUT /v1/specs/desk", direct, create...)
 }
 

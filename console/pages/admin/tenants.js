@@ -1,11 +1,11 @@
 // Tenants and their policies.
-import { path, request } from "../api.js";
+import { APIError, get, path, query, request } from "../api.js";
 import { CodeEditor, useCheck } from "../editor/editor.js";
-import { refresh } from "../hooks.js";
+import { refresh, useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { link } from "../router.js";
 import { DialogButton, Form, confirmButton, field, notify, valueOf } from "../ui/controls.js";
-import { Page, empty, icon, table } from "../ui/layout.js";
+import { Page, empty, icon, loaded, table } from "../ui/layout.js";
 import { facts, text } from "../ui/text.js";
 import { ifMatch, isPlatformAdmin, isWritable, remove, source, toYAML, updated, useList, yamlBlock } from "./shared.js";
 
@@ -17,28 +17,53 @@ specs: ["*"]
 const route = (name) => path`/tenants/${name}`;
 
 /** @type {(item?: Tenant) => (close: () => void) => Children} */
-const editor = (item) => (close) => h(PolicyEditor, { item, close });
+const editor = (item) => (close) => (item ? h(PolicyEditor, { item, initial: toYAML(item.policy), close }) : h(NewPolicy, { close }));
+
+/**
+ * A policy inherits nothing from that of the tenant "*", so a new one starts as a copy of it.
+ * @param {{close: () => void}} props
+ */
+function NewPolicy({ close }) {
+  /** @type {Query<{tenants: Tenant[]}>} */
+  const firstPage = useQuery((signal) => get("/tenants" + query({ limit: 50 }), signal), []);
+  return loaded(firstPage, ({ tenants }) => {
+    const unlisted = tenants.find(({ name }) => name === "*");
+    const initial = unlisted ? "# A copy of the policy of all other tenants.\n" + toYAML(unlisted.policy) : template;
+    return h(PolicyEditor, { initial, close });
+  });
+}
 
 /**
  * Creates a policy, or edits one as it was when the editor opened. The API rejects the write if it has changed since.
- * @param {{item?: Tenant, close: () => void}} props
+ * @param {{item?: Tenant, initial: string, close: () => void}} props
  */
 function PolicyEditor(props) {
-  const [{ item, close }] = useState(props);
+  const [{ item, initial, close }] = useState(props);
   const [name, setName] = useState(item?.name ?? "");
-  const [body, setBody] = useState(item ? toYAML(item.policy) : template);
+  const [body, setBody] = useState(initial);
+  const [deletedName, setDeletedName] = useState("");
   const verdict = useCheck(route(name.trim() || "unnamed") + "/check", body);
   return h(Form, {
     label: "Save",
-    async submit() {
-      await request("PUT", route(name), { body, headers: { "Content-Type": "application/yaml", ...ifMatch(item) } }).finally(refresh);
+    async submit({ restore }) {
+      try {
+        await request("PUT", route(name) + query({ restore }), { body, headers: { "Content-Type": "application/yaml", ...ifMatch(item) } });
+      } catch (error) {
+        if (!(error instanceof APIError) || error.code !== "name_taken") throw error;
+        setDeletedName(name);
+        throw new Error("A deleted tenant had this name, and its data remains. Choose another name for a new customer, or restore the tenant.", { cause: error });
+      } finally {
+        refresh();
+      }
       notify(`Saved ${name}.`);
       close();
     },
   },
   !item && field("Name", h("input", { name: "name", required: true, autocomplete: "off", onInput: (/** @type {Event} */ event) => setName(valueOf(event)) })),
   h(CodeEditor, { label: "Policy", value: body, onChange: setBody, schema: "policy", verdict }),
-  h("p", { class: "muted" }, "YAML or JSON, with the fields of a tenant in the configuration file. Ctrl+Space suggests them."));
+  h("p", { class: "muted" }, "YAML or JSON, with the fields of a tenant in the configuration file. Ctrl+Space suggests them."),
+  name !== "" && name === deletedName && h("label", { class: "check" }, h("input", { type: "checkbox", name: "restore", value: "true" }),
+    "Restore the deleted tenant, with its conversations, logins, memory and schedules"));
 }
 
 /** @param {ViewProps} props */

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -46,6 +47,15 @@ func (s Service) FindRun(ctx context.Context, id string) (journal.Summary, error
 	return found[0], nil
 }
 
+// CheckTenantFilter fails if a query names a tenant whose data the caller may not list. [Restrict] alone would return the
+// caller's own data, which the caller could mistake for that tenant's.
+func CheckTenantFilter(caller access.Caller, tenant string) error {
+	if tenant == "" || tenant == caller.Scope.Tenant || caller.Is(access.Operator) {
+		return nil
+	}
+	return failure.New(failure.KindAccessDenied, "only an operator may list the data of another tenant; omit the filter on the tenant", nil)
+}
+
 // Restrict narrows the tenant and the principal of a query to those that a caller may see. An empty name matches all.
 func Restrict(caller access.Caller, tenant, principal string) (string, string) {
 	if caller.Is(access.Operator) {
@@ -58,8 +68,11 @@ func Restrict(caller access.Caller, tenant, principal string) (string, string) {
 }
 
 // VisibleFilter narrows a search to the Runs that the caller may see. It fails as [Service.FindRun] does if the search
-// continues from a Run that the caller may not see.
+// continues from a Run that the caller may not see, and as [CheckTenantFilter] does.
 func (s Service) VisibleFilter(ctx context.Context, filter journal.Filter) (journal.Filter, error) {
+	if err := CheckTenantFilter(s.Caller, filter.Tenant); err != nil {
+		return filter, err
+	}
 	filter.Tenant, filter.Principal = Restrict(s.Caller, filter.Tenant, filter.Principal)
 	if filter.Before == "" {
 		return filter, nil

@@ -7,15 +7,20 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/app/preflight"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/net/proxyenv"
 	"github.com/psych-systems/psych-go/spec"
 )
+
+// policyCheckTimeout limits the wait for the stored policies.
+const policyCheckTimeout = 10 * time.Second
 
 type diagnosis struct {
 	OK bool `json:"ok"`
@@ -23,8 +28,8 @@ type diagnosis struct {
 	Host []diagnosisStep `json:"host,omitempty"`
 	// Network warns if the environment names a proxy that the configuration does not.
 	Network []diagnosisStep `json:"network,omitempty"`
-	// Store describes the replication and encoding of a PostgreSQL store, an unfinished upgrade, and the keys of stored
-	// values. It may warn, but never fails.
+	// Store describes the replication and encoding of a PostgreSQL store, an unfinished upgrade, the keys of stored
+	// values, and the policies that omit restrictions. It may warn, but never fails.
 	Store []diagnosisStep `json:"store,omitempty"`
 	// Sandbox lists the steps of a sandbox check, up to the first that failed.
 	Sandbox []diagnosisStep `json:"sandbox,omitempty"`
@@ -47,7 +52,8 @@ func (p *program) doctorCommand() *cobra.Command {
 bubblewrap, Python, namespaces and a system call filter. The last step runs a program.
 With a PostgreSQL store, also report whether its replication is synchronous, and warn unless
 its encoding is UTF8. Also count the stored secrets and token records that need a former
-or a missing key, and report an unfinished upgrade.
+or a missing key, report an unfinished upgrade, and list the restrictions of the
+tenant "*" that other tenants' policies lift by omitting them.
 
 With --model, check a model endpoint instead: the model must call a tool and then
 repeat its result. A long prompt then shows whether the server truncates its input.
@@ -103,10 +109,25 @@ func (p *program) doctor(ctx context.Context) error {
 	if text := d.DescribeKeys(ctx); text != "" {
 		found.Store = append(found.Store, diagnosisStep{"token key", true, text})
 	}
+	found.Store = append(found.Store, describePolicies(ctx, d)...)
 	for _, finding := range d.Sandbox().Findings(ctx) {
 		found.Sandbox = append(found.Sandbox, diagnosisStep{finding.What, !finding.Missing, finding.Text})
 	}
 	return p.reportDiagnosis(found, "missing")
+}
+
+// describePolicies returns a warning for each tenant whose policy omits a restriction of the tenant "*".
+func describePolicies(ctx context.Context, d *deployment.Deployment) (steps []diagnosisStep) {
+	ctx, cancel := context.WithTimeout(ctx, policyCheckTimeout)
+	defer cancel()
+	lifted, err := preflight.LiftedRestrictions(ctx, d)
+	if err != nil {
+		return []diagnosisStep{{"policies", true, "warning: cannot check the policies: " + err.Error()}}
+	}
+	for _, text := range lifted {
+		steps = append(steps, diagnosisStep{"policies", true, "warning: " + text})
+	}
+	return steps
 }
 
 func describeHost(host deployment.Host) (steps []diagnosisStep) {

@@ -186,6 +186,15 @@ func (h Host) Check(ctx context.Context) error {
 	return runtime.Close(ctx)
 }
 
+// Policy returns the policies of the tenants in the configuration, without the stored ones.
+func (d *Deployment) Policy() (*policy.Policy, error) {
+	settings := map[string]policy.Tenant{}
+	for name, tenant := range d.Options().Tenants {
+		settings[name] = policy.Tenant(tenant)
+	}
+	return policy.New(settings)
+}
+
 // Gate returns the rules that a runtime with this configuration and store would apply to each tenant's calls. It
 // reads the stored policies once, and needs no secrets.
 func (d *Deployment) Gate(ctx context.Context, store journal.Store, logger *zap.Logger) (func(tenant string) gate.Rules, error) {
@@ -193,11 +202,7 @@ func (d *Deployment) Gate(ctx context.Context, store journal.Store, logger *zap.
 	if err != nil {
 		return nil, err
 	}
-	settings := map[string]policy.Tenant{}
-	for name, tenant := range d.Options().Tenants {
-		settings[name] = policy.Tenant(tenant)
-	}
-	tenants, err := policy.New(settings)
+	tenants, err := d.Policy()
 	if err != nil {
 		return nil, err
 	}

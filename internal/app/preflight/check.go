@@ -155,6 +155,9 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	for _, file := range d.Files() {
 		c.visit(file)
 	}
+	if _, err := d.Policy(); err != nil {
+		return nil, d.Errorf("%v", err)
+	}
 	c.Warnings = append(c.Warnings, d.SecretWarnings()...)
 	// The author of a Spec need not have the deployment's tokens file or model keys.
 	if err := c.checkSecrets(d); err != nil || c.onlySpecs() {

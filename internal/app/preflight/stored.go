@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
+	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -34,6 +35,42 @@ func (c *checker) checkStore(ctx context.Context, d *deployment.Deployment, conn
 		c.warn("the stored policies were not checked: %v", err)
 	}
 	return found
+}
+
+// LiftedRestrictions describes each policy that lifts a restriction of the tenant "*" by omitting it. Such a policy was
+// stored before the restriction or by an earlier release, or it is in the file while "*" is in the store.
+func LiftedRestrictions(ctx context.Context, d *deployment.Deployment) ([]string, error) {
+	configured, err := d.Policy()
+	if err != nil {
+		return nil, err
+	}
+	found, err := readStored(ctx, d, true)
+	if old, ok := errors.AsType[*schemaversion.TooOld](err); ok && old.Stored == 0 {
+		return nil, nil // the database has no tables yet
+	}
+	if err != nil {
+		return nil, err
+	}
+	update := configured.Update(false)
+	tenants := map[string]policy.Tenant{}
+	for name, data := range found.policies {
+		// A tenant whose policy cannot be read is denied, so that policy lifts nothing.
+		settings, err := registry.DecodeTenant(data)
+		if err == nil && update.Set(name, settings, func(string, error) {}) == nil {
+			tenants[name] = settings
+		}
+	}
+	for name, tenant := range d.Options().Tenants {
+		tenants[name] = policy.Tenant(tenant)
+	}
+	current := update.Policy()
+	var lifted []string
+	for _, name := range keys(tenants) {
+		if omissions := current.Omissions(name, tenants[name]); len(omissions) > 0 {
+			lifted = append(lifted, policy.DescribeOmissions(name, omissions))
+		}
+	}
+	return lifted, nil
 }
 
 // readStored reads an existing SQLite store. It reads PostgreSQL only if connect is set, because that needs the network.

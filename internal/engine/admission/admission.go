@@ -30,6 +30,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // Admitter checks each request for a new Run and stores the Run's first record. A runtime has one. It is safe for
@@ -49,6 +50,9 @@ type Admitter struct {
 	Capabilities *scheduler.Capabilities
 	// Gate returns the rules for a tenant's calls.
 	Gate func(tenant string) gate.Rules
+	// CheckAgentNames fails if a tenant's admin has published a Version with a sub-agent whose name is exempt from approval.
+	// It may be nil if there are no stored Specs.
+	CheckAgentNames func(ctx context.Context, tenant string, version spec.Version) error
 	// Models holds the runtime's model endpoints by name. The default endpoint has the empty name.
 	Models map[string]model.Port
 	// HistoryLimit is the maximum size, in bytes, of a conversation that a Run continues.

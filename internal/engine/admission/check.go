@@ -124,6 +124,11 @@ func (a *Admitter) checkLoadedPolicy(ctx context.Context, c *Checked) error {
 	if !c.usesModel() {
 		return nil
 	}
+	if c.Draft == nil && a.CheckAgentNames != nil { // the caller has just checked a draft's names
+		if err := a.CheckAgentNames(ctx, c.Scope.Tenant, c.Version); err != nil {
+			return err
+		}
+	}
 	return a.checkEndpoints(c)
 }
 

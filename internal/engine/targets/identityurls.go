@@ -33,7 +33,7 @@ func sourceOf(root *journal.RunStarted) specSource {
 }
 
 // TargetInSpec is like [Targets.Target] for a server of a published Version. It also applies the tenant's
-// identity_urls, if the Version is from the tenant's admin.
+// identity_urls and rejects an alias that is exempt from approval, if the Version is from the tenant's admin.
 func (t *Targets) TargetInSpec(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string) (*messages.Target, error) {
 	return t.targetFrom(ctx, scope, server, session, published(version))
 }
@@ -43,7 +43,7 @@ func (t *Targets) TargetInRun(ctx context.Context, started *journal.RunStarted, 
 	return t.targetFrom(ctx, started.Scope, server, session, func() (specSource, error) { return t.sourceOfRun(ctx, started) })
 }
 
-// CheckIdentity makes only the additional check of [Targets.TargetInSpec].
+// CheckIdentity makes only the check of identity_urls that [Targets.TargetInSpec] makes.
 func (t *Targets) CheckIdentity(ctx context.Context, tenant string, version spec.Version, server spec.Server) error {
 	_, err := t.checkIdentity(ctx, tenant, server, published(version))
 	return err
@@ -61,6 +61,10 @@ func (t *Targets) targetFrom(ctx context.Context, scope messages.Scope, server s
 	// An admin publishes the new address and then stores its key. So check after the key has been read: if it was the new
 	// one, this process also has the new Version.
 	if err := t.checkMoved(ctx, scope.Tenant, server, find); err != nil {
+		return nil, err
+	}
+	checkAlias := func(exempt policy.Exemptions) error { return exempt.CheckAlias(server.Name) }
+	if err := t.checkNotExempt(ctx, scope.Tenant, find, checkAlias); err != nil {
 		return nil, err
 	}
 	if target.IdentityListed, err = t.checkIdentity(ctx, scope.Tenant, server, find); err != nil {

@@ -161,17 +161,25 @@ func (m *Manager) deleteLeftovers(ctx context.Context) (err error) {
 		if _, pending := m.Registry.Erasure(scope); pending || ctx.Err() != nil {
 			continue
 		}
-		runs, runsErr := m.Store.Runs(ctx, journal.Query{Tenant: tenant, Limit: 1})
-		keys, keysErr := m.Tokens.List(ctx, ownerOf(scope))
-		files, filesErr := m.Features.Memory.MemoryFiles(ctx, journal.MemoryQuery{Scope: scope, WholeTenant: true, Limit: 1})
-		schedules, schedulesErr := m.Features.Schedules.Schedules(ctx, scope, "", 1)
-		failed = cmp.Or(failed, runsErr, keysErr, filesErr, schedulesErr, m.removeDirectories(scope), m.deleteTotalsBefore(ctx, scope, time.Time{}))
-		if len(runs)+len(keys)+len(files)+len(schedules) > 0 {
+		hasData, err := m.HasData(ctx, tenant)
+		failed = cmp.Or(failed, err, m.removeDirectories(scope), m.deleteTotalsBefore(ctx, scope, time.Time{}))
+		if hasData {
 			failed = cmp.Or(failed, m.Registry.StartErasure(ctx, registry.Process, scope, func() error { return nil }))
 		}
 		pace(0).pause(ctx, start)
 	}
 	return cmp.Or(failed, m.Features.Internal.CollectGarbage(ctx), m.Features.Internal.ClearLog(ctx))
+}
+
+// HasData reports whether a tenant has Runs, OAuth records, memory files or schedules. If it cannot read one kind, it
+// returns the error together with the result for the others.
+func (m *Manager) HasData(ctx context.Context, tenant string) (bool, error) {
+	scope := messages.Scope{Tenant: tenant}
+	runs, runsErr := m.Store.Runs(ctx, journal.Query{Tenant: tenant, Limit: 1})
+	keys, keysErr := m.Tokens.List(ctx, ownerOf(scope))
+	files, filesErr := m.Features.Memory.MemoryFiles(ctx, journal.MemoryQuery{Scope: scope, WholeTenant: true, Limit: 1})
+	schedules, schedulesErr := m.Features.Schedules.Schedules(ctx, scope, "", 1)
+	return len(runs)+len(keys)+len(files)+len(schedules) > 0, cmp.Or(runsErr, keysErr, filesErr, schedulesErr)
 }
 
 func (m *Manager) removeDirectories(scope messages.Scope) (err error) {

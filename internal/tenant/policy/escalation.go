@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // narrowable lists the fields of [Tenant] that a tenant's own admin may change. Each one either grants no
@@ -51,15 +53,31 @@ func (p *Policy) Escalations(process approval.Rules, tenant string, settings Ten
 	}
 	reserved := old.reservations()
 	exempt := old.exemptions(process)
+	isLent := old.lentAddresses()
 	for _, alias := range keysOf(now.servers) {
-		if address := now.servers[alias]; address != old.servers[alias] && reserved.find(address) != "" {
+		address := now.servers[alias]
+		isNew := address != old.servers[alias]
+		if isNew && reserved.find(address) != "" {
 			c.add("servers.%s adds an alias for a reserved URL", alias)
+		} else if isNew && isLent(address) {
+			c.add("servers.%s chooses the alias of a launcher, or of a URL in credentials or identity_urls", alias)
 		}
 		if exempt.CheckAlias(alias) != nil {
 			c.add("servers.%s reserves an alias whose tools the approval rules exempt", alias)
 		}
 	}
 	return Escalations{Widened: c, Other: operatorFieldChanges(old, now)}, nil
+}
+
+// lentAddresses returns a function that reports whether the tenant may reach an address with something that the operator
+// provides: a launcher, a secret or the users' identity. Only the operator chooses the alias of such a server.
+func (r *rules) lentAddresses() func(address string) bool {
+	urls := append(r.boundURLs(), r.identityURLs...)
+	slices.Sort(urls)
+	return func(address string) bool {
+		_, isLauncher := messages.LauncherOf(address)
+		return isLauncher || hasSorted(urls, address)
+	}
 }
 
 // operatorFieldChanges names each changed field that is not [narrowable].

@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/prefixset"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -24,6 +25,29 @@ type Exemptions struct {
 // Exemptions returns the exemptions that apply to a tenant, given the process's rules.
 func (p *Policy) Exemptions(process approval.Rules, tenant string) Exemptions {
 	return p.rulesOf(tenant).exemptions(process)
+}
+
+// cachedExemptions holds the exemptions of one tenant's rules under one state of the process's rules.
+type cachedExemptions struct {
+	process *gate.Settings
+	value   Exemptions
+}
+
+// Exemptions returns the exemptions that currently apply to a tenant. Every use of a server needs them, so they are cached.
+func (p *Planes) Exemptions(tenant string) Exemptions {
+	current := p.current.Load()
+	if p.Approvals == nil {
+		return current.Exemptions(approval.Rules{}, tenant)
+	}
+	process := p.Approvals()
+	r := current.rulesOf(tenant)
+	entry, _ := current.exemptions.Load(r)
+	if cached, ok := entry.(cachedExemptions); ok && cached.process == process {
+		return cached.value
+	}
+	value := r.exemptions(process.Source())
+	current.exemptions.Store(r, cachedExemptions{process, value})
+	return value
 }
 
 func (r *rules) exemptions(process approval.Rules) Exemptions {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -16,6 +17,8 @@ type Planes struct {
 	CheckErasure func(messages.Scope) error
 	// HostServers, if set before the first use, names the MCP servers that run in this process.
 	HostServers []string
+	// Approvals, if set before the first use, returns the current rules that apply to all tenants.
+	Approvals func() *gate.Settings
 
 	describe func(scope messages.Scope, alias string) string
 	current  atomic.Pointer[Policy]

@@ -45,12 +45,16 @@ type Tenant struct {
 	Rules            []approval.Rule
 	ApprovalsByOther bool
 	IdentityURLs     []string
+	// Lifts permits nothing by itself, so it is not among the settings that are compared.
+	Lifts []string `json:"-"`
 }
 
 // Policy holds the rules of all tenants. It is immutable.
 type Policy struct {
 	// tenants holds the rules from the configuration, and stored holds the rules from the store.
 	tenants, stored map[string]*rules
+	// exemptions maps a *rules to its cachedExemptions.
+	exemptions sync.Map
 }
 
 // rules is a validated copy of a [Tenant] with canonical URLs.
@@ -100,6 +104,11 @@ func New(tenants map[string]Tenant) (*Policy, error) {
 		}
 		p.tenants[name] = compiled
 	}
+	for _, name := range keysOf(tenants) {
+		if omissions := p.Omissions(name, tenants[name]); len(omissions) > 0 {
+			return nil, failure.New(failure.KindSpecInvalid, DescribeOmissions(name, omissions)+" (in Go, name it in Tenant.Lifts)", nil)
+		}
+	}
 	return p, nil
 }
 
@@ -124,6 +133,9 @@ func compile(tenant Tenant) (*rules, error) {
 		if r.servers[alias], err = messages.CanonicalAddress(url); err != nil {
 			return nil, fmt.Errorf("server %q: %w", alias, err)
 		}
+	}
+	if AllowsAll(tenant.Allow) {
+		tenant.Allow = nil
 	}
 	if tenant.Allow != nil {
 		r.tools = map[string]narrow.Grant{}

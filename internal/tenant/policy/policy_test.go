@@ -48,6 +48,7 @@ func drawPolicy(t *rapid.T) *Policy {
 			Credentials: rapid.MapOfN(oneOf("a", "*"), rapid.SliceOfN(url, 0, 2), 0, 2).Draw(t, "credentials"),
 			Specs:       patterns.Draw(t, "specs"), Models: patterns.Draw(t, "models"),
 			ModelCredentials: rapid.MapOfN(name, name, 0, 1).Draw(t, "keys"),
+			Lifts:            []string{"allow", "specs", "models"},
 		}
 	})
 	p, err := New(rapid.MapOfN(oneOf("acme", "*"), tenant, 0, 2).Draw(t, "tenants"))

@@ -24,6 +24,9 @@ func (p *Policy) CheckAlias(use Use) error {
 	return nil
 }
 
+// Reserves reports whether a tenant's policy reserves a use's alias for its URL.
+func (p *Policy) Reserves(use Use) bool { return p.rulesOf(use.Tenant).servers[use.Server] == use.URL }
+
 // reservations indexes the reserved servers by their sites.
 type reservations struct {
 	sites prefixset.Set

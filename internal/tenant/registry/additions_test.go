@@ -41,6 +41,9 @@ func fieldsOf(prefix string, of reflect.Type) (paths []string) {
 		return fieldsOf(prefix+"*.", of.Elem())
 	case reflect.Struct:
 		for field := range of.Fields() {
+			if !field.IsExported() {
+				continue
+			}
 			name, _, _ := strings.Cut(field.Tag.Get("yaml"), ",")
 			paths = append(paths, prefix+name)
 			paths = append(paths, fieldsOf(prefix+name+".", field.Type)...)

@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// These suffixes end the detail of an audit record that publishes a Spec with "identity: true" or redirect_uris for a
-// tenant. They are stored. Release 0.6.0 wrote neither, and 0.7.0 wrote none for redirect_uris.
+// These suffixes end the detail of an audit record that publishes a Spec for a tenant. They are stored. Releases up to
+// 0.16.0 wrote them only for a Spec with "identity: true" or redirect_uris, 0.7.0 only for the first, and 0.6.0 never.
 const (
 	ByOperator    = ", by an operator"
 	ByTenantAdmin = ", by the tenant's admin"

@@ -40,7 +40,8 @@ func ParseTenant(c config.Config, name string, data []byte) (settings policy.Ten
 // DecodeTenant reads a stored document.
 func DecodeTenant(stored []byte) (policy.Tenant, error) {
 	var written config.Tenant
-	if _, err := document.Decode(label, stored, &written); err != nil {
+	source, err := document.Decode(label, stored, &written)
+	if err != nil {
 		return policy.Tenant{}, err
 	}
 	// Validate the hosts here. The egress layer updates the hosts of all tenants atomically, so one invalid
@@ -52,12 +53,18 @@ func DecodeTenant(stored []byte) (policy.Tenant, error) {
 		}
 		trial.Close()
 	}
-	return TenantSettings(written), nil
+	settings := TenantSettings(written)
+	settings.Lifts = policy.LiftsIn(func(path string) bool { return source.Has("$." + path) })
+	return settings, nil
 }
 
 // TenantSettings returns the settings that a document describes.
 func TenantSettings(written config.Tenant) policy.Tenant {
-	settings := policy.Tenant{DenyHosts: written.Egress.DenyHosts, ApprovalsByOther: written.Approvals.ByOther}
+	settings := policy.Tenant{
+		DenyHosts:        written.Egress.DenyHosts,
+		ApprovalsByOther: written.Approvals.ByOther,
+		Lifts:            written.Lifts(),
+	}
 	copyFields(&settings, written)
 	return settings
 }

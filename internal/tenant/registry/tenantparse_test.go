@@ -94,6 +94,9 @@ func TestEscalations_CoverEveryField(t *testing.T) {
 		t.Fatal(err)
 	}
 	for declared := range reflect.TypeFor[config.Tenant]().Fields() {
+		if !declared.IsExported() {
+			continue
+		}
 		name, _, _ := strings.Cut(declared.Tag.Get("yaml"), ",")
 		field, listed := fields[name]
 		if !listed {

@@ -224,7 +224,7 @@ func TestDeleteTenant_DeniesAccessAndInvalidatesTokensAndSpecs(t *testing.T) {
 	}
 	n.want(200, "root", "DELETE /v1/tenants/acme", "", anyETag...)
 	n.want(403, "admin", "GET /v1/specs", "")
-	n.want(201, "root", "PUT /v1/tenants/acme", `{}`)
+	n.want(201, "root", "PUT /v1/tenants/acme?restore=true", `{}`)
 	n.want(401, token, "GET /v1/specs", "")
 	n.want(404, "admin", "GET /v1/specs/own/versions", "")
 }

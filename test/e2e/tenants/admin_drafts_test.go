@@ -160,7 +160,7 @@ func TestDraft_IsContinuedOnlyByItsAuthor(t *testing.T) {
 	wantText(t, n.want(400, "admin", "POST /v1/specs/desk/drafts", draftBody(definition, "hello", object{"conversation": published})), "not a draft")
 
 	// A continued draft is checked again.
-	n.want(201, "root", "PUT /v1/specs/desk", `{"name":"desk","model":"m"}`)
+	n.want(201, "root", "PUT /v1/specs/desk?tenant=*", `{"name":"desk","model":"m"}`)
 	n.want(409, "admin", "POST /v1/runs/"+id+"/follow-up", message)
 }
 

@@ -280,7 +280,7 @@ func newFixture(n *adminNode) fixture {
 
 // restore creates the stored resources that are missing.
 func (f fixture) restore() {
-	f.send("root", "PUT /v1/tenants/acme", "{}")
+	f.send("root", "PUT /v1/tenants/acme?restore=true", "{}")
 	f.send("root", "PUT /v1/specs/private?tenant=acme", f.spec("private", ""))
 	f.send("root", "PUT /v1/tenants/acme/secrets/item", `{"value":"v"}`)
 	f.send("root", "POST /v1/tenants/acme/tokens", `{"name":"item","principal":"bot"}`)

@@ -272,8 +272,10 @@ func TestIdentityURLs_AreCheckedOnEachUse(t *testing.T) {
 	eachPair(t, func(t *testing.T, p pair) {
 		server := mcptest.NewServer(t, callerTools(func(string) string { return "identified" }))
 		definition := func(name string) string { return shopSpec(name, server.URL(), `, "identity": true`) }
-		setURLs := func(list string) { p.a.want(200, "root", "PUT /v1/tenants/acme", `{"identity_urls": [`+list+`]}`, "*") }
 		listed := fmt.Sprintf("%q", server.URL())
+		setURLs := func(list string) {
+			p.a.want(200, "root", "PUT /v1/tenants/acme", `{"servers": {"shop": `+listed+`}, "identity_urls": [`+list+`]}`, "*")
+		}
 		setURLs(listed)
 		p.a.publish("admin", "acme", definition("own"))
 		p.a.publish("admin", "acme", `{"name": "nested", "model": "m", "agents": [{"name": "helper", "description": "Helps.", "spec": `+definition("helper")+`}]}`)
@@ -287,7 +289,7 @@ func TestIdentityURLs_AreCheckedOnEachUse(t *testing.T) {
 
 		// These Runs wait for an approval, and keep their Versions after the Spec has changed.
 		p.a.want(200, "root", "PUT /v1/tenants/acme",
-			`{"identity_urls": [`+listed+`], "rules": [{"name": "hold", "tools": ["shop__read"], "then": "ask"}]}`, "*")
+			`{"servers": {"shop": `+listed+`}, "identity_urls": [`+listed+`], "rules": [{"name": "hold", "tools": ["shop__read"], "then": "ask"}]}`, "*")
 		held := []gjson.Result{
 			p.a.call("admin", "replaced", "shop__read"),
 			p.a.want(200, "admin", "POST /v1/specs/tried/drafts", `{"definition": `+definition("tried")+`, "input": "shop__read", "wait": true}`),
