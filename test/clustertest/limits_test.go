@@ -153,9 +153,10 @@ func (s *testCluster) admitGreedyRuns(url string) (ids []string) {
 	version, err := spec.Parse("greedy.yaml", []byte(strings.ReplaceAll(`
 name: greedy
 model: greedy
+call_order: none # both refunds of a turn are in flight when the node dies
 mcp_servers: [{name: shop, url: "$URL"}]
 agents:
-  - {name: teller, description: Refunds., spec: {name: teller, model: teller, mcp_servers: [{name: shop, url: "$URL"}]}}
+  - {name: teller, description: Refunds., spec: {name: teller, model: teller, call_order: none, mcp_servers: [{name: shop, url: "$URL"}]}}
 `, "$URL", url)))
 	must(s.t, err)
 	for i := range limitedConversations {
