@@ -855,6 +855,7 @@ class RunStarted(TypedDict):
     conversation: NotRequired[str]
     queued: NotRequired[bool]
     interrupts: NotRequired[str]
+    replacement: NotRequired[bool]
     parent: NotRequired[Parent]
     metadata: NotRequired[Metadata]
     labels: NotRequired[list[Label]]
