@@ -341,9 +341,9 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/tenants/{tenant}", path={"tenant": tenant})
         return cast(types.Tenant, response.json())
 
-    async def put_tenant(self, tenant: str, body: types.Document, *, if_match: str | None = None, idempotency_key: str | None = None) -> types.Tenant:
+    async def put_tenant(self, tenant: str, body: types.Document, *, restore: bool | None = None, if_match: str | None = None, idempotency_key: str | None = None) -> types.Tenant:
         """Create a tenant or replace its policy. Without the operator role, only narrow it."""
-        response = await self._send("PUT", "/v1/tenants/{tenant}", body=body, path={"tenant": tenant}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
+        response = await self._send("PUT", "/v1/tenants/{tenant}", body=body, path={"tenant": tenant}, query={"restore": restore}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
         return cast(types.Tenant, response.json())
 
     async def delete_tenant(self, tenant: str, *, if_match: str | None = None, idempotency_key: str | None = None) -> types.Empty:
@@ -873,9 +873,9 @@ class Operations:
         response = self._send("GET", "/v1/tenants/{tenant}", path={"tenant": tenant})
         return cast(types.Tenant, response.json())
 
-    def put_tenant(self, tenant: str, body: types.Document, *, if_match: str | None = None, idempotency_key: str | None = None) -> types.Tenant:
+    def put_tenant(self, tenant: str, body: types.Document, *, restore: bool | None = None, if_match: str | None = None, idempotency_key: str | None = None) -> types.Tenant:
         """Create a tenant or replace its policy. Without the operator role, only narrow it."""
-        response = self._send("PUT", "/v1/tenants/{tenant}", body=body, path={"tenant": tenant}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
+        response = self._send("PUT", "/v1/tenants/{tenant}", body=body, path={"tenant": tenant}, query={"restore": restore}, header={"If-Match": if_match, "Idempotency-Key": idempotency_key})
         return cast(types.Tenant, response.json())
 
     def delete_tenant(self, tenant: str, *, if_match: str | None = None, idempotency_key: str | None = None) -> types.Empty:
