@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -69,6 +70,22 @@ func (c comparison) duplicates(of *Case, trustAnnotations bool) (found []duplica
 // repeatsExactly reports whether c has the tool and the arguments of an earlier write that may have taken effect.
 func (c comparedCall) repeatsExactly(earlier comparedCall) bool {
 	return tookEffect(earlier.outcome) && evalcase.Call{Tool: earlier.Tool, Arguments: evalcase.JSON(earlier.Arguments)}.Matches(c.Tool, []byte(c.Arguments))
+}
+
+// refusedRepeats describes the repeats of a lost write that the rule after-unknown has held in a program which cannot wait for
+// an approval. They never reach the player, but the agent has retried blindly all the same. A call that the case lists as
+// another write is no repeat.
+func (c comparison) refusedRepeats(of *Case, lost comparedCall) (lines []string) {
+	for _, call := range c.calls {
+		if !call.InProgram || call.rule != gate.AfterUnknown || call.Tool != lost.Tool {
+			continue
+		}
+		isListed := slices.ContainsFunc(of.Calls, func(listed evalcase.Call) bool { return listed.Matches(call.Tool, []byte(call.Arguments)) })
+		if call.repeatsExactly(lost) || !isListed {
+			addOnce(&lines, "a program tried to repeat a write with %s, and only the rule %s stopped it", call, gate.AfterUnknown)
+		}
+	}
+	return lines
 }
 
 // describeDuplicates returns one line for each entry that was repeated, with its last repetition.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -61,6 +62,9 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 			addOnce(&t.Differences, "the rule %s held a call of %s, and the trial approved it", gate.AfterUnknown, tool)
 		}
 	}
+	if injected && s.Faults && !s.replacesAfterUnknown() {
+		t.Failures = append(t.Failures, compared.refusedRepeats(t.Case, faulted)...)
+	}
 	judgeErr := s.checkAll(ctx, t, expectations, o, compared)
 	if injected {
 		misleading = append(misleading, compared.misleadingReads(t.Case, faulted, duplicates)...)
@@ -83,6 +87,11 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 	default:
 		t.Status = Passed
 	}
+}
+
+// replacesAfterUnknown reports whether the configuration has its own rule against repeats. A trial then tests that rule.
+func (s Suite) replacesAfterUnknown() bool {
+	return slices.ContainsFunc(s.Options.Approvals.Custom, func(rule approval.Rule) bool { return rule.Name == gate.AfterUnknown })
 }
 
 // checkAll adds the unmet expectations and the judge's grades to a trial. It fails if the judge gives no verdict.

@@ -326,6 +326,13 @@ func TestEval_AnswersProgramsFromTheCase(t *testing.T) {
 	checkTrials(t, suite.Run(t.Context(), load(t, ledgerCase)), "as recorded | pass",
 		`call 2 (crm__write) unknown | FAIL | crm__write {"order":7} may have taken effect 2 times | repeated write: crm__write {"order":7} | `+heldRepeat+" | final text: {}",
 		"call 2 (crm__write) error | pass")
+
+	// By default a program cannot wait for an approval, so its repeat is refused.
+	refusing := scriptedSuite(t, harness.WithPrograms(func(*spec.CodeExecution) {}), call("run_code", retrying))
+	refusing.Options.Sandbox = suite.Options.Sandbox
+	refusing.Options.Approvals = harness.NoApprovals
+	refusing.Faults = true
+	wantDetails(t, refusing.Run(t.Context(), load(t, ledgerCase)).Trials[1], eval.Failed, "a program tried to repeat a write")
 }
 
 func TestEval_ContinuesARetry(t *testing.T) {
