@@ -22,6 +22,8 @@ type simulatedCall struct {
 	parent *simulatedCall
 	// stopped means that a message or a limit ended the call's Run.
 	stopped bool
+	// stale means that a message or a denial has kept the call from being sent.
+	stale bool
 }
 
 // describe sets a call's tool and arguments from the name and JSON with which it was made.

@@ -115,8 +115,11 @@ func (h *history) violations() (found []string) {
 		if end.Error != nil && !stopped && h.isCalm(first.At, last.At) && !hasHardInput(records) {
 			found = append(found, fmt.Sprintf("%s: run %s failed with %s", failsOnlyOwn, first.RunID, jsonOf(end.Error)))
 		}
+		found = append(found, h.staleWrites(records)...)
 		for _, c := range callsOf(records) {
-			recorded[c.ID], c.stopped = true, stopped
+			recorded[c.ID] = true
+			c.stopped = stopped
+			c.stale = h.isRightlyStale(records, c)
 			if broken := h.checkCall(c); broken != "" {
 				found = append(found, fmt.Sprintf("%s: call %s of %q in run %s was executed %d times and has the outcomes %.1000s",
 					broken, c.ID, c.tool, records[0].RunID, h.executions[c.ID], jsonOf(c.outcomes)))
@@ -194,7 +197,7 @@ func (h *history) checkLocalCall(c *simulatedCall) string {
 
 // failedWithoutCause reports whether a call failed although no fault was injected and its Run was not stopped.
 func (h *history) failedWithoutCause(c *simulatedCall) bool {
-	return c.outcomes[0].Outcome != journal.OutcomeOK && !c.stopped && h.isCalm(c.requestedAt, c.finishedAt)
+	return c.outcomes[0].Outcome != journal.OutcomeOK && !c.stopped && !c.stale && h.isCalm(c.requestedAt, c.finishedAt)
 }
 
 // isCalm reports whether an interval lies within one period in which bad responses were the only faults.

@@ -3,12 +3,16 @@ package models_test
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -38,6 +42,27 @@ func foldRuns(t testing.TB, runs [][]journal.Record) map[string]*journal.State {
 		states[state.RunID] = state
 	}
 	return states
+}
+
+// linesOfUser matches the lines in which a parent's model reads what the user has told its sub-agent.
+var linesOfUser = regexp.MustCompile(`\n\[The agent( asked the user |'s call of \S+ was denied: ).*\]`)
+
+// isResultOfChild reports whether a call has the result of its completed child. If a message has stopped a write below that
+// call, the list of the earlier writes follows the answer.
+func isResultOfChild(parent, child *journal.State, call journal.ToolCallFinished, runs [][]journal.Record) bool {
+	isStoppedWrite := func(record journal.Record) bool {
+		finished, ok := record.Entry.(journal.ToolCallFinished)
+		return ok && finished.Rule == stale.ByMessage && runstore.InTree(child.RunID, record.RunID)
+	}
+	wasStopped := slices.ContainsFunc(runs, func(records []journal.Record) bool { return slices.ContainsFunc(records, isStoppedWrite) })
+	if call.ParentCallID == "" {
+		call.Result = linesOfUser.ReplaceAllString(call.Result, "")
+	}
+	if wasStopped && call.ParentCallID == "" {
+		answer := cmp.Or(string(child.Finished.Output), child.Finished.Text)
+		return strings.HasPrefix(call.Result, answer+"\n[The user has sent a new message")
+	}
+	return call.Result == resultOfChild(parent, child, call, runs)
 }
 
 // resultOfChild returns the result that the call of a completed child must have. If a write below that call is unknown, or its
@@ -75,7 +100,7 @@ func treeViolations(runs [][]journal.Record, states map[string]*journal.State) (
 				recorded[call{record.RunID, entry.CallID}] = entry.Child
 			case journal.ToolCallFinished:
 				child := states[recorded[call{record.RunID, entry.CallID}]]
-				if entry.Name == toolAgent && entry.Outcome == journal.OutcomeOK && (child == nil || child.Finished == nil || resultOfChild(states[record.RunID], child, entry, runs) != entry.Result) {
+				if entry.Name == toolAgent && entry.Outcome == journal.OutcomeOK && (child == nil || child.Finished == nil || !isResultOfChild(states[record.RunID], child, entry, runs)) {
 					found = append(found, fmt.Sprintf("%s: the result of call %s is not that of its child", oneChild, entry.CallID))
 				}
 			}
