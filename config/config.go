@@ -107,7 +107,7 @@ type Egress struct {
 	AllowCIDRs []netip.Prefix
 	// AllowHTTP permits plain HTTP.
 	AllowHTTP bool
-	// AllowHosts lists, unless empty, the only permitted hosts: host names, IP addresses, or "*."
+	// AllowHosts lists, unless nil, the only permitted hosts: host names, IP addresses, or "*."
 	// and a domain.
 	AllowHosts []string
 	// DenyHosts lists blocked hosts in the form of AllowHosts. It takes precedence.

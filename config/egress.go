@@ -15,7 +15,7 @@ type writtenEgress struct {
 	AllowCIDRs []string `yaml:"allow_cidrs"`
 	// AllowHTTP allows plain http.
 	AllowHTTP bool `yaml:"allow_http"`
-	// AllowHosts, if not empty, lists the only allowed hosts: names, addresses or *.DOMAIN.
+	// AllowHosts lists the only allowed hosts: names, addresses or *.DOMAIN. If omitted, every host is allowed.
 	AllowHosts []string `yaml:"allow_hosts"`
 	// DenyHosts lists blocked hosts and overrides all other settings.
 	DenyHosts []string `yaml:"deny_hosts"`
@@ -81,6 +81,9 @@ func (e writtenEgress) read(found *document.Problems) Egress {
 			found.Add(path, "%.80q has host bits set; the network is %s", written, network.Masked())
 		}
 		read.AllowCIDRs = append(read.AllowCIDRs, network)
+	}
+	if e.AllowHosts != nil && len(e.AllowHosts) == 0 {
+		found.Add("$.egress.allow_hosts", "allow_hosts lists no host; list the allowed hosts, or remove the key to allow every host")
 	}
 	validateHosts("$.egress.allow_hosts", e.AllowHosts, found)
 	validateHosts("$.egress.deny_hosts", e.DenyHosts, found)

@@ -20,7 +20,7 @@ type Policy struct {
 	AllowCIDRs []netip.Prefix
 	// AllowHTTP allows plain http to addresses that are otherwise allowed.
 	AllowHTTP bool
-	// AllowHosts, if not empty, lists the only allowed hosts. An entry is a host name, an IP
+	// AllowHosts, if not nil, lists the only allowed hosts, and must not be empty. An entry is a host name, an IP
 	// address, or *.DOMAIN, which matches subdomains only. It does not unblock any address.
 	AllowHosts []string
 	// DenyHosts has the format of AllowHosts and overrides all other fields. An IP address
@@ -68,6 +68,9 @@ func newHostRules(setting string, policy Policy) (hostRules, error) {
 	denied, err := readPatterns(setting+".deny_hosts", policy.DenyHosts)
 	if err != nil {
 		return hostRules{}, err
+	}
+	if policy.AllowHosts != nil && len(policy.AllowHosts) == 0 {
+		return hostRules{}, invalid("%s.allow_hosts lists no host; list the allowed hosts, or leave AllowHosts nil to allow every host", setting)
 	}
 	allowed, err := readPatterns(setting+".allow_hosts", policy.AllowHosts)
 	if err != nil {

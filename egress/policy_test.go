@@ -168,6 +168,7 @@ func TestNew_InvalidOptions(t *testing.T) {
 		sentence string
 	}{
 		"a URL":                 {egress.Options{Policy: egress.Policy{AllowHosts: []string{"https://example.com"}}}, `egress.allow_hosts contains "https://example.com"`},
+		"no allowed host":       {egress.Options{Policy: egress.Policy{AllowHosts: []string{}}}, "egress.allow_hosts lists no host"},
 		"a port":                {egress.Options{Policy: egress.Policy{DenyHosts: []string{"example.com:80"}}}, `egress.deny_hosts contains "example.com:80"`},
 		"a network":             {egress.Options{Policy: egress.Policy{DenyHosts: []string{"10.0.0.0/8"}}}, "egress.deny_hosts"},
 		"nothing":               {egress.Options{Policy: egress.Policy{DenyHosts: []string{""}}}, "egress.deny_hosts"},

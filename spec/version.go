@@ -43,6 +43,13 @@ func checkFileValues(source *document.Source, path string, written Spec, found *
 	if source.Has(path+".limits.deadline") && written.Limits.Deadline == 0 {
 		found.Add(path+".limits.deadline", "the deadline must be longer than 0 and at most 24h")
 	}
+	// In a tenant's budget, 0 permits no request. Here it would mean the opposite.
+	if source.Has(path+".limits.max_cost") && written.Limits.MaxCost == 0 {
+		found.Add(path+".limits.max_cost", "max_cost must be greater than 0; remove the key for no limit")
+	}
+	if source.Has(path+".limits.max_tokens") && written.Limits.MaxTokens == 0 {
+		found.Add(path+".limits.max_tokens", "max_tokens must be at least 1; remove the key for no limit")
+	}
 	for name, tokens := range map[string]int{"max_output_tokens": written.Model.MaxOutputTokens, "context_tokens": written.Model.ContextTokens} {
 		if source.Has(path+".model."+name) && tokens == 0 {
 			found.Add(path+".model."+name, "%s must be from 1 to %d", name, maxTokens)

@@ -1,0 +1,3 @@
+name: s
+model: {model: m}
+limits: {max_cost: 0}
