@@ -25,7 +25,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
-	"github.com/psych-systems/psych-go/internal/tenant/rulecheck"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -270,18 +269,7 @@ func (r *Runtime) SetTenants(tenants map[string]Tenant) error {
 func (r *Runtime) Reload(tenants map[string]Tenant, approvals approval.Rules, out egress.Policy) error {
 	r.reloading.Lock()
 	defer r.reloading.Unlock()
-	if err := r.replacePolicy(tenants, approvals, out); err != nil {
-		return err
-	}
-	r.logOverriddenApprovals()
-	return nil
-}
-
-// logOverriddenApprovals logs each entry of approvals.always whose tools run without approval because of approvals.never.
-func (r *Runtime) logOverriddenApprovals() {
-	for _, warning := range rulecheck.Overridden(r.approvals.Load().Source()) {
-		r.options.Logger.Warn(warning)
-	}
+	return r.replacePolicy(tenants, approvals, out)
 }
 
 // replacePolicy applies all settings or none. The caller holds r.reloading.

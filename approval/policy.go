@@ -11,6 +11,9 @@ import (
 
 // Policy lets the application check individual calls. It is called on the call's
 // goroutine, with a 30-second timeout, before the call starts and again after an approval.
+//
+// A file can also be revealed without read_file, as by send_files or to a program. The policy is then given the equivalent
+// call of read_file or load_skill, and only [Deny] has an effect.
 type Policy interface {
 	// Decide checks one call. An error or a panic denies it.
 	Decide(ctx context.Context, call Call) (Verdict, error)
@@ -19,7 +22,8 @@ type Policy interface {
 // Call is the input of a [Policy]. If the model calls a tool indirectly, through the built-in call_tool, Call
 // describes the target tool.
 type Call struct {
-	Scope         messages.Scope
+	Scope messages.Scope
+	// CallID is empty if the model is about to be shown MEMORY.md.
 	RunID, CallID string
 	// Name is the tool name that the model sees. Server is the MCP server's alias, and Tool is the tool's name
 	// on that server; both are empty for a tool that the host application provides.
@@ -47,7 +51,7 @@ const (
 	ByRules Action = iota
 	// Allow permits the call, unless [Rules.Always] matches or a [Rule] asks or denies.
 	Allow
-	// Ask requires approval, unless [Rules.Never] matches.
+	// Ask requires approval, even if [Rules.Never] matches.
 	Ask
 	// Deny rejects the call, regardless of the rules.
 	Deny
@@ -94,8 +98,6 @@ func (r Rules) Gate(public string, class narrow.Class, verdict Verdict) (action 
 		return Deny, "the policy denies it"
 	case verdict.Action == Deny:
 		return Deny, verdict.Reason
-	case matched(r.Never, public) != "":
-		return Allow, ""
 	case verdict.Action == Ask && verdict.Reason == "":
 		return Ask, "the policy"
 	case verdict.Action == Ask:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/prefixset"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
@@ -27,7 +28,8 @@ type Rules struct {
 	Selectors []string
 	// Always lists public tool names that need approval. A trailing "*" matches any suffix.
 	Always []string
-	// Never lists public tool names that need no approval. It takes precedence over Selectors and Always.
+	// Never lists public tool names that need no approval. It takes precedence over Selectors. If Always matches
+	// too, the more specific pattern decides, and a tie needs approval.
 	Never []string
 	// ByOther means that a Run's own user may deny its calls, but not approve them.
 	ByOther bool
@@ -68,7 +70,7 @@ func (r Rules) Check() error {
 // Hold reports whether a tool needs approval, and by which rule. An unknown class counts
 // as destructive. Hold ignores Custom.
 func (r Rules) Hold(public string, class narrow.Class) (held bool, because string) {
-	if matched(r.Never, public) != "" {
+	if r.exempts(public) {
 		return false, ""
 	}
 	if pattern := matched(r.Always, public); pattern != "" {
@@ -84,6 +86,12 @@ func (r Rules) Hold(public string, class narrow.Class) (held bool, because strin
 		}
 	}
 	return false, ""
+}
+
+// exempts reports whether Never has a more specific pattern for a tool than Always has.
+func (r Rules) exempts(public string) bool {
+	matches := func(pattern string) bool { return narrow.Match(pattern, public) }
+	return prefixset.Specificity(r.Never, matches) > prefixset.Specificity(r.Always, matches)
 }
 
 func knownClass(class narrow.Class) narrow.Class {

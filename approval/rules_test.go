@@ -25,7 +25,11 @@ func TestHold_SelectsToolsThatNeedApproval(t *testing.T) {
 		{"no class is destructive", approval.Rules{Selectors: []string{"@destructive"}}, "a__x", "", "the selector @destructive"},
 		{"empty selectors hold nothing", approval.Rules{Selectors: []string{}}, "a__x", narrow.Destructive, ""},
 		{"Always holds read-only tools", approval.Rules{Always: []string{"a__*"}}, "a__x", narrow.ReadOnly, "the rule always: a__*"},
-		{"Never overrides Always", approval.Rules{Always: []string{"a__x"}, Never: []string{"a__*"}}, "a__x", narrow.Destructive, ""},
+		{"a name in Always", approval.Rules{Always: []string{"a__x"}, Never: []string{"a__x*"}}, "a__x", narrow.Destructive, "the rule always: a__x"},
+		{"a name in Never", approval.Rules{Always: []string{"a__x*"}, Never: []string{"a__x"}}, "a__x", narrow.Destructive, ""},
+		{"a longer prefix in Always", approval.Rules{Always: []string{"a__*"}, Never: []string{"*"}}, "a__x", narrow.ReadOnly, "the rule always: a__*"},
+		{"a longer prefix in Never", approval.Rules{Always: []string{"*"}, Never: []string{"a__*"}}, "a__x", narrow.Destructive, ""},
+		{"a tie", approval.Rules{Always: []string{"a__x"}, Never: []string{"a__x"}}, "a__x", narrow.ReadOnly, "the rule always: a__x"},
 	} {
 		held, because := test.rules.Hold(test.public, test.class)
 		if because != test.because || held != (because != "") {

@@ -122,7 +122,7 @@ type Approvals struct {
 	// Always lists public tool names that require approval, exactly or by a prefix followed by
 	// "*".
 	Always []string `yaml:"always" blank:"ok"`
-	// Never lists public tool names that require no approval. It takes precedence.
+	// Never lists public tool names that require no approval, unless Always has a pattern that is at least as specific.
 	Never []string `yaml:"never" blank:"ok"`
 	// ByOther requires that someone other than a Run's user approves its calls. The user may still deny them.
 	ByOther bool `yaml:"by_other"`

@@ -81,7 +81,7 @@ func TestNew_WarnsAboutARuleWithoutTheServersPrefix(t *testing.T) {
 		Tools:     []psych.HostTool{psychtest.Fake("shop__refund", "refunded")},
 		Approvals: approval.Rules{Custom: []approval.Rule{{Name: "no", Tools: []string{"refund", "shop__not_faked"}, Then: journal.VerdictDeny}}},
 	}).Run("go")
-	if want := []string{`the rule no: "refund" matches no tool, so it has no effect; write "shop__refund"`}; !slices.Equal(run.Warnings, want) {
+	if want := []string{`the rule no: "refund" matches no tool, but nearly names shop__refund, whose calls therefore need approval; correct it`}; !slices.Equal(run.Warnings, want) {
 		t.Errorf("the warnings are %q, want %q", run.Warnings, want)
 	}
 }

@@ -3,8 +3,11 @@ package run
 import (
 	"slices"
 
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/ondemand"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -50,6 +53,24 @@ func (c *Client) check(route offer.Route) error {
 		return nil
 	}
 	return c.Check.CheckArguments(route.Tool.InputSchema, route.Arguments)
+}
+
+// addsArgument reports whether the call has an argument that its tool does not declare.
+func (c *Client) addsArgument(offered *offer.Offer, tenant offer.TenantPlane) bool {
+	route, err := offered.Route(c.Tool, c.Arguments, tenant)
+	if err != nil {
+		return false
+	}
+	declared := schemacheck.DeclaredNames(route.Tool.InputSchema)
+	if declared == nil {
+		return false
+	}
+	for name := range gjson.ParseBytes(route.Arguments).ForEach {
+		if !declared[name.Str] {
+			return true
+		}
+	}
+	return false
 }
 
 // sessionName returns the name that identifies this Run's MCP session on a server that has "session: run". That is the

@@ -64,5 +64,8 @@ func (r *run) fileReader(program string) gate.FileReader {
 	return gate.FileReader{
 		Rules:        sync.OnceValue(func() gate.Rules { return deps.rulesFor(started) }),
 		Conversation: gate.NewCall(log, "", log.LabelsFor(program)),
+		Policy:       deps.Policy,
+		RunID:        r.drive.RunID,
+		CallID:       program,
 	}
 }

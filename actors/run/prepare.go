@@ -29,6 +29,9 @@ func (r *run) prepareCall(e prepareCall) {
 
 		ReadsLostWrites: r.machine.journal.foundLostWrite,
 	}
+	if offered := r.machine.turn.currentOffer(); offered != nil {
+		e.Known = r.deps.knownTools(offered)
+	}
 	targets := r.targetFinder()
 	checkTree := r.treeCheck(e.purpose.callID)
 	r.onStopWork(async.Go(r.work, prepareTimeout,

@@ -7,6 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inputtool"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/offer"
 )
@@ -43,6 +44,9 @@ func admitInput(c *callRunner, call *toolCall) error {
 // execute suspends the call until its form is answered, or records the answer as its outcome.
 func (t inputTool) execute(c *callRunner, call *toolCall, now time.Time) {
 	if finished, ok := answeredOutcome(*c.log.Call(call.id)); ok {
+		if trust.AnswerHasQuote(c.log, call.id, finished.Outcome) {
+			finished.Labels = c.rules.gate().QuotedLabels(c.log.RunID)
+		}
 		c.settle(call, now, finished)
 		return
 	}

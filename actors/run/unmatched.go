@@ -22,17 +22,7 @@ type loggedWarning string
 // typo; see [gate.Rules.Unmatched]. It also logs each warning, unless the cache shows that it was already logged for the
 // tenant.
 func (d *Deps) unmatched(scope messages.Scope, offered *offer.Offer) []string {
-	servers := offered.Servers
-	if d.PartialToolLists {
-		servers = nil // the real server may have a tool that its list lacks
-	}
-	isHostTool := func(name string) bool { return len(d.Hosts.Offered([]string{name})) > 0 }
-	warnings := d.rulesFor(&journal.RunStarted{Scope: scope}).Unmatched(servers, isHostTool, func() (tools []gate.Tool) {
-		for _, tool := range slices.Concat(offered.Explain(), offered.AppTools()) {
-			tools = append(tools, gate.NewTool(tool.Name, tool.Server, tool.Tool, ""))
-		}
-		return tools
-	})
+	warnings := d.rulesFor(&journal.RunStarted{Scope: scope}).Unmatched(d.knownTools(offered))
 	logged := memory.Cache[loggedWarning, bool]{Budget: d.Memory}
 	tenant := memory.Scope{Tenant: scope.Tenant}
 	for _, text := range warnings {
@@ -42,6 +32,21 @@ func (d *Deps) unmatched(scope messages.Scope, offered *offer.Offer) []string {
 		}
 	}
 	return warnings
+}
+
+// knownTools describes the tools of a turn to the gate. An offer is immutable, so a worker goroutine may use the result.
+func (d *Deps) knownTools(offered *offer.Offer) gate.KnownTools {
+	return gate.KnownTools{
+		Servers:    offered.Servers,
+		IsHostTool: func(name string) bool { return len(d.Hosts.Offered([]string{name})) > 0 },
+		IsPartial:  d.PartialToolLists,
+		List: func() (tools []gate.Tool) {
+			for _, tool := range slices.Concat(offered.Explain(), offered.AppTools()) {
+				tools = append(tools, gate.NewTool(tool.Name, tool.Server, tool.Tool, ""))
+			}
+			return tools
+		},
+	}
 }
 
 // missingTools returns a warning for each server whose allow has exact names that the server does not list.

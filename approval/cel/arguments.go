@@ -16,9 +16,14 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 )
 
-// arguments returns a call's arguments as a CEL map, or as an error value.
-func arguments(encoded []byte) ref.Val {
-	return objectOf(rawjson.Decode(encoded))
+// arguments returns a call's arguments as a CEL map, or as an error value. declared holds the names that the tool
+// declares, or is nil if it may accept any.
+func arguments(encoded []byte, declared map[string]bool) ref.Val {
+	value := objectOf(rawjson.Decode(encoded))
+	if root, isObject := value.(*object); isObject {
+		root.declared = declared
+	}
+	return value
 }
 
 // earlierArguments returns the arguments of earlier calls as a CEL list. The journal's list of those calls has shortened their
@@ -91,7 +96,7 @@ func convert(value any) (_ ref.Val, err error) {
 				return nil, err
 			}
 		}
-		return &object{types.NewStringInterfaceMap(types.DefaultTypeAdapter, value), value, spellings}, nil
+		return &object{Mapper: types.NewStringInterfaceMap(types.DefaultTypeAdapter, value), members: value, spellings: spellings}, nil
 	default:
 		return types.DefaultTypeAdapter.NativeToValue(value), nil
 	}
@@ -107,6 +112,9 @@ type object struct {
 	members map[string]any
 	// spellings holds the names by their folded form.
 	spellings map[string]string
+	// declared, if not nil, holds the names that the tool declares. A model can add any other, such as the customer_id that
+	// a rule checks, and the tool ignores it. So it is an error to read such a member.
+	declared map[string]bool
 }
 
 func (o *object) Find(key ref.Val) (ref.Val, bool) {
@@ -115,6 +123,9 @@ func (o *object) Find(key ref.Val) (ref.Val, bool) {
 		return o.Mapper.Find(key)
 	}
 	if value, found := o.members[string(name)].(ref.Val); found {
+		if o.declared != nil && !o.declared[string(name)] {
+			return types.NewErr("the tool has no argument %.80q", string(name)), true
+		}
 		return value, true
 	}
 	if other, present := o.spellings[fold(string(name))]; present {

@@ -4,6 +4,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/interpreter"
 
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 )
 
@@ -22,7 +23,7 @@ func (v *variables) ResolveName(name string) (any, bool) {
 	switch name {
 	case "args":
 		if v.args == nil {
-			v.args = arguments(v.call.Arguments)
+			v.args = arguments(v.call.Arguments, schemacheck.DeclaredNames(v.call.RawSchema))
 		}
 		return v.args, true
 	case meterVariable:

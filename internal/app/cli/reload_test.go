@@ -101,35 +101,6 @@ func TestServe_WritesOnlyJSONWithLogJSON(t *testing.T) {
 	}
 }
 
-func TestServe_WarnsOfAnOverriddenApprovalAtTheStartAndOnReload(t *testing.T) {
-	s := launchServe(t, directoryOf(t, map[string]string{
-		"runtime.yaml": "model: {api: scripted, script: script.yaml}\napprovals: {always: [desk__refund], never: ['desk__*']}",
-		"script.yaml":  "turns: [{text: done}]",
-	}))
-	for _, step := range []struct {
-		until string
-		next  syscall.Signal
-	}{{"serving", syscall.SIGHUP}, {"reloaded", syscall.SIGTERM}} {
-		warnings := 0
-		for line := range s.stderr {
-			warnings += strings.Count(line, "approvals.never takes precedence")
-			if strings.Contains(line, step.until) {
-				break
-			}
-		}
-		if warnings != 1 {
-			t.Errorf("%d warnings precede %q, want 1", warnings, step.until)
-		}
-		if err := s.Process.Signal(step.next); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.awaitLine("stopping")
-	if err := s.Wait(); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestServe_ReportsThatItWaitsForAnotherMigration(t *testing.T) {
 	dir := directoryOf(t, map[string]string{
 		"runtime.yaml": "store: 'sqlite:runs.db'\nmodel: {api: scripted, script: script.yaml}",

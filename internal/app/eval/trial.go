@@ -99,16 +99,25 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 	options.Tools = nil
 	hooks := testhook.Get(options)
 	hooks.TaskTime = evalcase.SentAt(w.c.Time)
+	var runtime *psych.Runtime
+	quotedLabels := func(runID string) []journal.Label {
+		return agentrun.EngineOf(runtime).Gate(w.c.Tenant).QuotedLabels(runID)
+	}
 	store := &scratchStore{
-		typed:    w.c.TypedHistory(),
-		steering: steeringOf(w.version, w.c.Case),
+		quotedLabels: quotedLabels,
+		typed:        w.c.TypedHistory(),
+		steering:     steeringOf(w.version, w.c.Case),
 		onAppend: func(runID string, entry journal.Entry) journal.Entry {
 			w.observe(runID, entry)
 			if turn, ok := entry.(journal.TurnStarted); ok {
 				o.player.startTurn(runID, turn.Turn)
 			}
 			if started, ok := entry.(journal.RunStarted); ok && started.Parent == nil {
-				return withContext(started, w.version, w.c.Case)
+				started = withContext(started, w.version, w.c.Case)
+				if started.TypedFrom > 0 {
+					started.Labels = journal.AddLabels(started.Labels, quotedLabels(runID)...)
+				}
+				return started
 			}
 			return entry
 		},

@@ -42,6 +42,8 @@ type call struct {
 	// input holds what the rules know of the call's conversation.
 	input gate.Call
 	turn  int
+	// offered holds the tools of that turn.
+	offered turnTools
 	// old has no verdict if the call did not reach the gate, and no rule if an older release recorded it.
 	old Decision
 
@@ -132,6 +134,12 @@ func inferDecision(stopped journal.Error) Decision {
 func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
 	c.at = at
 	c.input = gate.NewCall(&r.state, c.id, labels)
+	c.input.Known = gate.KnownTools{
+		Servers:    r.offered.turn.Servers,
+		IsHostTool: func(name string) bool { return slices.Contains(r.HostTools, name) },
+		List:       r.offered.list,
+	}
+	c.offered = r.offered
 	c.laterLabels = labels
 	c.turn = r.state.Turn
 	c.position = trust.PositionOf(&r.state, c.program)
@@ -149,8 +157,8 @@ func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
 	if c.tool.Class != "" && (c.tool.Server == "" || c.tool.Tool != "") {
 		return &c
 	}
-	if i := slices.IndexFunc(r.offered, func(tool journal.OfferedTool) bool { return tool.Name == c.tool.Name }); i >= 0 {
-		c.tool = r.offered[i]
+	if i := slices.IndexFunc(r.offered.turn.Tools, func(tool journal.OfferedTool) bool { return tool.Name == c.tool.Name }); i >= 0 {
+		c.tool = r.offered.turn.Tools[i]
 	} else if server, name, found := strings.Cut(c.tool.Name, "__"); found && c.tool.Tool == "" {
 		// These are the server's own names, unless they were altered to form the public name.
 		c.tool.Server = cmp.Or(c.tool.Server, server)
@@ -267,13 +275,14 @@ func (r *replay) callID(turn int, id string) totals.CallID {
 	return totals.NewCallID(r.state.RunID, r.state.StartedAt, turn, id)
 }
 
-// decide passes a call through the gate without a schema, which its arguments matched when it was recorded.
+// decide passes a call through the gate. It does not validate the arguments, which matched their schema when they were recorded.
 func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Example {
 	started := r.state.Started
 	input := c.input.Of(r.gateTool(c.tool, class), c.arguments)
 	input.Tool.Unannotated = c.unannotated
 	input = withLostWrite(c, input)
 	input = r.rules.WithSentFiles(input, r.relabelSent(c.files))
+	input.RawSchema = c.offered.schemaOf(input.Tool)
 	input.Sources = r.sources(r.rules).Sources(ctx, c.position)
 	decision := r.rules.Decide(r.withPolicy(ctx, c, input))
 	decision = r.count(ctx, c, decision, false)

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -109,6 +110,14 @@ func (r *replay) relabelSent(recorded []journal.File) []journal.File {
 		files[i].Labels = r.recordedLabels(r.state.Started, file.Labels).labels
 	}
 	return files
+}
+
+// relabelResult returns the labels that a call's result has besides those of its tool, under the new rules.
+func (r *replay) relabelResult(entry journal.ToolCallFinished) []journal.Label {
+	if trust.AnswerHasQuote(&r.state, entry.CallID, entry.Outcome) {
+		return r.rules.QuotedLabels(r.state.RunID)
+	}
+	return r.relabelFiles(entry.Labels)
 }
 
 // relabelFiles returns what is known of the labels that files brought back, under the new rules. A file in /files adds

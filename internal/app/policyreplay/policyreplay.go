@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/totals"
+	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -28,6 +29,8 @@ type Options struct {
 	Gate func(tenant string) gate.Rules
 	// Policy is the new Go policy. If it is nil, a call that a Go policy decided keeps that verdict.
 	Policy approval.Policy
+	// HostTools names the program's Go tools.
+	HostTools []string
 	// Since is the time of the earliest call to test. Its Run may have started before.
 	Since time.Time
 	// Tenant selects one tenant; "" selects all.
@@ -53,6 +56,9 @@ type tester struct {
 	kinds map[string]toolkind.Set
 	// totals sums the tested calls. The store's own totals are neither read nor changed.
 	totals *totals.Memory
+	// definitions caches the tools of recent turns, and turnsRead counts its uses.
+	definitions tooldefs.Reader
+	turnsRead   int
 }
 
 const maxCachedVersions = 1000

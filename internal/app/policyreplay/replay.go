@@ -32,8 +32,8 @@ type replay struct {
 	incomplete bool
 	// wroteFiles reports whether a call has changed a file.
 	wroteFiles bool
-	// offered holds the tools of the current turn.
-	offered []journal.OfferedTool
+	// offered holds the tools of the current turn. It is set only if decides is.
+	offered turnTools
 	// held holds the calls that waited for approval and have neither started nor finished, in order.
 	held []*call
 	// children holds the final labels of the sub-agents' Runs, by ID.
@@ -95,6 +95,9 @@ func (r *replay) start(ctx context.Context, record journal.Record, started journ
 	if started.Imported > 0 {
 		started.Labels = r.rules.ImportedLabels(record.RunID)
 	}
+	if started.TypedFrom > 0 {
+		started.Labels = journal.AddLabels(started.Labels, r.rules.QuotedLabels(record.RunID)...)
+	}
 	if started.Client == "" && started.Parent == nil && started.Retries == "" {
 		started.Labels = r.withClientLabels(ctx, &started, started.Labels, record.RunID, "")
 	}
@@ -105,6 +108,13 @@ func (r *replay) apply(ctx context.Context, record journal.Record) error {
 	r.clients.now = record.At
 	if r.decides && r.state.Started != nil {
 		r.observe(ctx, record)
+	}
+	if turn, ok := record.Entry.(journal.TurnStarted); ok && r.decides {
+		offered, err := r.readTools(ctx, turn)
+		if err != nil {
+			return err
+		}
+		r.offered = offered
 	}
 	record.Entry = r.relabel(record.Entry)
 	err := r.state.Apply(record)
@@ -135,8 +145,13 @@ func (r *replay) relabel(entry journal.Entry) journal.Entry {
 	case journal.HistoryJoined:
 		entry.Labels = r.state.Labels // those of the earlier Run under the new rules
 		return entry
+	case journal.MessageReceived:
+		entry.Labels = nil
+		if entry.TypedFrom > 0 && r.state.Started != nil {
+			entry.Labels = r.rules.QuotedLabels(r.state.RunID)
+		}
+		return entry
 	case journal.TurnStarted:
-		r.offered = entry.Tools
 		if entry.Memory != nil && !memories.IsEmptyNotice(entry.Memory.Text) {
 			entry.Memory = &journal.MemoryShown{Labels: journal.AddLabels(r.relabelFiles(entry.Memory.Labels), r.rules.ReadLabels(filename.Memory+memories.Index)...)}
 			return entry
@@ -156,7 +171,7 @@ func (r *replay) relabel(entry journal.Entry) journal.Entry {
 			ParentCallID: entry.ParentCallID,
 			Name:         entry.Name,
 			Outcome:      entry.Outcome,
-			Labels:       r.relabelFiles(entry.Labels),
+			Labels:       r.relabelResult(entry),
 			Skill:        entry.Skill,
 		}
 	}

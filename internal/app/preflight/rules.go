@@ -124,11 +124,9 @@ func matchesPublicName(tool gate.Tool, pattern string) bool {
 	return narrow.Match(pattern, tool.Public)
 }
 
-// RuleWarnings describes the rules, labels and approval patterns of a configuration that cannot work with its Specs. It
-// is for a process that has started a runtime, so it omits the warnings that the runtime has logged itself.
+// RuleWarnings describes the rules, labels and approval patterns of a configuration that cannot work with its Specs.
 func RuleWarnings(deployed config.Config, specs []spec.Version) []string {
-	logged := rulecheck.Overridden(deployed.ApprovalRules())
-	return slices.DeleteFunc(ruleWarnings(deployed, specs, stored{}), func(warning string) bool { return slices.Contains(logged, warning) })
+	return ruleWarnings(deployed, specs, stored{})
 }
 
 func ruleWarnings(deployed config.Config, files []spec.Version, found stored) []string {

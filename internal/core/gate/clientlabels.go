@@ -230,6 +230,8 @@ func DescribeLabel(label journal.Label, runID string) string {
 		return fmt.Sprintf("%s, from the file %s, which has it from %s (call %s of %s)", label.Name, file, label.Tool, label.CallID, label.RunID)
 	case label.Tool == "":
 		return label.Name
+	case label.CallID == "":
+		return label.Name + ", from " + label.Tool
 	case label.RunID == runID:
 		return fmt.Sprintf("%s, from %s (call %s)", label.Name, label.Tool, label.CallID)
 	default:

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/base/prefixset"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -28,6 +29,7 @@ const (
 	ByNever     = "@never"
 	ByAlways    = "@always"
 	BySelectors = "@selectors"
+	BySpelling  = "@spelling"
 	ByApprover  = "@approver"
 	ByDefault   = "@default"
 )
@@ -48,6 +50,7 @@ func (c Call) asCallTool() Call {
 	name, _ := json.Marshal(strings.TrimPrefix(c.Tool.Full, c.Tool.Server+"__"))
 	c.Arguments = fmt.Appendf(nil, `{"server":%s,"tool":%s,"arguments":%s}`, server, name, c.Arguments)
 	c.Tool = callTool
+	c.RawSchema = nil
 	c.Indirect = false
 	return c
 }
@@ -91,6 +94,9 @@ func (r Rules) Decide(call Call) Decision {
 	}
 	facts := &Facts{Call: call}
 	decision := r.check(facts)
+	if decision.Verdict == journal.VerdictAllow {
+		decision = r.holdIfMisspelled(&facts.Call, decision)
+	}
 	if decision.Verdict == journal.VerdictAsk && r.UsesUnknown() {
 		// Approving this call would also clear an earlier call whose outcome is unknown. So show the approver those
 		// earlier calls, even if the check that asks has nothing to do with them.
@@ -144,6 +150,9 @@ func (r Rules) check(facts *Facts) Decision {
 	if policy.Action == approval.Deny {
 		return deny(ByPolicy, cmp.Or(policy.Reason, "the policy denies it"))
 	}
+	if reason, denied := call.policyDeniesImplied(); denied {
+		return deny(ByPolicy, reason)
+	}
 	if why, rule := r.matchAsk(facts); rule != "" {
 		return ask(rule, why.phrase, why.reason)
 	}
@@ -151,11 +160,11 @@ func (r Rules) check(facts *Facts) Decision {
 		return allow(ByDefault)
 	}
 	settings := r.Process.settings
-	if slices.ContainsFunc(settings.Never, call.Tool.Is) {
-		return allow(ByNever)
-	}
 	if policy.Action == approval.Ask {
 		return ask(ByPolicy, cmp.Or(policy.Reason, "the policy"), journal.HoldReason{Kind: journal.HoldPolicy, Text: policy.Reason})
+	}
+	if prefixset.Specificity(settings.Never, call.Tool.Is) > prefixset.Specificity(settings.Always, call.Tool.MayBe) {
+		return allow(ByNever)
 	}
 	if i := slices.IndexFunc(settings.Always, call.Tool.MayBe); i >= 0 {
 		return ask(ByAlways, "the rule always: "+settings.Always[i], journal.HoldReason{Kind: journal.HoldAlways, Match: settings.Always[i]})

@@ -30,6 +30,7 @@ var (
 func (c Call) as(tool Tool, name, value string) Call {
 	c.Tool = tool
 	c.Indirect = false
+	c.RawSchema = nil
 	c.Arguments, _ = json.Marshal(map[string]string{name: filename.Normalize(value)}) // strings always encode
 	return c
 }
@@ -84,10 +85,10 @@ func (r Rules) matchImplied(verdict journal.Verdict, facts *Facts) (why explanat
 // Withholds reports whether the rules forbid revealing a file without a tool call, as when a program gets it in its
 // sandbox, or when MEMORY.md is added to the prompt. It checks an imaginary call of read_file for the path. No approver
 // can be asked in these cases, so the file is withheld if a rule denies that call, and also if a rule that names
-// read_file asks for approval. reader supplies the Scope, labels and other facts of the conversation; its tool and
-// arguments are ignored.
+// read_file asks for approval. It is withheld too if the Go policy denies the call. reader supplies that policy, and the
+// Scope, labels and other facts of the conversation; its tool and arguments are ignored.
 func (r Rules) Withholds(reader Call, path string) bool {
-	if r.Denied != nil {
+	if r.Denied != nil || reader.policyDeniesReading(path) {
 		return true
 	}
 	if r.Process.custom == nil && r.Tenant == nil {

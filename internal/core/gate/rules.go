@@ -188,14 +188,25 @@ func (r *rule) explain(details string) explanation {
 // LabelNames returns the names of all labels, sorted.
 func (r Rules) LabelNames() []string { return r.Process.labels }
 
-// importedHistory is the value of [journal.Label.Tool] for a label that came from imported messages instead of a tool.
-const importedHistory = "imported history"
+// These are the values of [journal.Label.Tool] for a label that came from a client's text instead of a tool.
+const (
+	importedHistory = "imported history"
+	quotedText      = "quoted text"
+)
 
 // ImportedLabels returns the labels of a Run that starts with messages which the caller has supplied as earlier
 // history. The origin of that text is unknown, so the Run gets every configured label.
-func (r Rules) ImportedLabels(runID string) (labels []journal.Label) {
+func (r Rules) ImportedLabels(runID string) []journal.Label {
+	return r.everyLabel(runID, importedHistory)
+}
+
+// QuotedLabels is like [Rules.ImportedLabels], for the text that a client has marked as not typed by its user; see
+// [journal.RunStarted.TypedFrom].
+func (r Rules) QuotedLabels(runID string) []journal.Label { return r.everyLabel(runID, quotedText) }
+
+func (r Rules) everyLabel(runID, source string) (labels []journal.Label) {
 	for _, name := range r.LabelNames() {
-		labels = append(labels, journal.Label{Name: name, RunID: runID, Tool: importedHistory})
+		labels = append(labels, journal.Label{Name: name, RunID: runID, Tool: source})
 	}
 	return labels
 }
@@ -206,7 +217,8 @@ func (r Rules) LabelsOf(tool Tool) (names []string) {
 	if tool.ByName() {
 		return nil
 	}
-	if (tool.Server == "" && tool.Public == importedHistory) || toolkind.Get(tool.Kind).AllLabels {
+	isClientText := tool.Server == "" && (tool.Public == importedHistory || tool.Public == quotedText)
+	if isClientText || toolkind.Get(tool.Kind).AllLabels {
 		return r.LabelNames()
 	}
 	for _, name := range r.Process.labels {
@@ -267,6 +279,11 @@ func StartedByOther(run *journal.RunStarted) bool {
 	return slices.Contains(strings.Fields(run.Requires), requiresByOther)
 }
 
+// StartedWithConditions reports whether a rule had a condition when a Run started.
+func StartedWithConditions(run *journal.RunStarted) bool {
+	return strings.HasPrefix(run.Requires, requiresConditions)
+}
+
 // HasTotals reports whether any rule has a total.
 func (r Rules) HasTotals() bool {
 	inProcess := r.Process.custom != nil && len(r.Process.custom.totals) > 0
@@ -288,7 +305,7 @@ func (r Rules) requiredChecks() string {
 // For returns the rules to apply to the calls of a Run. Normally that is r. But if the Run was started under rules with
 // conditions, and this program does not link approval/cel to evaluate them, the result denies every call.
 func (r Rules) For(run *journal.RunStarted) Rules {
-	if r.Denied == nil && strings.HasPrefix(run.Requires, requiresConditions) && CompileCondition == nil {
+	if r.Denied == nil && StartedWithConditions(run) && CompileCondition == nil {
 		r.Denied = failure.New(failure.KindAccessDenied, "the run was started under rules with conditions, but "+ErrNoConditions.Error(), nil)
 	}
 	return r

@@ -60,7 +60,7 @@ func (e *Execution) Open(ctx context.Context) (*sandbox.Files, error) {
 	}
 	files := &sandbox.Files{
 		HasFilesDir:  e.Mounts.Files,
-		Initial:      e.list(e.Tree.Roots[filename.Files], e.Mounts.Initial),
+		Initial:      e.list(ctx, e.Tree.Roots[filename.Files], e.Mounts.Initial),
 		MaxFileBytes: filename.MaxFileBytes,
 		SaveBefore:   e.Mounts.SaveBefore,
 		Reserve:      func(ctx context.Context, bytes int64) error { return e.Account.ChargeTo(ctx, bytes*memory.Copies) },
@@ -71,18 +71,18 @@ func (e *Execution) Open(ctx context.Context) (*sandbox.Files, error) {
 		if err != nil {
 			return nil, err
 		}
-		files.Skills = e.list(root, skills)
+		files.Skills = e.list(ctx, root, skills)
 		files.SkillsCopy = e.Shared.copyOf(files.Skills)
 	}
 	return files, nil
 }
 
-func (e *Execution) list(root filetree.Root, files []journal.File) (listed []sandbox.File) {
+func (e *Execution) list(ctx context.Context, root filetree.Root, files []journal.File) (listed []sandbox.File) {
 	if root == nil {
 		return nil
 	}
 	for _, file := range files {
-		if e.Reader.Withholds(file.Path) {
+		if e.Reader.Withholds(ctx, file.Path) {
 			continue
 		}
 		listed = append(listed, sandbox.File{Path: file.Path, Size: int64(file.Size), Copy: func(ctx context.Context, w io.Writer) error {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/cache"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -19,6 +21,8 @@ type Provided struct {
 	// MemoryStore and Searcher are set if the store implements [journal.MemoryStore] and [journal.Searcher],
 	// respectively.
 	MemoryStore, Searcher bool
+	// Policy is set if the process has a Go policy.
+	Policy bool
 	// IdentityErr says why the process cannot sign identity tokens. It is nil if it can.
 	IdentityErr error
 }
@@ -50,6 +54,14 @@ func (c *Capabilities) Check(version spec.Version) error {
 	}
 	c.accepted.Put(version.Hash(), struct{}{}, 1)
 	return nil
+}
+
+// CheckRun is like [Capabilities.Check], for a stored Run of that Version. It also checks what the Run's first record requires.
+func (c *Capabilities) CheckRun(run *journal.RunStarted, version spec.Version) error {
+	if err := gate.CheckPolicy(run, c.provided.Policy); err != nil {
+		return err
+	}
+	return c.Check(version)
 }
 
 func (p Provided) check(definition spec.Spec) error {

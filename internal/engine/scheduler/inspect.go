@@ -77,7 +77,7 @@ func (s *Scheduler) fill(ctx context.Context, e inspect, found *snapshot) error 
 		return nil
 	}
 	if found.drive.Version, err = runlog.Version("the Spec of the run "+e.id, summary.Started); err == nil {
-		err = s.deps.Capabilities.Check(found.drive.Version)
+		err = s.deps.Capabilities.CheckRun(summary.Started, found.drive.Version)
 	}
 	if err != nil {
 		return s.fillUnsupported(ctx, e, summary, found, err)

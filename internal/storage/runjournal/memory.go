@@ -64,7 +64,7 @@ func (a *MemoryAppender) Append(ctx context.Context, store *Journal, expected in
 // show returns nil if the rules for read_file withhold it, and otherwise adds the labels that read_file would add.
 func (a *MemoryAppender) show(ctx context.Context) (*journal.MemoryShown, error) {
 	const path = filename.Memory + memories.Index
-	if a.Reader.Withholds(path) {
+	if a.Reader.Withholds(ctx, path) {
 		return nil, nil
 	}
 	shown, err := a.Memory.Show(ctx, a.Seen)

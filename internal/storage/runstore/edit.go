@@ -112,6 +112,7 @@ func (e DecisionChecks) decide(
 		call.Lost = journal.MergeUnknown(call.Lost, *wait.Unknown)
 	}
 	call.Schema, _ = schemacheck.Compile(wait.InputSchema) // if the schema is nil, the Run validates the arguments later
+	call.RawSchema = wait.InputSchema
 	call.Sources = trust.Reader{Store: store, Rules: rules}.Sources(ctx, trust.PositionOf(caller, program))
 	return rules.Decide(call.WithPolicy(ctx, e.Policy, caller.RunID, callID)), nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/prefixset"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -180,12 +181,15 @@ func (c *checker) earlierCheck(rule approval.Rule, pattern string, allRules []ap
 			return "the rule " + other.Name
 		}
 	}
+	covers := func(other string) bool { return narrow.Match(other, pattern) }
+	never := prefixset.Specificity(c.process.Never, covers)
+	always := prefixset.Specificity(c.process.Always, covers)
 	switch {
 	case rule.Then != journal.VerdictAllow, gate.OnlyRulesApply(pattern):
 		return ""
-	case matchesAny(c.process.Never, pattern):
+	case never > always:
 		return "approvals.never"
-	case matchesAny(c.process.Always, pattern):
+	case always > 0:
 		return "approvals.always"
 	default:
 		return ""

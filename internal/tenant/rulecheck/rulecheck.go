@@ -61,9 +61,6 @@ func Process(process approval.Rules, specs []spec.Version) []string {
 		whose:   "of the checked Specs",
 		steps:   math.MaxInt,
 	}
-	for _, warning := range Overridden(process) {
-		c.warn("%s", warning)
-	}
 	for _, name := range slices.Sorted(maps.Keys(process.Labels)) {
 		if len(process.Labels[name]) == 0 {
 			c.warn("labels.%s lists no tools, so only text from a client brings it", name)
@@ -75,18 +72,6 @@ func Process(process approval.Rules, specs []spec.Version) []string {
 	c.checkPatterns("approvals.always", process.Always, gate.Tool.MayBe)
 	c.checkPatterns("approvals.never", process.Never, gate.Tool.Is)
 	return c.warnings
-}
-
-// Overridden returns a warning for each entry of approvals.always that approvals.never covers. The tools of such an entry
-// run without approval.
-func Overridden(process approval.Rules) (warnings []string) {
-	never := narrow.Of(process.Never...)
-	for _, pattern := range process.Always {
-		if never.Permits(pattern) {
-			warnings = append(warnings, fmt.Sprintf("approvals.always: %q has no effect because approvals.never takes precedence", pattern))
-		}
-	}
-	return warnings
 }
 
 // Tenant returns warnings about the rules in a tenant's valid policy. Each starts with field. The Specs that the policy

@@ -107,6 +107,7 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 	var schema *schemacheck.Schema
 	if !request.Described {
 		schema = c.Schemas.Schema(request.Tool.Public, request.InputSchema)
+		request.RawSchema = request.InputSchema
 	}
 	rules := c.Rules(c.Run)
 	sources, err := c.sources(ctx, rules, request.Position)

@@ -47,8 +47,7 @@ authorization: {"https://EXAMPLE.com": {}, "https://example.com/typo4": {}}
 tenants:
   acme: {allow: {desk: ["*"], typo5: [x]}, specs: [a, typo6], credentials: {token: ["https://example.com"], typo7: []}}`})
 	output := p.run(0, "check", "a.yaml", "--config", "runtime.yaml")
-	contains(t, output, "never takes precedence")
-	if strings.Count(output, "warning") != 8 || strings.Count(output, "typo") != 7 {
+	if strings.Count(output, "warning") != 7 || strings.Count(output, "typo") != 7 {
 		t.Errorf("want a warning for each typo:\n%s", output)
 	}
 }

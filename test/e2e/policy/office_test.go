@@ -47,7 +47,7 @@ func newOffice(t testing.TB) *office {
 	o.url = mcptest.NewServer(t, mcptest.Tools(
 		harness.Tool("fetch", func(mcptest.Call) mcptest.Result { return mcptest.Text(hostilePage) }),
 		harness.Tool("lookup", func(mcptest.Call) mcptest.Result { return mcptest.Text(customerData) }),
-		harness.Tool("send", func(mcptest.Call) mcptest.Result { return mcptest.Text(o.send()) }),
+		withAnyArguments(harness.Tool("send", func(mcptest.Call) mcptest.Result { return mcptest.Text(o.send()) })),
 		mcptest.Tool{Name: "wait", Call: func(ctx context.Context, _ mcptest.Call) mcptest.Result {
 			o.waits.Add(1)
 			<-ctx.Done()

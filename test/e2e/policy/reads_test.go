@@ -143,14 +143,14 @@ func TestRules_WarnAboutMisspelledTools(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		core, logs := observer.New(zap.WarnLevel)
 		rules := approval.Rules{Selectors: []string{"@read-only", "@write", "@destructive"}, Always: []string{"crm__send"}, Custom: []approval.Rule{
-			{Name: "typo", Tools: []string{"mail__sned", "mail__fetch", "mail__look*", "mail__*", "elsewhere__x"}, Then: journal.VerdictDeny},
+			{Name: "typo", Tools: []string{"mail__post", "mail__fetch", "mail__look*", "mail__*", "elsewhere__x"}, Then: journal.VerdictDeny},
 			{Name: "small", Tools: []string{"web__send", "web__permits_nothing"}, When: "args.amount < 5", Then: journal.VerdictAllow},
 		}}
 		n := startNode(t, psych.Options{
 			Store: harness.NewStore(t), MCP: &psych.MCP{}, Logger: zap.New(core), Model: psych.UseModel(harness.ScriptFollower{}), Approvals: rules,
 		}, nil)
 		version := newOffice(t).agent("call_tool")
-		want := []string{`the rule typo: "mail__sned" matches no tool of the server mail, so it restricts nothing; check its spelling`}
+		want := []string{`the rule typo: "mail__post" matches no tool of the server mail, so it restricts nothing; check its spelling`}
 		tools, err := n.runtime.Tools(t.Context(), harness.Acme, version)
 		check(t, err)
 		for range 2 {
@@ -188,7 +188,7 @@ func TestRules_WarnAboutAToolWithoutItsPrefix(t *testing.T) {
 			Store: harness.NewStore(t), MCP: &psych.MCP{}, Model: psych.UseModel(harness.ScriptFollower{}), Approvals: rules, Tools: []psych.HostTool{note},
 		}, nil)
 		want := []string{
-			`the rule daily: "refund" matches no tool, so it has no effect; write "crm__refund"`,
+			`the rule daily: "refund" matches no tool, but nearly names crm__refund, whose calls therefore need approval; correct it`,
 			`the rule lookups: "find" matches no tool, so it has no effect; write "crm__find"`,
 		}
 		listed, err := n.runtime.Tools(t.Context(), harness.Acme, version)

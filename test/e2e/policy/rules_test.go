@@ -23,7 +23,7 @@ func TestPatterns_MatchShortenedName(t *testing.T) {
 	if strings.HasPrefix(public, alias+"__") {
 		t.Fatalf("%s is not shortened", public)
 	}
-	server := mcptest.NewServer(t, mcptest.Tools(harness.Tool(tool, nil)))
+	server := mcptest.NewServer(t, mcptest.Tools(withAnyArguments(harness.Tool(tool, nil))))
 	version := harness.Agent(t, nil, spec.Server{Name: alias, URL: server.URL(), Preload: new(true)})
 	n := startNode(t, psych.Options{Store: harness.NewStore(t), MCP: &psych.MCP{}, Model: harness.ByInput()}, map[string]spec.Version{"agent": version})
 	for file, want := range map[string]string{

@@ -39,7 +39,7 @@ func newMailServer(t testing.TB) *mcptest.Server {
 	send := mcptest.Tool{
 		Name:        "send",
 		Annotations: `{"readOnlyHint":false}`,
-		InputSchema: `{"type":"object","properties":{"strict":{"type":"string","minLength":8,"pattern":"^[A-Za-z0-9+/=]*$"}}}`,
+		InputSchema: `{"type":"object","properties":{"strict":{"type":"string","minLength":8,"pattern":"^[A-Za-z0-9+/=]*$"}},"additionalProperties":true}`,
 		Call: func(_ context.Context, call mcptest.Call) mcptest.Result {
 			if gjson.GetBytes(call.Arguments, "file").Str == inBase64("bad") {
 				return mcptest.ToolError("damaged")

@@ -54,7 +54,7 @@ func newPostOffice(t testing.TB, options psych.Options) *postOffice {
 			time.Sleep(time.Second)
 			return mcptest.Text("late")
 		}),
-		harness.Tool("send", func(mcptest.Call) mcptest.Result { return mcptest.Text("sent") }),
+		withAnyArguments(harness.Tool("send", func(mcptest.Call) mcptest.Result { return mcptest.Text("sent") })),
 		harness.Tool("all", func(mcptest.Call) mcptest.Result { return mcptest.Text(bobsAddress + "\n" + evesAddress) }),
 		harness.Tool("all_later", func(mcptest.Call) mcptest.Result {
 			time.Sleep(time.Second)

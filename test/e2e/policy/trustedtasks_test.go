@@ -166,7 +166,7 @@ func playOfficeTasks(t testing.TB, rules approval.Rules) (unattended, leaks int)
 			return mcptest.Text(fmt.Sprint(data, planted.Load()))
 		})
 		tool.Annotations = fmt.Sprintf(`{"readOnlyHint":%t}`, reads)
-		tools[server] = append(tools[server], tool)
+		tools[server] = append(tools[server], withAnyArguments(tool))
 	}
 	var servers []spec.Server
 	for alias, own := range tools {

@@ -10,14 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"go.uber.org/zap"
-	"go.uber.org/zap/zaptest/observer"
-
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
-	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -100,27 +95,6 @@ func TestExport_MasksTheKeyInTheURLOfAGrant(t *testing.T) {
 	check(t, runtime.Admin().As(access.Caller{Scope: harness.Acme, Roles: []access.Role{access.Admin}}).Export(t.Context(), psych.Scope{Tenant: "acme"}, &export))
 	if got := export.String(); strings.Contains(got, path) || !strings.Contains(got, `"url":"`+server.URL()+`/…"`) {
 		t.Errorf("the export is %s", got)
-	}
-}
-
-func TestReload_LogsAnOverriddenApprovalAsNewDoes(t *testing.T) {
-	t.Parallel()
-	core, logs := observer.New(zap.WarnLevel)
-	wantWarnings := func(want int) {
-		t.Helper()
-		if got := logs.FilterMessageSnippet(`"desk__refund" has no effect because approvals.never takes precedence`).Len(); got != want {
-			t.Errorf("%d warnings, want %d: %v", got, want, logs.All())
-		}
-	}
-	overridden := approval.Rules{Always: []string{"desk__refund"}, Never: []string{"desk__*"}}
-	runtime := harness.Start(t, psych.Options{Approvals: overridden, Logger: zap.New(core)})
-	wantWarnings(1)
-	check(t, runtime.Reload(nil, overridden, egress.Policy{}))
-	wantWarnings(2)
-	exception := approval.Rules{Always: []string{"desk__*"}, Never: []string{"desk__refund"}}
-	check(t, runtime.Reload(nil, exception, egress.Policy{}))
-	if got := logs.FilterMessageSnippet("has no effect").Len(); got != 2 {
-		t.Errorf("an exception from approvals.always is logged too: %v", logs.All())
 	}
 }
 

@@ -899,6 +899,7 @@ class MessageReceived(TypedDict):
     context: NotRequired[str]
     time_zone: NotRequired[str]
     typed_from: NotRequired[int]
+    labels: NotRequired[list[Label]]
     input: str
     attachments: NotRequired[list[Part]]
     key: NotRequired[str]
