@@ -80,7 +80,7 @@ func TestWaitingPage_IsReachedThroughSSO(t *testing.T) {
 	provider := oidcprovider.Start(t, time.Hour)
 	address := testenv.LoopbackAddress(t)
 	url := "http://" + address + console.Path
-	serveWithSSO(t, address, fmt.Sprintf("{issuer: %q, audiences: ['urn:psych'], client_id: %q, scopes: [read], "+
+	serveWithSSO(t, address, fmt.Sprintf("{issuer: %q, audiences: ['urn:psych'], client_id: %q, scopes: [read], approver: approver, "+
 		"console: {parameters: {resource: 'urn:psych', prompt: consent}}}", provider.Origin(), provider.RegisterPage(url)))
 	var link string
 	scenario(t, browser.Open(t, drive.Look{}), "connecting.js", "startWithSSO", object{"url": url}, &link)

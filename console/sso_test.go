@@ -74,7 +74,7 @@ func TestSSO_SignsInRenewsAndSignsOut(t *testing.T) {
 		address := testenv.LoopbackAddress(t)
 		url := "http://" + address + console.Path
 		client := provider.RegisterPage(url)
-		serveWithSSO(t, address, fmt.Sprintf("{issuer: %q, audiences: ['urn:psych'], client_id: %q, scopes: [read], "+
+		serveWithSSO(t, address, fmt.Sprintf("{issuer: %q, audiences: ['urn:psych'], client_id: %q, scopes: [read], approver: approver, "+
 			"console: {parameters: {resource: 'urn:psych', prompt: consent}}}", provider.Origin(), client))
 		page := browser.Open(t, drive.Look{})
 		given := object{"url": url, "issuer": provider.Origin(), "screenshots": *screenshots}
@@ -95,7 +95,7 @@ func TestSSO_SignsInRenewsAndSignsOut(t *testing.T) {
 	t.Run("ID token", func(t *testing.T) {
 		address := testenv.LoopbackAddress(t)
 		url := "http://" + address + console.Path
-		serveWithSSO(t, address, fmt.Sprintf("{issuer: %q, fixed_tenant: acme, require: {}, audiences: [%[2]q], client_id: %[2]q, admin: approver, operator: approver, "+
+		serveWithSSO(t, address, fmt.Sprintf("{issuer: %q, fixed_tenant: acme, require: {}, audiences: [%[2]q], client_id: %[2]q, admin: approver, operator: approver, approver: approver, "+
 			"console: {id_token: true, parameters: {prompt: consent}}}", provider.Origin(), provider.RegisterPage(url)))
 		page := browser.Open(t, drive.Look{})
 		scenario(t, page, "sso.js", "useIDToken", object{"url": url}, nil)
