@@ -54,7 +54,7 @@ func startSharedNode(t testing.TB, binary string, database *databaseServer, n ne
 	} {
 		fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: %s, principal: %s, roles: [%s]}\n", sha256.Sum256([]byte("psych_"+one[0])), one[1], one[0], one[2])
 	}
-	s.hop = startServerFor(t, binary, tokens.String(), fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\n%s", store, model.URL, n.config),
+	s.hop = startServerFor(t, binary, tokens.String(), fmt.Sprintf("store: %q\ntoken_store: memory\nmodel: {api: openai, base_url: %q}\n%s", store, model.URL, n.config),
 		fmt.Sprintf("mcp_servers: [{name: s, url: %q, preload: true}]", s.toolsURL))
 	var err error
 	s.db, err = sql.Open(driver, source)

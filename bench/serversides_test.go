@@ -71,6 +71,9 @@ func startJobServer(t testing.TB, binary, database string, peers *jobPeers, sett
 		fmt.Fprintf(&tokens, "- {sha256: \"%x\", tenant: tenant%d, principal: ann, roles: [operator, approver]}\n", sha256.Sum256([]byte(token)), i)
 	}
 	config := fmt.Sprintf("store: %q\nmodel: {api: openai, base_url: %q}\napprovals: {selectors: []}\n", database, peers.model)
+	if !strings.Contains(settings, "token_store:") {
+		config += "token_store: memory\n"
+	}
 	spec := fmt.Sprintf("instructions: %s\nmcp_servers: [{name: s, url: %q, preload: true}]", jobInstructions, peers.tools)
 	server := startServerFor(t, binary, tokens.String(), config+settings, spec)
 	server.token = jobTokens[0]

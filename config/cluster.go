@@ -65,8 +65,8 @@ func (c Cluster) validate(w written, found *document.Problems) {
 	if w.Store == nil || w.Store.Kind != Postgres {
 		found.Add("$.cluster", "a cluster requires a shared PostgreSQL database; write store: postgres://USER@HOST/DATABASE")
 	}
-	if w.TokenStore.Kind != Postgres {
-		found.Add("$.cluster", "a cluster requires a shared token store; set token_store to the URL of store")
+	if w.TokenStore.Kind == Memory || w.TokenStore.Kind == SQLite {
+		found.Add("$.cluster", "a cluster requires a shared token store; remove token_store")
 	}
 	if (w.Secrets.File != "" || w.Secrets.Environment) && w.Secrets.IdentityKey == "" {
 		found.Add("$.cluster", "a cluster requires secrets.identity_key, so that all nodes derive the same credential identities")

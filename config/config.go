@@ -31,7 +31,7 @@ type Config struct {
 	Currency string
 	// Secrets lists the sources of secrets.
 	Secrets Secrets
-	// TokenStore holds OAuth tokens. If it is PostgreSQL, it must equal Store.
+	// TokenStore holds OAuth tokens. If it is omitted, they are in Store. If it is PostgreSQL, it must equal Store.
 	TokenStore Store
 	// Authorization holds OAuth overrides by server URL.
 	Authorization map[string]Authorization
@@ -94,7 +94,8 @@ type Secrets struct {
 	// hashes of users. By
 	// default each process uses a random key.
 	IdentityKey string `yaml:"identity_key"`
-	// TokenKey names the secret that encrypts the token store. A durable store requires it.
+	// TokenKey names the secret that encrypts the token store. PostgreSQL requires it. Without it, a SQLite store gets
+	// a generated key, in a file beside it.
 	TokenKey string `yaml:"token_key"`
 	// FormerTokenKeys names further token keys, which only decrypt. A rotation lists the new key here
 	// before it is used, and the old key afterwards.
@@ -159,7 +160,6 @@ func Default() Config {
 	return Config{
 		Store:        Store{Kind: Memory},
 		StoreUnnamed: true,
-		TokenStore:   Store{Kind: Memory},
 		Approvals:    Approvals{Selectors: []string{"@write", "@destructive"}, ExpireAfter: 24 * time.Hour},
 		Catalogue:    Catalogue{TTL: 5 * time.Minute, BudgetChars: 20_000, MaxResponseBytes: 16 << 20},
 		Serve:        Serving{Drain: defaultDrain},

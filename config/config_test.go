@@ -105,7 +105,6 @@ func TestParse_AppliesDefaults(t *testing.T) {
 		"parts left out":      "{secrets: {}, egress: {}, approvals: {}, catalogue: {}, tenants: null, model: null}",
 		"defaults written out": `
 store: "memory:"
-token_store: memory
 secrets: {file: null, environment: false, identity_key: null}
 egress: {allow_cidrs: null, allow_http: false, allow_hosts: null, deny_hosts: null}
 approvals: {selectors: ["@write", "@destructive"], always: null, never: null}

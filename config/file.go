@@ -101,7 +101,6 @@ func Load(path string) (Config, error) {
 func Parse(file string, data []byte) (Config, error) {
 	config := Default()
 	in := written{
-		TokenStore: config.TokenStore,
 		Approvals:  config.Approvals,
 		Catalogue:  config.Catalogue,
 		Serve:      config.Serve,
@@ -192,7 +191,7 @@ func (w written) validate(found *document.Problems) {
 	}
 	w.Secrets.validate(found)
 	w.validateUserHashes(found)
-	if w.TokenStore.Kind != Memory && w.Secrets.TokenKey == "" {
+	if w.TokenStore.Kind == Postgres && w.Secrets.TokenKey == "" {
 		found.Add("$.token_store", "stored tokens are encrypted; set secrets.token_key to the name of the key")
 	}
 	validateAuthorization(w.Authorization, found)

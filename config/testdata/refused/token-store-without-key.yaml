@@ -1,2 +1,2 @@
-store: memory
-token_store: sqlite:tokens.db
+store: postgres://u@h/d
+token_store: postgres://u@h/d

@@ -1,6 +1,5 @@
 # The database's password is in PGPASSWORD. Only the containers of compose.yaml can reach it, so it has no TLS.
 store: postgres://psych@db/psych?sslmode=disable
-token_store: postgres://psych@db/psych?sslmode=disable
 model: {api: openai-responses, credential: model-key}
 secrets: {file: secrets.yaml, token_key: tokens}
 specs: specs

@@ -64,7 +64,7 @@ func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, dest
 		terminal.Plural(int(result.Runs), "Run"), terminal.Plural(int(result.TokenRecords), "token record"), terminal.Plural(int(result.Rows), "row"))
 	address := pgurl.WithoutPasswords(target.URL)
 	fmt.Fprintf(p.out, "store: %q\n", address)
-	if d.Config.TokenStore.Kind != config.Memory {
+	if d.Config.TokenStore.Kind == config.SQLite {
 		fmt.Fprintf(p.out, "token_store: %q\n", address)
 	}
 	if address != target.URL {
@@ -73,6 +73,7 @@ func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, dest
 	if d.Config.Secrets.TokenKey != "" {
 		p.note("keep secrets.token_key and its value, because encrypted data was copied as it is")
 	}
+	p.noteTokenKey(d)
 	if len(d.Config.Launchers) > 0 {
 		p.note("the directories of stdio servers are not in the database; copy them yourself if you change machines")
 	}
@@ -90,5 +91,18 @@ func (p *program) copyProgress() func(storecopy.Progress) {
 		phase = progress.Phase
 		printed = time.Now()
 		p.note("%s: %d of %d rows", phase, progress.Done, progress.Total)
+	}
+}
+
+// noteTokenKey says which key the token store needs after a copy, because PostgreSQL gets no generated one.
+func (p *program) noteTokenKey(d *deployment.Deployment) {
+	hasKey := d.Config.Secrets.TokenKey != ""
+	switch file := d.GeneratedKeyFile(); {
+	case file != "" && hasKey:
+		p.note("unless you have run runtime rekey, store the content of %s as a secret, and add its name to secrets.former_token_keys", file)
+	case file != "":
+		p.note("store the content of %s as a secret, and set secrets.token_key to its name, because that key encrypts the users' logins", file)
+	case !hasKey && d.TokenStore().Kind != config.Memory:
+		p.note("also set secrets.token_key, which PostgreSQL requires")
 	}
 }

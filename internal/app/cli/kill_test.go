@@ -114,7 +114,7 @@ func (h *killFixture) directory(t *testing.T, store string) string {
 	return directoryOf(t, map[string]string{
 		"agent.yaml": "name: agent\nmodel: {model: m}\nmcp_servers:\n  - {name: desk, url: '" + h.server.URL() + "'}\n",
 		"runtime.yaml": "approvals: {selectors: []}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\n" +
-			"store: '" + store + "'\nmodel: {api: openai, base_url: '" + h.model.URL() + "'}\n",
+			"store: '" + store + "'\ntoken_store: memory\nmodel: {api: openai, base_url: '" + h.model.URL() + "'}\n",
 	})
 }
 

@@ -42,6 +42,9 @@ func (d *Deployment) Backup(ctx context.Context, dir string) (files []BackupFile
 		warnings = append(warnings, "the journal is in PostgreSQL, which this command does not copy; "+
 			"back it up with: pg_dump --format=custom --file=psych.dump DATABASE_URL")
 	}
+	if file := d.GeneratedKeyFile(); file != "" {
+		warnings = append(warnings, "the backup lacks "+file+", the key that encrypts the users' logins; keep a copy of it in another place")
+	}
 	switch {
 	case len(files) > 0:
 		return files, warnings, writeBackup(ctx, dir, files)
@@ -55,7 +58,7 @@ func (d *Deployment) Backup(ctx context.Context, dir string) (files []BackupFile
 // sqliteFiles returns the paths of the journal and the token store, if they are in SQLite.
 func (d *Deployment) sqliteFiles() (paths []string) {
 	records, _ := d.durable() // a journal in memory has no file
-	for _, store := range []config.Store{records, d.Config.TokenStore} {
+	for _, store := range []config.Store{records, d.TokenStore()} {
 		if store.Kind == config.SQLite {
 			paths = append(paths, store.Path)
 		}

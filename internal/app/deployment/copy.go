@@ -22,7 +22,7 @@ func (d *Deployment) Copy(ctx context.Context, options storecopy.Options) (store
 			"keep the SQLite settings until the copy has finished, or use pg_dump to copy between PostgreSQL databases")
 	}
 	options.Journal = records.Path
-	options.Tokens = d.Config.TokenStore.Path
+	options.Tokens = d.TokenStore().Path
 	if err := d.checkBackupSource(ctx, records.Path); err != nil {
 		return storecopy.Result{}, err
 	}

@@ -18,7 +18,7 @@ import (
 
 // withEncrypted opens the stores that have encrypted values, without migrating the journal or creating a file.
 func (d *Deployment) withEncrypted(ctx context.Context, use func(rekey.Stores) error) error {
-	keys, err := d.tokenKeys()
+	keys, err := d.storeKeys()
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (d *Deployment) withEncrypted(ctx context.Context, use func(rekey.Stores) e
 	}
 	defer func() { _ = records.Close() }()
 	stores := rekey.Stores{Journal: storeext.Resolve(records), Keys: keys}
-	tokens := d.Config.TokenStore
+	tokens := d.TokenStore()
 	if _, err := os.Stat(tokens.Path); tokens.Kind == config.Postgres || (tokens.Kind == config.SQLite && !errors.Is(err, fs.ErrNotExist)) {
 		opened, err := openTokens(ctx, tokens)
 		if err != nil {

@@ -23,8 +23,8 @@ func (d *Deployment) Migrate(ctx context.Context) (from, to int, err error) {
 	if to, err = schemaOf(d.DurableRecords(ctx)); err != nil {
 		return 0, 0, err
 	}
-	if d.Config.TokenStore.Kind != config.Memory {
-		tokens, err := openTokens(ctx, d.Config.TokenStore)
+	if store := d.TokenStore(); store.Kind != config.Memory {
+		tokens, err := openTokens(ctx, store)
 		if err != nil {
 			return 0, 0, err
 		}

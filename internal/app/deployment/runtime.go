@@ -69,6 +69,8 @@ type StartOptions struct {
 	DrainTime time.Duration
 }
 
+func (o StartOptions) hasModels() bool { return o.Model != nil || len(o.Models) > 0 }
+
 // Start opens the token store, creates the runtime and joins the cluster, if any.
 func (d *Deployment) Start(ctx context.Context, with StartOptions) (_ *Runtime, err error) {
 	records := with.Records
@@ -88,7 +90,7 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (_ *Runtime, 
 			return nil, errors.Join(err, records.Close())
 		}
 	}
-	tokens, err := d.tokens(ctx)
+	tokens, err := d.tokens(ctx, with)
 	if err != nil {
 		return nil, errors.Join(err, records.Close())
 	}
@@ -118,7 +120,7 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (_ *Runtime, 
 		options = with.Telemetry.Around(options)
 		made.records = options.Store
 	}
-	diagnostic := with.Model == nil && len(with.Models) == 0
+	diagnostic := !with.hasModels()
 	options = testhook.With(options, testhook.Settings{OnlyInspects: diagnostic})
 	if made.releaseStored, err = d.UseStored(ctx, &options, diagnostic); err != nil {
 		return nil, errors.Join(err, tokens.Close(), made.records.Close())

@@ -9,19 +9,13 @@ import (
 	"path/filepath"
 
 	"github.com/psych-systems/psych-go/config"
-	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	journalsqlite "github.com/psych-systems/psych-go/journal/sqlite"
-	"github.com/psych-systems/psych-go/tokenstore"
-	"github.com/psych-systems/psych-go/tokenstore/memory"
-	tokenpostgres "github.com/psych-systems/psych-go/tokenstore/postgres"
-	"github.com/psych-systems/psych-go/tokenstore/sqlite"
 )
 
 // DefaultStore is the SQLite file, next to the configuration, that holds durable Runs if no store is
@@ -60,13 +54,14 @@ func (d *Deployment) durable() (config.Store, error) {
 func (d *Deployment) DescribeStores() string {
 	records, _ := d.durable() // the caller has opened it
 	text := "the store is " + describeStore(records)
-	if d.Config.TokenStore.Kind == config.Memory {
+	tokens := d.TokenStore()
+	if tokens.Kind == config.Memory {
 		return text + "; OAuth tokens are kept in memory"
 	}
-	if d.Config.TokenStore == records {
+	if tokens == records {
 		return text + ", which is also the token store"
 	}
-	return text + ", and the token store is " + describeStore(d.Config.TokenStore)
+	return text + ", and the token store is " + describeStore(tokens)
 }
 
 // describeStore gives a file's absolute path, because a relative one does not show which file it is.
@@ -154,36 +149,4 @@ func (d *Deployment) ReserveSpace() (warnings []string) {
 		}
 	}
 	return warnings
-}
-
-// openTokens opens a durable token store.
-func openTokens(ctx context.Context, store config.Store) (tokenstore.Store, error) {
-	if store.Kind == config.Postgres {
-		return tokenpostgres.Open(ctx, store.URL)
-	}
-	return sqlite.Open(ctx, store.Path)
-}
-
-// tokens opens the configured token store. A durable one is encrypted.
-func (d *Deployment) tokens(ctx context.Context) (tokenstore.Store, error) {
-	if d.Config.TokenStore.Kind == config.Memory {
-		return memory.New(), nil
-	}
-	keys, err := d.tokenKeys()
-	if err != nil {
-		return nil, err
-	}
-	store, err := openTokens(ctx, d.Config.TokenStore)
-	if err != nil {
-		return nil, err
-	}
-	// A command never stores a plain token. So it need not search the table at each start, and must not accept a plain
-	// row that was inserted without the key.
-	plaintokens.Ignore(store)
-	sealed, err := tokenstore.Seal(store, keys[0], keys[1:]...)
-	if err != nil {
-		_ = store.Close()
-		return nil, d.Errorf("the token key %s cannot be used: %v", secretname.Quote(d.Config.Secrets.TokenKey), err)
-	}
-	return sealed, nil
 }

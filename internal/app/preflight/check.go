@@ -163,6 +163,9 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	if err := c.checkSecrets(d); err != nil || c.onlySpecs() {
 		return d, err
 	}
+	if err := d.CheckTokenKey(); err != nil {
+		return d, err
+	}
 	if _, err := d.Pins(); err != nil {
 		return d, err
 	}

@@ -17,7 +17,7 @@ const ignoreFile = ".gitignore"
 
 // privateFiles returns the patterns of the files that git must ignore.
 func (p *Project) privateFiles() []string {
-	patterns := []string{SecretsFile, TokensFile, "psych.db*", "tokens.db*"}
+	patterns := []string{SecretsFile, TokensFile, "psych.db*"}
 	for _, s := range p.servers {
 		if pattern := "/" + s.sensitiveFile; s.hasKey && !slices.Contains(patterns, pattern) {
 			patterns = append(patterns, pattern)

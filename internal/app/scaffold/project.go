@@ -75,7 +75,6 @@ func (p *Project) config() []byte {
 	file := mapping{
 		{"model", p.Provider.endpoint(p.Model)},
 		{"store", "sqlite:psych.db"},
-		{"token_store", "sqlite:tokens.db"},
 		{"secrets", mapping{{"file", SecretsFile}, {"environment", true}, {"identity_key", "identity-key"}, {"token_key", "token-key"}}},
 		{"specs", SpecFile},
 		{"default_scope", p.Tenant + "/" + owner},

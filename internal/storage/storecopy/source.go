@@ -50,7 +50,11 @@ func openSource(ctx context.Context, options Options) (_ *source, err error) {
 	if s.journal, err = openFile(ctx, options.Journal, "journal_schema", sqljournal.NewestSchema()); err != nil {
 		return nil, err
 	}
-	if options.Tokens != "" {
+	hasTokens, err := s.hasTokens(ctx, options)
+	if err != nil {
+		return nil, err
+	}
+	if hasTokens {
 		if s.tokens, err = openFile(ctx, options.Tokens, "token_schema", tokenSchemaVersion); err != nil {
 			return nil, err
 		}
@@ -71,6 +75,15 @@ func openSource(ctx context.Context, options Options) (_ *source, err error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// hasTokens reports whether there is a token store. One in the journal's file has no tables until a process has opened it.
+func (s *source) hasTokens(ctx context.Context, options Options) (bool, error) {
+	if options.Tokens != options.Journal {
+		return options.Tokens != "", nil
+	}
+	tables, err := s.journal.number(ctx, `SELECT count(*) FROM sqlite_schema WHERE name = 'token_schema'`)
+	return tables > 0, err
 }
 
 func (s *source) files() []*file {

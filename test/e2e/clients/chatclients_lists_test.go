@@ -41,7 +41,7 @@ func checkLongLists(t *testing.T, library string, execute func(code string)) {
 		d := &flakyDeployment{t: t, directory: t.TempDir()} // without its proxy
 		testfail.On(t, os.Mkdir(filepath.Join(d.directory, "specs"), 0o750))
 		for name, text := range map[string]string{
-			"runtime.yaml": fmt.Sprintf(`{store: %q, specs: specs, model: {api: openai, base_url: %q},
+			"runtime.yaml": fmt.Sprintf(`{store: %q, token_store: memory, specs: specs, model: {api: openai, base_url: %q},
  http: {listen: "${LISTEN}", tokens: tokens.yaml, rate: 10000}, egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}}`, store, model.URL()),
 			"tokens.yaml":        fmt.Sprintf(`[{sha256: "%x", tenant: acme, principal: ann}]`, sha256.Sum256([]byte("psych_ann"))),
 			"specs/support.yaml": "{name: support, model: m}",
