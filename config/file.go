@@ -101,10 +101,10 @@ func Load(path string) (Config, error) {
 func Parse(file string, data []byte) (Config, error) {
 	config := Default()
 	in := written{
-		Approvals:  config.Approvals,
-		Catalogue:  config.Catalogue,
-		Serve:      config.Serve,
-		Telemetry:  config.Telemetry,
+		Approvals: config.Approvals,
+		Catalogue: config.Catalogue,
+		Serve:     config.Serve,
+		Telemetry: config.Telemetry,
 	}
 	var unset unsetVariables
 	source, err := document.DecodeLarge(file, data, &in, unset.expand)
