@@ -65,7 +65,6 @@ func (p *Project) spec() []byte {
 		{"instructions", "You are a helpful assistant. Use your tools when they help."},
 		{"context", []string{"time"}},
 		{"model", p.Model},
-		{"call_order", string(spec.CallOrderStrict)},
 		{"limits", mapping{{"wrap_up", true}}},
 		{"mcp_servers", servers},
 	})
