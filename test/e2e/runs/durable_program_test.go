@@ -324,7 +324,7 @@ try:
     await crm__drop()
 except ToolError:
     pass
-`+ending)), harness.Say("done"))), func(o *psych.Options) { withSandbox(t)(o); o.Approvals = harness.NoApprovals })
+`+ending)), harness.Say("done"))), func(o *psych.Options) { withSandbox(t)(o); o.Approvals = harness.NoHolds })
 		if read, _, _ := runProgram(t, store, runtime, harness.Agent(t, harness.WithPrograms(nil), harness.ServerSpec(server.Server))); read.Get("took_effect").Raw != want {
 			t.Errorf("%s: %s", ending, read.Raw)
 		}

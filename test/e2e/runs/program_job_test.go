@@ -175,7 +175,7 @@ const hangingCredit = "await crm__credit(id=n, amount=5, hang=True)"
 func newJobRuntime(t testing.TB, store journal.Store, port model.Port, box sandbox.Sandbox) *psych.Runtime {
 	return newDurableRuntime(t, store, psych.UseModel(port), func(o *psych.Options) {
 		o.Sandbox = box
-		o.Approvals = harness.NoApprovals
+		o.Approvals = harness.NoHolds
 	})
 }
 
