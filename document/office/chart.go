@@ -205,7 +205,7 @@ func (c *chartReader) seriesWithoutValues(series series) []block {
 	switch {
 	case series.source == "":
 		return blockOf(strings.TrimSpace("Empty series " + series.name))
-	case c.part.isIn("xl"):
+	case c.isWorkbook:
 		return blockOf(oneLine("Series " + series.name + ": the cells " + series.source))
 	}
 	return blockOf(c.omit(emptyChart, "the values of", series.name, series.source))

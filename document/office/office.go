@@ -62,6 +62,8 @@ type reader struct {
 	entries map[string]*zip.File
 	// opened holds the names of the parts that have been read.
 	opened map[string]bool
+	// isWorkbook reports that the file is an Excel file.
+	isWorkbook bool
 
 	text []byte
 	// afterItem reports that the text ends with an item of a list.
@@ -105,14 +107,17 @@ func read(ctx context.Context, data []byte) (result content.Office, err error) {
 
 func (r *reader) convert(data []byte) {
 	r.openArchive(data)
+	if r.err != nil {
+		return
+	}
 	main := r.part("").linked("officeDocument")
-	switch {
-	case r.err != nil:
-	case main.isIn("word"):
+	switch main.rootName() {
+	case "document":
 		r.document(main)
-	case main.isIn("xl"):
+	case "workbook":
+		r.isWorkbook = true
 		r.workbook(main)
-	case main.isIn("ppt"):
+	case "presentation":
 		r.presentation(main)
 	default:
 		r.fail(errDamaged)

@@ -82,8 +82,6 @@ const missingPart = "Missing"
 // part returns the part with the given name. The part "" has the links of the whole file.
 func (r *reader) part(name string) *part { return &part{reader: r, name: name} }
 
-func (p *part) isIn(directory string) bool { return strings.HasPrefix(p.name, directory+"/") }
-
 func (p *part) exists() bool { return p.reader.entries[p.name] != nil }
 
 func (p *part) wasRead() bool { return p.reader.opened[p.name] }

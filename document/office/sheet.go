@@ -68,6 +68,8 @@ type sheetReader struct {
 	row int
 	// sharedFormulas holds the cell that has the text of each shared formula, by the formula's index.
 	sharedFormulas map[string]address
+	// arrays holds, for each column, the latest array formula that covers it and has no stored result.
+	arrays []arrayFormula
 	// after holds what is written after the cells, such as charts.
 	after []block
 }
@@ -177,31 +179,6 @@ func (s *sheetReader) textValue(text richText, style cellStyle) string {
 		return ""
 	}
 	return style.format.text(rendered)
-}
-
-// formulaWithoutResult returns the formula of a cell whose result is not stored, or "". For example, openpyxl stores no
-// results, and XlsxWriter stores 0. Showing such a cell as empty or as 0 would mislead the model.
-func (s *sheetReader) formulaWithoutResult(element *node, at address) string {
-	formula := element.child("f")
-	if formula == nil {
-		return ""
-	}
-	isShared := formula.attr("t") == "shared"
-	if isShared && formula.text() != "" {
-		s.retain(mapEntryBytes + len(formula.attr("si")))
-		s.sharedFormulas[formula.attr("si")] = at
-	}
-	value := element.child("v").text()
-	isText := element.attr("t") == "str" || element.attr("t") == "inlineStr"
-	isMissing := value == "" && !isText
-	isDummy := value == "0" && s.isUncalculated
-	if !isMissing && !isDummy {
-		return ""
-	}
-	if origin, found := s.sharedFormulas[formula.attr("si")]; found && isShared && origin != at {
-		return note("formula filled from " + origin.String())
-	}
-	return "=" + formula.text()
 }
 
 // readElement handles a child of the sheet's root element.

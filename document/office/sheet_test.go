@@ -17,6 +17,8 @@ func textCell(reference, text string) string {
 
 func sheetExamples(t testing.TB) map[string]example {
 	const title = "[sheet \"S\"]\n"
+	const array = `<row><c><f t="array" ref="A1:B2">X1:Y2*2</f><v>0</v></c><c><v>0</v></c><c><v>0</v></c></row>` +
+		`<row><c><v>0</v></c><c><v>7</v></c><c><v>0</v></c></row>`
 	return map[string]example{
 		"styles": {
 			file: sheetFile(`<row><c s="1"><v>4006381333931</v></c><c s="2"><v>900</v></c><c s="3"><v>46083</v></c><c s="4" t="str"><v>ü</v></c></row>`, "").
@@ -63,6 +65,21 @@ func sheetExamples(t testing.TB) map[string]example {
 		"formulas": {
 			file: sheetFile(`<row><c><f t="shared" si="0">X1*2</f></c><c><f t="shared" si="0"/></c><c t="e"><f>1/0</f><v>#DIV/0!</v></c><c><f>1-1</f><v>0</v></c></row>`, ""),
 			want: title + "=X1*2,[formula filled from A1],#DIV/0!,0",
+		},
+		"formulas of the type text": {
+			file: sheetFile(`<row><c t="str"><f>A2*B2</f></c><c t="str"><f>""</f><v/></c><c t="inlineStr"><f>X1</f><is><t>end</t></is></c></row>`, ""),
+			want: title + "=A2*B2,,end",
+		},
+		"uncalculated array formula": {
+			file: sheetFile(array+`<row><c><v>0</v></c></row>`, "").replace(t, bookMain, "</sheets>", `</sheets><calcPr fullCalcOnLoad="1"/>`),
+			want: title + "=X1:Y2*2 [fills A1:B2],[array formula in A1],0\n[array formula in A1],7,0\n0",
+		},
+		"calculated array formula": {file: sheetFile(array, ""), want: title + "0,0,0\n0,7,0"},
+		"parts at the root": {
+			file: file{}.
+				add("", "officeDocument", "book.xml", "workbook", `<sheets><sheet name="S" r:id="sheet.xml"/></sheets>`).
+				add("book.xml", "worksheet", "sheet.xml", "worksheet", "<sheetData><row>"+textCell("A1", "Alby")+"</row></sheetData>"),
+			want: title + "Alby",
 		},
 		"link from a formula": {
 			file: sheetFile(`<row><c t="str"><f>HYPERLINK("https://example.com/a","Shop")</f><v>Shop</v></c></row>`, ""),

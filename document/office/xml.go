@@ -141,6 +141,30 @@ func integer(value string, lowest, highest int) int {
 // releaseNodes notes that the nodes which were parsed since r.usage.nodes had the given value are no longer needed.
 func (r *reader) releaseNodes(before int) { r.usage.nodes = before }
 
+// rootName returns the name of a part's root element, or "" if the part is missing or damaged. The part can still be parsed
+// afterwards.
+func (p *part) rootName() string {
+	const maxStart = 64 << 10
+	if !p.exists() {
+		return ""
+	}
+	source, err := p.reader.entries[p.name].Open()
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = source.Close() }()
+	decoder := xml.NewDecoder(io.LimitReader(source, maxStart))
+	for {
+		token, err := decoder.Token()
+		if err != nil {
+			return ""
+		}
+		if root, ok := token.(xml.StartElement); ok {
+			return root.Name.Local
+		}
+	}
+}
+
 // parse returns the root element of a part. If consume is not nil, it is called for each completed element, and the
 // element is left out of the tree if it returns true.
 //

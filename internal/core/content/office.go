@@ -1,14 +1,18 @@
 package content
 
 import (
+	"archive/zip"
 	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
+	"io"
 	"path"
+	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/model"
@@ -35,7 +39,7 @@ func (o Office) IncompleteNote() string {
 	return incompletePrefix + o.Warning + "]"
 }
 
-// IncompleteWarning returns the Warning of a text that ends with an [Office.IncompleteNote], or "".
+// IncompleteWarning returns the Warning of a text that ends with an [Office.IncompleteNote] or a [DamageNote], or "".
 func IncompleteWarning(text string) string {
 	const maxNote = 1 << 10
 	end := text[max(len(text)-maxNote, 0):]
@@ -114,8 +118,8 @@ func OfficeAdvice(part model.Part) string {
 	return ""
 }
 
-// OfficeType returns the media type of a Word, Excel or PowerPoint file, or "" for other data. It does not unpack the file,
-// because a ZIP archive stores the names of its entries uncompressed.
+// OfficeType returns the media type of a Word, Excel or PowerPoint file, or "" for other data. It rarely has to unpack
+// anything, because the main part nearly always has its usual name, which a ZIP archive stores uncompressed.
 func OfficeType(data []byte) string {
 	if !bytes.HasPrefix(data, []byte("PK\x03\x04")) || !bytes.Contains(data, []byte("[Content_Types].xml")) {
 		return ""
@@ -129,5 +133,46 @@ func OfficeType(data []byte) string {
 			extension = own
 		}
 	}
+	if extension == "" {
+		extension = declaredExtension(data)
+	}
 	return filename.MediaType(extension)
+}
+
+// mainPartType matches the content type of an Office file's main part, with or without macros.
+var mainPartType = lazyregexp.New(`[.-](word|spreadsheet|excel|presentation|powerpoint)[\w.]*\.main\+xml`)
+
+// declaredExtension returns the extension that fits the main part in an archive's list of content types, or "".
+func declaredExtension(data []byte) string {
+	const maxEntries = 10_000
+	const maxListBytes = 1 << 20
+	if bytes.Count(data, []byte("PK\x01\x02")) > maxEntries {
+		return ""
+	}
+	archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data)))
+	if err != nil {
+		return ""
+	}
+	index := slices.IndexFunc(archive.File, func(entry *zip.File) bool { return entry.Name == "[Content_Types].xml" })
+	if index < 0 {
+		return ""
+	}
+	entry, err := archive.File[index].Open()
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = entry.Close() }()
+	list, _ := io.ReadAll(io.LimitReader(entry, maxListBytes)) // the reader reports a damaged file
+	match := mainPartType.FindStringSubmatch(string(list))
+	if match == nil {
+		return ""
+	}
+	switch match[1] {
+	case "word":
+		return ".docx"
+	case "spreadsheet", "excel":
+		return ".xlsx"
+	default:
+		return ".pptx"
+	}
 }
