@@ -35,3 +35,17 @@ func TestSchedules_CreatePauseAndEdit(t *testing.T) {
 		t.Errorf("List = %+v, %v; want the edited schedule with its other settings and one Run", got, err)
 	}
 }
+
+func TestChat_SendsTheBrowsersTimeZone(t *testing.T) {
+	s := newFixture(t)
+	s.signIn("ann", drive.Look{}).Do(`
+		await page.goto(given + "#/chat?agent=support");
+		await page.evaluate(() => { Intl.DateTimeFormat.prototype.resolvedOptions = () => ({ timeZone: "Asia/Calcutta" }); });
+		const sent = page.waitForRequest((request) => request.method() === "POST" && request.url().endsWith("/v1/runs"));
+		await page.getByRole("textbox", { name: "Message" }).fill("hello");
+		await page.getByRole("button", { name: "Send" }).click();
+		const zone = (await sent).postDataJSON().time_zone;
+		if (zone !== "Asia/Calcutta") throw new Error("the message has the zone " + zone);
+		await page.getByText("I read: hello").first().waitFor();
+	`, s.url, nil)
+}

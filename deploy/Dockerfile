@@ -10,9 +10,10 @@ RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -tags grpcnotrace \
     -o /runtime ./cmd/runtime
 
 FROM debian:bookworm-slim
-# bubblewrap and Python are needed for run_code.
+# bubblewrap and Python are needed for run_code. The base image has zone files, which take precedence over those in the
+# binary and may be older, so tzdata is named to upgrade them.
 RUN apt-get update \
- && apt-get install -y --no-install-recommends bubblewrap ca-certificates python3 \
+ && apt-get install -y --no-install-recommends bubblewrap ca-certificates python3 tzdata \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --system --uid 10001 --create-home --home-dir /var/lib/psych psych
 COPY --from=build /runtime /usr/local/bin/runtime

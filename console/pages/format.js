@@ -73,6 +73,12 @@ export function timestamp(time) {
   return (date.getFullYear() === new Date().getFullYear() ? timeFormat : timeWithYearFormat).format(date);
 }
 
+/** Returns the browser's IANA zone, or undefined if the browser could not determine it. */
+export function browserZone() {
+  const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+  return timeZone === "Etc/Unknown" ? undefined : timeZone;
+}
+
 /**
  * Formats a time in an IANA zone, by default the browser's, and names that zone.
  * @param {string} time @param {string} [zone]

@@ -1,6 +1,6 @@
 // The box in which the user writes a message and attaches files.
 import { isUnreachable, messageOf, post, statusOf } from "../api.js";
-import { sum } from "../format.js";
+import { browserZone, sum } from "../format.js";
 import { useAction, useEvent } from "../hooks.js";
 import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { Button, Menu, notify, valueOf } from "../ui/controls.js";
@@ -79,7 +79,7 @@ const chatLabel = { "psych.chat": "console" };
 export function usePost() {
   const last = useRef({ request: "", key: "" });
   return async (route, message, transfer) => {
-    const body = { ...message, metadata: chatLabel };
+    const body = { ...message, metadata: chatLabel, time_zone: browserZone() };
     const request = route + JSON.stringify({ ...body, mode: undefined });
     if (request !== last.current.request) last.current = { request, key: "console-" + crypto.getRandomValues(new Uint32Array(4)).join("-") };
     /** @type {Run} */

@@ -1,3 +1,3 @@
 package cli
 
-import _ "time/tzdata" // time zones must work on hosts and in images that have no zoneinfo files
+import _ "github.com/psych-systems/psych-go/internal/base/timezone/tzdata" // time zones must work on hosts that have no zone files

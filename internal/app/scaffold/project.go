@@ -60,10 +60,16 @@ func (p *Project) spec() []byte {
 	for _, s := range p.servers {
 		servers = append(servers, s.spec)
 	}
+	zone := machineZone()
+	if zone == "" {
+		zone = "UTC"
+		p.Notes = append(p.Notes, "this machine's time zone is unknown; set time_zone in "+SpecFile+" to a name such as Europe/Berlin")
+	}
 	return render("The agent's Spec. Validate it with: runtime check .", mapping{
 		{"name", "agent"},
 		{"instructions", "You are a helpful assistant. Use your tools when they help."},
 		{"context", []string{"time"}},
+		{"time_zone", zone},
 		{"model", p.Model},
 		{"limits", mapping{{"wrap_up", true}}},
 		{"mcp_servers", servers},

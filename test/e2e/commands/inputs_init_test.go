@@ -44,6 +44,7 @@ func lastMessage(model *mcptest.Model) string {
 func TestInit_RunsWithoutEditing(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, nil)
+	p.env = append(p.env, "TZ=Pacific/Auckland")
 	contains(t, p.run(2, "run"), "runtime init")
 	contains(t, p.run(0, "init"), "Created .gitignore, agent.yaml, runtime.yaml, secrets.yaml and tokens.yaml.\n")
 	if info, err := os.Stat(filepath.Join(p.dir, "secrets.yaml")); err != nil || info.Mode().Perm() != 0o600 {
@@ -56,7 +57,8 @@ func TestInit_RunsWithoutEditing(t *testing.T) {
 	p.stdin = "piped"
 	p.run(0, "run")
 	contains(t, lastMessage(model), "piped")
-	contains(t, lastMessage(model), `"time_zone":"UTC"`)
+	contains(t, lastMessage(model), `"time_zone":"Pacific/Auckland"`)
+	contains(t, p.run(0, "schedules", "create", "agent.yaml", "--input", "Hi", "--cron", "0 8 * * *"), `"time_zone":"Pacific/Auckland"`, `"overlap":"queue"`)
 	contains(t, p.run(2, "run", "--input", "flag", "--time-zone", "Tokyo"), "--time-zone: unknown time zone")
 	p.run(0, "run", "--input", "flag", "--time-zone", "Asia/Tokyo")
 	contains(t, lastMessage(model), "flag", `"time_zone":"Asia/Tokyo"`)

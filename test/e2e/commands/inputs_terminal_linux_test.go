@@ -36,7 +36,7 @@ func newDesk(t *testing.T) *project {
 }
 
 // timeContext matches what the Spec of runtime init adds to a message.
-var timeContext = regexp.MustCompile(`\n\n<context [^\n]*>\n{"date":[^\n]*"time_zone":"UTC"}\n</context>$`)
+var timeContext = regexp.MustCompile(`\n\n<context [^\n]*>\n{"date":[^\n]*"time_zone":"[^"]+"}\n</context>$`)
 
 // userMessages returns the user's messages in the model's last request, without their context.
 func userMessages(model *mcptest.Model) string {
