@@ -60,7 +60,7 @@ func TestSchedules_DoNotWarnBehindAWorkingRun(t *testing.T) {
 		release := make(chan struct{})
 		defer close(release)
 		s.server.On(mcptest.CallOf("find"), mcptest.Until(release))
-		schedule := s.schedule("ann", object{"input": "find"})
+		schedule := s.schedule("ann", object{"input": "find", "overlap": "skip"})
 		time.Sleep(55 * time.Second)
 		s.do("ann", "POST", schedule+"/run", nil)
 		time.Sleep(10 * time.Second)

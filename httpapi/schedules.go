@@ -9,6 +9,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -56,6 +57,7 @@ func (a *API) createSchedule(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
+	settings.TimeZone = cmp.Or(settings.TimeZone, r.Header.Get(agentrun.TimeZoneHeader))
 	created, err := a.schedules(r).CreateOnce(r.Context(), r.Header.Get("Idempotency-Key"), settings)
 	return response{status: http.StatusCreated, location: "/v1/schedules/" + created.ID, body: created}, err
 }

@@ -200,10 +200,21 @@ func TestSchedules_WaitForConsent(t *testing.T) {
 	}
 }
 
+func TestSchedules_TakeTheirZoneFromTheHeader(t *testing.T) {
+	s := newFixture(t)
+	inTokyo := func(r *http.Request) { r.Header.Set("Psych-Time-Zone", "Asia/Tokyo") }
+	for own, want := range map[string]string{"": "T08:00:00+09:00", "Asia/Kolkata": "T08:00:00+05:30"} {
+		path := s.schedule("ann", object{"cron": "0 8 1 1 *", "time_zone": own}, inTokyo)
+		if got := s.do("ann", "GET", path, nil); !strings.HasSuffix(got.Get("next.0").Str, want) {
+			t.Errorf("with the zone %q, got %s", own, got.Raw)
+		}
+	}
+}
+
 func TestSchedules_SuspendedRunOverlaps(t *testing.T) {
 	nettest.Virtual(t, func(t testing.TB) {
 		s := newFixture(t)
-		skip, queue := s.schedule("ann", object{"input": "drop"}), s.schedule("ann", object{"input": "drop", "overlap": "queue"})
+		skip, queue := s.schedule("ann", object{"input": "drop", "overlap": "skip"}), s.schedule("ann", object{"input": "drop"})
 		allow := s.schedule("ann", object{"input": "drop", "overlap": "allow"})
 		time.Sleep(3*time.Minute + 10*time.Second)
 		if got := s.expectSchedule(skip, "active skipped skipped suspended"); got.Get("recent.0.warning_codes").Raw != `["schedule_missed"]` {

@@ -21,7 +21,7 @@ type ScheduleSettings struct {
 	// TimeZone is the IANA name of the zone in which Cron applies, such as "Europe/Berlin". The Runs also get it. The
 	// default is the Spec's zone, or else UTC.
 	TimeZone string `json:"time_zone"`
-	// Overlap applies when a time comes while an earlier Run is unfinished. The default is [OverlapSkip].
+	// Overlap applies when a time comes while an earlier Run is unfinished. The default is [OverlapQueue].
 	Overlap Overlap `json:"overlap"`
 	// CatchUp is how late a Run may start, as after downtime. 0 means one hour.
 	CatchUp CatchUp `json:"catch_up"`

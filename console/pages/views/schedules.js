@@ -108,6 +108,6 @@ function Editor({ schedule, headers, close }) {
   field("Cron", line("cron", schedule?.cron), ["For example, ", code("0 8 * * 1-5"), " is every weekday at 8:00."]),
   field("Single time", line("at", schedule?.at), ["Instead of cron, as in ", code("2030-01-31T08:00:00+01:00"), "."]),
   field("Time zone", line("time_zone", schedule?.time_zone ?? Intl.DateTimeFormat().resolvedOptions().timeZone)),
-  field("Overlap", choice("overlap", ["skip", "queue", "allow"], schedule?.overlap), "What happens while an earlier Run is unfinished."),
+  field("Overlap", choice("overlap", ["queue", "skip", "allow"], schedule?.overlap), "What happens while an earlier Run is unfinished."),
   field("Catch up", line("catch_up", schedule?.catch_up ?? "1h"), "How late a Run may start after downtime."))));
 }

@@ -76,7 +76,7 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.cron, "cron", "", "run at the times of a five-field `EXPRESSION`, such as \"0 8 * * 1-5\"")
 	flags.StringVar(&f.at, "at", "", "run once at `TIME`, such as 2030-01-31T08:00:00+01:00")
 	flags.StringVar(&f.timeZone, "time-zone", "", "apply --cron in the IANA `ZONE`, such as Europe/Berlin")
-	flags.StringVar(&f.overlap, "overlap", "skip", "the `ACTION` while an earlier Run is unfinished: skip, queue or allow")
+	flags.StringVar(&f.overlap, "overlap", "queue", "the `ACTION` while an earlier Run is unfinished: skip, queue or allow")
 	flags.StringVar(&f.catchUp, "catch-up", "1h", "start a Run at most `DURATION` late")
 	flags.StringArrayVar(&f.metadata, "metadata", nil, "label each Run with `KEY=VALUE`; may be repeated")
 }

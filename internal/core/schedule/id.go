@@ -72,3 +72,8 @@ func OfRun(runID string) string {
 	}
 	return idPrefix + rest[:idLength]
 }
+
+// IsTimed reports whether a schedule started a Run at one of its times, and not at its owner's request.
+func IsTimed(runID string) bool {
+	return OfRun(runID) != "" && strings.TrimPrefix(runID, runPrefix)[idLength] == 't'
+}

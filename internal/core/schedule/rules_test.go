@@ -138,3 +138,39 @@ func TestConfigure_UnchangedTimeStaysDue(t *testing.T) {
 	state.Advance(at(8, 1))
 	wantRecent(t, state, at(8, 1), "08:00 starting")
 }
+
+func TestConfigure_RejectsANewStepThatExceedsItsField(t *testing.T) {
+	for expression, isValid := range map[string]bool{
+		"*/60 */24 */31 */12 */7": true,
+		"0-30/45 * * * *":         true,
+		"*/90 * * * *":            false,
+		"5,0-59/61 * * * *":       false,
+		"0 */36 * * *":            false,
+		"0 0 */45 * *":            false,
+		"0 0 1 */18 *":            false,
+		"0 0 * * */14":            false,
+	} {
+		err := new(schedule.State).Configure(journal.ScheduleSettings{Cron: expression}, at(7, 30))
+		if (err == nil) != isValid || (err != nil && !strings.Contains(err.Error(), "that field restarts")) {
+			t.Errorf("%s: got %v", expression, err)
+		}
+	}
+	stored, err := schedule.Decode(journal.StoredSchedule{Body: []byte(`{"settings": {"cron": "*/90 * * * *", "time_zone": "UTC"}}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	configure(t, stored, journal.ScheduleSettings{Cron: "*/90 * * * *", Input: "another"}, at(7, 30))
+}
+
+func TestAdvance_RunsATimeThatAnApprovalHasDelayed(t *testing.T) {
+	state := hourly(t)
+	first := state.Advance(at(8, 0))
+	state.Observe(state.Entry(first), "suspended")
+	state.Advance(at(9, 0))
+	state.Observe(state.Entry(first), "completed")
+	state.Advance(at(9, 10))
+	wantRecent(t, state, at(9, 10), "09:00 starting, 08:00 completed")
+	if !schedule.IsTimed(first) || schedule.IsTimed(schedule.NewManualRunID(state.ID)) {
+		t.Error("IsTimed must hold for a timed Run, and not for a manual Run")
+	}
+}

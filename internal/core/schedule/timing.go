@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -57,6 +58,35 @@ func ParseTiming(settings journal.ScheduleSettings) (Timing, error) {
 		return Timing{}, invalid("cron %.80q is invalid: %v", settings.Cron, err)
 	}
 	return Timing{cron: parsed, zone: zone}, nil
+}
+
+// cronFields describes the fields of an expression, in their order.
+var cronFields = []struct {
+	length int
+	unit   string
+	advice string
+}{
+	{60, "minutes", `use the hour field: "0 */2 * * *" fires every 2 hours, and the two schedules "0 */3 * * *" and "30 1-23/3 * * *" every 90 minutes`},
+	{24, "hours", `use a day field: "0 8 * * mon,wed,fri" fires on three days of each week`},
+	{31, "days", `use the month field: "0 8 1 */2 *" fires every 2 months`},
+	{12, "months", `name the month, as in "0 8 1 jan *", or set at for a single time`},
+	{7, "days", `use the day of the month: "0 8 1,15 * *" fires twice a month`},
+}
+
+// checkSteps rejects a step that is longer than its field. A step restarts with each range, so "*/90 * * * *" would fire
+// hourly. [ParseTiming] must have accepted the expression.
+func checkSteps(expression string) error {
+	for i, text := range strings.Fields(expression) {
+		field := cronFields[i]
+		for item := range strings.SplitSeq(text, ",") {
+			_, digits, _ := strings.Cut(item, "/")
+			if step, _ := strconv.Atoi(digits); step > field.length {
+				return invalid("cron %.80q would not fire every %d %s, because that field restarts after %d; %s",
+					expression, step, field.unit, field.length, field.advice)
+			}
+		}
+	}
+	return nil
 }
 
 // Next returns the first time after the given one, or the zero time.

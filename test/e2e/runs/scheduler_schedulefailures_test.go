@@ -77,6 +77,33 @@ func TestSchedules_CountOnlyAnOutageOnce(t *testing.T) {
 	}
 }
 
+func TestSchedules_WaitForARestartingServer(t *testing.T) {
+	t.Parallel()
+	harness.Virtual(t, func(t testing.TB) {
+		time.Sleep(50 * time.Second) // before the runtime starts, so that it polls less
+		server := mcptest.NewServer(t, mcptest.Tools(harness.Tool("find", nil)))
+		server.On(mcptest.Any, mcptest.Status(http.StatusServiceUnavailable, "text/plain", "restarting"))
+		agent := harness.Agent(t, nil, spec.Server{Name: "shop", URL: server.URL()})
+		runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), Model: psych.UseModel(modelFunc(done)), MCP: &psych.MCP{}})
+		runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
+		go runtime.Serve(t.Context())
+
+		schedules := runtime.Schedules(psych.Scope{Tenant: "acme", Principal: "ann"})
+		created, err := schedules.Create(t.Context(), journal.ScheduleSettings{Spec: "agent", Input: "hello", Cron: "1 * * * *"})
+		testfail.On(t, err)
+		_, err = schedules.Run(t.Context(), created.ID) // its caller waits, so it fails within seconds
+		testfail.On(t, err)
+		time.Sleep(30 * time.Second)
+		server.On(mcptest.Any)
+		time.Sleep(time.Minute)
+		read, err := schedules.Get(t.Context(), created.ID)
+		testfail.On(t, err)
+		if len(read.Recent) != 2 || read.Recent[0].Status != "completed" || read.Recent[1].Status != "failed" {
+			t.Errorf("got %+v, want a completed timed Run after a failed manual one", read.Recent)
+		}
+	})
+}
+
 // startWithOAuth returns a runtime and an agent whose server rejects every token while rejects is set.
 func startWithOAuth(t testing.TB, modelURL string, rejects *atomic.Bool) (*psych.Runtime, spec.Version) {
 	authority := mcptest.Authority{Clients: []mcptest.Client{{ID: "service", Secret: "the-clients-secret"}}}

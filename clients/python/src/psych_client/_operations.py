@@ -286,9 +286,9 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/schedules", query={"tenant": tenant, "principal": principal, "after": after, "limit": limit})
         return cast(types.ListSchedulesResponse, response.json())
 
-    async def create_schedule(self, body: types.ScheduleSettings, *, idempotency_key: str | None = None) -> types.Schedule:
+    async def create_schedule(self, body: types.ScheduleSettings, *, idempotency_key: str | None = None, psych_time_zone: str | None = None) -> types.Schedule:
         """Start Runs in the caller's scope at set times."""
-        response = await self._send("POST", "/v1/schedules", body=body, header={"Idempotency-Key": idempotency_key})
+        response = await self._send("POST", "/v1/schedules", body=body, header={"Idempotency-Key": idempotency_key, "Psych-Time-Zone": psych_time_zone})
         return cast(types.Schedule, response.json())
 
     async def read_schedule(self, schedule: str) -> types.Schedule:
@@ -818,9 +818,9 @@ class Operations:
         response = self._send("GET", "/v1/schedules", query={"tenant": tenant, "principal": principal, "after": after, "limit": limit})
         return cast(types.ListSchedulesResponse, response.json())
 
-    def create_schedule(self, body: types.ScheduleSettings, *, idempotency_key: str | None = None) -> types.Schedule:
+    def create_schedule(self, body: types.ScheduleSettings, *, idempotency_key: str | None = None, psych_time_zone: str | None = None) -> types.Schedule:
         """Start Runs in the caller's scope at set times."""
-        response = self._send("POST", "/v1/schedules", body=body, header={"Idempotency-Key": idempotency_key})
+        response = self._send("POST", "/v1/schedules", body=body, header={"Idempotency-Key": idempotency_key, "Psych-Time-Zone": psych_time_zone})
         return cast(types.Schedule, response.json())
 
     def read_schedule(self, schedule: str) -> types.Schedule:
