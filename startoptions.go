@@ -76,9 +76,9 @@ func OnProgress(report func(Progress)) StartOption {
 
 // Attach adds images, files or further text to the input, in order. An image or file needs
 // Type and Data; its MediaType is detected if it is empty. A model that does not accept an
-// attachment receives a one-line placeholder, and [Result.Warnings] names the file. The encoding of a text
-// file is detected, unless MediaType declares it, as in "text/csv; charset=windows-1250". For Word, Excel and
-// PowerPoint files, import package document/office.
+// attachment receives a one-line placeholder, and [Result.Warnings] names the file. A text file is read as
+// UTF-8, unless it has a byte order mark or MediaType declares its encoding, as in "text/csv; charset=windows-1250".
+// For Word, Excel and PowerPoint files, import package document/office.
 func Attach(parts ...model.Part) StartOption {
 	return func(o *startOptions) { o.Attachments = append(o.Attachments, parts...) }
 }

@@ -168,8 +168,9 @@ func TestDecode_RejectsInvalidBytesAndOversizedInput(t *testing.T) {
 	for _, test := range []struct{ name, written, want string }{
 		{"nothing", "", "f:1: the document is empty"},
 		{"bad UTF-8", "name: a\ncount: \xff\n", "f:2: the document is not UTF-8 text; save it as UTF-8"},
+		{"UTF-16 without a byte order mark", "n\x00:\x00 \x00a\x00", "f:1: the document has the control character U+0000; remove it, or save the document as UTF-8"},
 		{"truncated UTF-16", "\xff\xfen\x00a", "f:1: the document is not UTF-8 text; save it as UTF-8"},
-		{"a zero byte", "name: a\x00\n", "f:1: the document has the control character U+0000"},
+		{"a zero byte", "name: a\x00\n", "f:1: the document has the control character U+0000; remove it, or save the document as UTF-8"},
 		{"a bell behind CR and CRLF", "name: a\r\ncount: 1\r# \a", "f:3: the document has the control character U+0007"},
 		{"endless brackets", strings.Repeat("[", 1<<16), "f:1: the document is nested deeper than 32 levels"},
 		{"endless braces", "any: " + strings.Repeat("{a: ", 1<<16), "f:1: the document is nested deeper than 32 levels"},

@@ -1,7 +1,7 @@
 // Package document (plumbing) decodes user-written YAML and JSON files into Go values. Embedders do not need this
 // package: use package spec or package config to read their files.
 //
-// [Decode] reads YAML 1.2 in UTF-8 or UTF-16, including anchors, aliases and merge keys. It
+// [Decode] reads YAML 1.2 in UTF-8, or in UTF-16 with a byte order mark, including anchors, aliases and merge keys. It
 // rejects unknown fields, duplicate keys, values of the wrong type and a second document.
 // Every error is a failure.SpecInvalid that starts with FILE:LINE.
 //

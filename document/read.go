@@ -81,6 +81,8 @@ func checkText(data []byte) (line int, what string) {
 			return line, "the document is not UTF-8 text; save it as UTF-8"
 		case r == '\n':
 			line++
+		case r == 0: // UTF-16 without a byte order mark has many
+			return line, "the document has the control character U+0000; remove it, or save the document as UTF-8"
 		case r < ' ' && r != '\t':
 			return line, fmt.Sprintf("the document has the control character U+%04X", r)
 		}

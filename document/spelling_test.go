@@ -38,7 +38,6 @@ func TestDecode_EquivalentForms(t *testing.T) {
 		"$schema: s.json\non: Yes\ncount: 20_000\nname: no":            `{on: true, count: 20000, name: "no"}`,
 		inUTF16("\ufeffname: é😀\r\ncount: 1\r\n", binary.LittleEndian): "name: é😀\ncount: 1",
 		inUTF16("\ufeffname: é", binary.BigEndian):                     "name: é",
-		inUTF16("name: é", binary.LittleEndian):                        "name: é",
 	} {
 		got, err := decode[shape](written)
 		want, _ := decode[shape](plain)

@@ -61,7 +61,7 @@ func (r redactor) files(result []byte) []byte {
 }
 
 // file redacts one base64-encoded file, which may be a data URI, and returns value unchanged if it finds no credential.
-// A text file that contains one is returned as the base64 of its redacted text, in UTF-8. An Office file that contains
+// A text file that contains one is returned redacted, and UTF-16 then becomes UTF-8. An Office file that contains
 // one is replaced by a notice. PNG, JPEG and PDF files are not searched.
 func (r redactor) file(value string) string {
 	const sniffed = 64
@@ -81,21 +81,17 @@ func (r redactor) file(value string) string {
 	if content.OfficeType(data) != "" && r.occursInArchive(data) {
 		return base64.StdEncoding.EncodeToString([]byte("[This file is withheld, because it contains a credential.]"))
 	}
-	// Try the detected encoding first. If the file has zero bytes, try both forms of UTF-16 too: its media type may
-	// declare UTF-16 where detection would miss it, and the model would then be shown that text.
-	for _, declared := range []string{"", "utf-16le", "utf-16be"} {
-		text, ok := charset.Read(data, declared)
-		if !ok && declared != "" {
-			continue
-		}
-		if !ok {
-			text.UTF8 = data
-		}
+	if clean := r.credentials.Text(string(data)); clean != string(data) {
+		return base64.StdEncoding.EncodeToString([]byte(clean))
+	}
+	if bytes.IndexByte(data, 0) < 0 {
+		return value
+	}
+	// A file with zero bytes may be UTF-16. If it has no byte order mark, its media type may declare either order.
+	for _, declared := range []string{"utf-16le", "utf-16be"} {
+		text, _ := charset.Read(data, declared)
 		if clean := r.credentials.Text(string(text.UTF8)); clean != string(text.UTF8) {
-			return base64.StdEncoding.EncodeToString([]byte(clean))
-		}
-		if bytes.IndexByte(data, 0) < 0 {
-			break
+			return base64.StdEncoding.EncodeToString([]byte("\ufeff" + clean)) // the mark overrides a declared charset
 		}
 	}
 	return value

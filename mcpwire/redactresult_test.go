@@ -90,8 +90,17 @@ func TestRedactor_DecodesFiles(t *testing.T) {
 		little, big = append(little, c, 0), append(big, 0, c)
 	}
 	encode := base64.StdEncoding.EncodeToString
-	plain, want := encode([]byte(text)), encode([]byte(strings.Replace(text, secret, redact.Placeholder, 1)))
-	for _, blob := range []string{encode(little), encode(big), "data:text/csv;base64," + encode(little), plain[:76] + `\r\n` + plain[76:]} {
+	plain := encode([]byte(text))
+	clean := strings.Replace(text, secret, redact.Placeholder, 1)
+	for _, test := range []struct{ blob, want string }{
+		{encode(little), "\ufeff" + clean},
+		{encode(big), "\ufeff" + clean},
+		{"data:text/csv;base64," + encode(little), "\ufeff" + clean},
+		{plain[:76] + `\r\n` + plain[76:], clean},
+		{encode([]byte("caf\xe9 " + text)), "caf\xe9 " + clean}, // its media type may declare its charset
+	} {
+		blob := test.blob
+		want := encode([]byte(test.want))
 		for method, result := range map[string]string{
 			methodCallTool: `{"content":[{"type":"resource","resource":{"blob":"BLOB"}}]}`, "resources/read": `{"contents":[{"blob":"BLOB"}]}`,
 		} {

@@ -34,10 +34,11 @@ agents: [{name: a, description: d, file: sub/a.yaml}, {name: b, description: d, 
 }
 
 func TestInstructionsFile_IsDecoded(t *testing.T) {
-	for _, file := range []string{"western.md", "utf16.md"} {
-		if got, err := parseWithInstructions("instructions_file: " + file); err != nil || got.Spec().Instructions != "Größe" {
-			t.Errorf("%s: got %s, %v", file, got.Canonical(), err)
-		}
+	if got, err := parseWithInstructions("instructions_file: utf16.md"); err != nil || got.Spec().Instructions != "Größe" {
+		t.Errorf("got %s, %v", got.Canonical(), err)
+	}
+	if _, err := parseWithInstructions("instructions_file: western.md"); err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+		t.Errorf("a legacy encoding got %v", err)
 	}
 }
 

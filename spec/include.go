@@ -140,7 +140,7 @@ func (p *parser) includeInstructions(source *document.Source, path string, writt
 	decoded, isText := charset.Decode(data)
 	text := string(decoded)
 	if !isText || !printable(text, "\n\r\t") {
-		return source.Invalid(path, "%s must be UTF-8 text without control characters", file)
+		return source.Invalid(path, "%s must be UTF-8 text without control characters; save it as UTF-8", file)
 	}
 	written.Instructions = text
 	written.InstructionsFile = ""

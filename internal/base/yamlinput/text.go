@@ -2,40 +2,23 @@ package yamlinput
 
 import (
 	"bytes"
-	"encoding/binary"
 	"regexp"
 	"slices"
-	"unicode/utf16"
 
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/psych-systems/psych-go/internal/base/charset"
 )
 
-// Text converts UTF-16 to UTF-8, removes a byte order mark and changes line endings to LF.
+// Text converts UTF-16 with a byte order mark to UTF-8, removes the mark and changes line endings to LF.
 // Malformed input is not repaired, so the caller must still validate the result as UTF-8.
 func Text(data []byte) []byte {
-	switch {
-	case len(data) < 2 || len(data)%2 != 0:
-	case data[0] == 0xff && data[1] == 0xfe, data[1] == 0: // YAML 1.2, section 5.2
-		data = fromUTF16(data, binary.LittleEndian)
-	case data[0] == 0xfe && data[1] == 0xff, data[0] == 0:
-		data = fromUTF16(data, binary.BigEndian)
+	if text, ok := charset.Decode(data); ok {
+		data = text
 	}
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
 	data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
 	return bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
-}
-
-func fromUTF16(data []byte, order binary.ByteOrder) []byte {
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	runes := utf16.Decode(units)
-	if !slices.Equal(utf16.Encode(runes), units) { // an unpaired surrogate was replaced
-		return data
-	}
-	return []byte(string(runes))
 }
 
 var versionDirective = regexp.MustCompile(`\A((?:[ \t]*(?:#.*)?\n)*)%YAML +1\.[12][ \t]*\n`)

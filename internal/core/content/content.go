@@ -33,6 +33,13 @@ func Binary(data []byte, mediaType, name, placeholder string) model.Part {
 	if isVague(declared) && !strings.EqualFold(path.Ext(name), ".zip") {
 		declared = cmp.Or(OfficeType(data), declared)
 	}
+	// One NUL makes a CSV file look like binary data, so its name decides if its media type is no help.
+	mayBeText := declared == "application/octet-stream" || declared == "application/vnd.ms-excel"
+	if byName := filename.MediaType(name); mayBeText && isText(byName) {
+		if _, isReadable := Read(declared, data); !isReadable && !IsCompoundFile(data) {
+			declared = byName
+		}
+	}
 	if label := parameters["charset"]; label != "" && !strings.EqualFold(label, charset.UTF8) {
 		if text, ok := Read(WithCharset(declared, label), data); ok && text.Encoding == charset.Name(label) {
 			declared = WithCharset(declared, text.Encoding)
@@ -50,6 +57,10 @@ func Binary(data []byte, mediaType, name, placeholder string) model.Part {
 func isVague(mediaType string) bool {
 	return mediaType == "application/zip" || mediaType == "application/x-zip-compressed" || mediaType == "application/msword" ||
 		strings.HasPrefix(mediaType, "application/vnd.ms-")
+}
+
+func isText(mediaType string) bool {
+	return strings.HasPrefix(mediaType, "text/") || mediaType == "application/json"
 }
 
 func isImage(mediaType string) bool { return strings.HasPrefix(mediaType, "image/") }

@@ -15,7 +15,7 @@ import (
 )
 
 // textSyntaxes lists the subtypes of "application", or their suffixes as in "ld+json", whose files may be text. Windows declares
-// a CSV file as vnd.ms-excel, and UTF-16 without a byte order mark is detected as octet-stream.
+// a CSV file as vnd.ms-excel.
 var textSyntaxes = []string{
 	"json", "x-ndjson", "jsonl", "xml", "yaml", "x-yaml", "toml", "csv", "x-csv", "sql", "javascript", "x-sh", "vnd.ms-excel", "octet-stream",
 }
@@ -33,10 +33,11 @@ func Read(mediaType string, data []byte) (text charset.Text, ok bool) {
 	switch {
 	case len(data) == 0, bytes.HasPrefix(data, []byte("%PDF-")):
 	case kind == "text", mediaType == "application/json", mediaType == "message/rfc822":
-		if text, ok = charset.Read(data, declared); !ok && utf8.Valid(data) { // such as a log with a stray NUL
-			return charset.Text{UTF8: data, Encoding: charset.UTF8}, true
+		if text, ok = charset.Read(data, declared); ok {
+			return text, true
 		}
-		return text, ok
+		text, ok = text.ReplaceNULs()
+		return text, ok || utf8.Valid(data)
 	case kind == "application" && slices.Contains(textSyntaxes, subtype[strings.LastIndexByte(subtype, '+')+1:]),
 		IsOffice(mediaType): // such as a CSV file that was exported as .xlsx
 		if text, ok = charset.Read(data, declared); ok && strings.HasPrefix(http.DetectContentType(text.UTF8), "text/") {
@@ -57,12 +58,17 @@ func WithCharset(mediaType, encoding string) string {
 	return mediaType + charsetParameter + encoding
 }
 
-// GuessNote returns the line that tells a model that the encoding of a text was guessed, or "".
-func GuessNote(text charset.Text) string {
-	if !text.Guessed {
+// DamageNote returns the line that tells a model why some characters of a text are missing, or "".
+func DamageNote(text charset.Text) string {
+	if !text.Damaged {
 		return ""
 	}
-	return "\n[The file's encoding was guessed to be " + text.Encoding + ". Letters outside ASCII may be wrong.]"
+	return incompletePrefix + "each \uFFFD replaces unreadable bytes, because " + WhyDamaged(text) + "]"
+}
+
+// WhyDamaged returns the cause of [charset.Text.Damaged], and its remedy.
+func WhyDamaged(text charset.Text) string {
+	return "the file is not valid " + strings.ToUpper(text.Encoding) + " text; save it as UTF-8 (in Excel, as CSV UTF-8), or declare its charset in its media type"
 }
 
 // maxShownName limits a file's name in a placeholder or warning, in runes.
@@ -108,16 +114,15 @@ func (w *Warnings) AddPlaceholder(part model.Part, why string) {
 	w.add(warning.FileOmitted.New(describe(part), "the model got a placeholder instead of [%s]: %s", describe(part), why))
 }
 
-// AddIncomplete records that read_file gave the model incomplete text of the Office file at a path.
+// AddIncomplete records that read_file gave the model incomplete text of the file at a path.
 func (w *Warnings) AddIncomplete(path, why string) {
 	w.add(warning.FileIncomplete.New(path, "the model read incomplete text of %q: %s", truncate.Line(path, maxShownName), why))
 }
 
-// AddGuess records that the encoding of part was guessed, if it was.
-func (w *Warnings) AddGuess(part model.Part, text charset.Text) {
-	if text.Guessed {
-		w.add(warning.EncodingGuessed.New(describe(part),
-			"the encoding of [%s] was guessed to be %s; save the file as UTF-8, or declare its charset in its media type", describe(part), text.Encoding))
+// AddDamage records that some characters of part could not be read, if that is so.
+func (w *Warnings) AddDamage(part model.Part, text charset.Text) {
+	if text.Damaged {
+		w.Add(part, "text without some characters", WhyDamaged(text))
 	}
 }
 

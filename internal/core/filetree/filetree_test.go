@@ -104,11 +104,25 @@ func TestTree_Do(t *testing.T) {
 }
 
 func TestTree_ReadsTextInOtherEncodings(t *testing.T) {
-	for _, data := range []string{"a\nb\xe9\n", "\xff\xfea\x00\n\x00b\x00\xe9\x00\n\x00", "\x00a\x00\n\x00b\x00\xe9\x00\n"} {
+	for _, data := range []string{"\xff\xfea\x00\n\x00b\x00\xe9\x00\n\x00", "\xfe\xff\x00a\x00\n\x00b\x00\xe9\x00\n"} {
 		for _, name := range []string{"/files/a.csv", "/files/a"} {
 			if result, err := do(t, `read_file {"path":"`+name+`","start_line":2}`, file(name, data)); err != nil || result.Text != "bé\n" {
 				t.Errorf("%s with %q: got %q, %v", name, data, result.Text, err)
 			}
+		}
+	}
+}
+
+func TestTree_ExplainsUnreadableBytes(t *testing.T) {
+	const remedy = "save it as UTF-8"
+	for _, data := range []string{"caf\xe9;1", "caf\x00;1"} {
+		stored := file("/files/a.csv", data)
+		result, err := do(t, `read_file {"path":"/files/a.csv"}`, stored)
+		if err != nil || !strings.HasPrefix(result.Text, "caf\ufffd;1") || !strings.Contains(content.IncompleteWarning(result.Text), remedy) {
+			t.Errorf("reading %q: got %q, %v", data, result.Text, err)
+		}
+		if _, err := do(t, `edit_file {"path":"/files/a.csv","old":"1","new":"2"}`, stored); err == nil || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("editing %q: got %v", data, err)
 		}
 	}
 }
@@ -193,13 +207,17 @@ func TestSaveParts_NamesEveryFileSafely(t *testing.T) {
 
 func TestTree_EditKeepsTheEncoding(t *testing.T) {
 	for _, c := range []struct{ data, old, replacement, want, mediaType string }{
-		{"\xa3\xf3d\x9f;1 z\xb3\r\n", "1 zł", `2 zł\nGdańsk`, "\xa3\xf3d\x9f;2 z\xb3\r\nGda\xf1sk\r\n", "text/csv"},
-		{"\xa3\xf3d\x9f", "Łódź", "ń", "\xf1", "text/csv; charset=windows-1250"},
+		{"\xa3\xf3d\x9f;1 z\xb3\r\n", "1 zł", `2 zł\nGdańsk`, "\xa3\xf3d\x9f;2 z\xb3\r\nGda\xf1sk\r\n", "text/csv; charset=windows-1250"},
 		{"\xff\xfea\x00\xe9\x00", "é", "ł", "\xff\xfea\x00\x42\x01", "text/csv"},
 		{"\ufeffa", "a", "b", "\ufeffb", "text/csv"},
-		{"caf\xe9;x", "x", "東", "café;東", "text/csv"},
+		{"caf\xe9;x", "x", "東", "café;東", "text/csv; charset=windows-1252"},
 	} {
-		result, err := do(t, `edit_file {"path":"/files/a.csv","old":"`+c.old+`","new":"`+c.replacement+`"}`, file("/files/a.csv", c.data))
+		stored := file("/files/a.csv", c.data)
+		stored.MediaType = c.mediaType
+		if c.replacement == "東" {
+			c.mediaType = "text/csv"
+		}
+		result, err := do(t, `edit_file {"path":"/files/a.csv","old":"`+c.old+`","new":"`+c.replacement+`"}`, stored)
 		if err != nil || string(result.Changes[0].Data) != c.want || result.Changes[0].MediaType != c.mediaType ||
 			strings.Contains(result.Text, "now UTF-8") != (c.replacement == "東") {
 			t.Errorf("%q: got %+v, %v", c.data, result, err)

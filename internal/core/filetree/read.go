@@ -75,7 +75,7 @@ func isOffice(file journal.File, data []byte) bool {
 // read returns a range of a file's text as UTF-8, or the whole of any other file as a part.
 func (t Tree) read(ctx context.Context, request Request, file journal.File, data []byte) (Result, error) {
 	decoded, isText := decode(file, data)
-	note := content.GuessNote(decoded)
+	note := content.DamageNote(decoded)
 	var office content.Office
 	fromOffice := !isText && isOffice(file, data)
 	if fromOffice {

@@ -2,6 +2,7 @@ package filetree
 
 import (
 	"context"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -14,12 +15,15 @@ import (
 // readForProgram returns all the requested text without any notice, or an error. office is the zero value unless the text
 // is that of an Office file.
 func (r Request) readForProgram(ctx context.Context, decoded charset.Text, office content.Office) (result Result, _ error) {
+	if decoded.Damaged {
+		return result, invalid("cannot read %s, because it is not valid %s text; use open() with its encoding", r.Path, strings.ToUpper(decoded.Encoding))
+	}
 	data := decoded.UTF8[:len(decoded.UTF8)-office.NoteBytes]
 	if len(data) == 0 && office.Truncated {
 		return result, invalid("cannot read %s, because %s; use open() with a package such as openpyxl", r.Path, office.Warning)
 	}
 	if len(data) == 0 {
-		return Result{Warnings: r.programWarnings(decoded, office)}, nil
+		return Result{Warnings: r.programWarnings(office)}, nil
 	}
 	start, end, err := r.span(data)
 	if err != nil {
@@ -41,16 +45,12 @@ func (r Request) readForProgram(ctx context.Context, decoded charset.Text, offic
 	if err != nil {
 		return result, invalid("cannot read %s: %v", r.Path, err)
 	}
-	result.Warnings = r.programWarnings(decoded, office)
+	result.Warnings = r.programWarnings(office)
 	return result, nil
 }
 
 // programWarnings returns the Run's warnings about a text that a program has read without its notices.
-func (r Request) programWarnings(decoded charset.Text, office content.Office) (warnings []model.Warning) {
-	if decoded.Guessed {
-		warnings = append(warnings, warning.EncodingGuessed.New(r.Path,
-			"a program read %q, whose encoding was guessed to be %s, so letters outside ASCII may be wrong", r.Path, decoded.Encoding))
-	}
+func (r Request) programWarnings(office content.Office) (warnings []model.Warning) {
 	if office.Warning != "" {
 		warnings = append(warnings, warning.FileIncomplete.New(r.Path, "a program read incomplete text of %q: %s", r.Path, office.Warning))
 	}

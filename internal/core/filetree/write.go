@@ -88,6 +88,8 @@ func (t Tree) edit(ctx context.Context, root Root, request Request, file journal
 	switch {
 	case !isText && isOffice(file, data):
 		return Result{}, invalid("%s is an Office file, which edit_file cannot change; write the new text to another file", file.Path)
+	case isText && decoded.Damaged:
+		return Result{}, invalid("cannot edit %s, because %s", file.Path, content.WhyDamaged(decoded))
 	case !isText:
 		return Result{}, invalid("%s is not text, so it cannot be edited; write_file can replace it", file.Path)
 	}
@@ -103,9 +105,6 @@ func (t Tree) edit(ctx context.Context, root Root, request Request, file journal
 	if encoded, ok := decoded.Encode(data, edited); !ok {
 		mediaType = content.WithCharset(mediaType, charset.UTF8)
 		text += " It is now UTF-8, because its former encoding cannot hold all of its text."
-	} else if again, _ := content.Read(mediaType, encoded); decoded.Encoding != charset.UTF8 && !bytes.Equal(again.UTF8, edited) {
-		edited = encoded
-		mediaType = content.WithCharset(mediaType, decoded.Encoding) // the next read would guess another encoding
 	} else {
 		edited = encoded
 	}

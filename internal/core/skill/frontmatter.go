@@ -1,6 +1,7 @@
 package skill
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"regexp"
@@ -9,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/base/charset"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
@@ -23,16 +24,9 @@ const (
 	maxFrontMatterBytes = 64 << 10
 )
 
-// textOf returns a SKILL.md as UTF-8 with LF line endings. Editors on Windows may save it as UTF-16, or in an encoding for
-// which it calls decode.
-func textOf(main string, decode func([]byte) ([]byte, bool)) string {
-	data := yamlinput.Text([]byte(main))
-	if !utf8.Valid(data) {
-		if decoded, ok := decode(data); ok {
-			data = decoded
-		}
-	}
-	return strings.ToValidUTF8(string(data), "\uFFFD")
+// textOf returns a SKILL.md as UTF-8 with LF line endings.
+func textOf(main string) string {
+	return string(yamlinput.Text([]byte(main)))
 }
 
 // split returns the front matter of a SKILL.md and the text after it.
@@ -51,17 +45,30 @@ func split(text string) (front, body string, ok bool) {
 	return "", text, false
 }
 
-// Body returns the instructions in a SKILL.md, without the front matter.
-func Body(main string) string {
-	_, body, _ := split(textOf(main, charset.Decode))
-	return strings.TrimSpace(body)
+const notUTF8 = Main + " is not UTF-8 text; save it as UTF-8"
+
+// isUTF8 reports whether a SKILL.md is UTF-8, or can be converted because it has a byte order mark.
+func isUTF8(main string) bool {
+	text := yamlinput.Text([]byte(main))
+	return utf8.Valid(text) && bytes.IndexByte(text, 0) < 0
+}
+
+// Body returns the instructions in a SKILL.md, without the front matter. A stored skill may be in a legacy encoding. Body
+// rejects it, because a model would follow instructions that lack some letters.
+func Body(main string) (string, error) {
+	if !isUTF8(main) {
+		return "", failure.New(failure.KindInvalidArguments, "cannot load the skill, because its "+notUTF8+", and publish the skill again", nil)
+	}
+	_, body, _ := split(textOf(main))
+	return strings.TrimSpace(body), nil
 }
 
 // describe returns the name and description that a model sees.
 func describe(directory, main string) (name, description string, warnings []string, err error) {
-	// The description is part of a Spec's Version, which must not change when the detection of encodings improves.
-	front, _, ok := split(textOf(main, charset.Western))
+	front, _, ok := split(textOf(main))
 	switch {
+	case !isUTF8(main):
+		return "", "", nil, unusable(notUTF8)
 	case !ok:
 		return "", "", nil, unusable(Main + " does not start with front matter between two lines of ---")
 	case len(front) > maxFrontMatterBytes:

@@ -125,8 +125,12 @@ func (r Root) Load(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	body, err := skill.Body(string(main))
+	if err != nil {
+		return "", err
+	}
 	var text strings.Builder
-	fmt.Fprintf(&text, "<skill_content name=%q>\n%s\n", name, skill.Body(string(main)))
+	fmt.Fprintf(&text, "<skill_content name=%q>\n%s\n", name, body)
 	files = slices.Delete(files, i, i+1)
 	if len(files) > 0 {
 		fmt.Fprintf(&text, "\nRelative paths in this skill start at %s. Use read_file for its other files:\n", dir)

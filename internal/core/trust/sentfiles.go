@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -41,11 +42,17 @@ func (r Reader) textOf(ctx context.Context, runID string, file journal.File) (st
 	if err != nil {
 		return "", err
 	}
-	if text, isText := charset.Decode(data); isText {
-		return string(text), nil
+	if text, isText := charset.Read(data, ""); isText {
+		return string(text.UTF8), nil
 	}
-	if utf8.Valid(data) { // a server may ignore the control characters that make it look binary
-		return string(data), nil
+	// A server may ignore the control characters that make a file look binary, or read it as UTF-16, in which a NUL
+	// accompanies each ASCII character.
+	withoutNULs, isText := charset.Read(bytes.ReplaceAll(data, []byte{0}, nil), "")
+	if utf8.Valid(data) {
+		return string(data) + "\n" + string(withoutNULs.UTF8), nil
+	}
+	if isText {
+		return string(withoutNULs.UTF8), nil
 	}
 	return "", nil
 }

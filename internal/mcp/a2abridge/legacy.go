@@ -175,12 +175,12 @@ func innerBase64(sent, name, mediaType string) (inner []byte, certain bool) {
 	}
 }
 
-// looksLikeText reports whether data is text. A few arbitrary bytes are text in some legacy encoding, so short data must be UTF-8.
+// looksLikeText reports whether data is text. A few arbitrary bytes look like text in a legacy encoding, so short data must be UTF-8.
 func looksLikeText(data []byte) bool {
 	const minLegacyText = 16
 	if utf8.Valid(data) && bytes.IndexByte(data, 0) < 0 {
 		return !bytes.ContainsFunc(data, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) && r != '\x1b' })
 	}
-	_, ok := charset.Decode(data)
+	_, ok := charset.Read(data, "")
 	return ok && (len(data) >= minLegacyText || bytes.ContainsAny(data, " ,;\n"))
 }

@@ -73,10 +73,9 @@ func FuzzYAML_KeepsEveryText(f *testing.F) {
 	})
 }
 
-func TestParse_DecodesOtherEncodings(t *testing.T) {
-	for data, want := range map[string]string{"input: Gr\xf6\xdfe\r\n": "Größe", "input: \xa3\xf3d\x9f": "Łódź"} {
-		if c, _, err := evalcase.Parse("case.yaml", []byte(data)); err != nil || c.Input != want {
-			t.Errorf("%q: got %+v, %v", data, c, err)
-		}
+func TestParse_RejectsALegacyEncoding(t *testing.T) {
+	_, _, err := evalcase.Parse("case.yaml", []byte("input: Gr\xf6\xdfe\r\n"))
+	if err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/document"
-	"github.com/psych-systems/psych-go/internal/base/charset"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
@@ -22,9 +21,6 @@ import (
 // Parse reads a case from YAML or JSON and fills in its defaults. An error starts with FILE:LINE. Parse does not
 // compile the expectations; the returned source locates their errors.
 func Parse(file string, data []byte) (*Case, *document.Source, error) {
-	if text, ok := charset.Decode(data); ok && len(data) <= document.LargeSize {
-		data = text
-	}
 	c := &Case{}
 	source, err := document.DecodeLarge(file, data, c, nil)
 	if err != nil {

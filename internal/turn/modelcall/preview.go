@@ -42,7 +42,7 @@ func replaceWithStart(part *model.Part, path string, warnings *content.Warnings)
 	if !ok {
 		return false
 	}
-	warnings.AddGuess(*part, decoded)
+	warnings.AddDamage(*part, decoded)
 	text := decoded.UTF8
 	start := bytes.ToValidUTF8(text[:min(len(text), part.StoredBytes)], nil)
 	name := cmp.Or(part.Name, part.MediaType)
@@ -57,8 +57,8 @@ func replaceWithStart(part *model.Part, path string, warnings *content.Warnings)
 // encodingNote returns the line that names the encoding of a file that is not UTF-8, or "". The model sees decoded text, but
 // a program that opens the file gets the original bytes.
 func encodingNote(text charset.Text) string {
-	if text.Guessed || text.Encoding == charset.UTF8 {
-		return content.GuessNote(text)
+	if text.Damaged || text.Encoding == charset.UTF8 {
+		return content.DamageNote(text)
 	}
 	return "\n[The file's encoding is " + text.Encoding + ".]"
 }

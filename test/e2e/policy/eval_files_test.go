@@ -38,7 +38,7 @@ func TestEval_CaseHasItsInheritedFiles(t *testing.T) {
 	runtime := harness.Start(t, options)
 	first := complete(t, runtime, harness.Acme, agent, harness.Script([]string{
 		harness.WriteFile("/files/out/a.md", " one\r\ntwo\n"), harness.WriteFile("/files/blank", " "), harness.WriteFile("/files/empty", ""), "chart {}",
-	}), attach("caf\xe9"))
+	}), attach("\xff\xfec\x00a\x00f\x00\xe9\x00"))
 	text := export(t, store, complete(t, runtime, harness.Acme, agent, harness.Script([]string{"chart {}"}, []string{
 		harness.OnPath("list_files", "/files/"), harness.OnPath("read_file", "/files/out/a.md"), harness.OnPath("read_file", "/files/in"), harness.OnPath("read_file", "/files/in-2"),
 	}), psych.Following(first), attach("new")))

@@ -143,6 +143,8 @@ func TestSendFiles_ImportedTextMakesNothingTrusted(t *testing.T) {
 			{"mail__send {}", csv, 0},
 			{mailFile("a.csv"), csv, 1},
 			{mailFile("a.csv"), utf16, 1},
+			{mailFile("a.csv"), utf16[2:], 1},
+			{mailFile("a.csv"), "Ren\xe9e\n" + csv, 1},
 			{mailFile("a.csv"), "\x00" + csv, 1},
 			{helperWithFile(harness.Steps(mailFile("a.csv"))), csv, 1},
 		} {

@@ -29,20 +29,15 @@ func withFile(mediaType, data string) model.Request {
 
 func TestGenerate_SendsTextFilesAsUTF8(t *testing.T) {
 	const western, other = "Name;Preis\r\nCafé „Größe“;5 €€€€\r\n", "名前,Город\n東京😀,Москва\n"
-	encodings := map[string][]string{western: {
-		"Name;Preis\r\nCaf\xe9 \x84Gr\xf6\xdfe\x93;5 \x80\x80\x80\x80\r\n", strings.Replace(western, "é", "\xe9", 1),
-	}, other: nil}
 	for api := range replies {
 		s := serve(t, api, nil)
-		for text, variants := range encodings {
+		for _, text := range []string{western, other} {
 			_, want := s.generate(t, withFile("text/csv", text), 1)
 			if first, _, _ := strings.Cut(strings.Replace(text, "\r", "", 1), "\n"); strings.Count(want, first) != 2 {
 				t.Fatalf("%s: the request lacks the text: %s", api, want)
 			}
-			for _, mark := range []string{"", "\ufeff"} {
-				variants = append(variants, mark+text, inUTF16(mark+text, binary.LittleEndian), inUTF16(mark+text, binary.BigEndian))
-			}
-			for _, data := range variants {
+			marked := "\ufeff" + text
+			for _, data := range []string{text, marked, inUTF16(marked, binary.LittleEndian), inUTF16(marked, binary.BigEndian)} {
 				for _, mediaType := range []string{"", "text/csv", "application/vnd.ms-excel"} {
 					if response, got := s.generate(t, withFile(mediaType, data), 1); got != want || len(response.Warnings) > 0 {
 						t.Errorf("%s, %q as %q: sent %s with the warnings %q", api, data, mediaType, got, response.Warnings)
@@ -58,10 +53,8 @@ func TestGenerate_NamesEachPlaceholderAndWarns(t *testing.T) {
 	for _, c := range []struct{ mediaType, data, why string }{
 		{"application/zip", "PK\x03\x04", "only text"},
 		{"application/vnd.ms-excel", "\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00\x00", "save it as .xlsx"},
-		{"", "abc\x00def\x00", "only text"},
-		{"text/csv", "\xff\xfe\x00\x00a\x00\x00\x00", "save it as UTF-8"}, // UTF-32
-		{"text/csv", "\xff\xfea\x00b", "save it as UTF-8"},
-		{"text/csv", "\xff\xfe\x00\xd8a\x00", "save it as UTF-8"},
+		{"", "\x00\x01\xff", "save it as UTF-8"},
+		{"text/csv", "\x00\x01\xff", "save it as UTF-8"},
 	} {
 		response, body := s.generate(t, withFile(c.mediaType, c.data), 1)
 		if got := response.Warnings; strings.Count(body, `File \"q3.csv\": [file, `) != 2 || len(got) != 1 || !strings.Contains(got[0], "q3.csv") || !strings.Contains(got[0], c.why) {
@@ -78,22 +71,37 @@ func TestGenerate_NamesEachPlaceholderAndWarns(t *testing.T) {
 }
 
 func TestGenerate_TruncatesToolsConvertedFile(t *testing.T) {
-	response, body := serve(t, chat, nil).generate(t, withFile("text/csv", strings.Repeat("caf\xe9\n", 10_000)+"END"), 1)
+	response, body := serve(t, chat, nil).generate(t, withFile("text/csv; charset=windows-1252", strings.Repeat("caf\xe9\n", 10_000)+"END"), 1)
 	if strings.Count(body, "END") != 1 || !strings.Contains(body, "[truncated: ") || len(response.Warnings) != 1 {
 		t.Errorf("want the whole attachment and an excerpt of the result; sent %d bytes with the warnings %q", len(body), response.Warnings)
 	}
 }
 
-func TestGenerate_ReportsOnlyAGuessedEncoding(t *testing.T) {
-	const data, guess = "\xa3\xf3d\x9f;120 z\xb3", "guessed to be windows-1250"
+func TestGenerate_ExplainsUnreadableBytes(t *testing.T) {
 	s := serve(t, chat, nil)
-	response, body := s.generate(t, withFile("text/csv", data), 1)
-	if !strings.Contains(body, "Łódź;120 zł") || !strings.Contains(body, guess) || len(response.Warnings) != 1 || !strings.Contains(response.Warnings[0], guess) {
-		t.Errorf("sent %s with the warnings %q", body, response.Warnings)
+	for data, want := range map[string]string{
+		"Caf\xe9;120":         "Caf\ufffd;120",
+		"Alby,4\x00\nBro,5":   "Alby,4\ufffd",
+		"a\x00,\x00\xe9\x00":  "a\ufffd,\ufffd",
+		"\xff\xfea\x00,\x00b": "a,\ufffd",
+	} {
+		for _, mediaType := range []string{"", "text/csv", "application/vnd.ms-excel"} {
+			const remedy = "save it as UTF-8"
+			response, body := s.generate(t, withFile(mediaType, data), 1)
+			body = strings.ReplaceAll(body, `\ufffd`, "\ufffd")
+			if !strings.Contains(body, want) || !strings.Contains(body, remedy) || len(response.Warnings) != 1 || !strings.Contains(response.Warnings[0], remedy) {
+				t.Errorf("%q as %q: sent %s with the warnings %q", data, mediaType, body, response.Warnings)
+			}
+		}
 	}
+}
+
+func TestGenerate_ObeysADeclaredEncoding(t *testing.T) {
+	const data = "\xa3\xf3d\x9f;120 z\xb3"
+	s := serve(t, chat, nil)
 	for label, want := range map[string]string{"CP1250": "Łódź;120 zł", `"windows-1252"`: "£ódŸ;120 z³"} {
 		response, body := s.generate(t, withFile("text/csv;Charset="+label, data), 1)
-		if !strings.Contains(body, want) || strings.Contains(body, "guessed") || len(response.Warnings) > 0 {
+		if !strings.Contains(body, want) || strings.Contains(body, "incomplete") || len(response.Warnings) > 0 {
 			t.Errorf("%s: sent %s with the warnings %q", label, body, response.Warnings)
 		}
 	}
