@@ -115,8 +115,8 @@ func (s *simulation) reordered() []mcptest.Tool {
 	s.random.Shuffle(len(tools), func(i, j int) { tools[i], tools[j] = tools[j], tools[i] })
 	for i := range tools {
 		tools[i].InputSchema = pick(s.random,
-			`{"type":"object","properties":{"id":{"type":"string"},"caller":{"type":"string"}},"required":["id","caller"]}`,
-			`{"required": ["caller", "id"], "properties": {"caller": {"type": "string"}, "id": {"type": "string"}}, "type": "object"}`)
+			`{"type":"object","properties":{"id":{"type":"string"},"caller":{"type":"string"}},"required":["id","caller"],"additionalProperties":true}`,
+			`{"additionalProperties": true, "required": ["caller", "id"], "properties": {"caller": {"type": "string"}, "id": {"type": "string"}}, "type": "object"}`)
 	}
 	return tools
 }
