@@ -158,6 +158,6 @@ func TestTree_SiblingsWaitLeavesMCPPromptOpen(t *testing.T) {
 		&mcp.ClientSessionOptions{ProtocolVersion: protocolOlder})
 	check(t, err)
 	defer session.Close()
-	mcpClient{session, t, "waits"}.call(arguments{"input": "root"}, false, "root(late(pink) early(teal))")
+	mcpClient{session, t, "waits"}.call(arguments{"input": "root"}, false, "root(late(pink)", `The answer was "pink".] early(teal)`)
 	equal(t, "prompts", prompts.Load(), 2)
 }

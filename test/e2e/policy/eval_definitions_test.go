@@ -102,7 +102,7 @@ func TestDefinitions_BelongToOneTenant(t *testing.T) {
 			}
 			checkComplete(foreign)
 			checkComplete(complete(t, runtime, harness.Acme, version, "start")) // from the cached offer
-			if err := runtime.Admin().Erase(ctx, other); err != nil || slices.ContainsFunc(others, stored) {
+			if err := runtime.Admin().EraseTenant(ctx, other.Tenant); err != nil || slices.ContainsFunc(others, stored) {
 				t.Errorf("the definitions outlive their tenant; err = %v", err)
 			}
 		})
