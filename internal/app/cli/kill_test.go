@@ -108,12 +108,15 @@ func (h *killFixture) writes(what string) (times int, asked bool) {
 	return h.wrote[what], asked
 }
 
+// sameWriteOnly lets a Run make its further writes after one has had an unknown outcome.
+const sameWriteOnly = `rules: [{name: after-unknown, when: "unknown_args.exists(earlier, earlier.q == args.q)", then: ask}]` + "\n"
+
 // directory returns a working directory with a Spec and a configuration.
 func (h *killFixture) directory(t *testing.T, store string) string {
 	t.Helper()
 	return directoryOf(t, map[string]string{
 		"agent.yaml": "name: agent\nmodel: {model: m}\nmcp_servers:\n  - {name: desk, url: '" + h.server.URL() + "'}\n",
-		"runtime.yaml": "approvals: {selectors: []}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\n" +
+		"runtime.yaml": sameWriteOnly + "approvals: {selectors: []}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\n" +
 			"store: '" + store + "'\ntoken_store: memory\nmodel: {api: openai, base_url: '" + h.model.URL() + "'}\n",
 	})
 }

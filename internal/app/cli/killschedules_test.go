@@ -36,7 +36,7 @@ func killWhileSchedulesAreDue(t *testing.T, store string) {
 	const count = 40
 	model := mcptest.NewModel(t)
 	model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.Say("done") })
-	worker := "egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\nstore: '" + store + "'\nmodel: {api: openai, base_url: '" + model.URL() + "'}\n"
+	worker := "egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\nstore: '" + store + "'\ntoken_store: memory\nmodel: {api: openai, base_url: '" + model.URL() + "'}\n"
 	dir := directoryOf(t, map[string]string{"agent.yaml": "name: agent\nmodel: m\n", "worker.yaml": worker, "runtime.yaml": worker + "specs: agent.yaml\n"})
 	runtime, owner := openAdmin(t, filepath.Join(dir, "runtime.yaml")), psych.Scope{Tenant: "acme", Principal: "ann"}
 	for i, lead := 0, time.Second/4; i < count; {
