@@ -40,6 +40,7 @@ func TestEndings_StoppedChildrenStayWithinTheQuota(t *testing.T) {
 		if returned != "first.md="+notes || f.fileBytes() != len(notes) {
 			t.Errorf("the quota counts %d bytes for %s", f.fileBytes(), returned)
 		}
+		testfail.On(t, f.Reload(nil, harness.NoHolds, harness.Loopback)) // the follow-up repeats the cancelled write
 		second, returned := writeAndStop("/files/second.md", psych.Following(first))
 		if returned != "" || f.fileBytes() != len(notes) {
 			t.Errorf("the full quota has grown to %d bytes, and the Run has produced %q", f.fileBytes(), returned)

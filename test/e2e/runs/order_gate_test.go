@@ -14,13 +14,14 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-func TestCallOrder_DeniedOrFailedCallSkipsNothing(t *testing.T) {
+func TestCallOrder_OnlyADenialSkipsTheLaterWrites(t *testing.T) {
 	t.Parallel()
 	server := newNotebook(t)
-	run := startOrdered(t, server.agent(t, ""), holdsSign, []string{note("sign", "a", 0), `crm__add {"lose":true}`, note("add", "c", 0)})
+	calls := []string{`crm__add {"lose":true}`, note("jot", "c", 0), note("sign", "a", 0), note("jot", "d", 0), note("show", "", 0)}
+	run := startOrdered(t, server.agent(t, ""), holdsSign, calls)
 	waits := waitsOf(t, run.Run)
 	check(t, run.runtime.Runs().Deny(t.Context(), run.ID(), waits[0].CallID, "ann", ""))
-	if run.approve(); run.outcomes() != "refused unknown ok" || server.text("") != "c" {
+	if run.approve(); run.outcomes() != "unknown ok refused refused ok" || server.text("") != "c" {
 		t.Errorf("the outcomes are %q, and the text is %q", run.outcomes(), server.text(""))
 	}
 }

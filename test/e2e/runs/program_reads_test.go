@@ -2,6 +2,7 @@ package runs_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -94,7 +95,9 @@ func TestWrites_BringTheirLabels(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		server := harness.NewLedger(t)
 		server.On(mcptest.CallOf("write"), mcptest.Delay(10*time.Second))
-		runtime := newDurableRuntime(t, harness.NewStore(t), psych.UseModel(harness.ScriptFollower{}), func(o *psych.Options) { o.Approvals = noDropAfterRead })
+		rules := noDropAfterRead
+		rules.Custom = slices.Concat(rules.Custom, harness.NoHolds.Custom) // the other branch's write is in flight, and so unknown
+		runtime := newDurableRuntime(t, harness.NewStore(t), psych.UseModel(harness.ScriptFollower{}), func(o *psych.Options) { o.Approvals = rules })
 		version := harness.Agent(t, func(s *spec.Spec) { s.Files = true }, harness.ServerSpec(server.Server))
 		first, _ := textOfRun(t, runtime, version, harness.Steps(harness.WriteFile("/files/a", "withheld")))
 		other := harness.Steps(`crm__write {"q":"`+strings.Repeat("word ", 100)+`"}`, "crm__read {}", `crm__write {"q":"secret"}`)
