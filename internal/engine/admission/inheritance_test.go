@@ -90,7 +90,8 @@ var inheritanceTable = []inheritanceRow{
 	{"Retries", "Conversation SeenRuns History", "Conversation SeenRuns History", nothing, "Retry", small, "run_earlier"},
 	{"Parent", rejected, rejected, "Parent", nothing, small, &journal.Parent{RunID: topID, CallID: "c1", Agent: "support", Root: topID}},
 	// A queued Run gets its history from a later record, and then passes it on like any other Run.
-	{"Queued", nothing, nothing, nothing, nothing, small, true},
+	// A queued Run has one more record, which moves Parent.RootSeq.
+	{"Queued", nothing, nothing, "Parent", nothing, small, true},
 	{"Interrupts", nothing, nothing, nothing, nothing, small, "run_earlier"},
 	{"Replacement", nothing, nothing, nothing, nothing, small, true},
 
