@@ -213,6 +213,9 @@ its process died. If another process owns the Run, resume waits up to one lease 
 				return err
 			}
 			defer rt.Shutdown()
+			if err := rt.loadPublishedSpecs(); err != nil {
+				return err
+			}
 			id, err := completeRunID(ctx, rt.Runs(), args[0], visibleRuns{})
 			if err != nil {
 				return err

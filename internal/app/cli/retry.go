@@ -42,6 +42,11 @@ Run fails too, retry it by its own ID.`,
 			if err != nil {
 				return err
 			}
+			if !detach && file == "" {
+				if err := rt.loadPublishedSpecs(); err != nil {
+					return err
+				}
+			}
 			if !detach {
 				return p.runToCompletion(ctx, rt, func(options ...psych.StartOption) (*psych.Run, error) {
 					return rt.Retry(ctx, failed, version, options...)
