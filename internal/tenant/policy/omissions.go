@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -41,6 +43,12 @@ var restrictingFields = []struct {
 		func(t Tenant) bool { return t.Models != nil },
 	},
 	{
+		// Without its own key, a tenant would use the operator's.
+		Omission{"model_credentials", "{}"},
+		func(r *rules) bool { return len(r.modelCredentials) > 0 },
+		func(t Tenant) bool { return t.ModelCredentials != nil },
+	},
+	{
 		Omission{"allow", `{"*": ["*"]}`},
 		func(r *rules) bool { return len(r.tools) > 0 },
 		func(t Tenant) bool { return t.Allow != nil },
@@ -69,6 +77,18 @@ var restrictingFields = []struct {
 		Omission{"budget", "{}"},
 		func(r *rules) bool { return r.budget != model.Budget{} },
 		func(t Tenant) bool { return t.Budget != model.Budget{} },
+	},
+	{
+		// A tenant without launchers starts no process, so it need not mention the limit.
+		Omission{"max_processes", strconv.Itoa(defaultMaxProcesses)},
+		func(r *rules) bool { return r.maxProcesses > 0 && r.maxProcesses < defaultMaxProcesses },
+		func(t Tenant) bool { return t.MaxProcesses > 0 || len(t.Launchers) == 0 },
+	},
+	{
+		// The top-level period would apply instead. It may keep the tenant's Runs for longer, or delete them sooner.
+		Omission{"retention", "{}"},
+		func(r *rules) bool { return r.retention != journal.Retention{} },
+		func(t Tenant) bool { return t.Retention != journal.Retention{} },
 	},
 	{
 		Omission{"webhooks", "{}"},
@@ -148,6 +168,9 @@ func LiftsIn(has func(path string) bool) []string {
 	var lifts []string
 	if has("budget") {
 		lifts = append(lifts, "budget")
+	}
+	if has("retention") {
+		lifts = append(lifts, "retention")
 	}
 	if has("approvals.by_other") {
 		lifts = append(lifts, "approvals")

@@ -64,7 +64,8 @@ func TestPolicy_MustMentionTheRestrictionsOfUnlistedTenants(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	n.want(201, "root", "PUT /v1/tenants/*", "{}")
-	const unrelated = "retention: {runs: 30d}\n"
+	const launchers = "launchers: ['*']\n" // without them, max_processes would not matter
+	const unrelated = launchers + "identity_urls: ['https://a.example']\n"
 	asYAML := []string{"Content-Type", "application/yaml"}
 	replacing := []string{"Content-Type", "application/yaml", "If-Match", "*"}
 	for i, c := range []struct{ restriction, lift string }{
@@ -79,11 +80,14 @@ func TestPolicy_MustMentionTheRestrictionsOfUnlistedTenants(t *testing.T) {
 		{`webhooks: {w: {url: "https://a.example", credential: sign}}`, "webhooks: {}"},
 		{"approvals: {by_other: true}", "approvals: {by_other: false}"},
 		{"delete_runs: admin", "delete_runs: owner"},
+		{"model_credentials: {default: own-key}", "model_credentials: {}"},
+		{"retention: {runs: 30d}", "retention: {}"},
+		{"max_processes: 2", "max_processes: 32"},
 	} {
 		earlier := fmt.Sprint("PUT /v1/tenants/earlier", i)
 		later := fmt.Sprint("PUT /v1/tenants/later", i)
 		n.want(200, "root", "PUT /v1/tenants/*", "{}", replacing...)
-		n.want(201, "root", earlier, "{}")
+		n.want(201, "root", earlier, launchers, asYAML...)
 		n.want(200, "root", "PUT /v1/tenants/*", c.restriction, replacing...)
 
 		wantText(t, n.want(400, "root", later, unrelated, asYAML...), c.lift)
@@ -95,7 +99,10 @@ func TestPolicy_MustMentionTheRestrictionsOfUnlistedTenants(t *testing.T) {
 	}
 
 	// These only keep unlisted tenants out, or restrict nothing.
-	for i, unlisted := range []string{"allow: {}", "models: []", `credentials: {"*": []}`, `specs: ["*"]`, "{specs: [], delete_runs: admin}"} {
+	for i, unlisted := range []string{
+		"allow: {}", "models: []", `credentials: {"*": []}`, `specs: ["*"]`, "{specs: [], delete_runs: admin}",
+		"max_processes: 2", // the new policy has no launchers
+	} {
 		n.want(200, "root", "PUT /v1/tenants/*", unlisted, replacing...)
 		n.want(201, "root", fmt.Sprint("PUT /v1/tenants/admitted", i), "{}")
 	}
