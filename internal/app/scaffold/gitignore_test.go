@@ -3,6 +3,7 @@ package scaffold
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
@@ -43,6 +44,21 @@ func TestWrite_IgnoresFilesWithKeys(t *testing.T) {
 			if want := start + private + ignored; string(got) != want {
 				t.Errorf("%s, after %q: got %q, want %q", server, existing, got, want)
 			}
+		}
+	}
+}
+
+func TestImport_NotesNoSecretInAPackageName(t *testing.T) {
+	for argument, wantsNote := range map[string]bool{
+		"@modelcontextprotocol/server-memory":       false,
+		"@modelcontextprotocol/server-github@0.6.2": false,
+		"@auth0/auth0-mcp-server@latest":            false,
+		"--password=hunter2":                        true,
+	} {
+		p := &Project{Model: "m", Tenant: "local", Provider: providers[0]}
+		testfail.On(t, p.Import(".mcp.json", []byte(`{"mcpServers": {"desk": {"command": "npx", "args": ["`+argument+`"]}}}`)))
+		if notes := strings.Join(p.Notes, "\n"); strings.Contains(notes, "not redacted") != wantsNote {
+			t.Errorf("%s: the notes are %q", argument, notes)
 		}
 	}
 }

@@ -66,6 +66,9 @@ func within(dir, path string) string {
 // commandLine matches a program on PATH followed by unquoted arguments, which Cursor accepts.
 var commandLine = regexp.MustCompile(`^[\w.-]+ [^"']+$`)
 
+// scopedPackage matches the name of an npm package such as @modelcontextprotocol/server-memory, with an optional version.
+var scopedPackage = regexp.MustCompile(`^@[a-z0-9-]+/[a-z0-9.-]+(@[\w.^~-]+)?$`)
+
 func (s *server) command(from clientServer, dir string) []string {
 	command := []string{from.Command}
 	if commandLine.MatchString(from.Command) {
@@ -83,7 +86,8 @@ func (s *server) command(from clientServer, dir string) []string {
 	}
 	for i, word := range command {
 		command[i] = s.template(word)
-		if i > 0 && !filepath.IsAbs(word) && (secretName.MatchString(word) || opaqueWord.MatchString(word)) {
+		isPublic := i == 0 || filepath.IsAbs(word) || scopedPackage.MatchString(word)
+		if !isPublic && (secretName.MatchString(word) || opaqueWord.MatchString(word)) {
 			s.sensitiveFile = ConfigFile
 			s.note("its arguments are stored in %s and are not redacted; if one is a secret, move it to env", ConfigFile)
 		}
