@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/psych-systems/psych-go/internal/core/skill"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -51,6 +52,13 @@ func TestReadSkills_AcceptsUntidyFrontMatter(t *testing.T) {
 		if err != nil && !strings.Contains(err.Error(), test.want) || err == nil && skills[0].Name+": "+skills[0].Description != test.want {
 			t.Errorf("%.100q: got %.100v, %v; want %.100q", test.text, skills, err, test.want)
 		}
+	}
+}
+
+func TestSkill_StoredInALegacyEncodingIsNotLoaded(t *testing.T) {
+	body, err := skill.Body("---\nname: pdf\ndescription: d\n---\nCaf\xe9")
+	if err == nil || !strings.Contains(err.Error(), "save it as UTF-8") {
+		t.Errorf("got %q, %v", body, err)
 	}
 }
 

@@ -68,7 +68,8 @@ func DamageNote(text charset.Text) string {
 
 // WhyDamaged returns the cause of [charset.Text.Damaged], and its remedy.
 func WhyDamaged(text charset.Text) string {
-	return "the file is not valid " + strings.ToUpper(text.Encoding) + " text; save it as UTF-8 (in Excel, as CSV UTF-8), or declare its charset in its media type"
+	return "the file has NULs, or bytes that are not valid " + strings.ToUpper(text.Encoding) +
+		"; save it as UTF-8 (in Excel, as CSV UTF-8), or declare its charset in its media type"
 }
 
 // maxShownName limits a file's name in a placeholder or warning, in runes.
