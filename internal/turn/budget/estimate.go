@@ -43,15 +43,21 @@ func worstCase(request model.Request, price model.Price) journal.Spend {
 	return journal.Spend{Tokens: usage.Tokens(), Cost: costOf(price, usage)}
 }
 
-// chargeFor returns the usage and the cost of a request. Some endpoints report no usage or only zeros, and a stopped
-// response may lack some counts. Such a request must still count against a limit, so chargeFor estimates the missing counts from the
-// bytes of the request and from outputBytes, and marks the result as estimated.
-func chargeFor(request model.Request, price model.Price, usage model.Usage, outputBytes int) journal.ModelCallDiscarded {
+// clamp returns usage with each count between 0 and maxCount.
+func clamp(usage model.Usage) model.Usage {
 	for _, count := range []**int64{&usage.Input, &usage.Output, &usage.CacheRead, &usage.CacheWrite, &usage.CacheWrite1h, &usage.Reasoning} {
 		if *count != nil {
 			*count = new(min(max(**count, 0), maxCount))
 		}
 	}
+	return usage
+}
+
+// chargeFor returns the usage and the cost of a request. Some endpoints report no usage or only zeros, and a stopped
+// response may lack some counts. Such a request must still count against a limit, so chargeFor estimates the missing counts from the
+// bytes of the request and from outputBytes, and marks the result as estimated.
+func chargeFor(request model.Request, price model.Price, usage model.Usage, outputBytes int) journal.ModelCallDiscarded {
+	usage = clamp(usage)
 	output := valueOr(usage.Output, 0)
 	estimated := false
 	if usage.Tokens() == output {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -14,7 +15,9 @@ import (
 type flight struct {
 	request model.Request
 	price   model.Price
-	bill    provider.Bill
+	// needsCounts means that a price, a limit or a budget applies to the request.
+	needsCounts bool
+	bill        provider.Bill
 	// delivered counts the bytes that the current attempt has delivered, and discarded those of each earlier attempt.
 	delivered int
 	discarded []int
@@ -41,13 +44,24 @@ func (f *flight) chargesAfter(response model.Response, err error) []charge {
 		}
 	}
 	if response.ExtraUsage.Tokens() > 0 {
-		charges = append(charges, charge{entry: chargeFor(f.request, f.price, response.ExtraUsage, 0)})
+		charges = append(charges, charge{entry: f.entryOfComplete(response.ExtraUsage, 0)})
 	}
 	if err == nil {
-		entry := chargeFor(f.request, f.price, response.Usage, responseBytes(response))
+		entry := f.entryOfComplete(response.Usage, responseBytes(response))
 		charges = append(charges, charge{entry: entry, complete: true})
 	}
 	return charges
+}
+
+// entryOfComplete returns the usage and the cost of a complete response.
+//
+// Some endpoints never report usage. An estimate can be wrong by a factor of two, and a Run's totals would show it as if it were
+// exact. So such counts stay unknown, unless a price or a limit needs them.
+func (f *flight) entryOfComplete(usage model.Usage, outputBytes int) journal.ModelCallDiscarded {
+	if f.needsCounts {
+		return chargeFor(f.request, f.price, usage, outputBytes)
+	}
+	return journal.ModelCallDiscarded{Endpoint: f.request.Endpoint, Model: f.request.Model, Usage: clamp(usage)}
 }
 
 // chargesSoFar returns the charges of a request that is abandoned before the client has returned. The provider has probably

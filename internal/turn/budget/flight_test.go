@@ -192,3 +192,34 @@ func TestStep_CountsUsageWithoutPricesOrLimits(t *testing.T) {
 		}
 	})
 }
+
+func TestStep_EstimatesCompleteResponseOnlyForPriceOrLimit(t *testing.T) {
+	estimate := []string{"2 in, 0 cached, 1 out, $0.00, estimated"}
+	for _, test := range []struct {
+		name   string
+		prices model.Prices
+		limits spec.Limits
+		usage  string
+		want   []string
+	}{
+		{name: "nothing reported"},
+		{name: "output reported", usage: `,"usage":{"completion_tokens":9}`, want: []string{"0 in, 0 cached, 9 out, $0.00"}},
+		{name: "price", prices: model.Prices{"m": {Input: 3, Output: 15}}, want: estimate},
+		{name: "limit", limits: spec.Limits{MaxTokens: 1000}, want: estimate},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			enforcer := &Enforcer{Budget: func(string) model.Budget { return model.Budget{} }}
+			enforcer.SetPrices(map[string]model.Prices{"": test.prices})
+			event := `{"choices":[{"delta":{"content":"four"},"finish_reason":"stop"}]` + test.usage + "}"
+			transport := &streams{{events: []string{event, "[DONE]"}}}
+			port := clientFor(t, "", endpoint.Options{BaseURL: "http://model.test", Client: &http.Client{Transport: transport}})
+			step := enforcer.NewStep(port, test.limits, &journal.State{})
+			if _, err := step.Generate(t.Context(), model.Request{Model: "m", System: "eight..."}, nil); err != nil {
+				t.Fatal(err)
+			}
+			if got := describeCharges(step.Settle(nil)); !slices.Equal(got, test.want) {
+				t.Errorf("charged %q, want %q", got, test.want)
+			}
+		})
+	}
+}

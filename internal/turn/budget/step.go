@@ -104,7 +104,8 @@ func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, erro
 		s.reserved = &reservation
 		err = s.enforcer.reserve(ctx, reservation, unrecorded)
 	}
-	return &flight{request: *request, price: price}, err
+	needsCounts := priced || s.limits.MaxTokens != 0 || budget != (model.Budget{})
+	return &flight{request: *request, price: price, needsCounts: needsCounts}, err
 }
 
 // Release ends the reservation of the step's latest request, which would otherwise last until the next request or record.
@@ -243,7 +244,9 @@ func (s *Step) take(endpoint, name string, limit int) (sum journal.ModelCallDisc
 
 func (s *Step) discard() (entries []journal.Entry) {
 	for _, c := range s.charges {
-		entries = append(entries, c.entry)
+		if c.entry.Usage != (model.Usage{}) {
+			entries = append(entries, c.entry)
+		}
 	}
 	s.charges = nil
 	return entries
@@ -288,7 +291,7 @@ func (s *Step) Interrupt(dropped []journal.Entry) []journal.Entry {
 				UsageEstimated: e.UsageEstimated,
 			}
 		}
-		if used.Model != "" {
+		if used.Usage != (model.Usage{}) {
 			entries = append(entries, used)
 		}
 	}

@@ -191,7 +191,7 @@ func TestChat_DecidesForSubAgent(t *testing.T) {
 	s.answer(`next turn\).*Approve desk__visit for helper`+approvePrompt, "y")
 	s.answer(`Again\?\nAnswer \(empty to decline\):`, "/queue later")
 	s.answer(`\(queued.*Answer \(empty to decline\):`, "no")
-	s.answer(`helper completed as run_[^\n]+\s+called desk__visit.*root's reply.*second reply`+idlePrompt, "/exit")
+	s.answer(`helper completed as run_\S+\s+called desk__visit.*root's reply.*second reply`+idlePrompt, "/exit")
 	s.exit(0)
 	if got := model.Requests()[3].Messages; got[len(got)-1].Content != "no" || userMessages(model) != "go|y|later" {
 		t.Errorf("the sub-agent saw %v, and the root %q", got, userMessages(model))

@@ -147,9 +147,6 @@ func TestRecordings_DriveWholeRuns(t *testing.T) {
 			if length := utf8.RuneCountInString(result.Text); length != want.textLength && (want.textLength > 0 || result.Text != "done") {
 				t.Errorf("result = %q (%d characters)", result.Text, length)
 			}
-			if want.output > 0 && result.Text == "done" {
-				want.output++ // that last response reports no usage, so it is estimated
-			}
 			if got := result.Usage.Output; want.output > 0 && (got == nil || *got != want.output) {
 				t.Errorf("usage = %s, want output %d", toJSON(result.Usage), want.output)
 			}
