@@ -73,7 +73,12 @@ func (a *API) export(r request) (response, error) {
 	return response{stream: func(w http.ResponseWriter) {
 		out := &exportWriter{response: w}
 		batches := bufio.NewWriterSize(out, batchBytes)
-		err := a.admin(r).Export(r.Context(), scope, batches)
+		var err error
+		if scope.Principal == "" {
+			err = a.admin(r).ExportTenant(r.Context(), scope.Tenant, batches)
+		} else {
+			err = a.admin(r).Export(r.Context(), scope, batches)
+		}
 		if err == nil {
 			err = batches.Flush()
 		}

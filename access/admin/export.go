@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
@@ -15,10 +16,25 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Export writes a principal's data, or a whole tenant's if the principal is empty, as JSON Lines.
+// Export writes a principal's data as JSON Lines.
 // It omits the values of secrets and tokens. It needs the admin role and writes audit records.
 // A complete export ends with a line of type "end"; docs/reference/tenants.md describes the format.
+//
+// A scope without a principal may come from a failed lookup of the user, so it is an error.
 func (c Client) Export(ctx context.Context, scope messages.Scope, out io.Writer) error {
+	if scope.Principal == "" {
+		const message = "cannot export a user's data, because the principal is empty; to export the whole tenant, call ExportTenant"
+		return failure.New(failure.KindInvalidArguments, message, nil)
+	}
+	return c.exportWithAudit(ctx, scope, out)
+}
+
+// ExportTenant is like [Client.Export] for a tenant and all of its principals.
+func (c Client) ExportTenant(ctx context.Context, tenant string, out io.Writer) error {
+	return c.exportWithAudit(ctx, messages.Scope{Tenant: tenant}, out)
+}
+
+func (c Client) exportWithAudit(ctx context.Context, scope messages.Scope, out io.Writer) error {
 	if err := c.checkScope(scope); err != nil {
 		return err
 	}

@@ -47,6 +47,9 @@ func (p *program) adminExport() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if scope.Principal == "" {
+			return c.ExportTenant(ctx, scope.Tenant, p.out)
+		}
 		return c.Export(ctx, scope, p.out)
 	})
 }

@@ -75,7 +75,7 @@ func TestAudit_MasksTheKeyInAStoredURL(t *testing.T) {
 		t.Errorf("the records are %+v", records)
 	}
 	var export strings.Builder
-	check(t, root.Export(t.Context(), psych.Scope{Tenant: "acme"}, &export))
+	check(t, root.ExportTenant(t.Context(), "acme", &export))
 	if !strings.Contains(export.String(), "https://shop.example/…/mcp") {
 		t.Errorf("the export is %s", &export)
 	}
@@ -92,7 +92,7 @@ func TestExport_MasksTheKeyInTheURLOfAGrant(t *testing.T) {
 	_, err = run.Wait(t.Context())
 	check(t, err)
 	var export strings.Builder
-	check(t, runtime.Admin().As(access.Caller{Scope: harness.Acme, Roles: []access.Role{access.Admin}}).Export(t.Context(), psych.Scope{Tenant: "acme"}, &export))
+	check(t, runtime.Admin().As(access.Caller{Scope: harness.Acme, Roles: []access.Role{access.Admin}}).ExportTenant(t.Context(), "acme", &export))
 	if got := export.String(); strings.Contains(got, path) || !strings.Contains(got, `"url":"`+server.URL()+`/…"`) {
 		t.Errorf("the export is %s", got)
 	}
@@ -113,7 +113,7 @@ func TestAudit_RecordsOutcomeOfExport(t *testing.T) {
 	if root.Export(ctx, adminAnn, disconnectingWriter(cancel)) == nil {
 		t.Fatal("the export succeeded")
 	}
-	check(t, root.Export(t.Context(), psych.Scope{Tenant: "acme"}, io.Discard))
+	check(t, root.ExportTenant(t.Context(), "acme", io.Discard))
 	wantActions(t, root, "principal.export.started", "principal.export.failed", "tenant.export.started", "tenant.export")
 }
 

@@ -197,6 +197,16 @@ func TestIsolation_AdminClientChecksItsCaller(t *testing.T) {
 	}
 }
 
+func TestIsolation_ExportOfAnEmptyPrincipalHasNoData(t *testing.T) {
+	t.Parallel()
+	rt := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(harness.Say("Hello.")))})
+	var out strings.Builder
+	err := rt.Admin().Export(t.Context(), psych.Scope{Tenant: "acme"}, &out)
+	if failure.KindOf(err) != failure.KindInvalidArguments || !strings.Contains(err.Error(), "ExportTenant") || out.Len() > 0 {
+		t.Errorf("got %v and %q, want only an error that names ExportTenant", err, out.String())
+	}
+}
+
 func TestIsolation_ErasingAnEmptyPrincipalKeepsTheTenant(t *testing.T) {
 	t.Parallel()
 	rt := harness.Start(t, psych.Options{Model: psych.UseModel(harness.Play(harness.Say("Hello.")))})

@@ -351,7 +351,11 @@ func (s *stores) each(visit func(inventory.Row, sample)) {
 
 func (s *stores) wantExport(scope psych.Scope) {
 	var out strings.Builder
-	check(s.t, s.runtime.Admin().Export(s.t.Context(), scope, &out))
+	if scope.Principal == "" {
+		check(s.t, s.runtime.Admin().ExportTenant(s.t.Context(), scope.Tenant, &out))
+	} else {
+		check(s.t, s.runtime.Admin().Export(s.t.Context(), scope, &out))
+	}
 	s.each(func(row inventory.Row, item sample) {
 		if got := strings.Contains(out.String(), item.exported); got != row.Export.Applies(scope) {
 			s.t.Errorf("%s: in the export of %s = %t", row.Name, scope, got)
