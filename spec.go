@@ -42,7 +42,5 @@ func OutputSchema[T any]() (spec.JSON, error) {
 	return spec.JSON(schema), nil
 }
 
-// ExactOutputSchema is [OutputSchema].
-//
-// Deprecated: Use [OutputSchema].
+// ExactOutputSchema returns the same schema as [OutputSchema].
 func ExactOutputSchema[T any]() (spec.JSON, error) { return OutputSchema[T]() }
