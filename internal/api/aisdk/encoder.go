@@ -374,6 +374,9 @@ func finishReason(end chat.End) string {
 
 // addFiles adds a file part for each file. The file's own URL needs a bearer token, which a browser does not send for a
 // link or an image. So the part has a data URL instead whenever the file's content is available.
+//
+// Before version 7.0.32, the SDK rejects a whole stream if a chunk has an unknown field, and a request does not reveal the
+// version. So a chunk has no "filename", which the SDK reads only from 7.1.16. The name is in the metadata's path.
 func (e *encoder) addFiles(files []agentrun.File) {
 	for _, file := range files {
 		url := file.URL
@@ -385,7 +388,6 @@ func (e *encoder) addFiles(files []agentrun.File) {
 			"type":             "file",
 			"url":              url,
 			"mediaType":        file.MediaType,
-			"filename":         file.Name(),
 			"providerMetadata": chat.Object{"psych": file},
 		})
 	}

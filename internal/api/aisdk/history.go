@@ -6,6 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/api/chat"
 )
 
@@ -66,9 +69,7 @@ func (e historyEncoder) End(end chat.End) {
 // chunk is one decoded event of the UI message stream. The values that assemble copies without inspecting them are kept
 // as raw JSON.
 type chunk struct {
-	Type, MessageID, Delta, ToolCallID, ToolName, ErrorText, ApprovalID, Reason, ID string
-
-	URL, MediaType, Filename string
+	Type, MessageID, Delta, ToolCallID, ToolName, ErrorText, ApprovalID, Reason, ID, URL, MediaType string
 
 	Input, Output, Data, ProviderMetadata, ApprovalDescriptor json.RawMessage
 	Dynamic                                                   bool
@@ -133,7 +134,8 @@ func (c chunk) newPart() (part chat.Object) {
 	case "reasoning-start":
 		part = chat.Object{"type": "reasoning", "id": c.ID, "text": "", "state": "done"}
 	case "file":
-		part = chat.Object{"type": "file", "url": c.URL, "mediaType": c.MediaType, "filename": c.Filename}
+		file := agentrun.File{Path: gjson.GetBytes(c.ProviderMetadata, "psych.path").Str}
+		part = chat.Object{"type": "file", "url": c.URL, "mediaType": c.MediaType, "filename": file.Name()}
 	case "data-output":
 		part = chat.Object{"type": c.Type, "id": c.ID, "data": c.Data}
 	case "tool-input-available":

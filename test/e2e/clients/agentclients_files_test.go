@@ -78,7 +78,7 @@ func TestFiles_ReachEveryProtocol(t *testing.T) {
 		Get(`#(type=="file")#`)
 	equal(t, "AI SDK", parts.Get("0.[url,mediaType,providerMetadata.psych.path]").Raw, `["data:application/octet-stream;base64,`+page+`","text/html","/files/a #1.html"]`)
 	f.wantDownload("AI SDK", parts.Get("2.url").Str, large)
-	equal(t, "AI SDK", parts.Get("0.filename").Str, "a #1.html")
+	equal(t, "the fields that ai 7.0.0 accepts", parts.Get("0|@keys").Raw, `["mediaType","providerMetadata","type","url"]`)
 	loaded, err := httpClient(t, "ann").Get(f.nodes[1].url + "/v1/specs/other/ai-sdk/t/messages")
 	check(t, err)
 	defer loaded.Body.Close()
