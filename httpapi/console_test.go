@@ -126,6 +126,9 @@ func TestReplaces_InheritsTheOptionsThatItOmits(t *testing.T) {
 		"map[page:2] Use French.":   {"metadata": object{"page": "2"}},
 		"map[ticket:7] Use Dutch.":  {"instructions": "Use Dutch."},
 		"map[] ":                    {"metadata": object{}, "instructions": ""},
+
+		"map[psych.chat:console ticket:7] Use French.": {"metadata": object{"psych.chat": "console"}},
+		"map[page:2 psych.chat:console] Use French.":   {"metadata": object{"psych.chat": "console", "page": "2"}},
 	} {
 		body["input"] = "hello"
 		body["replaces"] = first

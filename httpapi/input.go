@@ -3,6 +3,7 @@ package httpapi
 import (
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
@@ -38,19 +39,31 @@ type userInput struct {
 	replaced agentrun.Replaced
 }
 
+// metadata returns the message's metadata, or that of the replaced message if the body omits it. A chat, such as the console,
+// adds [agentrun.ChatLabel] to every message, so a body with only that label inherits too.
+func (u userInput) metadata() map[string]string {
+	if u.Metadata == nil {
+		return u.replaced.Metadata
+	}
+	_, isFromChat := u.Metadata[agentrun.ChatLabel]
+	if !isFromChat || len(u.Metadata) > 1 {
+		return u.Metadata
+	}
+	merged := maps.Clone(u.Metadata)
+	maps.Copy(merged, u.replaced.Metadata)
+	return merged
+}
+
 // request validates the message, and converts it to the [admission.Request] that starts a Run of the target's Version.
 func (u userInput) request(r request, target target) (admission.Request, error) {
 	imported, err := u.checkContext(target.version)
 	if err != nil {
 		return admission.Request{}, err
 	}
-	if u.Metadata == nil {
-		u.Metadata = u.replaced.Metadata
-	}
 	if u.Instructions == nil {
 		u.Instructions = &u.replaced.Instructions
 	}
-	metadata, err := target.label(u.Metadata)
+	metadata, err := target.label(u.metadata())
 	if err != nil {
 		return admission.Request{}, err
 	}
