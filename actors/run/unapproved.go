@@ -3,6 +3,7 @@ package run
 import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
@@ -21,17 +22,24 @@ func (m *machine) missingStoreError() error {
 	for _, call := range m.log.All() {
 		switch {
 		case m.isUnapprovedWrite(call):
-			return newMissingStoreError(call.Finished.Name + " was not called, because it requires approval")
+			return newMissingStoreError(call.Finished.Name+" was not called, because it requires approval", call.Finished.Rule)
 		case hasUnapprovedChild(call):
-			return newMissingStoreError("the agent " + call.Finished.Name + " did not make a call, because it requires approval")
+			return newMissingStoreError("the agent "+call.Finished.Name+" did not make a call, because it requires approval", "")
 		}
 	}
 	return nil
 }
 
-func newMissingStoreError(what string) error {
-	return modeltext.Failure(failure.KindApprovalDenied, what+", and a run without a store cannot wait for that",
-		`; set Options.Store, or "store: sqlite:psych.db" in the configuration, or allow the call with a rule`, nil)
+// newMissingStoreError returns the error for a call that the given rule has held. rule is "" if that is not known.
+func newMissingStoreError(what, rule string) error {
+	remedy := `; set Options.Store, or "store: sqlite:psych.db" in the configuration`
+	switch rule {
+	case gate.BySelectors: // a rule that allows a call overrides no other check
+		remedy += ", or allow the call with a rule"
+	case gate.AfterUnknown:
+		remedy += ", or define your own rule named " + gate.AfterUnknown
+	}
+	return modeltext.Failure(failure.KindApprovalDenied, what+", and a run without a store cannot wait for that", remedy, nil)
 }
 
 // isUnapprovedWrite reports whether a write was refused, although a durable Run would have waited for its approval.

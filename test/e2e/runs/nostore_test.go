@@ -63,6 +63,25 @@ func TestNoStore_RunFailsOnlyIfAWriteNeedsApproval(t *testing.T) {
 	}
 }
 
+func TestNoStore_AdvisesAnAllowRuleOnlyIfThatHelps(t *testing.T) {
+	t.Parallel()
+	for _, held := range []approval.Rules{{Selectors: []string{"@write"}}, holdsSign} {
+		harness.Virtual(t, func(t testing.TB) {
+			version := harness.Agent(t, nil, harness.ServerSpec(newNotebook(t).Server))
+			script := harness.Steps(note("sign", "a", 0))
+			_, err := runWithoutStore(t, psych.Options{Approvals: held}, version, script)
+			isAdvised := strings.Contains(fmt.Sprint(err), "allow the call with a rule")
+
+			allowed := held
+			allowed.Custom = []approval.Rule{{Name: "sign", Tools: []string{"crm__sign"}, Then: journal.VerdictAllow}}
+			_, errWithRule := runWithoutStore(t, psych.Options{Approvals: allowed}, version, script)
+			if isAdvised != (errWithRule == nil) {
+				t.Errorf("the error is %v, and with an allow rule it is %v", err, errWithRule)
+			}
+		})
+	}
+}
+
 // Unless its Spec suspends programs, a store would not help: the model is told to make the call itself.
 func TestNoStore_ProgramFailsItsRunOnlyIfItWouldSuspend(t *testing.T) {
 	t.Parallel()
