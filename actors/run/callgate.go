@@ -87,7 +87,7 @@ func (c *callRunner) prepare(call *toolCall, next phase) {
 		counting.Shown = call.lastWait.Reasons
 	}
 	var root *runstore.RootMessages
-	if counting.Started { // a first attempt is checked with the append of its start
+	if counting.Started || c.log.Started.Parent != nil { // a root's first attempt is checked by the append of its start
 		root = c.rootToRead(call)
 	}
 	program := c.parentOf(call.id)
@@ -185,6 +185,7 @@ func (c *callRunner) onFirstAttemptPrepared(call *toolCall, target *messages.Tar
 	}
 	tooMany := call.executor().checkLimit(c, call)
 	hasItsApproval := result.Verdict == journal.VerdictAsk && call.isApproved() && !result.AsksAgain
+	staleReason := c.whyStale(call)
 	switch {
 	case tooMany != nil:
 		c.stop(call, tool.Public, gate.Refusal(tooMany))
@@ -193,6 +194,8 @@ func (c *callRunner) onFirstAttemptPrepared(call *toolCall, target *messages.Tar
 		call.executor().start(c, call)
 	case result.Verdict != journal.VerdictAsk:
 		c.stop(call, tool.Public, result.Decision)
+	case staleReason != nil:
+		c.finish(call, tool.Public, c.staleOutcome(call, staleReason))
 	case c.hasLostSession(tool): // another call has found that out during the check
 		c.refuseForLostSession(call)
 	case c.hasUnstableSession(tool):

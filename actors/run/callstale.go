@@ -118,6 +118,18 @@ func (c *callRunner) rootToRead(call *toolCall) *runstore.RootMessages {
 	}
 }
 
+// rootToReadAfter returns e.root if it must be read after the gate's check, and otherwise nil.
+//
+// A first attempt that may start is checked beside its append. One that needs approval has no such append. If a sub-agent
+// requested that approval after the user's "Stop", the Run would wait for it, and its model would not read the message.
+func (e prepareCall) rootToReadAfter(result checked) *runstore.RootMessages {
+	needsApproval := result.Verdict == journal.VerdictAsk && !e.Approved
+	if e.Counting.Started || needsApproval {
+		return e.root
+	}
+	return nil
+}
+
 // rootToReadBeside is like [callRunner.rootToRead], for the calls whose starts are among the entries of an append.
 func (c *callRunner) rootToReadBeside(entries []journal.Entry) *runstore.RootMessages {
 	if c.log.Started.Parent == nil {

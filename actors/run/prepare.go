@@ -49,7 +49,7 @@ func (r *run) prepareCall(e prepareCall) {
 				done.checked, err = checker.Commit(ctx, e.Request, done.checked)
 			}
 			if err == nil {
-				done.root = readRoot(ctx, checker.Journal, e.root)
+				done.root = readRoot(ctx, checker.Journal, e.rootToReadAfter(done.checked))
 			}
 			return done, err
 		},

@@ -226,6 +226,24 @@ func TestSteer_ApprovedWriteNeedsAnApproverWhoSawTheMessage(t *testing.T) {
 	}
 }
 
+func TestSteer_RequestsNoApprovalForAWriteThatItStops(t *testing.T) {
+	const note = "shop__note {}"
+	for _, input := range []string{
+		harness.Script([]string{refundOf(1), note}),
+		inTurns(viaHelper(refundOf(1), note)),
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			s := newTill(t, false)
+			n := s.startExact(psych.Options{Store: harness.NewStore(t), Approvals: approval.Rules{Always: []string{"shop__note"}}})
+			id := s.runSteered(n, n, 1, input)
+			if waits := entries[journal.Suspended](n, id); len(waits) > 0 {
+				t.Fatalf("in %s, the Run waits for %s", input, waits[0].Name)
+			}
+			wantContains(t, only[journal.RunFinished](n, id).Text, "the user has sent a new message")
+		})
+	}
+}
+
 func TestSteer_StopsAWriteThatWaitsForItsServer(t *testing.T) {
 	for _, input := range []string{inTurns(refundOf(200)), inTurns(viaHelper(refundOf(200)))} {
 		harness.Virtual(t, func(t testing.TB) {
