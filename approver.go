@@ -52,8 +52,8 @@ func (a Approver) Get(ctx context.Context, id string) (Result, error) {
 // Briefing reads the conversation's other Runs, for at most 5 seconds. If that fails, it marks the list as unavailable
 // and returns no error, so that the Run can still be decided.
 //
-// A new message does not make [Seen] fail. So call Briefing again just before [Approver.Approve], and stop if it has
-// something that the person has not seen.
+// A steering message that is newer than [Seen] stops the approved write, but a queued message does not. So call Briefing
+// again just before [Approver.Approve], and stop if it has something that the person has not seen.
 func (a Approver) Briefing(ctx context.Context, id string) (approval.Briefing, error) {
 	if _, err := a.handle.find(ctx, id); err != nil {
 		return approval.Briefing{}, err

@@ -34,7 +34,7 @@ func decide(ctx context.Context, in io.Reader, out io.Writer, approver psych.App
 		return approver.Deny(ctx, runID, wait.CallID, "the approver declined", psych.Seen(run.Seq))
 	}
 
-	// Seen protects against a newer call, but not against a message that arrived while the person was reading.
+	// Seen protects against a newer call or steering message, but not against a message that was queued while the person was reading.
 	current, err := approver.Briefing(ctx, runID)
 	if err != nil {
 		return err
