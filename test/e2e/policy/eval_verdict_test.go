@@ -103,7 +103,8 @@ func TestEval_RunThatCheckedNothingDoesNotPass(t *testing.T) {
 			if len(request.Messages) > 1 {
 				return model.Response{}, errors.New("401")
 			}
-			return model.Response{ToolCalls: []model.ToolCall{{ID: "a", Name: "crm__read", Arguments: "{}"}}, Usage: model.Usage{Output: new(int64(9))}}, nil
+			usage := model.Usage{Input: new(int64(4)), Output: new(int64(5))}
+			return model.Response{ToolCalls: []model.ToolCall{{ID: "a", Name: "crm__read", Arguments: "{}"}}, Usage: usage}, nil
 		})).Run(t.Context(), load(t, text))
 		if junit := string(must(report.JUnit())(t)); !strings.Contains(junit, `tests="1" failures="0" errors="1"`) || !strings.Contains(junit, "<error ") ||
 			report.Err() == nil || report.Trials[0].Tokens != 9 {
