@@ -148,7 +148,8 @@ func TestDelegate_ReachesOnlyTheNamedPrincipal(t *testing.T) {
 		t.Errorf("the Run starts with %s", records.Get("records.0").Raw)
 	}
 	s.do("plain", "DELETE", ownPath, nil, actingFor("cho"))
-	if audit := s.do("mighty", "GET", "/v1/audit", nil).Get("records.0"); audit.Get("actor.principal").Str != "cho" || audit.Get("detail").Str != "via backend" {
+	audit := s.do("mighty", "GET", "/v1/audit", nil).Get("records.0")
+	if audit.Get("actor.principal").Str != "cho" || !strings.HasSuffix(audit.Get("detail").Str, ") via backend") {
 		t.Errorf("the audit record is %s", audit.Raw)
 	}
 }

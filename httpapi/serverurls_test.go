@@ -92,7 +92,7 @@ func TestServerURLs_AreMaskedInTheErrorsOfOAuthPeersAndWebFrameworks(t *testing.
 	oauth := &spec.OAuth{Grant: spec.GrantClientCredentials}
 	for want, definition := range map[string]spec.Spec{
 		"oauth-protected-resource/oauth/… returned 403": {MCPServers: []spec.Server{{Name: "a", URL: hosted.URL + "/oauth/" + key, OAuth: oauth}}},
-		"Route /plain/… not found":                      {MCPServers: []spec.Server{{Name: "a", URL: hosted.URL + "/plain/" + key, Optional: true}}},
+		"Route /plain/[redacted] not found":             {MCPServers: []spec.Server{{Name: "a", URL: hosted.URL + "/plain/" + key, Optional: true}}},
 		"agent card, /peer/…/":                          {Peers: []spec.Peer{{Name: "a", URL: hosted.URL + "/peer/" + key, Optional: true}}},
 	} {
 		t.Run(want, func(t *testing.T) {

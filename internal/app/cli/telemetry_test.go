@@ -26,6 +26,7 @@ func TestServe_ExportsMetricsAndTraces(t *testing.T) {
 	for name, text := range map[string]string{
 		"tokens.yaml": "- {sha256: " + hex.EncodeToString(digest[:]) + ", tenant: platform, principal: prometheus, roles: [operator]}\n",
 		"runtime.yaml": "http: {listen: '127.0.0.1:0', tokens: tokens.yaml}\ntelemetry: {otlp: '" + collector.URL + "', content: {tenants: ['*']}}\n" +
+			"rules: [{name: after-unknown, then: allow}] # the model continues after the killed write\n" +
 			"approvals: {selectors: []}\negress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\n" +
 			"store: 'sqlite:runs.db'\nmodel: {api: openai, base_url: '" + h.model.URL() + "'}\n",
 	} {
