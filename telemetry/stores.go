@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
@@ -14,6 +15,7 @@ import (
 // observedJournal is a journal store that reports its appends to metrics and traces.
 type observedJournal struct {
 	journal.Store
+	storeext.Transparent
 	telemetry *Telemetry
 }
 
@@ -25,8 +27,9 @@ func (o *observedJournal) Append(ctx context.Context, runID string, expected int
 	start := time.Now()
 	err := o.Store.Append(ctx, runID, expected, records)
 	o.telemetry.metrics.appends.Observe(time.Since(start).Seconds())
-	// A conflict between concurrent writers is not a failure of the store.
-	if _, conflict := errors.AsType[*journal.Conflict](err); err != nil && !conflict {
+	// Neither a conflict between concurrent writers nor the held repeat of a lost write is a failure of the store.
+	_, conflict := errors.AsType[*journal.Conflict](err)
+	if err != nil && !conflict && !errors.Is(err, storeext.ErrNoteExists) {
 		o.telemetry.metrics.failedAppends.Inc()
 	}
 	if err != nil {

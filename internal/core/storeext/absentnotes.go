@@ -28,9 +28,27 @@ func AbsentNotes(ctx context.Context) []journal.Note {
 	return notes
 }
 
-// AreCheckedByAppends reports whether the store obeys [WithAbsentNotes]. Only a built-in SQL store does, and only without a
-// wrapper, which might pass on another context.
+// Transparent is embedded by a wrapper whose Append passes on its context and returns the wrapped store's error.
+type Transparent struct{}
+
+func (Transparent) isTransparent() {}
+
+type transparentWrapper interface {
+	isTransparent()
+	Unwrap() journal.Store
+}
+
+// AreCheckedByAppends reports whether the store obeys [WithAbsentNotes]. Only a built-in SQL store does, and only if each of
+// its wrappers is [Transparent]. Any other wrapper might pass on another context.
 func (n *Notes) AreCheckedByAppends() bool {
-	_, isProvider := n.store.(provider)
-	return n.inSQL && isProvider && !EmbedsBuiltIn(n.store)
+	store := n.store
+	for {
+		wrapper, ok := store.(transparentWrapper)
+		if !ok {
+			break
+		}
+		store = wrapper.Unwrap()
+	}
+	_, isProvider := store.(provider)
+	return n.inSQL && isProvider && !EmbedsBuiltIn(store)
 }
