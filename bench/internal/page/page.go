@@ -20,7 +20,7 @@ var order = []string{
 	// How long a user waits.
 	"trips", "neighbours", "ratelimit", "burst",
 	// Whether that gets worse as conversations and stores grow.
-	"long", "aged", "store",
+	"long", "growth", "aged", "store",
 	// What a Run costs the operator.
 	"bill", "catalogue", "servers", "nodes", "capacity", "durable", "gateway", "memory",
 }
