@@ -16,7 +16,8 @@ import (
 
 var _ = registerGroup("nodes", measureNodes)
 
-// measureNodes runs the job of the group servers on one process, and on a cluster of three nodes.
+// measureNodes runs the job of the group servers on one process, on three processes that only share a database, and on
+// a cluster of three nodes.
 func measureNodes(t testing.TB, _ effort) []row {
 	binary := runtimeBinary(t)
 	t.Setenv("GOGC", "") // the servers would inherit a setting that is meant for the compiler
@@ -25,17 +26,22 @@ func measureNodes(t testing.TB, _ effort) []row {
 	chats := sized(3, 60)
 	interval := sized(0, deltaInterval)
 	var sides []func() []float64
-	for _, count := range []int{1, 3} {
-		side := startBalancedNodes(t, binary, count)
+	for _, layout := range []nodeLayout{{count: 1}, {count: 3}, {count: 3, clustered: true}} {
+		side := startBalancedNodes(t, binary, layout)
 		side.load(chats, 0) // warm-up
 		side.peers.pace(func(jobStep, int) { time.Sleep(interval) })
 		sides = append(sides, func() []float64 { return side.costPerChat(chats, 40*interval) })
 	}
 	medians := effort{rounds: sized(1, 5)}.alternateAll(sides...)
 	single := medians[0]
-	cluster := medians[1]
+	separate := medians[1]
+	cluster := medians[2]
 	const statements, cpu, databaseCPU = 0, 1, 2
 	return []row{
+		atMost("CPU per chat on three nodes, including the database's, against three separate processes", cluster[cpu]/separate[cpu], 1.2, times).
+			with("%.1f ms against %.1f; the database's part is %.1f ms against %.1f", cluster[cpu], separate[cpu], cluster[databaseCPU], separate[databaseCPU]),
+		atMost("Statements per chat on three nodes, against three separate processes", cluster[statements]/separate[statements], 1.2, times).
+			with("%.0f against %.0f", cluster[statements], separate[statements]),
 		atMost("Statements per chat on three nodes, against one process", cluster[statements]/single[statements], 2.5, times).
 			with("%.0f against %.0f", cluster[statements], single[statements]),
 		atMost("CPU per chat on three nodes, including the database's, against one process", cluster[cpu]/single[cpu], 2.5, times).
@@ -43,7 +49,13 @@ func measureNodes(t testing.TB, _ effort) []row {
 	}
 }
 
-// balancedNodes is one process or a cluster, with its own PostgreSQL server, model and MCP server.
+// nodeLayout is the number of a side's processes, and whether they form a cluster.
+type nodeLayout struct {
+	count     int
+	clustered bool
+}
+
+// balancedNodes is a set of processes, with its own PostgreSQL server, model and MCP server.
 type balancedNodes struct {
 	t        testing.TB
 	nodes    []*hop
@@ -54,14 +66,13 @@ type balancedNodes struct {
 	lastChat atomic.Int64
 }
 
-// startBalancedNodes starts a cluster of count nodes, or a process without a cluster if count is 1.
-func startBalancedNodes(t testing.TB, binary string, count int) *balancedNodes {
+func startBalancedNodes(t testing.TB, binary string, layout nodeLayout) *balancedNodes {
 	b := &balancedNodes{t: t, peers: newJobPeers(t), meter: pgcost.Start(t)}
 	b.database = &databaseServer{postmaster: b.meter.Number(selectPostmaster)}
 	authority := linktest.NewCA(t)
-	for i := range count {
+	for i := range layout.count {
 		config := fmt.Sprintf("token_store: %q\nsecrets: {environment: true, identity_key: IDENTITY_KEY, token_key: TOKEN_KEY}\n", b.meter.URL)
-		if count > 1 {
+		if layout.clustered {
 			name := fmt.Sprint("n", i)
 			host := fmt.Sprint("127.0.0.", i+2)
 			ca, certificate, key := authority.Files(t, name, host)

@@ -102,6 +102,7 @@ func (c *toolCall) service() agentrun.Service {
 		Caller:   c.caller,
 		Origin:   c.externalURL(c.request, ""),
 		TimeZone: c.request.Header.Get(agentrun.TimeZoneHeader),
+		Watches:  true,
 	}
 }
 

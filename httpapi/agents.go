@@ -119,6 +119,7 @@ func (a *API) limitWait(ctx context.Context) (context.Context, context.CancelFun
 // error, it has written nothing, and the caller must write the error.
 func (a *API) respondA2A(w http.ResponseWriter, r request, call *a2aserver.Call, handler *a2aserver.Handler) error {
 	if call.Waits() {
+		handler.Watches = true
 		// Reserve the stream slot first, so that a request that exceeds the limit starts no Run.
 		done, err := a.limits.open(r.caller.Scope.Tenant)
 		if err != nil {

@@ -111,7 +111,7 @@ func (a *API) decide(r request, found journal.Summary, action waitkind.Action, b
 	if err := fill(&d); err != nil {
 		return response{}, err
 	}
-	record := func(ctx context.Context) (string, error) {
+	record := func(ctx context.Context, service agentrun.Service) (string, error) {
 		return found.RunID, service.DecideOnce(ctx, a.key(r), found.RunID, found.Scope, d)
 	}
 	if mode != nil {
@@ -126,7 +126,7 @@ func (a *API) decide(r request, found journal.Summary, action waitkind.Action, b
 			return a.launch(r, *mode, record)
 		}
 	}
-	if _, err := record(r.Context()); err != nil {
+	if _, err := record(r.Context(), service); err != nil {
 		return response{}, err
 	}
 	decided, err := a.loadRun(r, found.RunID)

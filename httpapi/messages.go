@@ -77,8 +77,8 @@ func (a *API) deliver(r request, target target, input userInput, message convers
 	message.Choices = position.Choices
 	message.Follows = position.Follows
 	message.Supersede = position.Supersede
-	return a.launch(r, input.responseMode, func(ctx context.Context) (string, error) {
-		delivered, err := a.service(r).Agent(target.version).Send(ctx, message)
+	return a.launch(r, input.responseMode, func(ctx context.Context, service agentrun.Service) (string, error) {
+		delivered, err := service.Agent(target.version).Send(ctx, message)
 		message = conversation.Message{} // free the attachments, because the request may wait for a long time
 		if errors.Is(err, conversation.ErrQueueFull) {
 			err = tooMany(err.Error())

@@ -148,8 +148,8 @@ func (a *API) retry(r request, before journal.Summary) (response, error) {
 			return a.repeatRetry(r, mode, before)
 		}
 	}
-	return a.launch(r, mode, func(ctx context.Context) (string, error) {
-		return a.service(r).Agent(target.version).Retry(ctx, before.RunID, target.draft)
+	return a.launch(r, mode, func(ctx context.Context, service agentrun.Service) (string, error) {
+		return service.Agent(target.version).Retry(ctx, before.RunID, target.draft)
 	})
 }
 
@@ -159,7 +159,7 @@ func (a *API) repeatRetry(r request, mode responseMode, before journal.Summary) 
 	if id == "" {
 		return response{}, cmp.Or(err, forbidden("the Spec "+before.Spec+" is not published; only an operator may retry this Run"))
 	}
-	return a.launch(r, mode, func(context.Context) (string, error) { return id, nil })
+	return a.launch(r, mode, func(context.Context, agentrun.Service) (string, error) { return id, nil })
 }
 
 // accepting returns an error if the runtime is not accepting new Runs. Each route that queues a Run calls it first.
@@ -179,8 +179,8 @@ func (a *API) admit(r request, target target, message userInput, follows string)
 		return response{}, err
 	}
 	wanted.Follows = follows
-	return a.launch(r, message.responseMode, func(ctx context.Context) (string, error) {
+	return a.launch(r, message.responseMode, func(ctx context.Context, service agentrun.Service) (string, error) {
 		defer func() { wanted = admission.Request{} }() // free the attachments before a long wait for the Run
-		return a.service(r).Agent(target.version).StartOnce(ctx, r.Pattern, wanted)
+		return service.Agent(target.version).StartOnce(ctx, r.Pattern, wanted)
 	})
 }

@@ -104,7 +104,7 @@ func (a *API) runSchedule(r request) (response, error) {
 	if err := r.readOptional(&mode); err != nil {
 		return response{}, err
 	}
-	return a.launch(r, mode, func(ctx context.Context) (string, error) {
+	return a.launch(r, mode, func(ctx context.Context, _ agentrun.Service) (string, error) {
 		return a.schedules(r).RunOnce(ctx, r.Header.Get("Idempotency-Key"), r.PathValue("schedule"))
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 )
@@ -44,10 +45,12 @@ func (m *responseMode) resolve(r request) (err error) {
 	return nil
 }
 
-// launch starts or continues a Run by calling admit, which must store the Run or the decision and return the Run's ID.
-// admit gets a context with the caller's trace. Depending on mode, launch then responds immediately, waits for the Run,
-// or streams its events.
-func (a *API) launch(r request, mode responseMode, admit func(context.Context) (id string, err error)) (response, error) {
+// admitFunc stores a Run or a decision through service, and returns the Run's ID. ctx has the caller's trace.
+type admitFunc func(ctx context.Context, service agentrun.Service) (id string, err error)
+
+// launch starts or continues a Run by calling admit. Depending on mode, it then responds immediately, waits for the
+// Run, or streams its events.
+func (a *API) launch(r request, mode responseMode, admit admitFunc) (response, error) {
 	if err := mode.resolve(r); err != nil {
 		return response{}, err
 	}
@@ -61,8 +64,10 @@ func (a *API) launch(r request, mode responseMode, admit func(context.Context) (
 	}}, nil
 }
 
-func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMode, admit func(context.Context) (string, error)) error {
-	if mode.Wait || mode.Stream {
+func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMode, admit admitFunc) error {
+	service := a.service(r)
+	service.Watches = mode.Wait || mode.Stream
+	if service.Watches {
 		// Reserve the stream slot first, so that a request that exceeds the limit starts no Run.
 		done, err := a.limits.open(r.caller.Scope.Tenant)
 		if err != nil {
@@ -70,7 +75,7 @@ func (a *API) admitAndRespond(w http.ResponseWriter, r request, mode responseMod
 		}
 		defer done()
 	}
-	id, err := admit(r.tracedContext())
+	id, err := admit(r.tracedContext(), service)
 	memory.From(r.Context()).Reset() // release the body's share of the memory budget, which the Run may need
 	if err != nil {
 		return err

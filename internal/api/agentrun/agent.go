@@ -36,6 +36,7 @@ func (a Agent) complete(request *admission.Request) {
 	request.TimeZone = cmp.Or(request.TimeZone, a.TimeZone)
 	request.Delegate = admission.DelegateOf(a.Caller)
 	request.TypedFrom = TypedFrom(request.Input, a.ContextEnd)
+	request.Watched = a.Watches
 	if a.Caller.Via != nil {
 		request.ClientTools = slices.Clone(request.ClientTools)
 		for i, tool := range request.ClientTools {
@@ -92,7 +93,7 @@ func (a Agent) StartOnce(ctx context.Context, route string, request admission.Re
 // ID. The new Run has the original's Scope, even if the caller is an operator. If a.Version is zero, it also has the
 // original's Version. draft is nil unless the Run tries a draft. Retry does not check access to the Run.
 func (a Agent) Retry(ctx context.Context, id string, draft admission.AuditDraft) (string, error) {
-	options := admission.Request{Version: a.Version, Draft: draft, Delegate: admission.DelegateOf(a.Caller)}
+	options := admission.Request{Version: a.Version, Draft: draft, Delegate: admission.DelegateOf(a.Caller), Watched: a.Watches}
 	request, err := a.Engine.PlanRetry(ctx, options, id)
 	if err != nil {
 		return "", err

@@ -171,6 +171,7 @@ func (s Service) Decide(ctx context.Context, id string, owner messages.Scope, de
 func (s Service) recorder(owner messages.Scope) Recorder {
 	r := s.Engine.recorder(s.Caller.Name())
 	r.Caller = s.Caller.Scope
+	r.watches = s.Watches
 	r.backend = s.token().Scope.Principal
 	r.Checks.NotDelegate = s.Caller.Via == nil || s.Caller.Scope != owner
 	return r

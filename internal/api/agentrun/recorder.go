@@ -34,6 +34,8 @@ type Recorder struct {
 	// the Run's streamed text for that call's callbacks, and briefly delays notifying other processes that they may
 	// claim the Run.
 	Resumes bool
+	// watches is [Service.Watches].
+	watches bool
 }
 
 // NewRecorder returns a Recorder for a program that resumes each Run itself after a decision, as the terminal chat
@@ -66,6 +68,9 @@ func (r Recorder) Record(ctx context.Context, id string, decisions ...Decision) 
 	store := r.Store
 	if r.Resumes {
 		store = wakeup.ExpectResume(ctx, store)
+	}
+	if r.watches {
+		store = wakeup.ExpectWatch(ctx, store)
 	}
 	store, release := wakeup.Hold(ctx, store)
 	defer release()

@@ -35,6 +35,9 @@ type Service struct {
 	TimeZone string
 	// ContextEnd is the request's [ContextEndHeader].
 	ContextEnd string
+	// Watches means that the caller will stream or wait for each Run that it starts or continues; see
+	// [admission.Request.Watched].
+	Watches bool
 }
 
 // ContextEndHeader names the text, such as "</context>", that ends the passages which a client puts before a message.

@@ -17,6 +17,8 @@ type Hint struct {
 	Kind   Kind   `json:"kind"`
 	// MayResume is set by [ExpectResume]. It is not sent to other processes.
 	MayResume bool `json:"-"`
+	// Watched is set by [ExpectWatch]. It is not sent to other processes.
+	Watched bool `json:"-"`
 }
 
 // Kind indicates which process has to act on a [Hint].

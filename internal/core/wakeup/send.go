@@ -53,6 +53,15 @@ func ExpectResume(ctx context.Context, store journal.Store) journal.Store {
 	}}
 }
 
+// ExpectWatch returns a store that marks its hints: their writer will stream the Run or wait for it in this process. A
+// node of a cluster then executes the Run itself if it can, so that no other node has to relay the response.
+func ExpectWatch(ctx context.Context, store journal.Store) journal.Store {
+	return &Diverted{store, func(hint Hint) {
+		hint.Watched = true
+		Send(ctx, store, hint)
+	}}
+}
+
 // Hold returns a store that delays its hints until release is called, and keeps only the last one of each Run. For
 // example, a request that approves three calls wakes their Run once, after the third approval.
 func Hold(ctx context.Context, store journal.Store) (_ journal.Store, release func()) {

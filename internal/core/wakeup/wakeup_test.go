@@ -34,10 +34,10 @@ func TestPeers_LimitAFloodAndServeTenantsInTurn(t *testing.T) {
 		peers := NewPeers(store, "owner_"+strings.Repeat("x", 28), zap.NewNop())
 		noisy := strings.Repeat("n", 500)
 		for i := range 10_000 {
-			peers.Announce(Hint{fmt.Sprint("run", i), noisy, Claimable, false})
+			peers.Announce(Hint{RunID: fmt.Sprint("run", i), Tenant: noisy, Kind: Claimable})
 		}
-		peers.Announce(Hint{"huge", strings.Repeat("h", 9000), Claimable, false})
-		peers.Announce(Hint{"quiet", "q", Owned, false})
+		peers.Announce(Hint{RunID: "huge", Tenant: strings.Repeat("h", 9000), Kind: Claimable})
+		peers.Announce(Hint{RunID: "quiet", Tenant: "q", Kind: Owned})
 		peers.Start(Receiver{})
 		time.Sleep(time.Second)
 		peers.Close()
@@ -69,15 +69,15 @@ func TestHold_SendsTheLastHintOfEachRun(t *testing.T) {
 	ctx := t.Context()
 	outer, release := Hold(ctx, ExpectResume(ctx, store))
 	inner, releaseInner := Hold(ctx, outer)
-	Send(ctx, inner, Hint{"a", "t", Claimable, false})
-	Send(ctx, inner, Hint{"b", "t", Owned, false})
+	Send(ctx, inner, Hint{RunID: "a", Tenant: "t", Kind: Claimable})
+	Send(ctx, inner, Hint{RunID: "b", Tenant: "t", Kind: Owned})
 	releaseInner()
-	Send(ctx, outer, Hint{"a", "t", Idle, false})
+	Send(ctx, outer, Hint{RunID: "a", Tenant: "t", Kind: Idle})
 	if len(got) > 0 {
 		t.Errorf("sent %v before the release", got)
 	}
 	release()
-	if want := []Hint{{"b", "t", Owned, true}, {"a", "t", Idle, true}}; !slices.Equal(got, want) {
+	if want := []Hint{{RunID: "b", Tenant: "t", Kind: Owned, MayResume: true}, {RunID: "a", Tenant: "t", Kind: Idle, MayResume: true}}; !slices.Equal(got, want) {
 		t.Errorf("sent %v, want %v", got, want)
 	}
 }

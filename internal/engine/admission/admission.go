@@ -214,7 +214,7 @@ func (a *Admitter) startBatched(ctx context.Context, c *Checked, drive run.Drive
 func (a *Admitter) queue(ctx context.Context, c *Checked, first *firstRecord) error {
 	canExecute := !c.Position.Queued // otherwise the Run must wait for an earlier one of its conversation
 	if canExecute {
-		if slot, ok := a.Scheduler.ReserveIfNext(c.ID, c.Scope.Tenant); ok {
+		if slot, ok := a.Scheduler.ReserveIfNext(c.ID, c.Scope.Tenant, c.Watched); ok {
 			return a.storeAndExecute(ctx, c, first, slot)
 		}
 	}

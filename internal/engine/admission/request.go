@@ -72,6 +72,9 @@ type Request struct {
 	// request has passed every check, and not for a repeated request.
 	Supersede func(context.Context) error
 
+	// Watched means that the caller will stream the Run or wait for it in this process. A node of a cluster then executes
+	// the Run itself if it has a slot, so that no other node has to relay the response.
+	Watched bool
 	// EndsWithContext makes admission fail if the context is done before the write starts. By default the write ignores
 	// the context. A schedule sets it, because its context ends when this process's claim on the schedule expires, and
 	// another process may then start the same Run.

@@ -59,6 +59,8 @@ type (
 		// claims is set if any serving process may execute the Run. The reservation then also fails if this process
 		// does not serve, if the Run's ID hashes to another node, or if older Runs may be waiting for the slot.
 		claims bool
+		// watched is set if the caller follows the Run in this process. The hash of its ID is then ignored.
+		watched bool
 	}
 	// started is the event that [Reservation.Execute] posts. It executes a newly stored Run in its reserved slot.
 	started struct {

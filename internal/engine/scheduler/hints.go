@@ -101,7 +101,7 @@ func (m *machine) claimHinted(r *entry, hint wakeup.Hint) bool {
 	case m.starting[hint.RunID] > 0, r != nil && !m.claimable(r):
 		return false
 	case r != nil && r.tracked:
-	case !m.claimsNext(hint.RunID) || !m.hasCapacity(hint.Tenant):
+	case !m.claimsNext(hint.RunID, hint.Watched) || !m.hasCapacity(hint.Tenant):
 		if m.backlog != noBacklog && m.servers > 0 {
 			m.pollSoon() // a listing decides which Run is next
 		}

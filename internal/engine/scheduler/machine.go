@@ -158,7 +158,7 @@ func (m *machine) onReserve(e reserve) error {
 		return errTenantFull
 	case e.optional && !m.hasCapacity(e.tenant):
 		return errTenantFull
-	case e.claims && !m.claimsNext(e.id):
+	case e.claims && !m.claimsNext(e.id, e.watched):
 		return errTenantFull
 	}
 	m.starting[e.id]++

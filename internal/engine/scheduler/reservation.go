@@ -49,11 +49,14 @@ func (s *Scheduler) Reserve(drive run.Drive, onFailure OnFailure) (*Reservation,
 // ReserveIfNext takes a slot for a new Run that any serving process may execute, but only if this process would be the
 // one to claim it next. The caller can then store the Run with this process as its owner, which saves the listing, the
 // read and the commit of a claim. If ok is false, the caller should store the Run without an owner.
-func (s *Scheduler) ReserveIfNext(id, tenant string) (_ *Reservation, ok bool) {
+//
+// watched means that the caller will follow the Run in this process. In a cluster, the Run may then execute here
+// whichever node its ID hashes to.
+func (s *Scheduler) ReserveIfNext(id, tenant string, watched bool) (_ *Reservation, ok bool) {
 	if s.deps.Lease == nil {
 		return nil, false // a process can only serve a durable store
 	}
-	slot, err := s.reserve(reserve{id: id, tenant: tenant, optional: true, claims: true}, ContinueIfStored)
+	slot, err := s.reserve(reserve{id: id, tenant: tenant, optional: true, claims: true, watched: watched}, ContinueIfStored)
 	return slot, err == nil
 }
 
@@ -86,8 +89,8 @@ func (r *Reservation) Release() {
 	r.scheduler.post(startFailed{id: r.id, tenant: r.tenant, withdraw: r.onFailure == AbortIfStored})
 }
 
-// claimsNext reports whether this process may claim the new Run id immediately: it serves, the ID hashes to it, and no
-// older Runs are waiting for a slot. It does not check that a slot is free.
-func (m *machine) claimsNext(id string) bool {
-	return m.servers > 0 && m.mayClaim() && m.backlog == noBacklog && m.preferred(id)
+// claimsNext reports whether this process may claim the new Run id immediately: it serves, the Run is watched here or
+// its ID hashes to this process, and no older Runs are waiting for a slot. It does not check that a slot is free.
+func (m *machine) claimsNext(id string, watched bool) bool {
+	return m.servers > 0 && m.mayClaim() && m.backlog == noBacklog && (watched || m.preferred(id))
 }

@@ -25,6 +25,9 @@ func TestMachine_AdmittedRunDoesNotOvertakeQueuedRuns(t *testing.T) {
 	list := func() {
 		step(tick{})
 		expect("during a listing", "new", false)
+		if m.claimsNext("new", true) {
+			t.Fatal("a watched Run overtakes those that the listing may find")
+		}
 		step(orphansListed{})
 	}
 
@@ -32,6 +35,9 @@ func TestMachine_AdmittedRunDoesNotOvertakeQueuedRuns(t *testing.T) {
 	step(serve{1})
 	list()
 	expect("for another node's Run", "elsewhere", false)
+	if !m.claimsNext("elsewhere", true) {
+		t.Fatal("a Run that is watched here is left to another node")
+	}
 	expect("when idle", "first", true)
 	step(started{drive: run.Drive{RunID: "first"}})
 	if r := m.runs["first"]; r.phase != executing || r.held {

@@ -95,14 +95,18 @@ func newWaitFixture(t *testing.T, kind waitkind.Kind) waitFixture {
 }
 
 // serveWaits publishes a Version under the name "waits".
-func serveWaits(t *testing.T, version spec.Version, port model.Port) waitFixture {
+func serveWaits(t *testing.T, version spec.Version, port model.Port, changes ...func(*psych.Options)) waitFixture {
 	specs := func() map[string]spec.Version { return map[string]spec.Version{"waits": version} }
 	consents := &browser.Redirect{Store: memory.New(), Back: "https://agents.example.com/console/"}
 	f := waitFixture{t: t, requests: new(atomic.Int64)}
-	f.runtime = harness.Start(t, psych.Options{
+	options := psych.Options{
 		Store: harness.NewStore(t), Model: psych.UseModel(port), MCP: &psych.MCP{Elicitation: true, TokenStore: consents.Store, Redirect: consents},
 		Approvals: approval.Rules{Never: []string{"client__*"}, Labels: map[string][]string{"private": {"shop__read"}}},
-	})
+	}
+	for _, change := range changes {
+		change(&options)
+	}
+	f.runtime = harness.Start(t, options)
 	api := httpapi.New(httpapi.Options{Runtime: f.runtime, Access: protocolCallers, Specs: specs, Consents: consents, Rate: 1 << 20, Burst: 1 << 20})
 	agents := gateway.New(gateway.Options{Runtime: f.runtime, Door: api, Specs: specs})
 	api.Mount(gateway.AgentPath, agents)
