@@ -32,6 +32,8 @@ type EarlierCall struct {
 	InFlight bool `json:"in_flight,omitempty"`
 	// Cleared reports that an approver has seen this call, and approved a repeat.
 	Cleared bool `json:"cleared,omitempty"`
+	// HoldsEqual reports that the approved call had other arguments. It may have been no repeat, so an equal call still waits.
+	HoldsEqual bool `json:"holds_equal,omitempty"`
 }
 
 // Is reports whether c and other describe the same call.
@@ -203,7 +205,9 @@ func uniteCalls(calls, more []EarlierCall) []EarlierCall {
 		call.At = later(call.At, other.At)
 		call.Arguments = cmp.Or(call.Arguments, other.Arguments)
 		call.InFlight = call.InFlight && other.InFlight
+		isSettled := (call.Cleared && !call.HoldsEqual) || (other.Cleared && !other.HoldsEqual)
 		call.Cleared = call.Cleared || other.Cleared
+		call.HoldsEqual = call.Cleared && !isSettled
 		calls[known] = call
 	}
 	return calls
@@ -231,7 +235,7 @@ func pairCalls(calls, others []EarlierCall) []int {
 //
 //   - If an open call has equal arguments, it clears that call.
 //   - If only a cleared call has equal arguments, it clears none.
-//   - Otherwise it clears the oldest open call.
+//   - Otherwise it clears the oldest open call, and sets its [EarlierCall.HoldsEqual] until an equal call is approved.
 //
 // The approval of a wait that 0.7.0 stored clears all calls.
 func (u UnknownWrite) Approve(shown UnknownWrite, arguments []byte) UnknownWrite {
@@ -251,8 +255,15 @@ func (u UnknownWrite) Approve(shown UnknownWrite, arguments []byte) UnknownWrite
 		u.UnlistedOpen--
 		u.UnlistedCleared++
 	case repeated < 0:
+		wanted := canonicalArguments(arguments)
+		for i, candidate := range candidates {
+			if known[i] >= 0 && candidate.hasArguments(wanted) {
+				calls[known[i]].HoldsEqual = false
+			}
+		}
 	case known[repeated] >= 0:
 		calls[known[repeated]].Cleared = true
+		calls[known[repeated]].HoldsEqual = !isEqual
 	default:
 		foreign := candidates[repeated] // it is a gateway client's, and its arguments must go when its own Run is deleted
 		foreign.Arguments = ""
@@ -265,9 +276,9 @@ func (u UnknownWrite) Approve(shown UnknownWrite, arguments []byte) UnknownWrite
 // repeatedCall returns the index of the open call that a call with the given arguments most likely repeats, or -1. isEqual
 // reports whether any of the calls, open or cleared, has those arguments.
 func repeatedCall(calls []EarlierCall, arguments []byte) (index int, isEqual bool) {
-	wanted := rawjson.Canonical([]byte(writelist.ShortenArguments(arguments)))
+	wanted := canonicalArguments(arguments)
 	for i, call := range calls {
-		if wanted == "" || rawjson.Canonical([]byte(call.Arguments)) != wanted {
+		if !call.hasArguments(wanted) {
 			continue
 		}
 		if !call.Cleared {
@@ -279,6 +290,15 @@ func repeatedCall(calls []EarlierCall, arguments []byte) (index int, isEqual boo
 		return -1, true
 	}
 	return slices.IndexFunc(calls, func(call EarlierCall) bool { return !call.Cleared }), false
+}
+
+// canonicalArguments returns a call's arguments in the form that [EarlierCall.hasArguments] compares.
+func canonicalArguments(arguments []byte) string {
+	return rawjson.Canonical([]byte(writelist.ShortenArguments(arguments)))
+}
+
+func (c EarlierCall) hasArguments(canonical string) bool {
+	return canonical != "" && rawjson.Canonical([]byte(c.Arguments)) == canonical
 }
 
 // ShownFor returns u as the wait of a call with the given arguments records it.

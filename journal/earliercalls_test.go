@@ -110,6 +110,25 @@ func TestMergeUnknown_CombinesBranchesInAnyOrder(t *testing.T) {
 	}
 }
 
+func TestMergeUnknown_HoldsAnEqualCallUntilABranchHasApprovedOne(t *testing.T) {
+	open := lostRefunds(7)
+	byOther := open.Approve(open, orderArguments(8))
+	byEqual := byOther.Approve(open, orderArguments(7))
+	for name, test := range map[string]struct {
+		other journal.UnknownWrite
+		want  bool
+	}{
+		"an open call":      {open, true},
+		"an approved equal": {byEqual, false},
+	} {
+		for _, merged := range []journal.UnknownWrite{mergeTwo(byOther, test.other), mergeTwo(test.other, byOther)} {
+			if call := merged.EarlierCalls()[0]; !call.Cleared || call.HoldsEqual != test.want {
+				t.Errorf("with %s, got %+v", name, call)
+			}
+		}
+	}
+}
+
 // One branch has approved the repeat of a lost refund, and another has lost a later refund. Either entry may be one that
 // 0.7.0 has stored.
 func TestMergeUnknown_OlderClearedEntryDoesNotHideANewerOpenOne(t *testing.T) {

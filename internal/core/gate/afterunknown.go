@@ -20,10 +20,32 @@ var afterUnknown = rule{Rule: approval.Rule{Name: AfterUnknown, Reason: "An earl
 // instead of using a picker, and the client knows what it has done.
 func (t Tool) MayRepeatWrite() bool { return t.Writes() && t.Kind != toolkind.Client }
 
+// OnlyAllowsRepeats reports whether a rule is {name: after-unknown, then: allow}. Its author wants to turn the built-in rule
+// off. Unlike other rules that allow, it therefore exempts no call from the approval that the selectors require.
+func OnlyAllowsRepeats(custom approval.Rule) bool {
+	return custom.Name == AfterUnknown && custom.Then == journal.VerdictAllow
+}
+
+// allowsRepeat reports whether the condition of such a rule turns the built-in rule off for a call.
+func (r Rules) allowsRepeat(facts *Facts) bool {
+	if r.Process.custom == nil {
+		return false
+	}
+	exemption := r.Process.custom.repeatExemption
+	if exemption == nil || exemption.condition == nil || !exemption.covers(&facts.Tool) {
+		return false
+	}
+	holds, err := exemption.condition.Holds(facts)
+	return holds && err == nil
+}
+
 // ReplacesAfterUnknown reports whether a top-level rule replaces the built-in rule for a tool. Such a rule has the same name.
 // If it lists tools, the others keep the built-in rule. A tenant can only add restrictions, so its rules replace nothing.
 func (r Rules) ReplacesAfterUnknown(tool Tool) bool {
 	return slices.ContainsFunc(r.Process.settings.Custom, func(custom approval.Rule) bool {
+		if OnlyAllowsRepeats(custom) && custom.When != "" { // the built-in rule still holds the other calls
+			return false
+		}
 		return custom.Name == AfterUnknown && (custom.Tools == nil || slices.ContainsFunc(custom.Tools, tool.Is))
 	})
 }
@@ -39,7 +61,7 @@ func (r Rules) holdsRepeat(call *Call) bool {
 	if !mayRepeat || r.ReplacesAfterUnknown(call.Tool) {
 		return false
 	}
-	if call.EqualLost != nil {
+	if call.EqualLost != nil || call.equalCleared() != nil {
 		return true
 	}
 	earlier := EarlierCall(OpenUnknown(call.Lost), call.Tool.Public)
@@ -61,6 +83,30 @@ func FindEqualCall(entry journal.UnknownWrite, arguments []byte) *journal.Earlie
 	return nil
 }
 
+// equalCleared handles a conversation that has lost the refund of order 7, and whose approver has then allowed that of order 8.
+// This has cleared the lost call, and the note behind [Call.EqualLost] may have expired during the wait. If c is the refund of
+// order 7, equalCleared returns an entry with the lost call as an open one. Otherwise it returns nil.
+func (c *Call) equalCleared() *journal.UnknownWrite {
+	entry := EarlierCall(EntriesOf(c.Lost), c.Tool.Public)
+	if entry == nil {
+		return nil
+	}
+	var reopened []journal.EarlierCall
+	for _, lost := range entry.EarlierCalls() {
+		if lost.HoldsEqual {
+			lost.Cleared = false
+			lost.HoldsEqual = false
+			reopened = append(reopened, lost)
+		}
+	}
+	blank := journal.UnknownWrite{Name: c.Tool.Public}
+	equal := FindEqualCall(blank.WithEarlierCalls(reopened), c.Arguments)
+	if equal == nil {
+		return nil
+	}
+	return new(blank.WithEarlierCalls([]journal.EarlierCall{*equal}))
+}
+
 // SharesResponseWith reports whether the model has requested c and a lost write in one response. It then wanted both, and had not
 // seen the unknown outcome, so c is no repeat.
 func (c Call) SharesResponseWith(lost journal.EarlierCall) bool {
@@ -76,18 +122,18 @@ func (c Call) WithEqualLost(lost journal.EarlierCall) Call {
 }
 
 // withOpenCall returns list with the only call of equal, as an open one. The list may show that call as cleared, because the
-// approval of a call with other arguments was taken for that of a reworded repeat.
-func withOpenCall(list []Unknown, equal journal.UnknownWrite) []Unknown {
+// approval of a call with other arguments was taken for that of a reworded repeat. expires means that the hold ends with a note.
+func withOpenCall(list []Unknown, equal journal.UnknownWrite, expires bool) []Unknown {
 	list = slices.Clone(list)
 	i := slices.IndexFunc(list, func(entry Unknown) bool { return entry.Name == equal.Name })
 	if i < 0 {
-		return append(list, Unknown{UnknownWrite: equal, isEqualCall: true})
+		return append(list, Unknown{UnknownWrite: equal, isEqualCall: expires})
 	}
 	lost := equal.EarlierCalls()[0]
 	entry := list[i].UnknownWrite
 	entry.ClearedBefore = time.Time{}
 	others := slices.DeleteFunc(entry.EarlierCalls(), lost.Is)
-	list[i].isEqualCall = entry.Cleared
+	list[i].isEqualCall = expires && entry.Cleared
 	list[i].UnknownWrite = entry.WithEarlierCalls(append(others, lost))
 	return list
 }

@@ -111,9 +111,12 @@ func compileList(path string, rules []approval.Rule, compile conditionCompiler) 
 }
 
 func (l *List) add(added rule) {
-	if added.Total != nil {
+	switch {
+	case added.Total != nil:
 		l.totals = append(l.totals, added)
-	} else {
+	case OnlyAllowsRepeats(added.Rule):
+		l.repeatExemption = &added
+	default:
 		l.byVerdict[added.Then] = append(l.byVerdict[added.Then], added)
 	}
 	for _, compiled := range [...]Condition{added.condition, added.amount} {

@@ -128,7 +128,7 @@ func (r Rules) matchAsk(facts *Facts) (why explanation, name string) {
 			return why, name
 		}
 	}
-	if r.holdsRepeat(&facts.Call) {
+	if r.holdsRepeat(&facts.Call) && !r.allowsRepeat(facts) {
 		return afterUnknown.explain(""), AfterUnknown
 	}
 	return r.matchAll(journal.VerdictAsk, facts)

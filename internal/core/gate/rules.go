@@ -43,6 +43,8 @@ type List struct {
 	// byVerdict holds the rules without a total, and totals the others.
 	byVerdict map[journal.Verdict][]rule
 	totals    []rule
+	// repeatExemption is the rule for which [OnlyAllowsRepeats] is true, if any. It is in neither of those lists.
+	repeatExemption *rule
 	// hasConditions reports whether any rule has a condition.
 	hasConditions bool
 	// usesTrust reports whether any condition calls the CEL function trusted.

@@ -183,7 +183,7 @@ func TestManual_RecipesHold(t *testing.T) {
 			t.Errorf("%s: %q", text, warnings)
 		}
 		c, _ := config.Parse("c.yaml", []byte(text))
-		if !strings.Contains(text, "then: allow") {
+		if !strings.Contains(text, "then: allow") || slices.ContainsFunc(c.Rules, gate.OnlyAllowsRepeats) {
 			c.Approvals.Selectors = []string{}
 		}
 		process, err := gate.Compile(c.ApprovalRules())

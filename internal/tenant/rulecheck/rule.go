@@ -45,6 +45,9 @@ func (c *checker) checkRules(field string, rules, allRules []approval.Rule) {
 		if why == "" && len(tools) > 0 && len(c.warnings) == before {
 			why = c.whyNoCall(rule, condition, slices.Collect(maps.Keys(tools)))
 		}
+		if gate.OnlyAllowsRepeats(rule) {
+			why = "only a top-level rule can turn the built-in rule off"
+		}
 		replacesBuiltIn := field == topLevelField && rule.Name == gate.AfterUnknown
 		if why != "" && !replacesBuiltIn {
 			c.warn("%s has no effect, because %s", at, why)

@@ -153,6 +153,28 @@ func TestAfterUnknown_ApprovingAnotherOrderDoesNotReleaseTheRepeat(t *testing.T)
 	})
 }
 
+func TestAfterUnknown_ALateApprovalOfAnotherOrderDoesNotReleaseTheRepeat(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false).declareWrites()
+		s.server.On(mcptest.CallOf("refund"), loseResponse.Once())
+		options := psych.Options{Store: harness.NewStore(t)}
+		n := s.start(options)
+		const refund = `shop__refund {"amount":7}`
+		id := n.run(s.version, inTurns(refund, refundOf(8), refundOf(9), refund, refund))
+		check(t, n.runtime.Close(t.Context())) // a runtime polls its store, so none runs while time passes
+		time.Sleep(2 * time.Hour)
+
+		n = s.start(options)
+		wait := n.held(n.decideAndResume(id, true), gate.AfterUnknown)
+		if !strings.HasSuffix(wait.Because, `is unknown: shop__refund {"amount":7})`) {
+			t.Errorf("the approver reads %s", wait.Because)
+		}
+		s.wantRefunds(7, 8, 9)
+		only[journal.RunFinished](n, n.decideAndResume(id, true))
+		s.wantRefunds(7, 8, 9, 7, 7)
+	})
+}
+
 func TestAfterUnknown_EndsWithTheApprovalOfTheRepeat(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		s := newTill(t, false).declareWrites()
@@ -299,6 +321,22 @@ func TestAfterUnknown_IsReplacedOnlyByATopLevelRuleForItsTools(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAfterUnknown_AllowTurnsOffOnlyThatHold(t *testing.T) {
+	off := approval.Rule{Name: gate.AfterUnknown, Then: journal.VerdictAllow}
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false).declareWrites()
+		s.start(psych.Options{Store: harness.NewStore(t)}, off).run(s.version, inTurns(lostRefundOf(7), lostRefundOf(7)))
+		s.wantRefunds(7, 7)
+
+		forSmallAmounts := off
+		forSmallAmounts.When = "args.amount < 10"
+		s = newTill(t, false).declareWrites()
+		n := s.start(psych.Options{Store: harness.NewStore(t)}, forSmallAmounts)
+		n.held(n.run(s.version, inTurns(lostRefundOf(7), refundOf(7), refundOf(70))), gate.AfterUnknown)
+		s.wantRefunds(7, 7)
+	})
 }
 
 // sameAmount stands for the manual's rule about the same order.

@@ -530,6 +530,7 @@ class EarlierCall(TypedDict):
     arguments: NotRequired[str]
     in_flight: NotRequired[bool]
     cleared: NotRequired[bool]
+    holds_equal: NotRequired[bool]
 
 
 class UnknownWrite(TypedDict):
