@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -43,6 +45,22 @@ func (s *simplification) tryHistoriesWithText(ctx context.Context) (answered boo
 		return s.sendHistory(ctx, withShortestHistory, unsummarized.Least())
 	}
 	return false, nil
+}
+
+// tryUsersText follows a rejection whose cause is unknown. That may be one of the model's own messages, such as a malformed
+// call. So before any answered message is dropped, it sends the shortest history that has the text of all of them.
+func (s *simplification) tryUsersText(ctx context.Context, h history.History) (answered bool, err error) {
+	if len(h.AnsweredMessages()) == 0 || slices.Contains(s.tried, withUsersText) {
+		return false, nil
+	}
+	return s.sendHistory(ctx, withUsersText, h.LeastWithText())
+}
+
+// dropsAnsweredMessage reports whether a compaction of h would omit a message that the model has responded to.
+func dropsAnsweredMessage(h history.History, compaction journal.Compaction) bool {
+	before := len(h.AnsweredMessages())
+	h.Compaction = compaction
+	return len(h.AnsweredMessages()) < before
 }
 
 // roomsFor returns the sizes to which h is compacted, one after the other. The context window is unknown, and later turns keep
