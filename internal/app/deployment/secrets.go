@@ -45,7 +45,7 @@ func (d *Deployment) checkSecretFilesHidden() error {
 	if d.secretsFile == nil {
 		return nil
 	}
-	for _, path := range d.secretsFile.ReferencedFiles() {
+	for _, path := range d.secretsFile.Paths() {
 		if err := stdio.CheckHidden(path, d.Config.Launchers); err != nil {
 			return d.Errorf("launchers: %v", err)
 		}

@@ -25,6 +25,8 @@ type Internal interface {
 	CorrectTotal(ctx context.Context, correction totals.Correction) (totals.Amount, error)
 	// SchemaVersion returns the version of a SQL store's tables, which is old if it was opened without a migration.
 	SchemaVersion() int
+	// Path returns the name of a SQLite store's file, and "" for any other store.
+	Path(ctx context.Context) (string, error)
 	// FinishUpgrade records that no process of an older release shares the store. Processes that open it afterwards
 	// write in ways that such a process cannot read.
 	FinishUpgrade(ctx context.Context) error
@@ -67,6 +69,9 @@ type NoInternal struct{}
 
 // SchemaVersion returns 0.
 func (NoInternal) SchemaVersion() int { return 0 }
+
+// Path returns "".
+func (NoInternal) Path(context.Context) (string, error) { return "", nil }
 
 // FinishUpgrade does nothing.
 func (NoInternal) FinishUpgrade(context.Context) error { return nil }

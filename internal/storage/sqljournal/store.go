@@ -1,6 +1,7 @@
 package sqljournal
 
 import (
+	"context"
 	"slices"
 	"sync/atomic"
 
@@ -39,6 +40,15 @@ type provider = storeext.Provider
 type internal struct{ *Store }
 
 func (s internal) SchemaVersion() int { return s.schema }
+
+// Path implements [storeext.Internal].
+func (s internal) Path(ctx context.Context) (path string, err error) {
+	if s.db.Dialect() != SQLite {
+		return "", nil
+	}
+	err = ForEach(ctx, s.db, Into(&path), `SELECT file FROM pragma_database_list WHERE name = 'main'`)
+	return path, err
+}
 
 // Identify records which built-in SQLite or PostgreSQL store embeds s. That lets the runtime distinguish the built-in
 // store from a user's type that wraps it by embedding; see [storeext.EmbedsBuiltIn]. Call Identify before other
