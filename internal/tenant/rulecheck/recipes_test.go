@@ -236,3 +236,10 @@ func tryRecipe(t *testing.T, rules gate.Rules, name string) {
 		}
 	}
 }
+
+func TestTenant_CannotTurnOffTheBuiltInHold(t *testing.T) {
+	warnings := warningsOf(t, "tenants: {acme: {rules: [{name: after-unknown, then: allow}]}}")
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "only a top-level rule can turn the built-in rule off") {
+		t.Errorf("got %q", warnings)
+	}
+}
