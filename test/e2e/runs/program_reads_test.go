@@ -35,7 +35,12 @@ assert (await read_tool_output(handle="first", grep="é")).count("é") == 20000
 assert len((await list_tools()).splitlines()) == 120
 await write_file(path="/memory/a.csv", content=rows)
 open("/files/old.csv", "wb").write("Имя;Город\nИван Петров;Москва\n".encode("cp1251"))
-assert len((await read_file(path="/files/old.csv")).splitlines()) == 2
+try:
+    await read_file(path="/files/old.csv")
+    assert False, "the encoding was guessed"
+except ToolError as error:
+    assert "use open() with its encoding" in str(error)
+open("/files/old.csv", encoding="cp1251").read().split()[-1]
 `)), harness.Ask(runCodeCall("last", `await write_file(path="/memory/a.csv", content=await read_file(path="/memory/a.csv") + "more")`)), harness.Say("done"))
 	store := harness.NewStore(t)
 	read, finished, records := runProgram(t, store, newJobRuntime(t, store, playing, box), harness.Agent(t, func(s *spec.Spec) {
@@ -43,7 +48,7 @@ assert len((await read_file(path="/files/old.csv")).splitlines()) == 2
 		s.Files = true
 		s.Memory = &spec.Memory{}
 	}, harness.ServerSpec(mcptest.NewServer(t, mcptest.Tools(tools...)))))
-	if finished.Error != nil || !strings.Contains(read.Get("warnings.0").Str, "guessed") {
+	if finished.Error != nil || read.Get("value").Str != "Петров;Москва" {
 		t.Errorf("the model reads %s", read.Raw)
 	}
 	if last := outcomesOf(t, store, records[0].RunID)["last"]; last.Error != nil {
