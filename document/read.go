@@ -18,9 +18,7 @@ import (
 const (
 	// maxBytes limits the size of a document.
 	maxBytes = 1 << 20
-	// maxKeys limits the keys in a document, because the parser's time is quadratic in the keys of one
-	// mapping.
-	maxKeys = 20_000
+	maxKeys  = yamlinput.MaxKeys
 
 	// LargeSize is the size limit of [DecodeLarge] and [NewLargeFile], in bytes.
 	LargeSize    = 32 << 20
@@ -39,12 +37,16 @@ func (s *Source) read(data []byte) error {
 	if line, what := checkText(data); what != "" {
 		return s.lineError(line, nil, "%s", what)
 	}
-	tokens, err := tokenize(string(data))
+	text := string(data)
+	if found := yamlinput.CheckStart(text, s.limits.keys); found != nil {
+		return s.lineError(found.Line, nil, "%s", found.Message)
+	}
+	tokens, err := tokenize(text)
 	if err != nil {
 		return s.syntaxError(data, err)
 	}
-	if err := s.checkTokens(tokens); err != nil {
-		return err
+	if found := yamlinput.Check(tokens, s.limits.keys); found != nil {
+		return s.lineError(found.Line, nil, "%s", found.Message)
 	}
 	parsed, err := parse(tokens)
 	if err != nil {
@@ -91,55 +93,6 @@ func checkText(data []byte) (line int, what string) {
 	return 0, ""
 }
 
-// checkTokens rejects unsupported YAML features and documents that exceed the limits, before they reach the
-// parser.
-func (s *Source) checkTokens(tokens token.Tokens) error {
-	var (
-		depth          nesting
-		keys, chained  int
-		started, ended bool
-	)
-	for _, t := range tokens {
-		refuse := func(format string, args ...any) error {
-			return s.lineError(t.Position.Line, nil, format, args...)
-		}
-		switch t.Type {
-		case token.InvalidType:
-			// The parser reports this error.
-			return nil
-		case token.AnchorType, token.AliasType, token.TagType:
-			// The parser recurses on each of these too.
-			chained++
-			if chained > maxDepth {
-				return refuse("a value has too many anchors, aliases or tags")
-			}
-		case token.CollectEntryType, token.SequenceEntryType:
-			chained = 0
-		case token.MappingKeyType:
-			return refuse("explicit keys are not supported; remove the question mark")
-		case token.DirectiveType:
-			return refuse("this YAML directive is not supported")
-		case token.MappingValueType:
-			chained = 0
-			keys++
-			if keys > s.limits.keys {
-				return refuse("the document has more than %d keys", s.limits.keys)
-			}
-		case token.DocumentEndType:
-			ended = true
-			continue
-		}
-		if ended || (started && t.Type == token.DocumentHeaderType) {
-			return refuse("a second document starts here; a file may contain only one")
-		}
-		started = true
-		if depth.enter(t) > maxDepth {
-			return refuse("the document is nested deeper than %d levels", maxDepth)
-		}
-	}
-	return nil
-}
-
 // tokenize and parse recover from the panics that some malformed documents cause in go-yaml.
 func tokenize(text string) (tokens token.Tokens, err error) {
 	defer recovered(&err)
@@ -169,43 +122,4 @@ func (s *Source) syntaxError(data []byte, err error) error {
 		}
 	}
 	return s.lineError(line, err, "invalid YAML: %s", cmp.Or(yamlinput.Hint(data, line), why))
-}
-
-// maxDepth limits the nesting of a document. The parser is recursive, and its time is quadratic in the depth.
-const maxDepth = 32
-
-// nesting tracks a document's depth from its tokens, without parsing it.
-type nesting struct {
-	// columns holds the start column of each open block, in increasing order.
-	columns []int
-	// brackets counts the open brackets and braces.
-	brackets int
-	line     int
-}
-
-// enter consumes the next token and returns its depth.
-func (n *nesting) enter(t *token.Token) int {
-	opensLine := t.Position.Line != n.line
-	n.line = t.Position.Line
-	switch t.Type {
-	case token.MappingStartType, token.SequenceStartType:
-		n.brackets++
-	case token.MappingEndType, token.SequenceEndType:
-		n.brackets = max(n.brackets-1, 0)
-	case token.SequenceEntryType:
-		n.block(t.Position.Column)
-	default:
-		if opensLine && n.brackets == 0 {
-			n.block(t.Position.Column)
-		}
-	}
-	return len(n.columns) + n.brackets
-}
-
-// block opens a block at column, after closing those at or to the right of it.
-func (n *nesting) block(column int) {
-	for len(n.columns) > 0 && n.columns[len(n.columns)-1] >= column {
-		n.columns = n.columns[:len(n.columns)-1]
-	}
-	n.columns = append(n.columns, column)
 }

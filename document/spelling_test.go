@@ -51,6 +51,8 @@ func TestDecode_RejectsUnsafeForms(t *testing.T) {
 	wide, deep := "x-0: &a0 x\n", "x-0: &a0 x\n"
 	for i := range 40 {
 		wide += fmt.Sprintf("x-%d: &a%[1]d [*a%d, *a%[2]d, *a%[2]d]\n", i+1, i)
+	}
+	for i := range 110 {
 		deep += fmt.Sprintf("x-%d: &a%[1]d [*a%d]\n", i+1, i)
 	}
 	for written, want := range map[string]string{

@@ -22,7 +22,10 @@ func (r request) readSpecBody() (body []byte, skills detachedSkills, err error) 
 	if body, err = r.readBody(maxSpecBody); err != nil {
 		return nil, nil, err
 	}
-	return detachSkills(body)
+	if body, skills, err = detachSkills(body); err != nil {
+		return nil, nil, err
+	}
+	return body, skills, r.admitDocument(body)
 }
 
 // detachSkills shrinks a JSON Spec that exceeds maxBody, the most that the parser accepts. It replaces each skill that

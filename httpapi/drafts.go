@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -101,10 +102,14 @@ func (r request) parseDraft(definition json.RawMessage) (spec.Version, error) {
 		return spec.Version{}, tooLarge("definition", maxBody)
 	}
 	if isString {
-		return r.parseNamedSpec([]byte(yaml), nil)
+		definition = []byte(yaml)
 	}
-	body, skills, err := detachSkills(definition)
+	body, skills, err := detachSkills(definition) // it leaves YAML unchanged, which is never that large
 	if err != nil {
+		return spec.Version{}, err
+	}
+	defer memory.Mark(r.Context())() // the draft's Run may need the memory
+	if err := r.admitDocument(body); err != nil {
 		return spec.Version{}, err
 	}
 	return r.parseNamedSpec(body, skills)

@@ -123,6 +123,27 @@ func (c *cursor) container() error {
 	return errNotJSON
 }
 
+// Depth returns how deeply the objects and arrays of a valid JSON value are nested. It is 0 for any other value.
+func Depth(data []byte) (deepest int) {
+	depth := 0
+	for c := (cursor{data: data}); c.at < len(data); {
+		switch data[c.at] {
+		case '"':
+			if _, err := c.text(); err != nil {
+				return deepest
+			}
+			continue
+		case '{', '[':
+			depth++
+			deepest = max(deepest, depth)
+		case '}', ']':
+			depth--
+		}
+		c.at++
+	}
+	return deepest
+}
+
 func isScalar(b byte) bool {
 	isLetter := ('a' <= b && b <= 'z') || b == 'E'
 	isDigit := '0' <= b && b <= '9'

@@ -12,8 +12,6 @@ const (
 	// nodeSize plus its text.
 	MaxExpansion = 8 << 20
 	nodeSize     = 32
-	// maxDepth limits the nesting of what an alias refers to.
-	maxDepth = 32
 )
 
 // Problem describes a node that could not be resolved.
@@ -59,7 +57,7 @@ func (r *resolver) resolve(node ast.Node) ast.Node {
 			return r.reject(node, `the alias refers to no earlier anchor; quote a string that starts with "*"`)
 		}
 		if !r.charge(target, 0) {
-			return r.reject(node, fmt.Sprintf("aliases expand to more than %d MiB or 32 levels", r.limit>>20))
+			return r.reject(node, fmt.Sprintf("aliases expand to more than %d MiB or %d levels", r.limit>>20, maxDepth))
 		}
 		return target
 	case *ast.TagNode:

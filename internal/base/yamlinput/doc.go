@@ -1,3 +1,3 @@
 // Package yamlinput holds the steps that every reader of user-written YAML shares: decoding
-// the text, and resolving anchors, aliases and merge keys. Its errors never quote the input.
+// the text, enforcing limits, and resolving anchors, aliases and merge keys. Its errors never quote the input.
 package yamlinput
