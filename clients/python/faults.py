@@ -135,6 +135,39 @@ def check_run_text() -> None:
     assert [(event.type, event.text, event.run_text) for event in events] == steps
 
 
+def streamed(script: str) -> str:
+    """Returns the text of a Run with these steps. "+a" is a delta, "=a" a recorded response, "/" a reset, "!" a rejected output,
+    "|" a broken connection and ".a" the end."""
+    kinds = {"+": "text_delta", "=": "model_call_finished", "/": "text_reset", "!": "output_rejected", ".": "run_finished"}
+    connections = script.split("|")
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        if not request.url.path.endswith("/events"):
+            status = "running" if connections else "completed"
+            return httpx.Response(200, json={"run_id": "r", "status": status, "seq": 2, "changed_at": "", "text": "", "waits": []})
+        events = [{"type": kinds[step[0]], "text": step[1:], "state": "completed"} for step in connections.pop(0).split()]
+        stream = "".join(f"data: {json.dumps(event)}\n\n" for event in events)
+        return httpx.Response(200, headers={"Content-Type": "text/event-stream"}, content=stream)
+
+    return "".join(mocked(respond).runs.get("r").stream_text(withdrawn="#"))
+
+
+def check_stream_text() -> None:
+    for script, want in {
+        "+a +b =ab = +c =c .c": "ab\n\nc",
+        "+a +b | +a +bc =abc .abc": "abc",
+        "+ab / +a +b +c =abc .abc": "abc",
+        "=a +bc | +b +d =bd .bd": "a\n\nbc#\n\nbd",
+        "+ab | =a .a": "ab#\n\na",
+        "+a / = =b .b": "a#\n\nb",
+        "=a ! =b .b": "a#\n\nb",
+        "= ! =b .b": "b",
+        "+a / .": "a#",
+        "= .a": "a",
+    }.items():
+        assert streamed(script) == want, script
+
+
 def check_reasoning() -> None:
     """The first connection ends in the middle of the reasoning."""
     connections = [
@@ -260,6 +293,7 @@ check_pickling()
 check_unreached_server()
 check_timeout()
 check_run_text()
+check_stream_text()
 check_reasoning()
 check_datetime()
 check_lists()

@@ -180,6 +180,15 @@ def serves_the_backend() -> None:
             until(lambda: run.read()["status"] == "completed")
         assert refunds[2:] == [("bob", 9, 500)], refunds
 
+    # The scripted model fails this Run before any text.
+    with serve(SPEC, [{"expect": "something else", "text": "Done."}]) as client:
+        os.environ |= {"PSYCH_URL": client.url, "PSYCH_TOKEN": client.token}
+        listener = socket.create_server(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}/chat"
+        with serving(importlib.reload(backend).app, listener):
+            text = httpx.post(url, params={"text": "Find it"}, trust_env=False, timeout=60).text
+        assert "The agent has stopped" in text, text
+
 
 sys.path.insert(0, os.getcwd())
 Path("shop.py").write_text(SHOP)

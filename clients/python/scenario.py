@@ -28,7 +28,7 @@ client = backend.for_user("李明")
 note = psych_client.attachment(b"broken", name="note.txt")
 run = client.runs.start("support", "Refund two orders", metadata={"ticket": "7"}, attachments=[note])
 decided: list[psych_client.WaitEvent] = []
-killed, shown = False, ""
+killed, shown, draft = False, "", ""
 for event in run.events():
     if event.type == "wait":
         decided.append(event)
@@ -42,10 +42,13 @@ for event in run.events():
     elif event.type == "text_delta":
         shown = event.text
         if shown.startswith("Draft") and not killed:
+            draft = next(run.stream_text())
             killed = httpx.get(f"{URL}/control/kill", timeout=60).is_success
 result = run.result()
 assert killed and len(decided) == 3, decided
 assert shown == result.text == "All\u2028done, 李明.", (shown, result.text)
+assert draft.startswith("Draft") and "".join(run.stream_text(withdrawn="[x]")) == "[x]\n\n" + result.text
+assert list(run.stream_text()) == [] and list(client.runs.get(run.id).stream_text()) == [result.text]
 assert result.data["scope"]["principal"] == "李明" and result.data["attachments"][0]["name"] == "note.txt"
 assert [file.read() for file in result.files] == [b"order,7\n"]
 assert raised(psych_client.ConflictError, run.cancel).code == "run_finished"
@@ -62,11 +65,14 @@ raised(psych_client.WebhookError, lambda: psych_client.verify_webhook(SECRET, ho
 raised(psych_client.WebhookError, lambda: psych_client.verify_webhook(SECRET, hook.headers, hook.content, tolerance=-1))
 
 held = client.conversations.send(run.id, "Refund order 999")
+assert list(held.stream_text()) == list(held.stream_text()) == []
 assert [wait.wait["name"] for wait in held.result().waits] == ["shop__refund"]
 typed = client.conversations.send(run.id, "Yes, do it")
 assert [wait.wait["run_id"] for wait in typed.result().waits] == [held.id]
+assert list(typed.stream_text()) == []
 typed.cancel()
 held.cancel()
+assert raised(psych_client.RunFailed, lambda: list(held.stream_text())).kind == "Cancelled"
 assert raised(psych_client.RunFailed, held.result).kind == "Cancelled"
 assert [one["run_id"] for one in client.runs.list(limit=1)] == [typed.id, held.id, run.id]
 assert [one["run_id"] for one in client.runs.list(metadata={"ticket": "7"})] == [run.id]

@@ -48,6 +48,43 @@ const seen = [];
 for await (const event of run.events()) seen.push([event.type, event.text, event.runText]);
 assert.deepEqual(seen, steps);
 
+/**
+ * Returns the text of a Run with these steps. "+a" is a delta, "=a" a recorded response, "/" a reset, "!" a rejected output,
+ * "|" a broken connection and ".a" the end.
+ * @param {string} script
+ */
+async function streamed(script) {
+  /** @type {Record<string, string>} */
+  const kinds = { "+": "text_delta", "=": "model_call_finished", "/": "text_reset", "!": "output_rejected", ".": "run_finished" };
+  const connections = script.split("|");
+  /** @param {unknown} address */
+  const respond = async (address) => {
+    if (!String(address).includes("/events")) {
+      return Response.json({ run_id: "r", status: connections.length > 0 ? "running" : "completed", seq: 2, text: "", waits: [] });
+    }
+    const events = String(connections.shift()).trim().split(" ").map((step) => ({ type: kinds[step[0]], text: step.slice(1), state: "completed" }));
+    return new Response(events.map((event) => `data: ${JSON.stringify(event)}\n\n`).join(""), { headers: { "Content-Type": "text/event-stream" } });
+  };
+  let text = "";
+  for await (const chunk of new Client(url, "token", { fetch: respond, onRetry() {} }).runs.get("r").streamText({ withdrawn: "#" })) text += chunk;
+  return text;
+}
+
+for (const [script, want] of [
+  ["+a +b =ab = +c =c .c", "ab\n\nc"],
+  ["+a +b | +a +bc =abc .abc", "abc"],
+  ["+ab / +a +b +c =abc .abc", "abc"],
+  ["=a +bc | +b +d =bd .bd", "a\n\nbc#\n\nbd"],
+  ["+ab | =a .a", "ab#\n\na"],
+  ["+a / = =b .b", "a#\n\nb"],
+  ["=a ! =b .b", "a#\n\nb"],
+  ["= ! =b .b", "b"],
+  ["+a / .", "a#"],
+  ["= .a", "a"],
+]) {
+  assert.equal(await streamed(script), want, script);
+}
+
 const thoughts = [
   ["reasoning_delta", "Lost", "Lost", ""],
   ["text_reset", "", "", ""],

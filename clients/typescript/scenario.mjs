@@ -21,7 +21,7 @@ const client = backend.forUser("李明");
 const note = await attachment(new File(["broken"], "note.txt"));
 const run = await client.runs.start("support", "Refund two orders", { metadata: { ticket: "7" }, attachments: [note] });
 const decided = [];
-let [killed, shown] = [false, ""];
+let [killed, shown, draft] = [false, "", ""];
 for await (const event of run.events()) {
   if (event.type === "wait") {
     decided.push(event);
@@ -35,11 +35,16 @@ for await (const event of run.events()) {
     }
   } else if (event.type === "text_delta") {
     shown = event.text;
-    if (shown.startsWith("Draft") && !killed) killed = (await fetch(`${url}/control/kill`)).ok;
+    if (!shown.startsWith("Draft") || killed) continue;
+    for await (draft of run.streamText()) break;
+    killed = (await fetch(`${url}/control/kill`)).ok;
   }
 }
 const result = await run.result();
 assert.deepEqual([killed, decided.length, shown, result.text], [true, 3, "All\u2028done, 李明.", "All\u2028done, 李明."]);
+assert.match(draft, /^Draft/);
+assert.equal((await all(run.streamText({ withdrawn: "[x]" }))).join(""), `[x]\n\n${result.text}`);
+assert.deepEqual([await all(run.streamText()), await all(client.runs.get(run.id).streamText())], [[], [result.text]]);
 assert.deepEqual([result.data.scope.principal, result.data.attachments?.[0].name], ["李明", "note.txt"]);
 assert.equal(new TextDecoder().decode(await result.files[0].read()), "order,7\n");
 await assert.rejects(run.cancel(), { name: "ConflictError", code: "run_finished" });
@@ -59,11 +64,14 @@ await assert.rejects(verifyWebhook(secret, hook.headers, `${body} `), WebhookErr
 await assert.rejects(verifyWebhook(secret, hook.headers, body, { toleranceMs: -1 }), WebhookError);
 
 const held = await client.conversations.send(run.id, "Refund order 999");
+assert.deepEqual([await all(held.streamText()), await all(held.streamText())], [[], []]);
 assert.deepEqual((await held.result()).waits.map((wait) => wait.data.name), ["shop__refund"]);
 const typed = await client.conversations.send(run.id, "Yes, do it");
 assert.deepEqual((await typed.result()).waits.map((wait) => wait.runId), [held.id]);
+assert.deepEqual(await all(typed.streamText()), []);
 await typed.cancel();
 await held.cancel();
+await assert.rejects(all(held.streamText()), { name: "RunFailed", kind: "Cancelled" });
 await assert.rejects(held.result(), { name: "RunFailed", kind: "Cancelled" });
 assert.deepEqual((await all(client.runs.list({ limit: 1 }))).map((one) => one.run_id), [typed.id, held.id, run.id]);
 assert.deepEqual((await all(client.runs.list({ metadata: { ticket: "7" } }))).map((one) => one.run_id), [run.id]);

@@ -1,10 +1,13 @@
 import { Executor } from "./calls.js";
+import { Delivery } from "./delivery.js";
 import { NotFoundError, RunFailed } from "./errors.js";
 import type { Tool } from "./tools.js";
 import { isFinished, pause, type Schemas, type Transport } from "./transport.js";
 
 /** The longest time between two reads of a queued Run. */
 const queuePollMs = 1000;
+
+const withdrawnNotice = "\n\n[The last response was withdrawn.]";
 
 /** A decision that the Run needs. Each method names this call and the record that showed it, so it reaches no other. */
 export interface WaitEvent {
@@ -65,6 +68,7 @@ function needsDecision(run: Schemas["Run"]): boolean {
 export class Run {
   readonly #transport: Transport;
   readonly #executor: Executor;
+  #delivery = new Delivery(0);
 
   constructor(readonly id: string, transport: Transport, tools: readonly Tool[] = []) {
     this.#transport = transport;
@@ -117,23 +121,42 @@ export class Run {
     }
   }
 
+  /**
+   * Yields the Run's text in chunks, until it finishes or needs a decision, and executes the calls of the handle's tools.
+   * It repeats nothing: another call on this handle continues where the last one stopped, or else after the given record.
+   * If a retry replaces text that it has yielded, it yields withdrawn, and then the new response.
+   * It throws RunFailed if the Run finishes without completing.
+   */
+  async *streamText({ after, withdrawn = withdrawnNotice, signal }: { after?: number; withdrawn?: string; signal?: AbortSignal } = {}): AsyncGenerator<string> {
+    if (after !== undefined) this.#delivery = new Delivery(after);
+    const delivery = this.#delivery;
+    const [first, blocker] = await this.#leaveQueue(signal);
+    let run = first;
+    const hasReachedWait = () => needsDecision(run) && delivery.after >= run.seq;
+    if (blocker || hasReachedWait()) return;
+    let text = "";
+    for await (const event of this.#transport.events(this.id, delivery.after, signal)) {
+      // A new connection sends the response from its start.
+      if (!event || event.type === "text_reset" || event.type === "model_call_finished") text = "";
+      if (!event) continue;
+      if (event.type === "text_delta") text += event.text ?? "";
+      const chunk = delivery.advance(event, text, withdrawn);
+      if (chunk) yield chunk;
+      const mayWait = event.type === "suspended" || event.type === "retry_scheduled";
+      if (mayWait && event.seq > run.seq) run = await this.#executeCalls(signal);
+      if (hasReachedWait()) return;
+    }
+    await this.result({ signal });
+  }
+
   /** Waits until the Run finishes or needs a decision, and executes the calls of the handle's tools. It throws RunFailed if the Run finishes without completing. */
   async result({ signal }: { signal?: AbortSignal } = {}): Promise<Result> {
-    let run = await this.#executeCalls(signal);
-    let blocker: Schemas["Run"] | undefined;
-    let delayMs = 50;
-    for (; !isFinished(run) && !needsDecision(run); run = await this.#executeCalls(signal)) {
-      if (run.waits_for === "conversation") {
-        // This Run's events do not report that an earlier one has been suspended, so poll.
-        blocker = await this.#findBlocker(run, signal);
-        if (blocker) break;
-        await pause(delayMs, signal);
-        delayMs = Math.min(2 * delayMs, queuePollMs);
-        continue;
-      }
+    let [run, blocker] = await this.#leaveQueue(signal);
+    while (!blocker && !isFinished(run) && !needsDecision(run)) {
       for await (const event of this.#transport.events(this.id, run.seq, signal)) {
         if (event?.type === "suspended" || (event?.type === "retry_scheduled" && run.waits.length > 0)) break;
       }
+      [run, blocker] = await this.#leaveQueue(signal);
     }
     if (isFinished(run) && run.status !== "completed") throw new RunFailed(run);
     const files = (run.files ?? []).map((file) => this.#file(file));
@@ -152,6 +175,18 @@ export class Run {
 
   feedback(score: 1 | -1, comment?: string): Promise<Schemas["Feedback"]> {
     return this.#transport.request("post", "/v1/runs/{run}/feedback", { path: { run: this.id }, body: { score, comment } });
+  }
+
+  /** Returns the Run once it is not queued, or together with an earlier Run that needs a decision. */
+  async #leaveQueue(signal?: AbortSignal): Promise<[run: Schemas["Run"], blocker?: Schemas["Run"]]> {
+    for (let delayMs = 50; ; delayMs = Math.min(2 * delayMs, queuePollMs)) {
+      const run = await this.#executeCalls(signal);
+      if (run.waits_for !== "conversation") return [run];
+      // This Run's events do not report that an earlier one has been suspended, so poll.
+      const blocker = await this.#findBlocker(run, signal);
+      if (blocker) return [run, blocker];
+      await pause(delayMs, signal);
+    }
   }
 
   /** Returns the Run once it waits for none of the handle's tools. */
