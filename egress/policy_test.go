@@ -205,7 +205,7 @@ func TestTenantPolicy_NeverWidensAccess(t *testing.T) {
 		func(labels []string) string { return strings.Join(labels, ".") })
 	address := rapid.SampledFrom([]string{"8.8.8.8", "8.8.4.4", "2606:4700::1111"})
 	wildcard := rapid.Map(name, func(domain string) string { return "*." + domain })
-	patterns := rapid.SliceOfN(rapid.OneOf(name, wildcard, address), 0, 4)
+	patterns := rapid.OneOf(rapid.Just[[]string](nil), rapid.SliceOfN(rapid.OneOf(name, wildcard, address), 1, 4))
 	rapid.Check(t, func(t *rapid.T) {
 		process := egress.Policy{AllowHosts: patterns.Draw(t, "allow"), DenyHosts: patterns.Draw(t, "deny")}
 		tenant := egress.Policy{AllowHosts: patterns.Draw(t, "tenant allow"), DenyHosts: patterns.Draw(t, "tenant deny")}

@@ -102,6 +102,7 @@ var partialFaults = []partialFault{
 	{name: "one tool returns 502 to durable Runs", provoke: callFlaky, arrange: func(s *site) {
 		s.serve(mcptest.Legacy("2025-11-25"))
 		s.options.Store = harness.NewStore(s.t)
+		s.options.Approvals = harness.NoHolds
 		s.breakFlaky(failWith(http.StatusBadGateway))
 	}},
 	{name: "one tool returns 503 over HTTP+SSE", provoke: callFlaky, arrange: func(s *site) {

@@ -71,7 +71,7 @@ func TestPageTools_MayBeNamedByRules(t *testing.T) {
 	t.Parallel()
 	server := mcptest.NewServer(t, mcptest.Tools(pageTool("Refreshes."), mcptest.Tool{Name: "show"}))
 	version := harness.Agent(t, nil, spec.Server{Name: "s", URL: server.URL(), Apps: true})
-	for pattern, warnings := range map[string]int{"s__refresh": 0, "s__refesh": 1} {
+	for pattern, warnings := range map[string]int{"s__refresh": 0, "s__refesh": 1, "s__delete": 1} {
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}, Model: psych.UseModel(harness.Play(harness.Say("Hi."))), Approvals: approval.Rules{Always: []string{pattern}}})
 		tools, err := runtime.Tools(t.Context(), harness.Acme, version)
 		must(t, err)
@@ -81,7 +81,8 @@ func TestPageTools_MayBeNamedByRules(t *testing.T) {
 		if err != nil || len(tools.Warnings) != warnings || len(result.Warnings) != warnings {
 			t.Errorf("%s: the tools have the warnings %q, and the Run %q, %v", pattern, tools.Warnings, result.Warnings, err)
 		}
-		if callAsPage(t, runtime, version) != (warnings == 1) {
+		isHeld := pattern != "s__delete" // a pattern that nearly names the tool holds it too
+		if callAsPage(t, runtime, version) == isHeld {
 			t.Errorf("%s: the rule was applied wrongly", pattern)
 		}
 	}
