@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -26,16 +27,57 @@ const (
 // validator stops at the first.
 func (s *Schema) Explain(data []byte) error {
 	err := s.Validate(data)
-	var object map[string]any
-	if err == nil || errors.Is(err, ErrTooCostly) || json.Unmarshal(data, &object) != nil {
+	if err == nil || errors.Is(err, ErrTooCostly) {
 		return err
+	}
+	reasons := s.memberReasons(data, func(reason string) string { return strings.TrimPrefix(reason, "validating root: ") })
+	if len(reasons) < 2 {
+		return err
+	}
+	return errors.New(strings.Join(reasons, "; "))
+}
+
+var (
+	// validatorPrefix matches what the validator puts before its reason: the paths of the schemas, and the keyword that failed.
+	validatorPrefix = regexp.MustCompile(`^(validating \S+: )+([a-z][A-Za-z]*: )?`)
+	// paddedLimit matches the limit at the end of a reason, which the validator prints with six decimals.
+	paddedLimit = regexp.MustCompile(`\.\d{6}$`)
+)
+
+// inPlainWords removes from a reason what only a reader of the schema would understand.
+func inPlainWords(reason string) string {
+	reason = validatorPrefix.ReplaceAllString(reason, "")
+	if paddedLimit.MatchString(reason) {
+		return strings.TrimSuffix(strings.TrimRight(reason, "0"), ".")
+	}
+	return strings.Replace(reason, " Unicode code points, ", " characters, ", 1)
+}
+
+// ExplainToUser is like [Schema.Explain] for a user who has filled in a form, and has never seen the schema. An example
+// of its error is `"amount": 900 is greater than 500`.
+func (s *Schema) ExplainToUser(data []byte) error {
+	err := s.Validate(data)
+	if err == nil || errors.Is(err, ErrTooCostly) {
+		return err
+	}
+	reasons := s.memberReasons(data, inPlainWords)
+	if len(reasons) == 0 {
+		return errors.New(inPlainWords(err.Error()))
+	}
+	return errors.New(strings.Join(reasons, "; "))
+}
+
+// memberReasons describes each invalid or missing member of an object. It passes the validator's reasons through reword.
+func (s *Schema) memberReasons(data []byte, reword func(string) string) (reasons []string) {
+	var object map[string]any
+	if json.Unmarshal(data, &object) != nil {
+		return nil
 	}
 	names := slices.Sorted(maps.Keys(object))
 	singles := make([]any, min(len(names), maxChecked))
 	for i := range singles {
 		singles[i] = map[string]any{names[i]: object[names[i]]}
 	}
-	var reasons []string
 	for _, name := range requiredOf(s.resolved.Schema()) {
 		if _, present := object[name]; !present && len(reasons) < maxChecked {
 			reasons = append(reasons, fmt.Sprintf("%.80q is missing", name))
@@ -43,15 +85,12 @@ func (s *Schema) Explain(data []byte) error {
 	}
 	for i, invalid := range s.validateAlone(singles, false) {
 		if invalid != nil && len(reasons) < maxExplained {
-			reasons = append(reasons, fmt.Sprintf("%.80q: %s", names[i], strings.TrimPrefix(oneLine(invalid.Error()), "validating root: ")))
+			reasons = append(reasons, fmt.Sprintf("%.80q: %s", names[i], reword(oneLine(invalid.Error()))))
 		} else if invalid != nil {
 			reasons = append(reasons, fmt.Sprintf("%.80q is invalid", names[i]))
 		}
 	}
-	if len(reasons) < 2 {
-		return err
-	}
-	return errors.New(strings.Join(reasons, "; "))
+	return reasons
 }
 
 // requiredOf returns the members that every valid object has, sorted.

@@ -1,6 +1,7 @@
 package schemacheck
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -63,6 +64,22 @@ func TestExplain_NamesEveryBadMember(t *testing.T) {
 	}
 	if err := schema.Explain([]byte(`{"q":"a","page":1}`)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestExplainToUser_OmitsTheValidatorsPaths(t *testing.T) {
+	schema, _ := Compile([]byte(`{"type":"object","required":["to"],"minProperties":2,
+		"properties":{"amount":{"minimum":0.5,"maximum":500},"to":{"maxLength":2}}}`))
+	for data, want := range map[string]string{
+		`{"to":"a","amount":900}`: `"amount": 900 is greater than 500`,
+		`{"amount":900}`:          `"to" is missing; "amount": 900 is greater than 500`,
+		`{"to":"abc","amount":0}`: `"amount": 0 is less than 0.5; "to": "abc" contains 3 characters, more than 2`,
+		`{"to":"a"}`:              `object has 1 properties, less than 2`,
+		`{"to":"a","amount":1}`:   `<nil>`,
+	} {
+		if got := fmt.Sprint(schema.ExplainToUser([]byte(data))); got != want {
+			t.Errorf("%s: got %q, want %q", data, got, want)
+		}
 	}
 }
 

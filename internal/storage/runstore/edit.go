@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/trust"
@@ -80,9 +81,21 @@ func (e DecisionChecks) check(ctx context.Context, store journal.Store, state *j
 	resumed.SentFiles = files
 	decision, err := e.decide(ctx, store, state, e.rules(started.Scope.Tenant), resumed.CallID, resumed.Arguments, files...)
 	if err == nil && decision.Err != nil {
-		return invalidEdit(decision.Err.Error())
+		return invalidEdit(explainDenial(decision, wait.InputSchema, resumed.Arguments))
 	}
 	return err
+}
+
+// explainDenial returns why the gate denies edited arguments. Its own text for a schema is meant for the model, which has
+// read that schema.
+func explainDenial(denial gate.Decision, inputSchema, arguments []byte) string {
+	schema, err := schemacheck.Compile(inputSchema)
+	if err == nil && denial.Rule == gate.ByArguments {
+		if invalid := schema.ExplainToUser(fileref.WithSamples(arguments)); invalid != nil {
+			return "they do not match the tool's input schema: " + invalid.Error()
+		}
+	}
+	return denial.Err.Error()
 }
 
 // decide returns the gate's decision on making the waiting call with the ID waiting, with the given arguments and files.
