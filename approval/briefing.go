@@ -14,7 +14,10 @@ type Briefing struct {
 	// EarlierWrites holds the conversation's calls of the tools that wait for approval. Those with the arguments of a
 	// waiting call come first, and then the newest. If a call of a sub-agent or of run_code waits, it holds the calls made through that.
 	EarlierWrites []EarlierWrite `json:"earlier_writes,omitempty"`
-	// EarlierWritesUnavailable means that EarlierWrites could not be read.
+	// UnknownWrites holds the conversation's calls of any tool that got no response, and so may have taken effect. It omits
+	// the calls in flight, and those whose repeat an approver has allowed.
+	UnknownWrites []EarlierWrite `json:"unknown_writes,omitempty"`
+	// EarlierWritesUnavailable means that EarlierWrites or UnknownWrites could not be read.
 	EarlierWritesUnavailable bool `json:"earlier_writes_unavailable,omitempty"`
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
@@ -21,6 +22,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
+	"github.com/psych-systems/psych-go/narrow"
 )
 
 const (
@@ -41,6 +43,8 @@ type listedRun struct {
 	ErrorMessage string `json:"error_message,omitempty"`
 	// ScheduleID is the schedule that started the Run, if any.
 	ScheduleID string `json:"schedule_id,omitempty"`
+	// HasUnknownWrite means that a write of the Run or of a sub-agent got no response, whatever the Run's status.
+	HasUnknownWrite bool `json:"has_unknown_write,omitempty"`
 }
 
 func newListedRun(info journal.RunInfo) listedRun {
@@ -90,6 +94,8 @@ type run struct {
 	Children []childRun        `json:"children,omitempty"`
 	// ChildUsage is the total token usage of the Run's finished sub-agents, which Usage does not include.
 	ChildUsage model.Usage `json:"child_usage,omitzero"`
+	// WriteCount counts the calls that the Run and its programs have started, of tools whose class is not read-only.
+	WriteCount int `json:"write_count,omitempty"`
 	// Files lists what the Run has produced in /files.
 	Files []runFile `json:"files,omitempty"`
 	// Refusal is the reason why the model declined to respond, and Empty is set if the Run completed without text.
@@ -228,12 +234,14 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 		EarlierAnswers: state.EarlierAnswers,
 		Files:          describeFiles(state.Produced()),
 		Children:       seen.Children,
+		WriteCount:     seen.WriteCount,
 		firstMessage:   seen.firstMessage,
 		lastMessage:    seen.lastMessage,
 		started:        started,
 	}
 	result.Metadata = bodylabel.Without(started.Metadata)
 	result.Draft = started.Draft
+	result.HasUnknownWrite = len(state.UnknownCalls) > 0
 	result.ByOther = len(result.Waits) > 0 && agentrun.EngineOf(a.Runtime).Gate(started.Scope.Tenant).ByOther()
 	if state.Finished != nil {
 		result.Text = state.Finished.Text
@@ -277,7 +285,7 @@ func fillFromRecords(info *journal.RunInfo, state *runlog.Summary) {
 }
 
 // observe is called with each of a Run's records in order. It collects the Run's sub-agents in r.Children, and sets
-// r.firstMessage, r.lastMessage and r.tooLong.
+// r.WriteCount, r.firstMessage, r.lastMessage and r.tooLong.
 func (r *run) observe(record journal.Record) {
 	switch entry := record.Entry.(type) {
 	case journal.MessageReceived:
@@ -291,6 +299,8 @@ func (r *run) observe(record journal.Record) {
 	case journal.ToolCallStarted:
 		if entry.Child != "" {
 			r.Children = append(r.Children, childRun{RunID: entry.Child, CallID: entry.CallID, Agent: entry.Name})
+		} else if entry.Class != "" && entry.Class != string(narrow.ReadOnly) {
+			r.WriteCount++
 		}
 	case journal.ChildFinished:
 		for i, child := range r.Children {
@@ -306,19 +316,41 @@ func hasFailed(info journal.RunInfo) bool {
 	return info.ErrorKind != "" || (info.Outcome != "" && info.Outcome != journal.OutcomeOK)
 }
 
-// explainFailures converts search results to the rows of a listing, and adds the error message of each failed Run,
-// within the limits maxExplained and explainTimeout.
-func (a *API) explainFailures(ctx context.Context, found []journal.RunInfo) []listedRun {
+// listedRuns converts the results of a search to the rows of a listing. It marks the Runs with an unknown write, and adds
+// the error message of each failed Run, within the limits maxExplained and explainTimeout.
+func (a *API) listedRuns(ctx context.Context, filter journal.Filter, found []journal.RunInfo) []listedRun {
 	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
 	defer cancel()
 	rows := make([]listedRun, len(found))
+	unknown := a.withUnknownWrites(ctx, filter, found)
 	explained := 0
 	for i, info := range found {
 		rows[i] = newListedRun(info)
+		rows[i].HasUnknownWrite = unknown[info.RunID]
 		if hasFailed(info) && explained < maxExplained && ctx.Err() == nil {
 			rows[i].ErrorMessage = a.storedRuns().ErrorMessage(ctx, info, maxErrorMessage)
 			explained++
 		}
 	}
 	return rows
+}
+
+// withUnknownWrites returns a set of IDs that includes those of a search's results that have an unknown write. It is empty if
+// the store cannot search by warning, because the rest of the listing is still useful.
+func (a *API) withUnknownWrites(ctx context.Context, filter journal.Filter, found []journal.RunInfo) map[string]bool {
+	if len(found) == 0 {
+		return nil
+	}
+	byStart := func(a, b journal.RunInfo) int { return a.StartedAt.Compare(b.StartedAt) }
+	filter.Warning = model.WarningCode(warning.WriteUnknown)
+	filter.Since = slices.MinFunc(found, byStart).StartedAt
+	filter.Until = slices.MaxFunc(found, byStart).StartedAt.Add(time.Nanosecond)
+	filter.Text = "" // it has no index
+	filter.Limit = maxPageSize
+	warned, _ := a.storedRuns().Search(ctx, filter)
+	ids := map[string]bool{}
+	for _, info := range warned {
+		ids[info.RunID] = true
+	}
+	return ids
 }

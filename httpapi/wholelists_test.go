@@ -49,8 +49,9 @@ func (s listedStore) add(id, user string, entries ...journal.Entry) error {
 	if err != nil {
 		return err
 	}
+	started := journal.RunStarted{Spec: "support", Scope: scope, Version: "v", Definition: []byte("{}")}
 	var records []journal.Record
-	for i, entry := range append([]journal.Entry{journal.RunStarted{Spec: "support", Scope: scope}}, entries...) {
+	for i, entry := range append([]journal.Entry{started}, entries...) {
 		records = append(records, journal.Record{RunID: id, Seq: int64(i + 1), At: time.Now(), Entry: entry})
 	}
 	return s.store.Append(s.t.Context(), id, 0, records)

@@ -53,6 +53,9 @@ func printBriefing(out io.Writer, briefing approval.Briefing, callID string) {
 			fmt.Fprintln(out, "The waiting call may repeat that.")
 		}
 	}
+	for _, write := range briefing.UnknownWrites {
+		fmt.Fprintf(out, "No response, so it may have taken effect: %s %q\n", write.Tool, write.Arguments)
+	}
 	for _, message := range briefing.LaterMessages {
 		fmt.Fprintf(out, "Message since the call: %q\n", message.Input[message.TypedFrom:])
 	}

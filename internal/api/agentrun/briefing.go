@@ -77,7 +77,47 @@ func (b Briefer) Brief(ctx context.Context, run *journal.RunStarted, id string, 
 	briefing.LaterMessagesUnavailable = err != nil
 	briefing.EarlierWrites, err = b.earlierWrites(ctx, id, held)
 	briefing.EarlierWritesUnavailable = err != nil
+	if briefing.UnknownWrites, err = b.unknownWrites(ctx, id, held); err != nil {
+		briefing.EarlierWritesUnavailable = true
+	}
 	return briefing
+}
+
+// unknownWrites returns the open calls without a response that a root Run knows of. A sub-agent reports its own only when
+// it finishes, so the result also has those of the sub-agents with a held call, and of their parents.
+func (b Briefer) unknownWrites(ctx context.Context, id string, held []Wait) (writes []approval.EarlierWrite, _ error) {
+	ids := []string{id}
+	for _, wait := range held {
+		if origin := wait.Origin.RunID; origin != "" && !slices.Contains(ids, origin) {
+			ids = append(ids, origin)
+		}
+	}
+	var unknown []journal.UnknownWrite
+	for i := 0; i < len(ids); i++ {
+		run, err := b.runs.Summarize(ctx, ids[i])
+		if err != nil {
+			return nil, err
+		}
+		unknown = journal.MergeUnknown(unknown, run.Unknown...)
+		if parent := run.Started.Parent; parent != nil && !slices.Contains(ids, parent.RunID) {
+			ids = append(ids, parent.RunID)
+		}
+	}
+	for _, tool := range unknown {
+		write := approval.EarlierWrite{Tool: tool.Name, Outcome: string(journal.OutcomeUnknown), Times: tool.UnlistedOpen}
+		if write.Times > 0 {
+			writes = append(writes, write)
+		}
+		for _, call := range tool.EarlierCalls() {
+			if !call.Cleared {
+				write.RunID = call.RunID
+				write.Arguments = call.Arguments
+				write.Times = 1
+				writes = append(writes, write)
+			}
+		}
+	}
+	return writes, nil
 }
 
 // laterMessages returns the steering messages that a root Run's model has not read, and the messages of the conversation's

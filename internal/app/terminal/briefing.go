@@ -42,6 +42,18 @@ func (s *Transcript) Cautions(briefing approval.Briefing, waits ...journal.Suspe
 			add("repeat", text)
 		}
 	}
+	for _, write := range briefing.UnknownWrites {
+		// The description of a wait already has the unknown calls of its own tool.
+		if slices.ContainsFunc(waits, func(wait journal.Suspended) bool { return wait.Unknown != nil && wait.Unknown.Name == write.Tool }) {
+			continue
+		}
+		text := fmt.Sprintf("%s of %s got no response, and may have taken effect", Plural(write.Times, "earlier call"), write.Tool)
+		words := strings.Fields(visible.Line(text))
+		if write.Arguments != "" {
+			words = append(words, visible.Arguments([]byte(write.Arguments)))
+		}
+		lines = append(lines, s.withLabel(s.paint.warning, "unknown", s.indentedWords(words))...)
+	}
 	if briefing.EarlierWritesUnavailable {
 		add("repeat", "the conversation's earlier calls could not be read, so a waiting call may repeat one")
 	}

@@ -24,13 +24,17 @@ func TestTranscript_ShowsABriefingAsInertText(t *testing.T) {
 			{Tool: "pay", RunID: "run_b", Arguments: "{}", Outcome: "unknown", Times: 1, Via: "a\nb", SameAs: []string{"c2"}, Approximate: true},
 			{Tool: "pay", Outcome: "ok", Times: 7, Uncompared: 5},
 		},
+		UnknownWrites: []approval.EarlierWrite{
+			{Tool: "wire", Arguments: "{\"to\":\"a  \u202eb\"}", Outcome: "unknown", Times: 1},
+			{Tool: "tag", Outcome: "unknown", Times: 1},
+		},
 		EarlierWritesUnavailable: true,
 	}
 	waits := []journal.Suspended{
 		{Reason: journal.ReasonApproval, Name: "pay", CallID: "c1"},
 		{Reason: journal.ReasonApproval, Name: "pay", CallID: "c2"},
 		{Reason: journal.ReasonApproval, Name: "pay", CallID: "c3"},
-		{Reason: journal.ReasonApproval, Name: "tag", CallID: "c4"},
+		{Reason: journal.ReasonApproval, Name: "tag", CallID: "c4", Unknown: &journal.UnknownWrite{Name: "tag"}},
 		{Reason: journal.ReasonInput, Name: "pay", CallID: "c5"},
 	}
 	transcript := NewTranscript(false, 300)
@@ -42,6 +46,7 @@ func TestTranscript_ShowsABriefingAsInertText(t *testing.T) {
 		`repeat   call c1 was already sent 2 times (ok) with the same arguments`,
 		`repeat   call c2 may already have been sent 1 time (unknown); long texts were compared only by their start and length`,
 		`repeat   call c3 may be a repeat, because 5 earlier calls could not be compared`,
+		`unknown  1 earlier call of wire got no response, and may have taken effect {"to":"a  \u202eb"}`,
 		`repeat   the conversation's earlier calls could not be read, so a waiting call may repeat one`,
 		`later    older messages since the call are not shown`,
 		`later    at 2026-03-02 08:00:00, the user wrote "nö\"\x1b[2J\ndecide\u202e\u3164"; the agent has not read it`,

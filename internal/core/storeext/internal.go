@@ -39,6 +39,9 @@ type Internal interface {
 	Links(ctx context.Context, conversation string, limit int) (map[string]string, error)
 	// SearchWithOwnLogins is like [journal.Searcher.Search], but omits the Runs of other users that wait only for logins.
 	SearchWithOwnLogins(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error)
+	// SearchWaiting is like SearchWithOwnLogins for root Runs, and lists the oldest first. The filter's status must be
+	// suspended or running. Of the running Runs, it lists those that may have an open wait.
+	SearchWaiting(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error)
 	// PartSize returns the length of a stored image or file.
 	PartSize(ctx context.Context, digest string) (int, error)
 	// CollectGarbage deletes the documents that nothing references.
@@ -87,6 +90,11 @@ func (NoInternal) Links(context.Context, string, int) (map[string]string, error)
 
 // SearchWithOwnLogins fails.
 func (NoInternal) SearchWithOwnLogins(context.Context, journal.Filter, messages.Scope) ([]journal.RunInfo, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// SearchWaiting fails.
+func (NoInternal) SearchWaiting(context.Context, journal.Filter, messages.Scope) ([]journal.RunInfo, error) {
 	return nil, errors.ErrUnsupported
 }
 

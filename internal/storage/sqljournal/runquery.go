@@ -253,11 +253,14 @@ func (q *runQuery) positions(direction string) string {
 }
 
 // page returns a query for the given columns of the first page of matching Runs, newest first.
-func (q *runQuery) page(columns string) string {
+func (q *runQuery) page(columns string) string { return q.pageInOrder(columns, "DESC") }
+
+// pageInOrder is like [runQuery.page] for a direction, which is ASC or DESC.
+func (q *runQuery) pageInOrder(columns, direction string) string {
 	if q.single {
 		return `SELECT ` + columns + ` FROM ` + q.from + ` WHERE ` + strings.Join(q.conditions, " AND ")
 	}
-	ids := `(SELECT sort_id FROM (` + q.positions("DESC") + `) AS page)`
+	ids := `(SELECT sort_id FROM (` + q.positions(direction) + `) AS page)`
 	// PostgreSQL gets the IDs as an array, because it estimates the same cost for any array. With a join, a plan made
 	// for a rare filter value would look much cheaper than the cached plan, and PostgreSQL would then plan every query
 	// again.
@@ -265,7 +268,7 @@ func (q *runQuery) page(columns string) string {
 	// The SQLite driver can cancel a query only until its first row. The unary plus in ORDER BY forces a sort, so that
 	// all the searching happens before that row and can be cancelled.
 	return q.hint + `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`) +
-		` ORDER BY +started_at DESC, id DESC`
+		` ORDER BY +started_at ` + direction + `, id ` + direction
 }
 
 // clampedNanos returns t in Unix nanoseconds. Unlike UnixNano, it returns the smallest or largest int64 for a time that

@@ -68,16 +68,20 @@ func (w *walkWorld) checkBriefings() {
 	for _, id := range w.do("ops", "GET /v1/runs?status=suspended&kind=agent", "").Get("runs.#.run_id").Array() {
 		before := w.now()
 		shown := w.do("ops", "GET /v1/runs/"+id.Str, "")
+		isQueued := w.do("ops", "GET /v1/runs?waiting=true&limit=1000", "").Get(`runs.#(run_id==` + id.Raw + `)`).Exists()
 		isStable := w.now() == before // in real time, a Run may still be working
 		hasApprover := shown.Get(`waits.#(kind=="approval")`).Exists()
 		if isStable && hasApprover {
-			w.checkBriefing(id.Str, shown.Result)
+			w.checkBriefing(id.Str, shown.Result, isQueued)
 		}
 	}
 }
 
-func (l *walkLog) checkBriefing(id string, shown gjson.Result) {
+func (l *walkLog) checkBriefing(id string, shown gjson.Result, isQueued bool) {
 	defer l.lock()()
+	if !isQueued {
+		l.fail("the queue of approvals lacks the Run with %v", l.runs[id].messages)
+	}
 	l.checkLaterMessages(l.runs[id], shown)
 	l.checkEarlierWrites(l.runs[id], shown)
 }

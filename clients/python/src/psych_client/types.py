@@ -187,6 +187,7 @@ class RunInfo(TypedDict):
     error_kind: NotRequired[str]
     error_message: NotRequired[str]
     schedule_id: NotRequired[str]
+    has_unknown_write: NotRequired[bool]
     feedback: NotRequired[FeedbackCounts]
     draft: NotRequired[bool]
 
@@ -659,6 +660,7 @@ class Run(TypedDict):
     error_kind: NotRequired[str]
     error_message: NotRequired[str]
     schedule_id: NotRequired[str]
+    has_unknown_write: NotRequired[bool]
     feedback: NotRequired[FeedbackCounts]
     draft: NotRequired[bool]
     seq: int
@@ -685,7 +687,9 @@ class Run(TypedDict):
     later_messages_omitted: NotRequired[bool]
     later_messages_unavailable: NotRequired[bool]
     earlier_writes: NotRequired[list[EarlierWrite]]
+    unknown_writes: NotRequired[list[EarlierWrite]]
     earlier_writes_unavailable: NotRequired[bool]
+    write_count: NotRequired[int]
     reached_length_limit: NotRequired[bool]
     text: str
     child_usage: NotRequired[Usage]
@@ -1597,6 +1601,7 @@ class Connection(TypedDict):
 
 class ListRunsFilters(TypedDict):
     logins: NotRequired[Literal["own"] | None]
+    waiting: NotRequired[Literal[True] | None]
     status: NotRequired[Status | None]
     failed: NotRequired[Literal[True] | None]
     tenant: NotRequired[str | None]

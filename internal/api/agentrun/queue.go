@@ -1,0 +1,126 @@
+package agentrun
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/core/bodylabel"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+)
+
+const (
+	// maxReadRunning limits the running Runs whose records [Runs.Waiting] reads.
+	maxReadRunning = 200
+	// customPageSize is the number of Runs that [Runs.Waiting] requests from a custom store at a time.
+	customPageSize = 1000
+)
+
+// Waiting lists the root Runs that match filter and have an open wait, oldest first. A built-in store omits those of other
+// users that wait only for logins.
+//
+// Such a Run is usually suspended. But when some of its calls have been approved, it is running until those have finished,
+// and its other calls still wait. Only its records show that.
+func (r Runs) Waiting(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error) {
+	limit := cmp.Or(filter.Limit, journal.DefaultLimit)
+	found, err := r.oldest(ctx, filter, journal.StatusSuspended, limit, user)
+	if err != nil {
+		return nil, err
+	}
+	running, err := r.oldest(ctx, filter, journal.StatusRunning, maxReadRunning, user)
+	if err != nil {
+		return nil, err
+	}
+	for _, run := range running {
+		if slices.ContainsFunc(found, func(listed journal.RunInfo) bool { return listed.RunID == run.RunID }) {
+			continue // it has continued between the two queries
+		}
+		if run.Reason, err = r.firstReason(ctx, run, user); err != nil {
+			return nil, err
+		}
+		if run.Reason != "" {
+			found = append(found, run)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b journal.RunInfo) int { return a.StartedAt.Compare(b.StartedAt) })
+	found = found[:min(len(found), limit)]
+	for i := range found {
+		found[i].Metadata = bodylabel.Without(found[i].Metadata)
+	}
+	return found, nil
+}
+
+// firstReason returns the reason of a Run's first open wait, apart from logins that are not user's. It is "" if there is
+// none. A Run that has been deleted or is unreadable has none, so that it cannot make the whole list fail.
+func (r Runs) firstReason(ctx context.Context, run journal.RunInfo, user messages.Scope) (journal.Reason, error) {
+	summary, err := r.Summarize(ctx, run.RunID)
+	_, isNewer := errors.AsType[*journal.NewerFormat](err)
+	_, isCorrupt := errors.AsType[*journal.Contradiction](err)
+	if isNewer || isCorrupt || errors.Is(err, runlog.ErrUnknownRun) {
+		return "", nil
+	}
+	if err != nil || summary.Started.Parent != nil || summary.Cancelled != nil || summary.Finished != nil {
+		return "", err
+	}
+	for _, wait := range summary.Waits() {
+		if wait.Reason != journal.ReasonAuthorization || run.Scope == user {
+			return wait.Reason, nil
+		}
+	}
+	return "", nil
+}
+
+// oldest returns the oldest root Runs with a status that may have an open wait.
+func (r Runs) oldest(ctx context.Context, filter journal.Filter, status journal.Status, limit int, user messages.Scope) ([]journal.RunInfo, error) {
+	if err := r.features.CheckFilter(filter); err != nil {
+		return nil, err
+	}
+	filter.Status = status
+	filter.Limit = limit
+	if !r.features.HasCustomSearch() {
+		found, err := r.features.Internal.SearchWaiting(ctx, filter, user)
+		if !errors.Is(err, errors.ErrUnsupported) {
+			return found, runstore.Failure(err)
+		}
+	}
+	// Any other store lists only the newest Runs first, so read to the end of its list.
+	var found []journal.RunInfo
+	filter.Limit = customPageSize
+	for {
+		page, err := r.searchOrList(ctx, filter)
+		if err != nil {
+			return nil, err
+		}
+		for _, run := range page {
+			filter.Before = run.RunID
+			if run.Kind != journal.KindChild && !run.StartedAt.Before(filter.Since) {
+				found = append(found, run)
+			}
+		}
+		found = found[max(len(found)-limit, 0):]
+		if len(page) < customPageSize {
+			slices.Reverse(found)
+			return found, nil
+		}
+	}
+}
+
+// searchOrList is like [Runs.Search], but also works without search if the filter has only a Query and Since. It then
+// ignores Since.
+func (r Runs) searchOrList(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
+	found, err := r.Search(ctx, filter)
+	isBasic := reflect.DeepEqual(filter, journal.Filter{Query: filter.Query, Since: filter.Since})
+	if !errors.Is(err, errors.ErrUnsupported) || !isBasic {
+		return found, err
+	}
+	summaries, err := r.store.Runs(ctx, filter.Query)
+	for _, summary := range summaries {
+		found = append(found, journal.RunInfo{Summary: summary})
+	}
+	return found, runstore.Failure(err)
+}
