@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -52,6 +53,22 @@ func TestReadSkills_AcceptsUntidyFrontMatter(t *testing.T) {
 		if err != nil && !strings.Contains(err.Error(), test.want) || err == nil && skills[0].Name+": "+skills[0].Description != test.want {
 			t.Errorf("%.100q: got %.100v, %v; want %.100q", test.text, skills, err, test.want)
 		}
+	}
+}
+
+// The parser would store the long key once for each value. The test is not parallel, because it counts the allocations of
+// the process.
+func TestReadSkills_DoesNotParseCostlyFrontMatter(t *testing.T) {
+	text := "---\nname: pdf\ndescription: d\n" + strings.Repeat("k", 30_000) + ": [" + strings.Repeat("1,", 15_000) + "1]\n---\n"
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	skills, _, err := spec.ReadSkills(fstest.MapFS{"pdf/SKILL.md": textFile(text)})
+	runtime.ReadMemStats(&after)
+	if err != nil || skills[0].Description != "d" {
+		t.Fatalf("got %.100v, %v", skills, err)
+	}
+	if mib := (after.TotalAlloc - before.TotalAlloc) >> 20; mib > 64 {
+		t.Errorf("allocated %d MiB, want at most 64", mib)
 	}
 }
 

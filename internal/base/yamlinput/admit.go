@@ -59,6 +59,13 @@ func Admit(ctx context.Context, data []byte) error {
 	return account.ChargeTo(ctx, base+need)
 }
 
+// TooCostly reports whether [Admit] would fail with [ErrTooCostly]. It is for a text that is short enough to tokenize
+// without a charge.
+func TooCostly(text string) bool {
+	_, err := parserBytes(tryTokenize(text))
+	return err != nil
+}
+
 // parserBytes estimates the memory for parsing tokens, or fails with [ErrTooCostly].
 func parserBytes(tokens token.Tokens) (int64, error) {
 	if len(tokens) > maxTokens {

@@ -132,8 +132,11 @@ var (
 	keyLine     = regexp.MustCompile(`\A[\w-]+[ \t]*:`)
 )
 
-// decode returns nil unless text is a valid YAML mapping.
+// decode returns nil unless text is a valid YAML mapping that is cheap to parse.
 func decode(text string) (fields map[string]any) {
+	if yamlinput.TooCostly(text) {
+		return nil
+	}
 	if _, err := document.Decode(Main, []byte(text), &fields); err != nil {
 		return nil
 	}
