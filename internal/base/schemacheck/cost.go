@@ -50,7 +50,7 @@ func (b *budget) visit(s *jsonschema.Schema, value any, level int) bool {
 	if s == nil {
 		return true
 	}
-	if level > maxLevels || !b.chargeValue(value) || !b.spend(1+len(s.Enum)+len(s.Required)) {
+	if level > maxLevels || !b.chargeValue(value) || !b.spend(1+enumCost(s.Enum, value)+len(s.Required)) {
 		return false
 	}
 	if b.relax {
@@ -174,6 +174,16 @@ func (b *budget) chargeValue(value any) bool {
 		}
 	}
 	return b.spend(1)
+}
+
+// enumCost returns the steps of looking for a value in an enum. Comparing two strings is much cheaper than a step. But if
+// the value is missing, the validator's error prints the whole enum.
+func enumCost(enum []any, value any) int {
+	const stringsPerStep = 16
+	if _, isString := value.(string); isString && slices.Contains(enum, value) {
+		return len(enum) / stringsPerStep
+	}
+	return len(enum)
 }
 
 // matchCost returns the steps of a regular expression match: the pattern's length times the text's.

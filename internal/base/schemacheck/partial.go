@@ -9,7 +9,7 @@ import (
 
 const (
 	// partialFactor multiplies the cost limit for a partial validation.
-	partialFactor = 16
+	partialFactor = 32
 	// maxReferenceSteps is the cost above which a reference counts as a loop.
 	maxReferenceSteps = 1 << 13
 )

@@ -20,7 +20,7 @@ import (
 const MaxReason = 400
 
 // ErrTooCostly means that a value was not validated, because that could take too long.
-var ErrTooCostly = errors.New("the value is too complex to validate against this schema")
+var ErrTooCostly = errors.New("the value is too large or too complex to check against the schema")
 
 // Schema is a compiled schema. It is safe for concurrent use.
 type Schema struct {

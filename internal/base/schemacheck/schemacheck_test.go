@@ -110,3 +110,25 @@ func TestValidate_RejectsOtherSpellingOfProperty(t *testing.T) {
 		}
 	}
 }
+
+func TestValidate_AcceptsManyRowsWithLargeEnums(t *testing.T) {
+	codes := make([]string, 600)
+	for i := range codes {
+		codes[i] = fmt.Sprintf(`"code%d"`, i)
+	}
+	enum := `{"enum":[` + strings.Join(codes, ",") + `]}`
+	source := []byte(`{"items":{"properties":{"from":` + enum + `,"to":{"anyOf":[` + enum + `,{"type":"null"}]}}}}`)
+	rows := "[" + strings.Repeat(`{"from":"code1","to":"code99"},`, 10_000)
+	for _, compile := range []func([]byte) (*Schema, error){Compile, CompileStrict} {
+		schema, err := compile(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := schema.Validate([]byte(rows + `{}]`)); err != nil {
+			t.Errorf("valid rows: %v", err)
+		}
+		if err := schema.Validate([]byte(rows + `{"from":"other"}]`)); err == nil || errors.Is(err, ErrTooCostly) {
+			t.Errorf("an invalid row: %v", err)
+		}
+	}
+}

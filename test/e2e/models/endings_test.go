@@ -86,6 +86,16 @@ func TestWrapUp_InvalidReportIsOnlyText(t *testing.T) {
 	}
 }
 
+func TestWrapUp_DoesNotCallAnUncheckedReportAMismatch(t *testing.T) {
+	t.Parallel()
+	deep := strings.Repeat(`{"next":`, 300) + "{}" + strings.Repeat("}", 300)
+	endpoint := endlessModel(t, mcptest.Say(deep))
+	runtime := harness.Start(t, psych.Options{Model: psych.Endpoint{BaseURL: endpoint.URL()}.OpenAI(), MCP: &psych.MCP{}})
+	agent := wrappingAgent(t, func(s *spec.Spec) { s.OutputSchema = `{"type":"object","properties":{"next":{"$ref":"#"}}}` })
+	run := must(runtime.Start(t.Context(), harness.Acme, agent, "read"))
+	contains(t, wantFailure(t, run, failure.KindTurnLimit, deep, "").Error(), "its report was not checked", "too complex to check")
+}
+
 // costly makes a response use 100 tokens.
 func costly(response model.Response) model.Response {
 	response.Usage = model.Usage{Input: new(int64(90)), Output: new(int64(10))}
