@@ -68,6 +68,14 @@ func (n *Notes) Supports(kind *inventory.Note) bool {
 	return n.inStore(kind) || !n.store.Durable() || kind.Fallback != inventory.Fail
 }
 
+// ForLargeValues returns n if it can hold values of megabytes, as a durable built-in store can, and otherwise nil.
+func (n *Notes) ForLargeValues() journal.NoteStore {
+	if !n.inSQL || !n.store.Durable() {
+		return nil
+	}
+	return n
+}
+
 func (n *Notes) inStore(kind *inventory.Note) bool {
 	return n.canStore && (n.canReplace || !kind.Replaced)
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -52,6 +53,9 @@ func (s *Store) Note(ctx context.Context, scope messages.Scope, name string) ([]
 	return SelectValue[[]byte](ctx, s.db, selectNote, scope.Tenant, scope.Principal, name, time.Now().UnixNano())
 }
 
+// listedValue selects a note's value in a listing. It omits scaled images, a page of which could fill the memory.
+var listedValue = `CASE WHEN name LIKE '` + inventory.ScaledImage.Name("%") + `' THEN NULL ELSE value END`
+
 // ListNotes implements [journal.NoteLister].
 func (s *Store) ListNotes(ctx context.Context, scope messages.Scope, after journal.Note, limit int) ([]journal.Note, error) {
 	where := `tenant = $1 AND principal >= $2`
@@ -66,7 +70,7 @@ func (s *Store) ListNotes(ctx context.Context, scope messages.Scope, after journ
 			note.ExpiresAt = time.Unix(0, expires).UTC()
 		}
 		return note, err
-	}, `SELECT principal, name, value, expires_at FROM psych_journal.notes WHERE `+where+`
+	}, `SELECT principal, name, `+listedValue+`, expires_at FROM psych_journal.notes WHERE `+where+`
 		AND (principal, name) > ($3, $4) AND expires_at > $5 ORDER BY principal, name LIMIT $6`,
 		scope.Tenant, scope.Principal, after.Scope.Principal, after.Name, time.Now().UnixNano(), limit)
 }

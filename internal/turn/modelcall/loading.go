@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/llm/imagescale"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -31,6 +32,8 @@ type Loading struct {
 	Port model.Port
 	// Load reads the data of an image or a file from the store, given its digest.
 	Load func(ctx context.Context, digest string) ([]byte, error)
+	// ScaledImages stores the smaller copies of images that a model client makes. It may be nil.
+	ScaledImages journal.NoteStore
 	// OnlyReads reports whether Port leaves the messages of an endpoint's requests unchanged. An application's own
 	// model client may change them in place, for example to redact them, which would alter the Run's history. So Port
 	// gets a copy of the list unless OnlyReads returns true. OnlyReads may be nil.
@@ -43,7 +46,7 @@ func (l *Loading) Generate(ctx context.Context, request model.Request, onText fu
 	if err := l.load(ctx, &request, &warnings); err != nil {
 		return model.Response{}, err
 	}
-	response, err := l.Port.Generate(ctx, request, onText)
+	response, err := l.Port.Generate(imagescale.WithNotes(ctx, l.ScaledImages), request, onText)
 	warning.Add(&response, warnings...)
 	return response, err
 }

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"net/http"
 	"strconv"
 
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/llm/imagescale"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -92,13 +94,25 @@ func (s *session) scale(ctx context.Context, source imagescale.Image, k key, edg
 		if err := cmp.Or(ctx.Err(), account.Charge(ctx, need)); err != nil {
 			return scaled, err
 		}
-		if data, mediaType, err := source.Scale(edge); err == nil {
-			scaled = scaledImage{bytes.Clone(data), mediaType} // without the buffer's spare capacity
-		}
+		scaled = s.loadOrScale(ctx, source, edge)
 		account.RefundTo(used + int64(len(scaled.data)))
 	}
 	cache.Put(s.owner(), k, scaled, int64(len(scaled.data)))
 	return scaled, nil
+}
+
+// loadOrScale returns the stored copy of source. If there is none, it scales source and stores the result.
+func (s *session) loadOrScale(ctx context.Context, source imagescale.Image, edge int) scaledImage {
+	stored := imagescale.FindCopy(ctx, messages.Scope(s.owner()), source, edge)
+	if data := stored.Load(ctx); data != nil {
+		return scaledImage{data, http.DetectContentType(data)}
+	}
+	data, mediaType, err := source.Scale(edge)
+	if err != nil {
+		return scaledImage{}
+	}
+	stored.Store(ctx, data)
+	return scaledImage{bytes.Clone(data), mediaType} // without the buffer's spare capacity
 }
 
 // smallerImages returns a plan that limits images to smallEdge, or to a lower limit that the rejection states.
