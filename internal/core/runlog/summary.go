@@ -23,8 +23,8 @@ type Summary struct {
 	// WasNearLimit means that WrapUp has been set, even if a compaction has cleared it since.
 	WasNearLimit bool
 
-	// waits holds the latest consecutive Suspended records. Standing is computed from all of them together.
-	waits []journal.Record
+	// inSuspension means that Standing comes from Suspended records, to which a further one adds.
+	inSuspension bool
 	// startSize is the size of the first record, and turnSize that of the records since the current turn started.
 	startSize, turnSize int64
 }
@@ -157,14 +157,22 @@ func (s *Summary) Add(record journal.Record) error {
 			s.Conversation = append(s.Conversation, model.Message{ToolCalls: []model.ToolCall{{ID: call.CallID}}})
 		}
 	}
-	if record.Entry.Type() == journal.TypeSuspended {
-		s.waits = append(s.waits, record)
-		s.Standing, _ = s.Standing.After(s.waits)
-	} else if standing, changed := s.Standing.After([]journal.Record{record}); changed {
-		s.Standing = standing
-		s.waits = nil
-	}
+	s.updateStanding(record)
 	return nil
+}
+
+// updateStanding applies a record to s.Standing. Consecutive waits count together, so one wait stands in for the earlier ones.
+func (s *Summary) updateStanding(record journal.Record) {
+	suspends := record.Entry.Type() == journal.TypeSuspended
+	records := []journal.Record{record}
+	if suspends && s.inSuspension {
+		earlier := journal.Suspended{Reason: s.Standing.Reason, ExpiresAt: s.Standing.ExpiresAt, PollAt: s.Standing.RetryAt}
+		records = []journal.Record{{Entry: earlier}, record}
+	}
+	if standing, changed := s.Standing.After(records); changed {
+		s.Standing = standing
+		s.inSuspension = suspends
+	}
 }
 
 // Waits returns what a suspended Run waits for.
