@@ -53,26 +53,28 @@ func (c Cache[K, V]) Get(scope Scope, key K) (value V, found bool) {
 // Put replaces a Scope's value for a key. bytes is the memory that the key and value use. A value that does not fit
 // the tenant's share is not kept, and evicts nothing else.
 func (c Cache[K, V]) Put(scope Scope, key K, value V, bytes int64) {
-	b := c.Budget
+	c.Budget.putCached(&cacheEntry{key: typedKey[K, V]{scope, key}, scope: scope, value: value, bytes: bytes + entryOverhead})
+}
+
+func (b *Budget) putCached(e *cacheEntry) {
 	if b == nil {
-		if held, ok := any(value).(Releaser); ok {
+		if held, ok := e.value.(Releaser); ok {
 			held.Release()
 		}
 		return
 	}
-	e := &cacheEntry{key: typedKey[K, V]{scope, key}, scope: scope, value: value, bytes: bytes + entryOverhead}
 	h := &b.histories
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if old := h.cache.entries[e.key]; old != nil {
 		h.cache.remove(old)
 	}
-	if overall, ofTenant := b.cacheLimits(scope.Tenant); e.bytes > min(overall, ofTenant) {
-		h.cache.release(value)
+	if overall, ofTenant := b.cacheLimits(e.scope.Tenant); e.bytes > min(overall, ofTenant) {
+		h.cache.release(e.value)
 		return
 	}
 	h.cache.add(e)
-	b.trimCache(scope.Tenant)
+	b.trimCache(e.scope.Tenant)
 	if h.cache.expiry == nil {
 		h.cache.expiry = time.AfterFunc(CacheLifetime, b.expireCached)
 	}

@@ -1,11 +1,12 @@
 // Package runtimestore holds the wrappers that a runtime puts around its journal. [Reporting] counts and logs warnings.
-// [Store], for a durable journal, detects stalled appends, passes appends through the failover guard, and routes hints to
-// the process's scheduler.
+// [Store], for a durable journal, detects stalled appends, passes appends through the failover guard, routes hints to
+// the process's scheduler, and caches the records of unfinished Runs.
 package runtimestore
 
 import (
 	"context"
 
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/failover"
@@ -17,6 +18,8 @@ type Store struct {
 	wakeup.Diverted
 	// Guard is nil if the store cannot fail over.
 	Guard *failover.Guard
+	// Memory holds the cached records. If it is nil, none are cached.
+	Memory *memory.Budget
 
 	// stalls is nil in the store through which the guard appends.
 	stalls *stalls
