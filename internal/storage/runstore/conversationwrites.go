@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -17,7 +18,7 @@ import (
 //
 // A sub-agent or run_code changes nothing by itself. If tools names one, the list has the calls that were made through it.
 func ConversationWrites(ctx context.Context, store journal.Store, id string, tools []string, limit int64) ([]model.Write, error) {
-	followed, err := LoadFollowed(ctx, store, runlog.Roster{Of: id}, limit)
+	followed, err := loadInherited(ctx, store, id, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +35,7 @@ func ConversationWrites(ctx context.Context, store journal.Store, id string, too
 		writes[i].RunID, _, _ = strings.Cut(write.RunID, childSeparator)
 	}
 
-	// The history gets a turn's writes only when all of its calls have finished, so read the Run's own from its records.
+	// The Run's own writes come from its records, which also have the calls in flight.
 	writes = slices.DeleteFunc(writes, func(write model.Write) bool { return write.RunID == id })
 	own, err := readWrites(ctx, store, followed.Started.Scope, id)
 	if err != nil {
@@ -50,6 +51,27 @@ func ConversationWrites(ctx context.Context, store journal.Store, id string, too
 		return !slices.Contains(tools, write.Tool) && !slices.Contains(tools, write.Via)
 	})
 	return withoutDeleted(ctx, store, followed, writes)
+}
+
+// loadInherited is like [LoadFollowed], but returns the state in which the Run was when it received its history. It
+// always lists the conversation's Runs.
+func loadInherited(ctx context.Context, store journal.Store, id string, limit int64) (*Followed, error) {
+	followed := &Followed{roster: runlog.Roster{Of: id}}
+	records, err := runlog.Load(runlog.WithRoster(ctx, &followed.roster), store, id, 0, journal.DetailAbridged, limit)
+	if err != nil {
+		return nil, Failure(err)
+	}
+	if len(records) == 0 {
+		return nil, runlog.UnknownRun(id)
+	}
+	joined := slices.IndexFunc(records, func(record journal.Record) bool { return record.Entry.Type() == journal.TypeHistoryJoined })
+	followed.State, err = journal.Fold(slices.Values(records[:max(joined, 0)+1]))
+	if err != nil {
+		return nil, failure.New(failure.KindInternal, err.Error(), err)
+	}
+	followed.roster.Runs, err = followed.conversationRuns(ctx, store)
+	followed.roster.Filled = true
+	return followed, err
 }
 
 // withoutDeleted removes the writes of deleted Runs. [Followed.UpdateWrites] has removed most of them, but it does not look
