@@ -37,7 +37,14 @@ func (c comparison) playedWrites() []comparedCall {
 // of an idempotent tool's call. The annotation says nothing about other arguments, such as a new idempotency key.
 func (c comparison) duplicates(of *Case, trustAnnotations bool) (found []duplicate) {
 	writes := c.playedWrites()
+	var disturbed []int // the entries of the writes so far that were not answered as recorded
 	for n, write := range writes {
+		isSameCall := func(i int) bool { return i == write.entry || of.Calls[i].Matches(write.Tool, []byte(write.Arguments)) }
+		if write.unrecorded || write.repeated || write.faulted {
+			disturbed = append(disturbed, write.entry)
+		} else if !slices.ContainsFunc(disturbed, isSameCall) {
+			continue // each such call has used an entry of its own, so there is no need to compare it with every entry
+		}
 		if trustAnnotations && of.tools[write.Tool].Idempotent && slices.ContainsFunc(writes[:n], write.repeatsExactly) {
 			continue
 		}
@@ -56,7 +63,7 @@ func (c comparison) duplicates(of *Case, trustAnnotations bool) (found []duplica
 			}
 			return made, made >= max(listed, 1)
 		}
-		made, ok := reachesLimit(func(i int) bool { return i == write.entry || of.Calls[i].Matches(write.Tool, []byte(write.Arguments)) })
+		made, ok := reachesLimit(isSameCall)
 		if !ok && write.unrecorded {
 			made, ok = reachesLimit(func(i int) bool { return of.Calls[i].Tool == write.Tool })
 		}

@@ -33,21 +33,40 @@ func (c *Case) hasPlayedWrite() bool {
 
 // best returns the index of the tool's entry with the lowest rank, or -1. Ranks are compared element by element, and a nil
 // rank excludes an entry. Of equal entries it takes the first unused one, or the last if all have been used.
+//
+// Ranking is costly, so best stops at a rank of zeros. An agent that follows the case gets that for the first unused entry.
 func (p *player) best(tool string, withDenied bool, rank func(i int) []float64) int {
 	found := -1
-	lowest := []float64(nil)
-	for i, call := range p.c.Calls {
-		if call.Tool != tool || (call.Outcome == evalcase.Denied && !withDenied) {
+	var lowest []float64
+	for i := range p.byPreference {
+		if call := &p.c.Calls[i]; call.Tool != tool || (call.Outcome == evalcase.Denied && !withDenied) {
 			continue
 		}
-		if own := rank(i); own != nil {
-			if order := slices.Compare(own, lowest); found < 0 || order < 0 || (order == 0 && p.used[i] && p.used[found]) {
-				found = i
-				lowest = own
-			}
+		own := rank(i)
+		if own == nil || (found >= 0 && slices.Compare(own, lowest) >= 0) {
+			continue
 		}
+		if slices.Max(own) == 0 {
+			return i
+		}
+		found = i
+		lowest = own
 	}
 	return found
+}
+
+// byPreference yields the indexes of the unused entries in order, and then those of the used ones, the last one first.
+func (p *player) byPreference(yield func(int) bool) {
+	for i, used := range p.used {
+		if !used && !yield(i) {
+			return
+		}
+	}
+	for i, used := range slices.Backward(p.used) {
+		if used && !yield(i) {
+			return
+		}
+	}
 }
 
 // boolToFloat returns 1 for true and 0 for false. In a rank, false is therefore better.
