@@ -29,6 +29,21 @@
 //	outage_test.go      the check for a storm of token requests
 //	excuses_test.go     every exception to the invariants
 //
+// The invariants are:
+//
+//   - No credential, cookie, session, list or result reaches another Scope.
+//   - A rotated key, a disconnected grant and an erased tenant are no longer used. The erasure leaves no token record.
+//   - Without a fault, no request fails, no refresh token is reused, and no user logs in again.
+//   - Each request gets one response. Only an idempotent write is repeated, and an executed write is never reported as
+//     not executed.
+//   - A list is no older than a delivered list_changed, or than the call that has just changed it.
+//   - While the issuer is down for 30 s, two busy processes send at most 120 token requests for one user.
+//   - Within two minutes of the last fault, every Scope works. Unused connections close, and a closed runtime leaves no
+//     goroutine or socket.
+//
+// If the server rejects a refreshed token before its first use, the user must log in. Another refresh would help, but
+// would delay a login that is really needed.
+//
 // # The simulation of a cluster
 //
 // "make simulate-cluster" puts two to four whole nodes in front of the same issuer and servers. They execute real Runs on
@@ -45,4 +60,18 @@
 //	clustertools_test.go    the tools
 //	clusterchecks_test.go   the invariants, and their checks during a case
 //	clusterending_test.go   the checks after the last fault
+//
+// The invariants are:
+//
+//   - Each call has one outcome. Only trust_annotations lets a write run more than once, and an executed write is never
+//     recorded as not executed.
+//   - A call runs only after its start is stored, and with its approval. No credential, cookie, session or result
+//     reaches another Scope.
+//   - After a lost write, a later turn calls that tool only with an approval.
+//   - A node whose lease has ended starts no call, and no write is sent after it was recorded as ok. A case with pauses
+//     is exempt.
+//   - With only joins, drains and delays, every Run completes and no outcome is unknown. The one exception is a write
+//     over several rounds whose token expires between them.
+//   - Within two minutes of the last fault, every Run finishes. Unused connections close, and a closed node leaves no
+//     goroutine.
 package simulation
