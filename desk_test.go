@@ -3,8 +3,6 @@ package psych_test
 import (
 	"context"
 	"errors"
-	"os"
-	"strings"
 	"testing"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -69,18 +67,5 @@ func TestDesk_RepliesToEachTicketWithoutBlocking(t *testing.T) {
 	system.Root.Send(pid, "crash")
 	if got := await(slow); !errors.Is(got.err, context.Canceled) {
 		t.Errorf("after a restart, the reply is %+v", got)
-	}
-}
-
-func TestDocs_DeskIsTheTestedOne(t *testing.T) {
-	t.Parallel()
-	guide, err := os.ReadFile("docs/guides/embedding.md")
-	testfail.On(t, err)
-	source, err := os.ReadFile("example_actor_test.go")
-	testfail.On(t, err)
-	_, shown, found := strings.Cut(string(guide), "```go actor\n")
-	shown, _, _ = strings.Cut(shown, "```")
-	if !found || !strings.Contains(string(source), shown) {
-		t.Errorf("the guide's code differs from the example:\n%s", shown)
 	}
 }

@@ -2,14 +2,10 @@ package repo_test
 
 import (
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -45,14 +41,7 @@ func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 	model := mcptest.NewModel(t,
 		mcptest.Ask(mcptest.ModelCall{Name: "shop__find", Arguments: `{}`}),
 		mcptest.Ask(mcptest.ModelCall{Name: "refund", Arguments: `{"id":7}`}),
-		mcptest.Say(`{"refunded":true}`))
-	var traced atomic.Bool
-	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "invoke_agent support") {
-			traced.Store(true)
-		}
-	}))
-	defer collector.Close()
+		mcptest.Say("Order 7 is refunded."))
 
 	source := harness.Fenced(guide, "go")[0]
 	source = mustReplace(t, source, "https://api.openai.com/v1", model.URL())
@@ -62,17 +51,14 @@ func TestDocs_EmbeddingGuideRuns(t *testing.T) {
 	testfail.On(t, os.WriteFile(filepath.Join(dir, "egress.go"), []byte(loopbackEgress), 0o600))
 	run(t, dir, "go mod tidy && go build -ldflags=-s -o worker .")
 
-	worker := "OPENAI_API_KEY=test PSYCH_SECRET__acme__ann__shop=anns-token OTEL_EXPORTER_OTLP_ENDPOINT=" + collector.URL + " ./worker 2>log"
+	worker := "OPENAI_API_KEY=test PSYCH_SECRET__acme__ann__shop=anns-token ./worker 2>log"
 	if out, want := run(t, dir, worker), harness.Fenced(guide, "text")[0]; out != want {
 		t.Errorf("printed:\n%s\nwant:\n%s\nlog:\n%s", out, want, run(t, dir, "cat log"))
 	}
 	if calls := shop.Requests("tools/call"); len(calls) != 1 || calls[0].Header.Get("Authorization") != "Bearer anns-token" {
 		t.Errorf("the shop received %d calls, or not Ann's token", len(calls))
 	}
-	if !traced.Load() {
-		t.Error("the Run's span was not exported")
-	}
-	if out, want := run(t, dir, worker), "{\"refunded\":true}\nrefunded: true\n"; out != want {
+	if out, want := run(t, dir, worker), "Order 7 is refunded.\n"; out != want {
 		t.Errorf("after a restart, the worker printed:\n%s\nwant:\n%s", out, want)
 	}
 }

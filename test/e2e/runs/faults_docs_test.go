@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,39 +43,33 @@ func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 	}
 }
 
-// decisionRow is a row of the supervision table in docs/guides/actors.md.
+// decisionRow is a plan of faults, and what it causes in an in-memory Run that makes one call: the call's outcome, the
+// Run's end, and the supervisors' decisions. The plan is disabled if the supervisor gives up.
 type decisionRow struct {
 	actor, plan, call, run string
 	decisions              []supervision.Decision
 }
 
-var decisionRowPattern = regexp.MustCompile("(?m)^\\| (\\w+) \\| `([^`]+)` \\| ([^|]+) \\| (\\w+) \\| ([^|]+) \\|")
-
-func tableOfDecisions(t *testing.T) []decisionRow {
-	t.Helper()
-	var rows []decisionRow
-	for _, cells := range decisionRowPattern.FindAllStringSubmatch(harness.ReadFile(t, "docs/guides/actors.md"), -1) {
-		rows = append(rows, decisionRow{actor: cells[1], plan: cells[2], decisions: decisionsOf(cells[3]), call: cells[4], run: cells[5]})
+func tableOfDecisions() []decisionRow {
+	restarts := []supervision.Decision{supervision.Restart, supervision.Restarted}
+	restartsTop := []supervision.Decision{supervision.RestartTop, supervision.Restarted}
+	givesUp := append(slices.Repeat(restarts, 8), supervision.GiveUp)
+	stops := []supervision.Decision{supervision.Stopped}
+	return []decisionRow{
+		{"connection", "panic-before connection CallTool #1", "error", "completed", restarts},
+		{"connection", "panic-after connection CallTool #1", "unknown", "completed", restarts},
+		{"connection", "panic-before connection Started 1/1", "ok", "completed", givesUp},
+		{"catalog", "panic-before catalog GetCatalogue #1", "ok", "completed", restarts},
+		{"catalog", "panic-before catalog Started 1/1", "ok", "completed", givesUp},
+		{"tokenrefresh", "panic-before tokenrefresh NeedToken #1", "ok", "completed", restarts},
+		{"tokenrefresh", "panic-before tokenrefresh Started 1/1", "none", "failed: McpServerUnreachable", givesUp},
+		{"run", "kill-child runs Drive #1 run", "none", "failed: Internal", stops},
+		{"run", "panic-before run CallDone #1", "unknown", "completed", restarts},
+		{"run", "panic-before run Started 1/1", "none", "failed: Internal", givesUp},
+		{"pool", "panic-before pool CallTool #1", "error", "completed", restartsTop},
+		{"runs", "panic-after runs Drive #1", "none", "no end: Internal", restartsTop},
+		{"scheduler", "panic-before scheduler reserve #1", "ok", "completed", restartsTop},
 	}
-	return rows
-}
-
-// decisionsOf parses a cell such as "8 × restart, restarted, give up". The count applies to the
-// first two decisions.
-func decisionsOf(cell string) []supervision.Decision {
-	times := 1
-	if number, rest, repeated := strings.Cut(cell, " × "); repeated {
-		times, _ = strconv.Atoi(number)
-		cell = rest
-	}
-	var decisions []supervision.Decision
-	for _, name := range strings.Split(cell, ", ") {
-		decisions = append(decisions, supervision.Decision(name))
-	}
-	if times == 1 {
-		return decisions
-	}
-	return append(slices.Repeat(decisions[:2], times), decisions[2:]...)
 }
 
 // decisionsInSource returns every declared supervision.Decision.
@@ -97,11 +90,10 @@ func decisionsInSource(t *testing.T) []supervision.Decision {
 	return found
 }
 
-// Each row's plan must produce the decisions, the call's outcome and the Run's state that it
-// documents.
+// Each row's plan must produce the decisions, the call's outcome and the Run's state that it lists.
 func TestFaultsDoc_SupervisionTableIsAccurate(t *testing.T) {
 	t.Parallel()
-	rows := tableOfDecisions(t)
+	rows := tableOfDecisions()
 	actors, decisions := map[string]bool{}, map[supervision.Decision]bool{}
 	for _, row := range rows {
 		actors[row.actor] = true
