@@ -9,4 +9,19 @@
 // digests of the client's message (its "labels"), by which a later request finds it, and the IDs that a client receives
 // name a position in the journal; see [ID]. The model reads the history from the journal. The client's copy only
 // selects a Run and shows what need not be sent again, except at the start of a thread, when its text is imported.
+//
+// # A retry without a key
+//
+// If an unstreamed request has no idempotency key and would start a Run, the service looks for an earlier attempt by
+// the digest in the metadata entry psych.body. Only records and exports show that entry. OpenAI's SDKs mark a retry
+// with X-Stainless-Retry-Count, but LangChain.js and the AI SDK do not.
+//
+// Any request is rejected if the earlier Run failed or was cancelled in the last 10 seconds, after it had started a
+// write. A marked retry is also rejected if that happened longer ago, or if the Run is unfinished and has a tool that
+// is not known to be read-only. The rejection has the kind of that Run's error, but none of its text, because users may
+// share a token.
+//
+// If the earlier Run was aborted without a write, and is the newest of its thread, a marked retry replaces it on a new
+// branch, so that the model reads the message once. It does not do so if that would drop other input, such as a message
+// that arrived between the two attempts.
 package chat

@@ -20,3 +20,26 @@ package modelcall
 //   - If the provider limits concurrent requests, or also rejects at random, the queue leaves part of the limit unused.
 //   - If the limit resets only once a minute, a batch can use it up early, and chats then wait for the reset.
 //   - Without Retry-After, the queue keeps trying higher rates, so chats under a low limit wait longer.
+//
+// # Simpler requests
+//
+// Later turns keep a shorter history, or omit earlier reasoning, only if the full request was rejected twice or the
+// model wrote a summary.
+//
+// If two turns in a row find that the endpoint rejects the Spec's effort or output limit even in a probe, the rest of
+// the Run goes without that effort, or with the lower limit. The next Run tries the Spec's settings again.
+//
+// An empty response may be deliberate, as after "stay out of this unless I ask". So the Run removes no history if that
+// response counts output tokens, or if the model answers a probe that follows the whole history. That probe covers only
+// a response to a user's short message: at most 8 KiB, of which 4 KiB may be text files, and no other attachments.
+//
+// # Blocked and stopped conversations
+//
+// A Run is blocked if a content filter rejects its request with an error status or stops the response before any
+// output, or if Claude refuses, also behind LiteLLM. Gemini's RECITATION concerns only the response, and does not
+// count. The cause of a block stays in the conversation, so later messages could fail too. The next Run still sends
+// everything. If that is blocked as well, it tries without the partial responses and the user's messages of blocked
+// Runs, starting with the latest.
+//
+// A provider's stop is no block, so later Runs omit nothing to get past it. No retry, simpler request, fallback or
+// closing turn follows a stop, even if it was the response to a probe or to a request for a summary.
