@@ -72,28 +72,32 @@ func (b Briefer) Brief(ctx context.Context, run *journal.RunStarted, id string, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, briefingTimeout)
 	defer cancel()
-	var err error
-	briefing.LaterMessages, briefing.LaterMessagesOmitted, err = b.laterMessages(ctx, id)
+	root, err := b.readMessages(ctx, id)
+	if root != nil {
+		briefing.LaterMessages, briefing.LaterMessagesOmitted, err = b.laterMessages(ctx, id, root)
+	}
 	briefing.LaterMessagesUnavailable = err != nil
 	briefing.EarlierWrites, err = b.earlierWrites(ctx, id, held)
 	briefing.EarlierWritesUnavailable = err != nil
-	if briefing.UnknownWrites, err = b.unknownWrites(ctx, id, held); err != nil {
+	if root != nil {
+		briefing.UnknownWrites, err = b.unknownWrites(ctx, id, root.unknown, held)
+	}
+	if root == nil || err != nil {
 		briefing.EarlierWritesUnavailable = true
 	}
 	return briefing
 }
 
-// unknownWrites returns the open calls without a response that a root Run knows of. A sub-agent reports its own only when
-// it finishes, so the result also has those of the sub-agents with a held call, and of their parents.
-func (b Briefer) unknownWrites(ctx context.Context, id string, held []Wait) (writes []approval.EarlierWrite, _ error) {
+// unknownWrites returns the open calls without a response that a root Run knows of, which unknown holds. A sub-agent reports
+// its own only when it finishes, so the result also has those of the sub-agents with a held call, and of their parents.
+func (b Briefer) unknownWrites(ctx context.Context, id string, unknown []journal.UnknownWrite, held []Wait) (writes []approval.EarlierWrite, _ error) {
 	ids := []string{id}
 	for _, wait := range held {
 		if origin := wait.Origin.RunID; origin != "" && !slices.Contains(ids, origin) {
 			ids = append(ids, origin)
 		}
 	}
-	var unknown []journal.UnknownWrite
-	for i := 0; i < len(ids); i++ {
+	for i := 1; i < len(ids); i++ {
 		run, err := b.runs.Summarize(ctx, ids[i])
 		if err != nil {
 			return nil, err
@@ -123,11 +127,7 @@ func (b Briefer) unknownWrites(ctx context.Context, id string, held []Wait) (wri
 // laterMessages returns the steering messages that a root Run's model has not read, and the messages of the conversation's
 // newer Runs. Those Runs are usually queued behind this one, but a follow-up to an earlier Run is on another branch.
 // Together with an error, it returns the messages that it could read.
-func (b Briefer) laterMessages(ctx context.Context, id string) (later []approval.LaterMessage, omitted bool, failed error) {
-	own, err := b.readMessages(ctx, id)
-	if own == nil {
-		return nil, false, err
-	}
+func (b Briefer) laterMessages(ctx context.Context, id string, own *runMessages) (later []approval.LaterMessage, omitted bool, failed error) {
 	later = own.messages[own.read:]
 	scope := own.started.Scope
 	newest, err := b.runs.Search(ctx, journal.Filter{
@@ -157,7 +157,7 @@ func (b Briefer) laterMessages(ctx context.Context, id string) (later []approval
 	return later[excess:], omitted || excess > 0, failed
 }
 
-// runMessages holds the user's messages to one Run.
+// runMessages holds the user's messages to one Run, and what else a briefing needs from the same read.
 type runMessages struct {
 	started  *journal.RunStarted
 	messages []approval.LaterMessage
@@ -165,6 +165,7 @@ type runMessages struct {
 	read int
 	// withdrawn means that the Run was cancelled while it was queued.
 	withdrawn bool
+	unknown   []journal.UnknownWrite
 }
 
 // readMessages returns nil if the Run has been deleted.
@@ -179,6 +180,7 @@ func (b Briefer) readMessages(ctx context.Context, id string) (*runMessages, err
 		return nil, err
 	}
 	run.started = summary.Started
+	run.unknown = summary.Unknown
 	run.withdrawn = runstore.Withdrawn(&summary.State) || (summary.Queued && summary.Cancelled != nil)
 	return &run, nil
 }
@@ -229,9 +231,11 @@ func (b Briefer) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 		return nil, err
 	}
 	var same, others []model.Write
+	repeated := heldCalls{} // by the write's own text, so that it is normalized only once
 	for _, write := range writes {
-		if len(waiting.equalTo(write).callIDs) > 0 {
+		if equal := waiting.equalTo(write); len(equal.callIDs) > 0 {
 			same = append(same, write)
+			repeated[heldKey{write.Tool, write.Arguments}] = equal
 		} else {
 			others = append(others, write)
 		}
@@ -239,7 +243,7 @@ func (b Briefer) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 	// Fit keeps the arguments of the last calls, so put those last that a waiting call would repeat.
 	listed := fitAcrossRuns(slices.Concat(others, same), tools)
 	for _, write := range slices.Backward(listed) {
-		equal := waiting.equalTo(write)
+		equal := repeated[heldKey{write.Tool, write.Arguments}]
 		uncompared := 0
 		if write.Arguments == "" && slices.Contains(tools, write.Tool) {
 			// A count includes the calls that were found to differ, and only then lost their arguments.

@@ -68,7 +68,12 @@ func TestIsolation_AgentFindsNoRunOfAnotherTenantEvenForAnOperator(t *testing.T)
 
 func TestIsolation_BriefingHasOnlyTheOwnersLaterMessages(t *testing.T) {
 	for scope, want := range isAnn {
-		later, _, err := engineWith(t, scope, ann).Briefer().laterMessages(t.Context(), "run_0")
+		briefer := engineWith(t, scope, ann).Briefer()
+		own, err := briefer.readMessages(t.Context(), "run_0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		later, _, err := briefer.laterMessages(t.Context(), "run_0", own)
 		hasAnns := slices.ContainsFunc(later, func(message approval.LaterMessage) bool { return message.RunID == "run_1" })
 		if err != nil || hasAnns != want {
 			t.Errorf("the briefing for %s has %v: %v", scope, later, err)
