@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// suspend applies a [Suspended] entry. The same entry may be recorded more than once, because each time a Run
-// suspends, it records everything that it is still waiting for.
+// suspend applies a [Suspended] entry. The same entry may be recorded more than once, because a Run that is suspended
+// again repeats at least one of the waits that are still open.
 func (s *State) suspend(record Record, entry Suspended) string {
 	webhooks := entry.Webhooks
 	childrenRun := !entry.PollAt.IsZero()
@@ -21,7 +21,7 @@ func (s *State) suspend(record Record, entry Suspended) string {
 		if entry.Reason != ReasonAuthorization {
 			return "only an authorization wait can omit the call"
 		}
-		s.Wait = &entry
+		s.Wait = new(entry) // a copy, so that the waits of calls allocate none here
 	} else if why := s.suspendCall(record.Seq, entry); why != "" {
 		return why
 	}

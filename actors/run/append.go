@@ -23,7 +23,7 @@ func (r *run) append(e appendEntries) {
 			Entry: r.withWebhooks(entry),
 		}
 	}
-	r.machine.children.markReported(records)
+	r.machine.waits.markReported(records)
 	store := r.store
 	if buffer := r.drive.Buffer; buffer != nil && buffer(e.expected, records) {
 		r.journal.Tell(appendDone{records: records, at: now})

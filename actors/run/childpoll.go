@@ -19,17 +19,17 @@ const (
 
 // withPoll sets a wake-up time (PollAt) in the last of the entries that suspend the Run. A suspended Run normally
 // sleeps until a user decides. It must wake earlier if descendants are still running, or if it has a task to poll or a
-// call to retry. It must also wake if it waits for a client tool that writes; see [machine.awaitsClaimableWrite]. In
-// other cases the entries are unchanged. Task polls and retries write records, so their delay grows with the time that
-// the Run has spent suspended.
-func (w *waiter) withPoll(entries []journal.Entry) []journal.Entry {
+// call to retry. It must also wake if awaitsWrite is set; see [machine.awaitsClaimableWrite]. In other cases the
+// entries are unchanged. Task polls and retries write records, so their delay grows with the time that the Run has spent
+// suspended.
+func (w *waiter) withPoll(entries []journal.Entry, awaitsWrite bool) []journal.Entry {
 	last := len(entries) - 1
 	retry := w.nextRetry
 	if last < 0 {
 		return nil
 	}
 	wait, suspends := entries[last].(journal.Suspended)
-	needsPoll := retry != nil || w.children.areRunning() || w.awaitsClaimableWrite(entries)
+	needsPoll := retry != nil || w.children.areRunning() || awaitsWrite
 	if !suspends || !needsPoll {
 		return entries
 	}

@@ -15,7 +15,7 @@ const usualRecords = 200;
  */
 
 /**
- * Reads a Run's records from shortly before seq. Each suspension records all open waits again, so after many decisions, the
+ * Reads a Run's records from shortly before seq. Each decision adds several records, so after many decisions, the
  * response that made the calls is further back. It then reads more.
  * @param {string} id @param {number} seq
  */

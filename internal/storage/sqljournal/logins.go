@@ -12,12 +12,12 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// Each time a Run is suspended, it records all its waits in consecutive records. The column runs.reason describes only
-// the first. SQL cannot read the others, which may be compressed, but it can find them by their type.
+// Each time a Run is suspended, it records at least one open wait of each reason, in consecutive records. The column
+// runs.reason describes only the first. SQL cannot read the others, which may be compressed, but it can find them by their type.
 const (
 	// lastWait is an SQL expression for the sequence number of a Run's last wait.
 	lastWait = `(SELECT seq FROM psych_journal.records WHERE run = runs.id AND type LIKE 'suspended%' ORDER BY seq DESC LIMIT 1)`
-	// hasSeveralWaits is the SQL condition that a suspended Run has more than one wait.
+	// hasSeveralWaits is the SQL condition that a Run's last suspension has more than one record.
 	hasSeveralWaits = `(SELECT type LIKE 'suspended%' FROM psych_journal.records WHERE run = runs.id AND seq = ` + lastWait + ` - 1)`
 	// firstWait is like lastWait, for the first wait of the same suspension.
 	firstWait = `(SELECT seq + 1 FROM psych_journal.records WHERE run = runs.id AND seq < ` + lastWait + `

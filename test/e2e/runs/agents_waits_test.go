@@ -102,6 +102,52 @@ func TestWait_AppearsAndIsDecidedWhileSiblingsWork(t *testing.T) {
 	}
 }
 
+func TestWaits_DecidedOneByOneAreRecordedAndReportedOnce(t *testing.T) {
+	const count = 12
+	writes := slices.Repeat([]string{"crm__write"}, count)
+	for name, input := range map[string]string{
+		"own":        strings.Join(writes, ","),
+		"child":      "child:" + strings.Join(writes, "+"),
+		"grandchild": "child:leaf:" + strings.Join(writes, "+"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				store := harness.NewStore(t)
+				f := newTreeFixture(t, notifying(store), nil)
+				f.claimRuns()
+				id := f.start(input).ID()
+				for left := count; left > 0; left-- {
+					f.approve(id, f.awaitWaits(id, left)[0])
+					time.Sleep(time.Second)
+				}
+				f.resume(id, journal.StateCompleted)
+
+				records, err := store.Read(t.Context(), id, 0)
+				if err != nil {
+					t.Fatal(err)
+				}
+				repeats := -count
+				suspensions := 0
+				for i, record := range records {
+					if record.Entry.Type() != journal.TypeSuspended {
+						continue
+					}
+					repeats++
+					if records[i+1].Entry.Type() != journal.TypeSuspended {
+						suspensions++
+					}
+				}
+				if repeats >= suspensions { // each suspension after the first needs one record
+					t.Errorf("%d suspensions repeated %d waits", suspensions, repeats)
+				}
+				if got := reported(t, store); len(got) != count || f.server.Writes.Load() != count {
+					t.Errorf("the webhook received %d waits, and %d writes were made; want %d", len(got), f.server.Writes.Load(), count)
+				}
+			})
+		})
+	}
+}
+
 func TestWait_RepeatedApprovalDoesNotReachTheChildsNextCall(t *testing.T) {
 	for _, input := range []string{"child:crm__write/crm__write/crm__write", "child:leaf:crm__write/crm__write/crm__write"} {
 		harness.Virtual(t, func(t testing.TB) {
