@@ -1,0 +1,40 @@
+package compat_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+// The last release records all open waits in each suspension, and this build only some. Each must continue the other's log.
+func TestRollingUpgrade_ProcessesTakeTurnsDecidingWaits(t *testing.T) {
+	t.Parallel()
+	binaries := []string{testenv.RuntimeBinary(t), lastRelease.binary(t)}
+	eachDatabase(t, func(t *testing.T, db *database) {
+		const count = 4
+		peers := startPeers(t, "127.0.0.1:0", "access-token")
+		current := serve(t, binaries[1], db, peers)
+		current.authorize()
+		id := current.start("together refund, refund, refund, refund")
+		for decided := range count {
+			harness.WaitUntil(t, fmt.Sprint(count-decided, " waits"), func() bool {
+				run := current.get("runs/" + id)
+				return run.Get("status").Str == "suspended" && int(run.Get("waits.#").Int()) == count-decided
+			})
+			current.kill()
+			current = serve(t, binaries[decided%2], db, peers)
+
+			run := current.get("runs/" + id)
+			if waits, refunds := int(run.Get("waits.#").Int()), int(peers.refunds.Load()); waits != count-decided || refunds != decided {
+				t.Fatalf("after %d approvals, there are %d waits and %d refunds", decided, waits, refunds)
+			}
+			current.post("runs/"+id+"/approve", fmt.Sprintf(`{"call_id": %q}`, run.Get("waits.0.call_id").Str))
+		}
+		current.await(id, "completed")
+		if got := peers.refunds.Load(); got != count {
+			t.Errorf("got %d refunds, want %d", got, count)
+		}
+	})
+}
