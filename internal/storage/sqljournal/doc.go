@@ -71,11 +71,11 @@ package sqljournal
 // A query reads one index, for the first of these filters that it has, and checks its other filters row by row.
 // PostgreSQL may choose another index.
 //
-//   - Run ID, conversation.
-//   - Status running, with tenant.
-//   - Metadata, feedback, tool or warning, rarest label first, with tenant, time.
-//   - Any other status except completed, with tenant, kind, time.
-//   - Principal, Version, Spec, or no filter, with tenant, kind, time.
+//   - A Run's ID or a conversation.
+//   - The status running. That index also covers the tenant.
+//   - Metadata, feedback, a tool or a warning, the rarest label first. That index also covers the tenant and the time.
+//   - Any other status except completed. This index and the next also cover the tenant, the kind and the time.
+//   - A principal, Version or Spec, or no filter.
 //
 // Text search has no index, which would slow every write, and statistics read every selected Run. A process runs only
 // two such queries concurrently, so that Runs keep their connections.
