@@ -1,6 +1,7 @@
 package telemetry_test
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -66,8 +67,13 @@ func TestAround_CountsNoFailureIfAnAppendFindsANote(t *testing.T) {
 		t.Fatalf("got %v, want %v", err, storeext.ErrNoteExists)
 	}
 
+	runtime, err := psych.New(psych.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = runtime.Close(context.Background()) })
 	metrics := httptest.NewRecorder()
-	observer.Handler().ServeHTTP(metrics, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+	observer.Handler(runtime).ServeHTTP(metrics, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
 	if !strings.Contains(metrics.Body.String(), "psych_journal_append_failures_total 0\n") {
 		t.Error("the append counts as a failure")
 	}
