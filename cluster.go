@@ -3,6 +3,7 @@ package psych
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -154,17 +155,28 @@ func (r *Runtime) Cluster(ctx context.Context) (control.Cluster, error) {
 // may have an error, and the node's status must still fit in one response.
 const maxListedError = 200
 
-// connectionErrors returns the last errors of this node's connections, by their IDs. An operator needs the list of nodes
+// connectionErrors returns the errors of the failing connections, by their IDs. An operator needs the list of nodes
 // even while the pool is restarting or closed, so the errors are left out if the pool does not respond promptly.
 func (r *Runtime) connectionErrors(ctx context.Context) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	held, _ := r.Held(ctx)
-	lastErrors := map[string]string{}
-	for _, connection := range held {
-		if connection.LastError != "" {
-			lastErrors[connection.ID] = truncate.MarkedBytes(connection.LastError, maxListedError)
+	connections, _ := r.Held(ctx)
+	// A connection on another node may have later evidence. If a node does not respond, this node's evidence has to do.
+	if slices.ContainsFunc(connections, isFailing) {
+		if all, err := r.Connections(ctx, ""); err == nil {
+			connections = all
 		}
+	}
+	lastErrors := map[string]string{}
+	for _, connection := range connections {
+		if !connection.Failing {
+			continue
+		}
+		why := connection.LastError
+		if why == "" && connection.Grant != nil {
+			why = connection.Grant.Why
+		}
+		lastErrors[connection.ID] = truncate.MarkedBytes(why, maxListedError)
 	}
 	return lastErrors
 }

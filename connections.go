@@ -3,6 +3,7 @@ package psych
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -11,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/mcp/connhealth"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/oauth"
 )
@@ -37,7 +39,12 @@ type Connection struct {
 	Breaker string
 	// LastError is the latest failure to connect, list tools or reach the server; a success clears it. For a minute after
 	// a crash of the connection, or repeated crashes of a child, it mentions that, without the panic's value.
-	LastError                   string
+	LastError string
+	// CheckedAt is the time of the latest success, or of LastError. It is zero if that is unknown.
+	CheckedAt time.Time
+	// Failing reports that the next request would probably fail. It is false despite a LastError if the failure concerned one
+	// call, if the secret has been replaced, or if another of the listed connections has since shown that the cause is over.
+	Failing                     bool
 	CallsInFlight, CallsWaiting int
 	// Restarts counts the restarts of the connection's own actor, each of which loses its sessions. Those of its catalog
 	// and tokenrefresh children lose none, and are reported to [Options.OnSupervision] and the log.
@@ -51,8 +58,40 @@ type Connection struct {
 
 // Connections lists a tenant's connections. If tenant is empty, it lists those of all tenants.
 func (r *Runtime) Connections(ctx context.Context, tenant string) ([]Connection, error) {
+	connections, err := r.listConnections(ctx, tenant)
+	if !slices.ContainsFunc(connections, isFailing) {
+		return connections, err
+	}
+	if checked, err := r.listWithCredentialCheck(ctx, tenant); err == nil {
+		return checked, nil
+	}
+	return connections, nil
+}
+
+func isFailing(connection Connection) bool { return connection.Failing }
+
+// listConnections is like [Runtime.Connections], but does not check whether a failure concerns an outdated credential.
+func (r *Runtime) listConnections(ctx context.Context, tenant string) ([]Connection, error) {
 	return connectionsOf(ask[*messages.Connections](ctx, r, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant}))
 }
+
+// listWithCredentialCheck lists connections, and does not count one as failing if its credential has since been replaced, or has
+// worked for another user. That needs the connections' targets, which make the response much larger.
+func (r *Runtime) listWithCredentialCheck(ctx context.Context, tenant string) ([]Connection, error) {
+	response, err := ask[*messages.Connections](ctx, r, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant, WithTargets: true})
+	connections, err := connectionsOf(response, err)
+	ctx, cancel := context.WithTimeout(ctx, rotationCheckTimeout)
+	defer cancel()
+	for i := range connections {
+		if connections[i].Failing && ctx.Err() == nil {
+			connections[i].Failing = !r.targets.IsRotated(ctx, response.GetConnections()[i].GetTarget())
+		}
+	}
+	return connections, err
+}
+
+// rotationCheckTimeout limits how long [Runtime.Connections] reads secrets to find those that have been replaced.
+const rotationCheckTimeout = 500 * time.Millisecond
 
 func connectionsOf(response *messages.Connections, err error) ([]Connection, error) {
 	if err != nil {
@@ -62,8 +101,10 @@ func connectionsOf(response *messages.Connections, err error) ([]Connection, err
 		return nil, err
 	}
 	connections := make([]Connection, len(response.GetConnections()))
+	failing := connhealth.Failing(response.GetConnections())
 	for i, status := range response.GetConnections() {
 		connections[i] = connectionOf(status, time.Now())
+		connections[i].Failing = failing[i]
 	}
 	return connections, nil
 }
@@ -89,6 +130,9 @@ func connectionOf(status *messages.ConnectionStatus, now time.Time) Connection {
 		Restarts:       int(status.GetRestarts()),
 		Grant:          grantOf(status.GetGrant()),
 		Node:           status.GetNode(),
+	}
+	if checked := status.GetCheckedUnixMs(); checked > 0 {
+		result.CheckedAt = time.UnixMilli(checked).UTC()
 	}
 	if fetched := status.GetCatalogueFetchedUnixMs(); fetched > 0 {
 		result.CatalogueAge = now.Sub(time.UnixMilli(fetched))

@@ -191,7 +191,7 @@ func (r *Runtime) grantAt(ctx context.Context, target *messages.Target) *Grant {
 	if err != nil {
 		return nil
 	}
-	connections, _ := r.Connections(ctx, key.Scope().Tenant)
+	connections, _ := r.listConnections(ctx, key.Scope().Tenant)
 	for _, connection := range connections {
 		if connection.ID == key.Digest() {
 			return connection.Grant

@@ -71,7 +71,7 @@ func (s Schedules) Get(ctx context.Context, id string) (journal.Schedule, error)
 }
 
 // List returns at most 100 of an owner's schedules, by ID, and the cursor of the next page or "". The zero Scope selects
-// all that the caller may read in its own tenant.
+// all that the caller may read in its own tenant. For an operator, the tenant "*" selects all tenants.
 func (s Schedules) List(ctx context.Context, owner Scope, page admin.Page) ([]journal.Schedule, string, error) {
 	return s.client.List(ctx, owner, page)
 }
@@ -115,6 +115,7 @@ func (r *Runtime) newSchedules() *schedules.Service {
 	return &schedules.Service{
 		Store:        r.store,
 		Schedules:    r.features.Schedules,
+		ListAll:      r.features.Internal.AllSchedules,
 		Admitter:     r.admitter,
 		Refusal:      r.refusal,
 		Webhooks:     r.planes.Webhooks,

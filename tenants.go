@@ -139,6 +139,7 @@ func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
 	r.admin = registry.Host{
 		Planes:    r.planes,
 		Register:  r.Register,
+		HasPrice:  r.budgets.HasPrice,
 		Config:    config.Config{Models: map[string]config.Model{}, Launchers: r.options.Launchers},
 		Approvals: func() approval.Rules { return r.approvals.Load().Source() },
 	}

@@ -92,6 +92,7 @@ var agedReads = []string{
 	"root GET /v1/specs/{name}/versions/{version}?tenant=acme",
 	"root GET /v1/specs/{name}/versions/{version}/skills/{skill}/files?tenant=acme",
 	"root GET /v1/specs/{name}/versions/{version}/skills/{skill}/files/SKILL.md?tenant=acme",
+	"root GET /v1/tenant-names",
 	"root GET /v1/tenants",
 	"root GET /v1/tenants/{name}",
 	"root GET /v1/tenants/acme/secrets",

@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/url"
+	"sync"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
@@ -13,6 +15,10 @@ import (
 
 func listTenants(c admin.Client, r request) (response, error) {
 	return adminPage(r, "tenants", func(page admin.Page) ([]admin.Tenant, string, error) { return c.Tenants(r.Context(), page) })
+}
+
+func listTenantNames(c admin.Client, r request) (response, error) {
+	return adminPage(r, "names", func(page admin.Page) ([]string, string, error) { return c.TenantNames(r.Context(), page) })
 }
 
 func readTenant(c admin.Client, r request) (response, error) {
@@ -43,12 +49,14 @@ func checkTenant(c admin.Client, r request) (response, error) {
 		return response{}, err
 	}
 	warnings, err := c.CheckTenant(r.Context(), r.managedTenant(), policy)
-	return response{body: checked{warnings}}, err
+	return response{body: checked{Warnings: warnings}}, err
 }
 
 // checked is the response to a document that could be stored.
 type checked struct {
 	Warnings []string `json:"warnings,omitempty"`
+	// Definition is a Spec as it would be stored.
+	Definition json.RawMessage `json:"definition,omitempty"`
 }
 
 func deleteTenant(c admin.Client, r request) (response, error) {
@@ -59,10 +67,29 @@ func (r request) secretScope() messages.Scope {
 	return messages.Scope{Tenant: r.managedTenant(), Principal: r.URL.Query().Get("principal")}
 }
 
-func listSecrets(c admin.Client, r request) (response, error) {
-	return adminPage(r, "secrets", func(page admin.Page) ([]admin.Secret, string, error) {
-		return c.Secrets(r.Context(), r.managedTenant(), page)
+type listedSecret struct {
+	admin.Secret
+
+	// TenantSpecs names the Specs that can use the secret only while the tenant owns it.
+	TenantSpecs []string `json:"tenant_specs,omitempty"`
+}
+
+func (a *API) listSecrets(r request) (response, error) {
+	tenant := r.managedTenant()
+	engine := a.service(r).Engine
+	restricted := sync.OnceValue(func() map[string][]string {
+		return engine.Registry.RestrictedSpecs(tenant, engine.Targets.Secrets.Restricted)
 	})
+	list := func(c admin.Client, r request) (response, error) {
+		return adminPage(r, "secrets", func(page admin.Page) (rows []listedSecret, _ string, _ error) {
+			secrets, next, err := c.Secrets(r.Context(), tenant, page)
+			for _, found := range secrets {
+				rows = append(rows, listedSecret{Secret: found, TenantSpecs: restricted()[found.Name]})
+			}
+			return rows, next, err
+		})
+	}
+	return adminRoute(list, "after", "limit")(a, r)
 }
 
 func readSecret(c admin.Client, r request) (response, error) {

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"slices"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
@@ -34,6 +35,12 @@ func (a *API) listConnections(r request) (response, error) {
 		return response{}, err
 	}
 	connections, err := a.Runtime.Connections(r.Context(), owners.Tenant)
+	// An operator tests a server with their own connection, which may belong to another tenant than the one that they view.
+	hasFailing := slices.ContainsFunc(connections, func(connection psych.Connection) bool { return connection.Failing })
+	if hasFailing && owners.Tenant != "" && r.caller.Is(access.Operator) {
+		connections, err = a.Runtime.Connections(r.Context(), "")
+		connections = slices.DeleteFunc(connections, func(connection psych.Connection) bool { return connection.Scope.Tenant != owners.Tenant })
+	}
 	mask := a.urlMask(r)
 	visible := []report.Connection{}
 	for _, connection := range connections {

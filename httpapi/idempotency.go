@@ -39,6 +39,8 @@ var detectsRepeats = map[string]string{
 	"POST /v1/runs/{run}/claim":                      "the claim's record has the claimant",
 	"POST /v1/runs/{run}/result":                     "the result's record has the claimant",
 	"POST /v1/specs/{spec}/servers/{server}/probe":   "it changes only a cache",
+	"POST /v1/specs/{spec}/check":                    "it changes nothing",
+	"POST /v1/tenants/{tenant}/check":                "it changes nothing",
 }
 
 // key returns the request's Idempotency-Key header together with the caller, method and path to which it applies. The

@@ -1,6 +1,8 @@
 package report
 
 import (
+	"time"
+
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -25,8 +27,12 @@ type Connection struct {
 	CatalogueAgeMS int64 `json:"catalogue_age_ms"`
 	CatalogueTTLMS int64 `json:"catalogue_ttl_ms"`
 	// Breaker is closed, half-open or open.
-	Breaker       string `json:"breaker"`
-	LastError     string `json:"last_error"`
+	Breaker   string `json:"breaker"`
+	LastError string `json:"last_error"`
+	// CheckedAt is the time of the latest success, or of LastError.
+	CheckedAt time.Time `json:"checked_at,omitzero"`
+	// Failing follows the latest evidence, whereas LastError stays until the connection is used again.
+	Failing       bool   `json:"failing"`
 	CallsInFlight int    `json:"calls_in_flight"`
 	CallsWaiting  int    `json:"calls_waiting"`
 	Restarts      int    `json:"restarts"`
@@ -52,6 +58,8 @@ func ConnectionOf(connection psych.Connection) Connection {
 		CatalogueTTLMS: connection.CatalogueTTL.Milliseconds(),
 		Breaker:        connection.Breaker,
 		LastError:      connection.LastError,
+		CheckedAt:      connection.CheckedAt,
+		Failing:        connection.Failing,
 		CallsInFlight:  connection.CallsInFlight,
 		CallsWaiting:   connection.CallsWaiting,
 		Restarts:       connection.Restarts,

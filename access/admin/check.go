@@ -23,7 +23,7 @@ func (c Client) CheckSpec(ctx context.Context, tenant string, version spec.Versi
 }
 
 // CheckTenant returns the error or the warnings of [Client.PutTenant], apart from those about the ETag and about a deleted
-// tenant's data. It stores nothing.
+// tenant's data. It also warns of models that the policy's budget cannot price. It stores nothing.
 func (c Client) CheckTenant(ctx context.Context, name string, policy []byte) (warnings []string, err error) {
 	if err := c.CheckWrite(name); err != nil {
 		return nil, err
@@ -44,5 +44,5 @@ func (c Client) CheckTenant(ctx context.Context, name string, policy []byte) (wa
 	if _, err := c.checkPolicyChange(name, settings, data, nil); err != nil {
 		return nil, err
 	}
-	return c.ruleWarnings(name, settings), nil
+	return append(c.ruleWarnings(name, settings), c.budgetWarnings(name, settings)...), nil
 }

@@ -21,11 +21,18 @@ type Secret struct {
 	Name string `json:"name"`
 	// Principal is "*" if the secret applies to every principal without one of its own.
 	Principal string `json:"principal"`
+	// Owner is "tenant" if one of the tenant's admins wrote the value, and "operator" if an operator did. An operator's secret
+	// is not sent to a server that a tenant's admin has chosen.
+	Owner string `json:"owner"`
 	Meta
 }
 
 func secretOf(entry *registry.Entry) Secret {
-	return Secret{entry.Name, entry.Principal, metaOf(entry)}
+	owner := "operator"
+	if entry.Secret.ByTenant {
+		owner = "tenant"
+	}
+	return Secret{Name: entry.Name, Principal: entry.Principal, Owner: owner, Meta: metaOf(entry)}
 }
 
 func secretKey(scope messages.Scope, name string) journal.ResourceKey {

@@ -49,6 +49,17 @@ func (c Client) Tenants(ctx context.Context, page Page) (tenants []Tenant, next 
 	return slices.DeleteFunc(tenants, func(t Tenant) bool { return t.Name == "" }), next, err
 }
 
+// TenantNames lists the tenants that the caller may see and that have a policy, or a stored token, secret or Spec.
+func (c Client) TenantNames(ctx context.Context, page Page) (names []string, next string, err error) {
+	if _, err := c.beginRead(ctx, c.caller.Scope.Tenant); err != nil {
+		return nil, "", err
+	}
+	names = slices.Concat(c.host.Planes.Policy().Names(), c.host.TenantsWith(registry.KindToken, registry.KindSecret, registry.KindSpec))
+	names = slices.DeleteFunc(names, func(name string) bool { return name == Platform || !c.manages(name) })
+	slices.Sort(names)
+	return pageByName(page, slices.Compact(names), identity, identity)
+}
+
 // Tenant returns a tenant's policy.
 func (c Client) Tenant(ctx context.Context, name string) (Tenant, error) {
 	if _, err := c.beginRead(ctx, name); err != nil {

@@ -35,6 +35,9 @@ type holder struct {
 	// date. A listing runs outside the actor, which copies the flag to its machine when the catalog reports the
 	// failure.
 	staleKey atomic.Bool
+	// listingOutage is set if the server did not respond to the latest listing. The catalog's report of the failure has lost
+	// the causes that indicate this.
+	listingOutage atomic.Bool
 }
 
 // epochSession is a session and the number of the dial that opened it.
@@ -72,6 +75,12 @@ func (h *holder) Epoch() (epoch uint64, open bool) {
 func (h *holder) ListTools(ctx context.Context, previousEtag string, wanted bool) (*messages.Listing, error) {
 	h.listing.Add(1)
 	defer h.listing.Add(-1)
+	listing, err := h.list(ctx, previousEtag, wanted)
+	h.listingOutage.Store(transportFailed(err) || errors.Is(err, errNotOpen))
+	return listing, err
+}
+
+func (h *holder) list(ctx context.Context, previousEtag string, wanted bool) (*messages.Listing, error) {
 	current := h.current.Load()
 	if current == nil {
 		return nil, errNotOpen

@@ -48,13 +48,14 @@ type statusSnapshot struct {
 	received                                   uint64
 	running, waiting                           int
 	listing, ownSession                        bool
+	evidence                                   evidence
 }
 
 // onPublished records the size and version of a tool list that a catalog has just fetched, for the connection's status.
 // The status describes only one list, and prefers that of the shared session. If there is a shared session, a private
 // session's list is recorded only when the status has no list yet.
 func (c *connection) onPublished(ctx actor.Context, snapshot *messages.Snapshot) {
-	c.machine.onListed()
+	c.machine.noteSuccess(time.Now())
 	c.listings.stall = stall{}
 	if shared, known := c.slots[""]; !known || ctx.Sender().GetId() == shared.catalog.GetId() || c.status.catalogue == nil {
 		c.status.tools = len(snapshot.GetTools())
@@ -74,12 +75,16 @@ func (c *connection) onPublished(ctx actor.Context, snapshot *messages.Snapshot)
 }
 
 func (c *connection) onFailed(ctx actor.Context, why error) {
-	c.machine.onListingFailed(why)
+	outage := false
 	for _, s := range c.slots {
+		if s.holder.listingOutage.Swap(false) {
+			outage = true
+		}
 		if s.holder.staleKey.CompareAndSwap(true, false) {
 			c.machine.onStaleKey()
 		}
 	}
+	c.machine.onListingFailed(why, outage, time.Now())
 	if failure.KindOf(why) == failure.KindMcpServerUnreachable {
 		c.checkIfSuspect()
 	}
@@ -117,6 +122,15 @@ func (c *connection) shownError() string {
 	return strings.Join(parts, "; its last error: ")
 }
 
+// shownEvidence returns the evidence for [connection.shownError]. That of a crash has no time, because the successes of other
+// connections do not contradict it.
+func (c *connection) shownEvidence() evidence {
+	if time.Since(c.status.childGaveUpAt) < crashesShownFor {
+		return evidence{unusable: true}
+	}
+	return c.machine.evidence
+}
+
 // openLogInterval is the least time between two log entries about an open breaker.
 const openLogInterval = time.Minute
 
@@ -147,6 +161,7 @@ func (c *connection) reportStatus(ctx actor.Context) {
 		breaker:    c.breaker.state(),
 		server:     c.status.server,
 		lastError:  c.shownError(),
+		evidence:   c.shownEvidence(),
 		version:    catalogue.GetProtocolVersion(),
 		catalogue:  catalogue,
 		grant:      c.status.grant,
@@ -165,6 +180,10 @@ func (c *connection) reportStatus(ctx actor.Context) {
 		return
 	}
 	c.status.reported = now
+	var checkedAt int64
+	if !now.evidence.at.IsZero() {
+		checkedAt = now.evidence.at.UnixMilli()
+	}
 	ctx.Send(ctx.Parent(), &messages.ConnectionStatus{
 		Id:                     c.id,
 		Key:                    c.key,
@@ -185,5 +204,8 @@ func (c *connection) reportStatus(ctx actor.Context) {
 		Listing:                now.listing,
 		OwnSession:             now.ownSession,
 		Received:               now.received,
+		CheckedUnixMs:          checkedAt,
+		Unusable:               now.evidence.unusable,
+		Outage:                 now.evidence.outage,
 	})
 }

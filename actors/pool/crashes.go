@@ -93,6 +93,8 @@ func (e *entry) shownStatus(now time.Time) *messages.ConnectionStatus {
 	shown := proto.CloneOf(e.status)
 	shown.Restarts = e.restarts
 	shown.LastError = recentCrash
+	shown.Unusable = true
+	shown.CheckedUnixMs = 0 // the successes of other connections do not contradict a crash
 	if other := e.status.GetLastError(); other != "" {
 		shown.LastError += "; its last error: " + other
 	}

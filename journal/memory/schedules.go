@@ -102,3 +102,8 @@ func (s *Store) DeleteSchedules(ctx context.Context, scope messages.Scope, limit
 	}
 	return int64(len(found)), err
 }
+
+func (s internal) AllSchedules(_ context.Context, after string, limit int) ([]journal.StoredSchedule, error) {
+	found := s.findSchedules(func(schedule journal.StoredSchedule) bool { return schedule.ID > after })
+	return found[:min(len(found), limit)], nil
+}

@@ -188,7 +188,7 @@ var routeGroups = []struct{ heading, paths string }{
 	{"Protocol routes", `^/(a2a|mcp|v1/models|v1/chat)|/(ag-ui|ai-sdk|threads)`},
 	{"Connection routes", `^/v1/(connections|grants)|/servers/`},
 	{"Spec routes", `^/v1/specs`},
-	{"Tenant routes", `^/v1/(tenants|erasures|audit)`},
+	{"Tenant routes", `^/v1/(tenant|erasures|audit)`},
 	{"Other routes", ``},
 }
 

@@ -42,6 +42,8 @@ type Internal interface {
 	// SearchWaiting is like SearchWithOwnLogins for root Runs, and lists the oldest first. The filter's status must be
 	// suspended or running. Of the running Runs, it lists those that may have an open wait.
 	SearchWaiting(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error)
+	// AllSchedules is like [journal.ScheduleStore.Schedules], but lists those of all tenants.
+	AllSchedules(ctx context.Context, after string, limit int) ([]journal.StoredSchedule, error)
 	// PartSize returns the length of a stored image or file.
 	PartSize(ctx context.Context, digest string) (int, error)
 	// CollectGarbage deletes the documents that nothing references.
@@ -96,6 +98,11 @@ func (NoInternal) SearchWithOwnLogins(context.Context, journal.Filter, messages.
 // SearchWaiting fails.
 func (NoInternal) SearchWaiting(context.Context, journal.Filter, messages.Scope) ([]journal.RunInfo, error) {
 	return nil, errors.ErrUnsupported
+}
+
+// AllSchedules fails.
+func (NoInternal) AllSchedules(context.Context, string, int) ([]journal.StoredSchedule, error) {
+	return nil, Unsupported("listing the schedules of all tenants")
 }
 
 // PartSize fails.

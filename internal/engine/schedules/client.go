@@ -112,15 +112,8 @@ func (c Client) Get(ctx context.Context, id string) (journal.Schedule, error) {
 // List returns a page of a scope's schedules, and the cursor of the next page. The scope's empty fields select all that
 // the caller may read in its own tenant.
 func (c Client) List(ctx context.Context, scope messages.Scope, page admin.Page) (views []journal.Schedule, next string, _ error) {
-	scope.Tenant = cmp.Or(scope.Tenant, c.Caller.Scope.Tenant)
-	if scope.Principal == "" && !c.sees(scope) {
-		scope.Principal = c.Caller.Scope.Principal
-	}
-	if !c.sees(scope) {
-		return nil, "", denied("the caller may not list these schedules")
-	}
 	limit := min(cmp.Or(max(page.Limit, 0), maxPage), maxPage)
-	found, err := c.Service.Schedules.Schedules(ctx, scope, page.After, limit+1)
+	found, err := c.listStored(ctx, scope, page.After, limit+1)
 	if len(found) > limit {
 		found = found[:limit]
 		next = found[limit-1].ID
@@ -132,7 +125,26 @@ func (c Client) List(ctx context.Context, scope messages.Scope, page admin.Page)
 		}
 		views = append(views, view)
 	}
-	return views, next, runstore.Failure(err)
+	return views, next, err
+}
+
+func (c Client) listStored(ctx context.Context, scope messages.Scope, after string, limit int) ([]journal.StoredSchedule, error) {
+	if scope.Tenant == admin.Platform && c.Caller.Is(access.Operator) {
+		if scope.Principal != "" {
+			return nil, invalid(`a principal belongs to one tenant, so it cannot be combined with the tenant "*"`)
+		}
+		found, err := c.Service.ListAll(ctx, after, limit)
+		return found, runstore.Failure(err)
+	}
+	scope.Tenant = cmp.Or(scope.Tenant, c.Caller.Scope.Tenant)
+	if scope.Principal == "" && !c.sees(scope) {
+		scope.Principal = c.Caller.Scope.Principal
+	}
+	if !c.sees(scope) {
+		return nil, denied("the caller may not list these schedules")
+	}
+	found, err := c.Service.Schedules.Schedules(ctx, scope, after, limit)
+	return found, runstore.Failure(err)
 }
 
 // prepare checks that the caller could start a Run with the settings now, and sets their default time zone. It returns

@@ -205,7 +205,7 @@ func TestTag_NestedTypesHaveOnlyReviewedFields(t *testing.T) {
 		reflect.TypeFor[model.OmittedTool]():     "Name Reason",
 		reflect.TypeFor[journal.Compaction]():    "Summarized Summary KeptFrom BriefingFrom KeptMemory Old Recent Shortened Blocked WriteBytes CountedWrites",
 		reflect.TypeFor[journal.Truncation]():    "Messages Bytes",
-		reflect.TypeFor[journal.Error]():         "Kind Message Budget ProviderStop",
+		reflect.TypeFor[journal.Error]():         "Kind Message Budget ProviderStop Unpriced",
 		reflect.TypeFor[journal.Input]():         "Requests State",
 		reflect.TypeFor[journal.OfferedServer](): "Name Reachable ToolCount Deferred Reason Needs",
 		reflect.TypeFor[journal.OfferedTool]():   "Name Server Tool Class",

@@ -137,3 +137,10 @@ func (s *Store) countOwnSchedules(ctx context.Context, owner string) (int64, err
 	return SelectValue[int64](forTenant(ctx, tenant), s.db,
 		`SELECT count(*) FROM psych_journal.schedules WHERE tenant = $1 AND principal = $2`, tenant, principal)
 }
+
+func (s internal) AllSchedules(ctx context.Context, after string, limit int) ([]journal.StoredSchedule, error) {
+	if !Storable(after) {
+		return nil, nil
+	}
+	return Select(ctx, s.since(5), scanSchedule, selectSchedules+` WHERE id > $1 ORDER BY id LIMIT $2`, after, limit)
+}

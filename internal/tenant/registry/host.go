@@ -27,6 +27,8 @@ type Host struct {
 	Config config.Config
 	// Register checks that the runtime can execute a Spec.
 	Register func(spec.Version) error
+	// HasPrice reports whether a model of an endpoint has a price.
+	HasPrice func(endpoint, model string) bool
 	// Approvals returns the current rules that apply to all tenants.
 	Approvals func() approval.Rules
 

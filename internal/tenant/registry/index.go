@@ -119,6 +119,18 @@ func (r *Registry) ListAll(kind string) (entries []*Entry) {
 	return entries
 }
 
+// TenantsWith returns the tenants that have a resource of one of the kinds, in no particular order and perhaps repeatedly.
+func (r *Registry) TenantsWith(kinds ...string) (tenants []string) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for in := range r.index.entries {
+		if slices.Contains(kinds, in.kind) {
+			tenants = append(tenants, in.tenant)
+		}
+	}
+	return tenants
+}
+
 // Count returns the length of [Registry.List].
 func (r *Registry) Count(kind, tenant string) int {
 	r.mu.RLock()

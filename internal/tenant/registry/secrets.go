@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -16,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // Secrets resolves a credential from the operator's resolver, or else from the store.
@@ -153,4 +155,45 @@ func (s *Secrets) OpenDigest(sealed []byte) []byte {
 		}
 	}
 	return sealed
+}
+
+// RestrictedSpecs maps the names of secrets to the sorted names of the tenant's own Specs whose use of them is
+// restricted, which is [Secrets.Restricted]. The Runs of those Specs fail if the operator supplies the secret's value.
+func (r *Registry) RestrictedSpecs(tenant string, restricted func(tenant, name, url string) bool) map[string][]string {
+	if r.Count(KindSecretUse, tenant) == 0 {
+		return nil
+	}
+	specs := map[string][]string{}
+	for _, entry := range r.List(KindSpec, tenant) {
+		version, owner := r.Spec(tenant, entry.Name)
+		if owner != tenant {
+			continue
+		}
+		for _, name := range restrictedIn(tenant, version, restricted) {
+			specs[name] = append(specs[name], entry.Name)
+		}
+	}
+	for name, names := range specs {
+		slices.Sort(names)
+		specs[name] = slices.Compact(names)
+	}
+	return specs
+}
+
+// restrictedIn returns the secrets whose use by a Version or its sub-agents is restricted.
+func restrictedIn(tenant string, version spec.Version, restricted func(tenant, name, url string) bool) (names []string) {
+	for _, agent := range version.Tree() {
+		for _, server := range agent.Spec().MCPServers {
+			use, err := policy.UseOfServer(tenant, server)
+			if err != nil {
+				continue // no Run can use this server
+			}
+			for _, name := range append([]string{use.Credential}, use.Secrets...) {
+				if restricted(tenant, name, use.URL) {
+					names = append(names, name)
+				}
+			}
+		}
+	}
+	return names
 }

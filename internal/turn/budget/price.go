@@ -2,6 +2,7 @@ package budget
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -27,6 +28,15 @@ func FindPrice(prices model.Prices, name string) (price model.Price, found bool)
 		}
 	}
 	return price, longest >= 0
+}
+
+// ErrUnpriced is wrapped by the error of a request that a max_cost does not allow because its model has no price.
+var ErrUnpriced = errors.New("the model has no price")
+
+// HasPrice reports whether a model of an endpoint has a price.
+func (e *Enforcer) HasPrice(endpoint, name string) bool {
+	_, found := FindPrice((*e.prices.Load())[endpoint], name)
+	return found
 }
 
 // SetPrices replaces the prices, which are keyed by endpoint name. If one is invalid, it fails

@@ -86,7 +86,7 @@ func (s *Step) admit(ctx context.Context, request *model.Request) (*flight, erro
 	price, priced := FindPrice((*s.enforcer.prices.Load())[endpoint], request.Model)
 	if limitsCost && !priced {
 		advice := fmt.Sprintf(", so max_cost cannot be enforced; add it to the prices of model endpoint %q", endpoint)
-		return nil, modeltext.Failure(failure.KindBudgetExceeded, fmt.Sprintf("model %q has no price", request.Model), advice, nil)
+		return nil, modeltext.Failure(failure.KindBudgetExceeded, fmt.Sprintf("model %q has no price", request.Model), advice, ErrUnpriced)
 	}
 	unrecorded := s.unrecorded()
 	err := checkRun(s.limits, s.recorded.Add(unrecorded))

@@ -122,14 +122,14 @@ func TestCrash_StatusMentionsItForAMinute(t *testing.T) {
 		findAs(t, runtime, bystander, version)
 		findAs(t, runtime, harness.Acme, version)
 		got := statusOf("acme")
-		if got.Server != "crm" || got.Restarts != 1 || !strings.Contains(got.LastError, "crashed") || strings.Contains(got.LastError, "faults:") {
+		if got.Server != "crm" || got.Restarts != 1 || !got.Failing || !strings.Contains(got.LastError, "crashed") || strings.Contains(got.LastError, "faults:") {
 			t.Errorf("after a crash, the status is %+v", got)
 		}
 		if got := statusOf("globex"); got.Restarts != 0 || got.LastError != "" || len(plan.Missed()) > 0 {
 			t.Errorf("after the crash of only a catalog, the status is %+v", got)
 		}
 		time.Sleep(time.Minute)
-		if got := statusOf("acme"); got.Server != "crm" || got.Restarts != 1 || got.LastError != "" {
+		if got := statusOf("acme"); got.Server != "crm" || got.Restarts != 1 || got.Failing || got.LastError != "" {
 			t.Errorf("a minute after the crash, the status is %+v", got)
 		}
 
@@ -160,11 +160,11 @@ func TestCrash_StatusMentionsAChildThatKeepsCrashing(t *testing.T) {
 			return connections[0]
 		}
 		findAs(t, runtime, harness.Acme, version)
-		if got := status(); got.Restarts != 0 || !strings.Contains(got.LastError, "crashed") || strings.Contains(got.LastError, "faults:") {
+		if got := status(); got.Restarts != 0 || !got.Failing || !strings.Contains(got.LastError, "crashed") || strings.Contains(got.LastError, "faults:") {
 			t.Errorf("after repeated crashes of the catalog, the status is %+v", got)
 		}
 		time.Sleep(time.Minute)
-		if got := status(); got.LastError != "" {
+		if got := status(); got.Failing || got.LastError != "" {
 			t.Errorf("a minute later, the status is %+v", got)
 		}
 	})

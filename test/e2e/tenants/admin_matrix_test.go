@@ -172,6 +172,7 @@ var matrix = []struct {
 	{pattern: "PUT /v1/specs/{spec}", want: platformWrite, request: "PUT /v1/specs/new?tenant=*", permitted: 201, body: `{"name":"new","model":{"model":"m"}}`},
 	{pattern: "POST /v1/specs/{spec}/rollback", want: adminWrite, request: "POST /v1/specs/{spec}/rollback?tenant=acme", body: `{"version":"{version}"}`},
 	{pattern: "DELETE /v1/specs/{spec}", want: adminWrite, request: "DELETE /v1/specs/{spec}?tenant=acme"},
+	{pattern: "GET /v1/tenant-names", want: anyAdmin},
 	{pattern: "GET /v1/tenants", want: anyAdmin},
 	{pattern: "GET /v1/tenants/{tenant}", want: adminRead},
 	{pattern: "POST /v1/tenants/{tenant}/check", want: adminWrite, unconditional: true},

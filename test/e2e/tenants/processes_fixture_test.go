@@ -31,7 +31,7 @@ http: {listen: "${HOST}:8080", public_url: "http://127.0.0.1", tokens: tokens.ya
 tenants: {"*": {allow: {}}}
 %[3]s`
 
-const clusterSetting = `cluster: {node: "${NODE}", listen: "${HOST}:7701", lease: 5m,
+const clusterSetting = `cluster: {node: "${NODE}", listen: "${HOST}:7701", control: "${HOST}:7702", lease: 5m,
   tls: {ca: certs/ca.pem, certificate: "certs/${NODE}.pem", key: "certs/${NODE}-key.pem"}}`
 
 // pair is two processes that share a store, as behind a load balancer. A tenant without a policy may use no tool.

@@ -331,6 +331,11 @@ class AsyncOperations:
         response = await self._send("POST", "/v1/grants/{grant}/disconnect", body=body, path={"grant": grant}, query={"tenant": tenant, "principal": principal}, header={"Idempotency-Key": idempotency_key})
         return cast(types.DisconnectGrantResponse, response.json())
 
+    async def list_tenant_names(self, *, after: str | None = None, limit: int | None = None) -> types.ListTenantNamesResponse:
+        """List the tenants that have a policy, or a stored token, secret or Spec."""
+        response = await self._send("GET", "/v1/tenant-names", query={"after": after, "limit": limit})
+        return cast(types.ListTenantNamesResponse, response.json())
+
     async def list_tenants(self, *, after: str | None = None, limit: int | None = None) -> types.ListTenantsResponse:
         """List the tenants that have a policy."""
         response = await self._send("GET", "/v1/tenants", query={"after": after, "limit": limit})
@@ -862,6 +867,11 @@ class Operations:
         """Delete a stored OAuth grant and close its connections (its owner or an operator)."""
         response = self._send("POST", "/v1/grants/{grant}/disconnect", body=body, path={"grant": grant}, query={"tenant": tenant, "principal": principal}, header={"Idempotency-Key": idempotency_key})
         return cast(types.DisconnectGrantResponse, response.json())
+
+    def list_tenant_names(self, *, after: str | None = None, limit: int | None = None) -> types.ListTenantNamesResponse:
+        """List the tenants that have a policy, or a stored token, secret or Spec."""
+        response = self._send("GET", "/v1/tenant-names", query={"after": after, "limit": limit})
+        return cast(types.ListTenantNamesResponse, response.json())
 
     def list_tenants(self, *, after: str | None = None, limit: int | None = None) -> types.ListTenantsResponse:
         """List the tenants that have a policy."""

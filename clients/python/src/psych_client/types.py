@@ -73,6 +73,8 @@ class Tenant(TypedDict):
 class Secret(TypedDict):
     name: str
     principal: str
+    owner: Literal["tenant", "operator"]
+    tenant_specs: NotRequired[list[str]]
     source: Literal["file", "store"]
     etag: NotRequired[str]
     updated_at: NotRequired[str]
@@ -251,6 +253,7 @@ class Failure(TypedDict):
     kind: str
     message: str
     provider_stop: NotRequired[bool]
+    unpriced: NotRequired[bool]
     budget: NotRequired[FailureBudget]
 
 
@@ -1592,6 +1595,8 @@ class Connection(TypedDict):
     catalogue_ttl_ms: int
     breaker: Literal["closed", "half-open", "open"]
     last_error: str
+    checked_at: NotRequired[str]
+    failing: bool
     calls_in_flight: int
     calls_waiting: int
     restarts: int
@@ -1989,6 +1994,11 @@ class DisconnectGrantResponse(TypedDict):
     closed: int
 
 
+class ListTenantNamesResponse(TypedDict):
+    names: list[str]
+    next: NotRequired[str]
+
+
 class ListTenantsResponse(TypedDict):
     tenants: list[Tenant]
     next: NotRequired[str]
@@ -1996,6 +2006,7 @@ class ListTenantsResponse(TypedDict):
 
 class CheckTenantResponse(TypedDict):
     warnings: NotRequired[list[str]]
+    definition: NotRequired[Document]
 
 
 class ListSecretsResponse(TypedDict):
@@ -2047,6 +2058,7 @@ class RollbackSpecRequest(TypedDict):
 
 class CheckSpecResponse(TypedDict):
     warnings: NotRequired[list[str]]
+    definition: NotRequired[Document]
 
 
 class ReadSpecReachResponse(TypedDict):

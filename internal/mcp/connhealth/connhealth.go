@@ -1,0 +1,76 @@
+// Package connhealth decides which pooled connections are failing.
+//
+// A connection keeps its last error until it is used again or expires. Suppose that a server was down when Ann used it,
+// and has responded to Bob since. Ann's connection still has the error, but the latest evidence is that the server works.
+package connhealth
+
+import (
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/spec"
+)
+
+// peers identifies connections that would all get the same response. If only the URL and the transport are set, they would
+// all notice an outage.
+type peers struct{ url, transport, tenant, credential string }
+
+// Failing reports for each status whether its connection has failed, and no later success of another one contradicts that.
+// It recognizes the connections that share a credential only by statuses that have their targets.
+func Failing(statuses []*messages.ConnectionStatus) []bool {
+	succeededAt := map[peers]int64{}
+	for _, status := range statuses {
+		if status.GetLastError() == "" && !hasFailed(status) {
+			for _, group := range []peers{ofServer(status), ofCredential(status)} {
+				succeededAt[group] = max(succeededAt[group], status.GetCheckedUnixMs())
+			}
+		}
+	}
+	failing := make([]bool, len(statuses))
+	for i, status := range statuses {
+		group, isShared := affected(status)
+		isOutdated := isShared && succeededAt[group] > status.GetCheckedUnixMs()
+		failing[i] = hasFailed(status) && !isOutdated
+	}
+	return failing
+}
+
+// hasFailed reports whether a connection is failing by its own evidence. A missing login is no failure.
+func hasFailed(status *messages.ConnectionStatus) bool {
+	switch {
+	case status.GetGrant().GetState() == "needs-authorization":
+		return false
+	case status.GetGrant().GetState() == "backing-off", status.GetState() == "backing-off":
+		return true
+	case status.GetBreaker() == "open", status.GetBreaker() == "half-open":
+		return true
+	default:
+		return status.GetLastError() != "" && (status.GetUnusable() || status.GetState() != "ready")
+	}
+}
+
+// affected returns the connections that the cause of a connection's failure would make fail too, if there can be any.
+func affected(status *messages.ConnectionStatus) (_ peers, isShared bool) {
+	target := status.GetTarget()
+	switch {
+	case status.GetCheckedUnixMs() == 0: // it has crashed, or is on a node of an older release
+		return peers{}, false
+	case status.GetKey().GetTransport() == string(messages.TransportStdio): // each connection has its own process
+		return peers{}, false
+	case status.GetOutage() && status.GetGrant().GetState() != "backing-off":
+		return ofServer(status), true
+	case target.GetGrant() != nil:
+		return ofCredential(status), target.GetGrant().GetType() == string(spec.GrantClientCredentials)
+	default:
+		return ofCredential(status), target.GetCredential() != ""
+	}
+}
+
+func ofServer(status *messages.ConnectionStatus) peers {
+	return peers{url: status.GetKey().GetUrl(), transport: status.GetKey().GetTransport()}
+}
+
+func ofCredential(status *messages.ConnectionStatus) peers {
+	group := ofServer(status)
+	group.tenant = status.GetKey().GetTenant()
+	group.credential = status.GetKey().GetCredentialIdentity()
+	return group
+}
