@@ -30,6 +30,7 @@ func TestAuthorization_ConnectsServerAndResumesRun(t *testing.T) {
 		await page.getByText("I read: Ann and Bob").waitFor();
 		await page.getByRole("link", { name: "Servers" }).click();
 		await page.getByRole("button", { name: "Disconnect crm" }).click();
+		await page.getByRole("dialog").getByRole("button", { name: "Disconnect", exact: true }).click();
 		await crm.getByText("not connected yet").waitFor();
 		await page.getByRole("button", { name: "Authorize crm" }).click();
 		await page.getByText("crm is authorized.").waitFor();
@@ -116,6 +117,7 @@ func TestAuthorization_IsShownWithoutAConnection(t *testing.T) {
 		await crm.getByText("authorized", { exact: true }).waitFor();
 		await crm.getByText("not connected yet").waitFor();
 		await page.getByRole("button", { name: "Disconnect crm" }).click();
+		await page.getByRole("dialog").getByRole("button", { name: "Disconnect", exact: true }).click();
 		await crm.getByText("requires user authorization").waitFor();
 	`, nil, nil)
 	if grants, err := s.runtime.Grants(t.Context(), ann.Scope); err != nil || len(grants) > 0 {

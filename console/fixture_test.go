@@ -29,6 +29,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
+	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
@@ -133,7 +134,8 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	s.runtime, err = psych.New(psych.Options{
 		Model: psych.UseModel(s), MCP: &psych.MCP{TokenStore: tokens, Redirect: consents, Elicitation: true}, Store: store,
 		Approvals: approval.Rules{}, Sandbox: bubblewrap.New(bubblewrap.Options{}),
-		Egress: loopback, Prices: map[string]model.Prices{"default": {"*": {Input: 1000, Output: 1000}}},
+		SecretKeys: []secret.Text{secret.NewText("a key for the tests' stored secrets")},
+		Egress:     loopback, Prices: map[string]model.Prices{"default": {"*": {Input: 1000, Output: 1000}}},
 	})
 	if err != nil {
 		t.Fatal(err)

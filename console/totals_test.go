@@ -37,9 +37,17 @@ func TestTotals_AreShownToTheirUserAndCorrectedByAnOperator(t *testing.T) {
 	page.Do(`
 		await page.goto(given.url + "#/usage");
 		await page.getByRole("button", { name: "Correct refunds of acme/ann" }).click();
-		await page.getByLabel("Difference").fill("-200");
+		await page.getByLabel("Difference").fill("-100");
+		// The first response is lost, and the operator tries again.
+		await page.route("**/v1/totals/correct", (route) => route.fetch().then(() => route.abort()), { times: 1 });
+		await Promise.all([
+			page.waitForEvent("requestfailed", (request) => request.method() === "POST"),
+			page.getByRole("dialog").getByRole("button", { name: "Correct" }).click(),
+		]);
 		await page.getByRole("dialog").getByRole("button", { name: "Correct" }).click();
-		await page.getByRole("group", { name: "Totals" }).getByText(/^0.5 of 250/).waitFor();
+		await page.getByRole("dialog").waitFor({ state: "detached" });
+		await page.reload();
+		await page.getByRole("group", { name: "Totals" }).getByText(/^100.5 of 250/).waitFor();
 	`, object{"url": s.url}, nil)
 	checkAccessible(t, page)
 }

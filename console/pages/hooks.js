@@ -68,6 +68,21 @@ export function useIsNarrow() {
   return isNarrow;
 }
 
+export const newIdempotencyKey = () => "console-" + crypto.getRandomValues(new Uint32Array(4)).join("-");
+
+/**
+ * If the response to a form is lost, its user submits it again. The returned function gives the header for a request's body,
+ * with which the runtime executes such a repeat only once.
+ */
+export function useIdempotency() {
+  const last = useRef({ body: "", key: "" });
+  return (/** @type {object} */ value) => {
+    const body = JSON.stringify(value);
+    if (body !== last.current.body) last.current = { body, key: newIdempotencyKey() };
+    return { "Idempotency-Key": last.current.key };
+  };
+}
+
 /** Runs one action at a time, and keeps the error of the last one. */
 export function useAction() {
   const running = useRef(false);

@@ -3,6 +3,7 @@ import { get, messageOf, statusOf } from "./api.js";
 import { completeAuthorization, receiveAuthorization } from "./consent.js";
 import { setCurrency } from "./format.js";
 import { Fragment, h, render } from "./lib/preact.js";
+import { currentRoute, linkWith } from "./router.js";
 import { askForAccount, clearToken, endSession, finishSSO, isSSOCallback, storePastedToken, storedToken, usesSSO } from "./session.js";
 import { Shell } from "./shell.js";
 import { SignIn, whyRejected } from "./signin.js";
@@ -33,6 +34,9 @@ function showSignIn(error) {
 function signOut() {
   if (!discardDrafts()) return;
   endSession().catch((error) => notify(`You are signed out, but the session could not be revoked. ${messageOf(error)}`));
+  // The page stays, because a link may be meant for the next user. But that user has not chosen a tenant, or whom to act for.
+  const { tenant, owner, user } = currentRoute().params;
+  if (tenant || owner || user) history.replaceState(null, "", linkWith({ tenant: "", owner: "", user: "" }));
   showSignIn();
 }
 

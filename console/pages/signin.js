@@ -5,10 +5,21 @@ import { offersSSO, startSSO } from "./session.js";
 import { Form, field } from "./ui/controls.js";
 import { errorBox, logo } from "./ui/layout.js";
 
+/**
+ * A token that is copied from a chat or a document may bring invisible characters along, which cannot be sent in a header.
+ * @param {string} pasted
+ */
+function cleanToken(pasted) {
+  const token = pasted.replace(/[\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}]/gu, "").trim();
+  const [foreign] = /[^ -~\xa0-\xff]/u.exec(token) ?? [];
+  if (foreign) throw new Error(`This is not a token, because it contains "${foreign}". Copy the token again.`);
+  return token;
+}
+
 /** @param {{submitToken: (token: string) => Promise<void>, error?: string}} props */
 export function SignIn({ submitToken, error }) {
   const sso = useAction();
-  const tokenForm = h(Form, { submit: ({ token }) => submitToken(token.trim()), label: "Sign in" },
+  const tokenForm = h(Form, { submit: async ({ token }) => submitToken(cleanToken(token)), label: "Sign in" },
     field("Token", h("input", { name: "token", type: "password", autocomplete: "off", required: true }),
       ["The token is kept until you close this tab. Create one with ", h("code", null, "runtime token"), "."]));
   return h("main", { class: "panel stack sign-in" }, h("h1", { class: "brand" }, logo(), "Sign in to Psych"),

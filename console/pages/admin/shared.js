@@ -1,14 +1,15 @@
 // What the administration pages share: paged lists, ETags and YAML.
-import { get, listTenantNames, path, query, request } from "../api.js";
+import { get, listTenantNames, path, query, request, statusOf } from "../api.js";
 import { none } from "../format.js";
 import { useQuery } from "../hooks.js";
-import { h } from "../lib/preact.js";
+import { h, useRef } from "../lib/preact.js";
 import { dump } from "../lib/yaml.js";
 import { link } from "../router.js";
 import { field } from "../ui/controls.js";
 import { loaded, pager } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { block, text, time } from "../ui/text.js";
+import { editors } from "../unsaved.js";
 import { inNaturalOrder } from "./specorder.js";
 
 /** @param {Caller} caller */
@@ -16,6 +17,18 @@ export const isAdmin = (caller) => caller.roles.includes("admin");
 
 /** @param {Caller} caller */
 export const isPlatformAdmin = (caller) => isAdmin(caller) && caller.roles.includes("operator");
+
+/**
+ * Reports whether the caller sees the Runs and the connections of other users.
+ * @param {Caller} caller
+ */
+export const seesOthers = (caller) => caller.roles.includes("approver") || caller.roles.includes("operator");
+
+/**
+ * Returns the subtitle of a list that omits other users' items. Only an admin expects those, because their totals count all users.
+ * @param {Caller} caller @param {string} items
+ */
+export const ownOnlyNote = (caller, items) => isAdmin(caller) && !seesOthers(caller) && `Only your own ${items}. Those of other users need the approver role.`;
 
 /** @param {Managed} item @param {Caller} caller */
 export const isWritable = (item, caller) => isAdmin(caller) && item.source !== "file";
@@ -51,6 +64,22 @@ export function useList(route, member, { before, ...params }, whenEmpty, show) {
   return loaded(list, (page) => [page[member].length > 0 ? show(page[member]) : whenEmpty, pager(before, page.next)]);
 }
 
+/**
+ * Is like useQuery, for a list whose rows open editors. A dialog closes with its row, as when another user deletes that. So the
+ * list does not change while a dialog has edits.
+ * @template T
+ * @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} keyParts @param {number} [interval]
+ */
+export function useEditableList(load, keyParts, interval) {
+  const latest = useRef(/** @type {T | undefined} */ (undefined));
+  const list = useQuery(async (signal) => {
+    const data = await load(signal);
+    return editors.size > 0 ? latest.current ?? data : data;
+  }, keyParts, interval);
+  latest.current = list.data;
+  return list;
+}
+
 const tenantsPerPage = 20;
 
 /**
@@ -60,13 +89,26 @@ const tenantsPerPage = 20;
 export const selectedTenant = ({ caller, params }) => params.tenant || (caller.roles.includes("operator") ? undefined : caller.scope.tenant);
 
 /** @param {string | undefined} tenant */
-export const tenantLabel = (tenant) => (tenant ? h("strong", null, text(tenant)) : "all tenants that have a policy or a recent Run");
+export const tenantLabel = (tenant) => (tenant ? h("strong", null, text(tenant)) : "all tenants");
 
 /**
  * Returns the field that names the tenant of a new item, unless a tenant is selected.
- * @param {string | undefined} tenant @param {Caller} caller
+ * @param {string | undefined} tenant @param {Caller} caller @param {() => void} onInput
  */
-export const tenantField = (tenant, caller) => !tenant && field("Tenant", h("input", { name: "tenant", list: "tenants", required: true, defaultValue: caller.scope.tenant }));
+export const tenantField = (tenant, caller, onInput) => !tenant &&
+  field("Tenant", h("input", { name: "tenant", list: "tenants", required: true, defaultValue: caller.scope.tenant, onInput }));
+
+/**
+ * Returns a warning if a tenant has no policy, or else "". The API accepts any name, so a mistyped one would create a tenant.
+ * @param {string} tenant @param {Caller} caller
+ */
+export async function unknownTenantWarning(tenant, caller) {
+  if (tenant === caller.scope.tenant) return "";
+  return get(path`/tenants/${tenant}`).then(() => "", (error) => {
+    if (statusOf(error) !== 404) throw error;
+    return `No tenant named ${tenant} has a policy, so check the spelling. Only the policy of all other tenants, if there is one, would apply to it.`;
+  });
+}
 
 /**
  * Loads and shows one page of a list that each tenant has. For all tenants, a page has the start of several

@@ -4,9 +4,11 @@ import { CodeEditor, useCheck } from "../editor/editor.js";
 import { refresh, useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { link } from "../router.js";
+import { confirmation } from "../ui/confirmation.js";
 import { DialogButton, Form, confirmButton, field, notify, valueOf } from "../ui/controls.js";
 import { Page, empty, icon, loaded, table } from "../ui/layout.js";
 import { facts, text } from "../ui/text.js";
+import { diffBlock } from "./diff.js";
 import { ifMatch, isPlatformAdmin, isWritable, remove, source, toYAML, updated, useList, yamlBlock } from "./shared.js";
 
 const template = `# The Specs that the tenant may use, by name or pattern.
@@ -34,15 +36,15 @@ function NewPolicy({ close }) {
 }
 
 /**
- * Creates a policy, or edits one as it was when the editor opened. The API rejects the write if it has changed since.
+ * Creates or edits a policy. If it has changed since the editor opened, the user must first accept the loss of that change.
  * @param {{item?: Tenant, initial: string, close: () => void}} props
  */
-function PolicyEditor(props) {
-  const [{ item, initial, close }] = useState(props);
+function PolicyEditor({ item, initial, close }) {
+  const [opened] = useState({ etag: item?.etag, policy: initial });
   const [name, setName] = useState(item?.name ?? "");
   const [body, setBody] = useState(initial);
   const [deletedName, setDeletedName] = useState("");
-  const verdict = useCheck(route(name.trim() || "unnamed") + "/check", body);
+  const verdict = useCheck(route(name || "unnamed") + "/check", body);
   return h(Form, {
     label: "Save",
     async submit({ restore }) {
@@ -59,9 +61,12 @@ function PolicyEditor(props) {
       close();
     },
   },
-  !item && field("Name", h("input", { name: "name", required: true, autocomplete: "off", onInput: (/** @type {Event} */ event) => setName(valueOf(event)) })),
+  !item && field("Name", h("input", { name: "name", required: true, autocomplete: "off", onInput: (/** @type {Event} */ event) => setName(valueOf(event).trim()) })),
   h(CodeEditor, { label: "Policy", value: body, onChange: setBody, schema: "policy", verdict }),
   h("p", { class: "muted" }, "YAML or JSON, with the fields of a tenant in the configuration file. Ctrl+Space suggests them."),
+  item && item.etag !== opened.etag && confirmation(item.etag ?? "",
+    "This policy has changed since you opened it. Saving undoes the changes below, unless you make them in your text too.",
+    "Replace the changed policy", diffBlock(opened.policy, toYAML(item.policy), "Changes since you opened it")),
   name !== "" && name === deletedName && h("label", { class: "check" }, h("input", { type: "checkbox", name: "restore", value: "true" }),
     "Restore the deleted tenant, with its conversations, logins, memory and schedules"));
 }

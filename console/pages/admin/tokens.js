@@ -3,11 +3,12 @@ import { path, post } from "../api.js";
 import { none } from "../format.js";
 import { refresh } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
+import { useConfirmation } from "../ui/confirmation.js";
 import { DialogButton, Form, confirmButton, copyButton, field } from "../ui/controls.js";
 import { Page, empty, icon, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { RelativeTime, block, text } from "../ui/text.js";
-import { isAdmin, isWritable, remove, selectedTenant, tenantField, tenantLabel, updated, useTenantList } from "./shared.js";
+import { isAdmin, isWritable, remove, selectedTenant, tenantField, tenantLabel, unknownTenantWarning, updated, useTenantList } from "./shared.js";
 
 const lifetimes = [["30d", "In 30 days"], ["1d", "In 1 day"], ["90d", "In 90 days"], ["365d", "In 1 year"], ["", "Never"]];
 
@@ -55,6 +56,7 @@ export function Tokens(props) {
 /** @param {{tenant?: string, caller: Caller}} props */
 function CreateToken({ tenant: selected, caller }) {
   const [token, setToken] = useState("");
+  const { prompt, isAccepted, clear } = useConfirmation("Create the token anyway");
   if (token) {
     return h("div", { class: "stack" },
       h("p", { role: "alert" }, "Copy the token now. It is not shown again. ", copyButton(token, "token")), block(token, "New token"));
@@ -62,16 +64,19 @@ function CreateToken({ tenant: selected, caller }) {
   return h(Form, {
     label: "Create",
     async submit({ tenant = selected ?? "", name, principal, lifetime }, data) {
+      if (!isAccepted(await unknownTenantWarning(tenant.trim(), caller))) return;
+      const body = { name: name.trim(), principal: principal.trim(), roles: data.getAll("roles"), expires_in: lifetime || undefined };
       /** @type {{token: string}} */
-      const created = await post(route(tenant.trim()), { name, principal, roles: data.getAll("roles"), expires_in: lifetime || undefined });
+      const created = await post(route(tenant.trim()), body);
       setToken(created.token);
       refresh();
     },
   },
-  tenantField(selected, caller),
+  tenantField(selected, caller, clear),
   field("Name", h("input", { name: "name", required: true, autocomplete: "off" })),
   field("User", h("input", { name: "principal", required: true }), "The principal that the token acts as."),
   field("Expires", h("select", { name: "lifetime" }, lifetimes.map(([value, label]) => h("option", { value }, label)))),
   h("fieldset", null, h("legend", null, "Roles"),
-    grantableRoles(caller).map((role) => h("label", { class: "check" }, h("input", { type: "checkbox", name: "roles", value: role }), role))));
+    grantableRoles(caller).map((role) => h("label", { class: "check" }, h("input", { type: "checkbox", name: "roles", value: role }), role))),
+  prompt);
 }

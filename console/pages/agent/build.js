@@ -99,17 +99,22 @@ export function Workbench({ id, owner, caller, current }) {
   const taken = whyTaken(name, owner, fromFile ? [fromFile] : usable.data?.specs ?? []) ||
     (duplicate.data ? `An agent named ${name} already exists. Choose another name, or open that agent to change it.` : "");
   const isChecked = duplicate.data !== undefined || Boolean(duplicate.error);
+  const isCopy = Boolean(current && name && name !== id);
   const warnings = [
+    isCopy && !taken && notice("This does not rename ", exact(id), ". It publishes a second agent, ", exact(name), ", and ",
+      exact(id), " stays published with its conversations and schedules."),
     taken && notice(exact(taken), fromFile && fileAdvice(fromFile)),
     replaced && draft.base && draft.base !== replaced.version &&
       notice("Another Version has been published since you started editing. Publishing replaces it, so check the differences."),
   ];
-  const differences = verdict.invalid ? h("p", { class: "muted" }, "Correct the definition to see the differences.") : diffBlock(original, normalized, "Differences");
+  // The runtime stores a Spec without its shorthands and defaults, so only its form can be compared with a published one.
+  const proposed = text !== start && verdict.definition ? specYAML(verdict.definition) : normalized;
+  const differences = verdict.invalid ? h("p", { class: "muted" }, "Correct the definition to see the differences.") : diffBlock(original, proposed, "Differences");
   /** @param {string} next */
   const onChange = (next) => change(next === start ? reset : { text: next, base: draft.base ?? current?.version });
   /** @param {() => void} close */
   const publish = (close) => h(Form, {
-    label: "Publish",
+    label: isCopy ? "Publish as a new agent" : "Publish",
     async submit() {
       await request("PUT", routeOf(""), { body: text, headers: { "Content-Type": "application/yaml", ...ifMatch(replaced) } }).finally(refresh);
       change({ ...reset, conversation: undefined });
@@ -117,10 +122,12 @@ export function Workbench({ id, owner, caller, current }) {
       if (name === id) notify(`Published ${name}.`);
       else location.assign(agentLink(name, { owner }));
     },
-  }, warnings, name && h(Reach, { name, owner }), differences,
+  }, warnings, verdict.warnings?.map((warning) => notice(exact(warning))), name && h(Reach, { name, owner }), differences,
   h("p", { class: "muted" }, "YAML comments are not kept. Runs that have already started keep their Version."));
   const edited = draft.text !== undefined;
-  const mayPublish = name && isChecked && !verdict.invalid && !taken;
+  // The dialog shows the differences and the warnings of the last check, so that must be one of the current text.
+  const isVerdictCurrent = verdict.text === text || Boolean(verdict.error);
+  const mayPublish = name && isChecked && isVerdictCurrent && !verdict.invalid && !taken;
   const actions = h("div", { class: "row" },
     edited && confirmButton("Discard", "edits", "Your edits of this draft will be lost.", async () => change(reset)),
     h(DialogButton, { key: "publish", title: `Publish ${name || "the draft"}`, class: "primary small", disabled: !mayPublish, content: publish }, "Publish"));

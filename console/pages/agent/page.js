@@ -1,5 +1,5 @@
 // One agent: its definition with a chat to try it, its tools, its recent Runs and its Versions.
-import { isAdmin, isWritable, remove, source, yamlBlock } from "../admin/shared.js";
+import { isAdmin, isWritable, remove, seesOthers, source, yamlBlock } from "../admin/shared.js";
 import { inNaturalOrder } from "../admin/specorder.js";
 import { get, listRuns, path, query, statusOf } from "../api.js";
 import { useQuery } from "../hooks.js";
@@ -74,7 +74,7 @@ function Sections({ name, agent, caller, params }) {
     ["definition", "Definition", canBuild ? () => h(Workbench, { key: owner, id: name, owner, caller, current: published })
       : published && (() => h(Panel, { title: "Definition" }, h("div", { class: "padded" }, yamlBlock(inNaturalOrder(published.definition), "Current definition"))))],
     ["tools", "Tools", usable && (() => h(Tools, { spec: usable, caller, params }))],
-    ["runs", "Runs", () => h(RecentRuns, { name, tenant: params.tenant ?? (owner === "*" ? undefined : owner) })],
+    ["runs", "Runs", () => h(RecentRuns, { name, caller, tenant: params.tenant ?? (owner === "*" ? undefined : owner) })],
     ["versions", "Versions", () => [
       mayRead(caller, owner) && h(History, { name, owner, current: published, caller, before: params.before }),
       h(Results, { name, current: published ?? usable, caller, params }),
@@ -90,11 +90,11 @@ function Sections({ name, agent, caller, params }) {
 
 const recentRuns = 15;
 
-/** @param {{name: string, tenant?: string}} props */
-function RecentRuns({ name, tenant }) {
+/** @param {{name: string, caller: Caller, tenant?: string}} props */
+function RecentRuns({ name, caller, tenant }) {
   const runs = useQuery((signal) => listRuns({ spec: name, tenant, limit: recentRuns }, signal), [name, tenant], 5000);
   return h(Fragment, null,
-    h(Problems, { filter: { spec: name, tenant }, range: "7d" }),
-    h(Panel, { title: "Recent Runs", aside: h("a", { href: link("/runs", { spec: name }) }, "All of its Runs") },
-      loaded(runs, (rows) => (rows.length > 0 ? runTable(rows, false) : empty("This agent has no Runs yet.")))));
+    h(Problems, { filter: { spec: name, tenant }, range: "7d", caller }),
+    h(Panel, { title: seesOthers(caller) ? "Recent Runs" : "Your recent Runs", aside: h("a", { href: link("/runs", { spec: name }) }, "All of its Runs") },
+      loaded(runs, (rows) => (rows.length > 0 ? runTable(rows, false) : empty(seesOthers(caller) ? "This agent has no Runs yet." : "You have not run this agent yet.")))));
 }

@@ -7,7 +7,10 @@ import { text } from "../ui/text.js";
 
 const typingDelayMS = 400;
 
-/** @typedef {{text?: string, invalid?: string, warnings?: string[], error?: string}} Verdict invalid is why the server would reject text. */
+/**
+ * @typedef {{text?: string, invalid?: string, warnings?: string[], definition?: object, error?: string}} Verdict
+ * invalid is why the server would reject text, and definition is a valid Spec as it would be stored.
+ */
 
 /**
  * Has the server check a document whenever the user pauses. The previous verdict stays until the next one arrives.
@@ -19,7 +22,8 @@ export function useCheck(route, source) {
     await sleep(typingDelayMS, signal);
     try {
       const response = await request("POST", route, { body: source, headers: { "Content-Type": "application/yaml" }, signal });
-      return { text: source, warnings: (await response.json()).warnings };
+      const { warnings, definition } = await response.json();
+      return { text: source, warnings, definition };
     } catch (failure) {
       if (![400, 403, 409, 413].includes(statusOf(failure))) throw failure;
       return { text: source, invalid: messageOf(failure) };

@@ -35,11 +35,18 @@ function BottomBar({ children }) {
 
 /**
  * Runs an action and reports its error. It uses aria-disabled, because disabled drops the focus.
- * @param {{action: () => Promise<unknown>, class?: string, "aria-label"?: string, "aria-pressed"?: boolean, children?: Children}} props
+ * With singleClick, it ignores the second click of a double click, which may have been meant for the button that it replaced.
+ * @param {{
+ *   action: () => Promise<unknown>, singleClick?: boolean, class?: string, "aria-label"?: string, "aria-pressed"?: boolean, children?: Children,
+ * }} props
  */
-export function Button({ action, ...props }) {
+export function Button({ action, singleClick, ...props }) {
   const { busy, run } = useAction();
-  const onClick = () => run(() => action().catch((error) => notify(complaintOf(error))));
+  /** @param {MouseEvent} event */
+  function onClick({ detail: clicks }) {
+    if (singleClick && clicks > 1) return;
+    void run(() => action().catch((error) => notify(complaintOf(error))));
+  }
   return h("button", { ...props, type: "button", "aria-disabled": busy, onClick });
 }
 

@@ -1,6 +1,7 @@
 // Status badges for Runs, tools and connections.
-import { duration } from "../format.js";
+import { duration, plural } from "../format.js";
 import { h } from "../lib/preact.js";
+import { person } from "./person.js";
 import { RelativeTime, plain, text } from "./text.js";
 
 /** @param {Children} label @param {Tone} [tone] */
@@ -60,18 +61,40 @@ export const nextAttempt = ({ retry_at: at, waits_for, dependency: name = waits_
   Date.parse(at) > Date.now() && ["next attempt ", h(RelativeTime, { at })];
 
 /** @param {Connection} connection */
-export function isFailing({ state, breaker, last_error, restarts, grant }) {
-  if (grant?.state === "needs-authorization") return false;
-  // A connection whose calls make it crash is ready again after each restart, but its error still mentions the crash.
-  if (restarts > 0 && last_error !== "") return true;
-  return breaker !== "closed" || state === "backing-off" || grant?.state === "backing-off" || (state !== "ready" && last_error !== "");
+export const isFailing = (connection) => connection.failing;
+
+/** @param {Connection} a @param {Connection} b */
+export const latestFirst = (a, b) => (Date.parse(b.checked_at ?? "") || 0) - (Date.parse(a.checked_at ?? "") || 0);
+
+/**
+ * Groups the failing connections by their server's ID, the latest failure first. Masked URLs of different servers may be equal.
+ * @param {Connection[]} connections
+ */
+export function failingServers(connections) {
+  const sorted = connections.filter(isFailing).toSorted((a, b) => a.url.localeCompare(b.url) || latestFirst(a, b));
+  return Map.groupBy(sorted, ({ server_id: id }) => id);
+}
+
+const maxNamedTenants = 5;
+
+/**
+ * Names the tenants for which a server is failing, as in "acme (2 users), globex/bob".
+ * @param {Connection[]} failing
+ */
+export function failingFor(failing) {
+  const tenants = [...Map.groupBy(failing, ({ scope }) => scope.tenant)].toSorted(([a], [b]) => a.localeCompare(b));
+  const named = tenants.slice(0, maxNamedTenants).map(([tenant, group], i) => {
+    const users = new Set(group.map(({ scope }) => scope.principal)).size;
+    return [i > 0 && ", ", users === 1 ? person(group[0].scope) : [text(tenant), ` (${plural(users, "user")})`]];
+  });
+  return ["Failing for ", named, tenants.length > maxNamedTenants && ` and ${plural(tenants.length - maxNamedTenants, "more tenant")}`];
 }
 
 /**
- * Groups the failing connections by their server's ID. Masked URLs of different servers may be equal.
- * @param {Connection[]} connections
+ * An unused connection learns nothing about its server, so a failure is shown with its age.
+ * @param {Connection} connection
  */
-export const failingServers = (connections) => Map.groupBy(connections.filter(isFailing).toSorted((a, b) => a.url.localeCompare(b.url)), ({ server_id: id }) => id);
+export const lastTried = ({ checked_at: at }) => at && ["last tried ", h(RelativeTime, { at, isPast: true })];
 
 /** @param {Connection} [connection] */
 export const problemOf = (connection) => connection?.grant?.why || connection?.last_error;
@@ -81,5 +104,6 @@ export function connectionBadge(connection) {
   if (connection.grant?.state === "needs-authorization") return badge("needs authorization", "warn");
   if (isFailing(connection)) return badge("failing", "bad");
   if (connection.state === "ready") return badge("connected", "good");
+  if (connection.state === "backing-off") return badge("idle"); // later evidence has contradicted its failure
   return badge(connection.state, connection.state === "connecting" ? "busy" : "neutral");
 }

@@ -1,4 +1,5 @@
 // The table of conversations, the most recently continued first. Filters apply to a conversation's latest Run.
+import { ownOnlyNote } from "../admin/shared.js";
 import { get, listSpecs, query } from "../api.js";
 import { cost, none, number } from "../format.js";
 import { useQuery } from "../hooks.js";
@@ -17,10 +18,10 @@ const pageSize = 50;
 const listConversations = (params, signal) => get("/conversations" + query(params), signal).then((body) => body.conversations);
 
 /** @param {ViewProps} props */
-export function Conversations({ params: { tenant, spec, q, before } }) {
+export function Conversations({ caller, params: { tenant, spec, q, before } }) {
   const specs = useQuery(listSpecs, []).data ?? [];
   const found = useQuery((signal) => search(listConversations, { tenant, spec, q: q?.trim(), before, limit: pageSize + 1 }, signal), [tenant, spec, q, before], 15_000);
-  return h(Page, { title: "Conversations" },
+  return h(Page, { title: "Conversations", subtitle: ownOnlyNote(caller, "conversations") },
     h("div", { class: "row toolbar" },
       h(Search, { label: "Search the latest message and answer", value: q }),
       select("Agent", spec, [["", "Any agent"], ...specs.map(({ name }) => [name])], (name) => setParams({ spec: name }))),

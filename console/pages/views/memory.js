@@ -1,9 +1,12 @@
 // What agents have saved for the signed-in user, or for the user whom a delegate names.
-import { path, query, request } from "../api.js";
+import { diffBlock } from "../admin/diff.js";
+import { useEditableList } from "../admin/shared.js";
+import { actingFor, path, query, request } from "../api.js";
 import { none, plural } from "../format.js";
 import { refresh, useQuery } from "../hooks.js";
-import { h } from "../lib/preact.js";
+import { h, useState } from "../lib/preact.js";
 import { runLink, setParams } from "../router.js";
+import { confirmation } from "../ui/confirmation.js";
 import { DialogButton, Form, confirmButton, field, notify } from "../ui/controls.js";
 import { Page, empty, loaded, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
@@ -17,9 +20,8 @@ const route = (file) => path`/memory/${file.memory}/` + file.path.split("/").map
 /** @param {ViewProps} props */
 export function Memory({ caller, params: { user } }) {
   const isDelegate = caller.roles.includes("delegate");
-  /** @type {Record<string, string>} */
-  const headers = isDelegate && user ? { [caller.principal_header ?? ""]: user } : {};
-  const list = useQuery(async (signal) => {
+  const headers = actingFor(isDelegate ? user : undefined);
+  const list = useEditableList(async (signal) => {
     /** @type {{files: MemoryFile[]}} */
     const { files } = isDelegate && !user ? { files: [] } : await (await request("GET", "/memory", { headers, signal })).json();
     return files;
@@ -45,7 +47,7 @@ export function Memory({ caller, params: { user } }) {
 }
 
 /**
- * Edits a file. The API rejects the write if an agent has changed the file since it was read.
+ * Loads a file into its editor.
  * @param {{file: MemoryFile, headers: Record<string, string>, close: () => void}} props
  */
 function Editor({ file, headers, close }) {
@@ -53,8 +55,18 @@ function Editor({ file, headers, close }) {
     const response = await request("GET", route(file), { headers, signal });
     return { content: await response.text(), etag: response.headers.get("ETag") ?? "", labels: response.headers.get("Psych-Labels") };
   }, [route(file)]);
-  return loaded(read, ({ content, etag, labels }) => h(Form, {
-    key: etag, label: "Save",
+  return loaded(read, (stored) => h(FileForm, { file, stored, headers, close }));
+}
+
+/**
+ * If an agent changes the file meanwhile, the user's text stays, and they must first accept the loss of that change.
+ * @param {{file: MemoryFile, stored: {content: string, etag: string, labels: string | null}, headers: Record<string, string>, close: () => void}} props
+ */
+function FileForm({ file, stored, headers, close }) {
+  const [opened] = useState(stored);
+  const { content, etag, labels } = stored;
+  return h(Form, {
+    label: "Save",
     async submit({ body, clear }) {
       await request("PUT", route(file) + query({ clear_labels: clear && "true" }), { body, headers: { ...headers, "Content-Type": "text/plain", "If-Match": etag } });
       notify(`Saved ${file.path}.`);
@@ -63,6 +75,8 @@ function Editor({ file, headers, close }) {
     },
   },
   labels && block(content, "Stored content, with invisible characters shown"), // a text area would hide them from a review
-  field("Content", h("textarea", { name: "body", class: "code", rows: 16, spellcheck: false, defaultValue: content })),
-  labels && h("label", { class: "row" }, h("input", { type: "checkbox", name: "clear" }), "I have reviewed this text. Clear its labels: ", text(labels))));
+  field("Content", h("textarea", { name: "body", class: "code", rows: 16, spellcheck: false, defaultValue: opened.content })),
+  etag !== opened.etag && confirmation(etag, "This file has changed since you opened it. Saving undoes the changes below, unless you make them in your text too.",
+    "Replace the changed file", diffBlock(opened.content, content, "Changes since you opened it")),
+  labels && h("label", { class: "row" }, h("input", { type: "checkbox", name: "clear" }), "I have reviewed this text. Clear its labels: ", text(labels)));
 }

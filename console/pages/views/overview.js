@@ -1,4 +1,5 @@
 // What needs attention, followed by charts of recent Runs.
+import { isAdmin, seesOthers } from "../admin/shared.js";
 import { get, listConnections, query } from "../api.js";
 import { compact, cost, duration, failureRate, none, number, plural, ranges, shortMoney, sum } from "../format.js";
 import { useQuery } from "../hooks.js";
@@ -8,14 +9,14 @@ import { chartPanel } from "../ui/chart.js";
 import { select } from "../ui/controls.js";
 import { Page, Panel, allClear, empty, loaded, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
-import { badge, failingServers, problemOf } from "../ui/status.js";
+import { badge, failingFor, failingServers, lastTried, problemOf } from "../ui/status.js";
 import { RelativeTime, facts, text, time } from "../ui/text.js";
 import { Problems } from "./problems.js";
 
 const previewSize = 3;
 
 /** @param {ViewProps} props */
-export function Overview({ params, waiting }) {
+export function Overview({ caller, params, waiting }) {
   const { tenant } = params;
   const range = ranges.find(({ id }) => id === params.range) ?? ranges[2];
   const connections = useQuery((signal) => listConnections({ tenant }, signal), [tenant], 10_000);
@@ -25,11 +26,17 @@ export function Overview({ params, waiting }) {
     return get("/stats" + query({ tenant, since: isoTime(until - range.seconds), until: isoTime(until), step: `${range.step}s` }), signal);
   }, [tenant, range.id], range.seconds <= 3600 ? 5000 : 30_000);
   const actions = select("Time range", range.id, ranges.map(({ id, label }) => [id, label]), (id) => setParams({ range: id }));
-  return h(Page, { title: "Overview", actions },
+  const isOwnOnly = !seesOthers(caller);
+  const subtitle = isOwnOnly && (isAdmin(caller)
+    ? "The charts count all of the tenant's users. The lists show only your own Runs and connections, because those of others need the approver role."
+    : "This page shows only your own Runs and connections.");
+  return h(Page, { title: "Overview", subtitle, actions },
     h("div", { class: "columns" },
-      h(Panel, { title: "Failing servers", aside: h("a", { href: link("/servers") }, "All servers") }, loaded(connections, failingList)),
-      h(Panel, { title: "Waiting approvals", aside: h("a", { href: link("/waiting") }, "Review all") }, loaded(waiting, waitingRuns))),
-    h(Problems, { filter: { tenant }, range: range.id }),
+      h(Panel, { title: isOwnOnly ? "Servers failing for you" : "Failing servers", aside: h("a", { href: link("/servers") }, "All servers") },
+        loaded(connections, (all) => preview(failingItems(all), isOwnOnly ? "None of your own connections is failing." : "No server is failing."))),
+      h(Panel, { title: isOwnOnly ? "Your waiting approvals" : "Waiting approvals", aside: h("a", { href: link("/waiting") }, "Review all") },
+        loaded(waiting, (runs) => preview(waitingItems(runs), isOwnOnly ? "None of your own Runs waits for a decision." : "Nothing waits for a decision.")))),
+    h(Problems, { filter: { tenant }, range: range.id, caller }),
     loaded(stats, ({ buckets }) => (buckets.some((bucket) => bucket.runs > 0) ? [charts(buckets, range.step), chartData(buckets, range.step)]
       : empty("No Runs started in this period.", "Choose a longer time range, or start a Run."))));
 }
@@ -53,18 +60,19 @@ function preview(items, whenEmpty) {
 }
 
 /** @param {Connection[]} connections */
-function failingList(connections) {
-  return preview([...failingServers(connections)].map(([id, group]) => h("li", { key: id },
+function failingItems(connections) {
+  return [...failingServers(connections)].map(([id, group]) => h("li", { key: id },
     h("div", { class: "row spread" },
       h("a", { class: "truncate", href: link("/supervision", { q: group[0].url }) }, text(group[0].server || group[0].url)), badge(plural(group.length, "connection"), "bad")),
-    h("p", { class: "muted" }, text(problemOf(group[0]))))), "No server is failing.");
+    facts(failingFor(group), lastTried(group[0])),
+    h("p", { class: "muted" }, text(problemOf(group[0])))));
 }
 
 /** @param {RunRow[]} runs */
-function waitingRuns(runs) {
-  return preview(runs.map((run) => h("li", { key: run.run_id },
+function waitingItems(runs) {
+  return runs.map((run) => h("li", { key: run.run_id },
     h("a", { class: "truncate", href: runLink(run.run_id) }, text(run.input_preview || run.run_id)),
-    facts(person(run.scope), `waiting for ${run.reason}`, h(RelativeTime, { at: run.changed_at })))), "Nothing waits for a decision.");
+    facts(person(run.scope), `waiting for ${run.reason}`, h(RelativeTime, { at: run.changed_at }))));
 }
 
 /** @param {Bucket[]} buckets @param {number} step */

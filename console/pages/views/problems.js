@@ -1,4 +1,5 @@
 // What went wrong in recent Runs: failures by cause, and warnings by code.
+import { seesOthers } from "../admin/shared.js";
 import { get, listRuns, query } from "../api.js";
 import { plural, ranges } from "../format.js";
 import { useQuery } from "../hooks.js";
@@ -20,8 +21,9 @@ const maxExamples = 3;
 const causeOf = ({ error_kind: kind, error_message: message = "", outcome }) =>
   `${kind ?? outcome} ${message.replace(/[\w.:-]*\d[\w.:-]*/g, (word) => (/^\d{3}[.:]?$/.test(word) ? word : "#"))}`;
 
-/** @param {{filter: Params, range: string}} props */
-export function Problems({ filter, range: id }) {
+/** @param {{filter: Params, range: string, caller: Caller}} props */
+export function Problems({ filter, range: id, caller }) {
+  const isOwnOnly = !seesOthers(caller);
   const range = ranges.find((one) => one.id === id) ?? ranges[0];
   const recent = () => ({ ...filter, since: new Date(Date.now() - range.seconds * 1000).toISOString() });
   const failed = useQuery((signal) => listRuns({ ...recent(), failed: "true", limit: maxRuns }, signal), [filter, id], 30_000);
@@ -29,10 +31,13 @@ export function Problems({ filter, range: id }) {
   const warned = useQuery((signal) => get("/warnings" + query(recent()), signal), [filter, id], 30_000);
   /** @param {Params} which */
   const runsLink = (which) => link("/runs", { ...filter, ...which, range: id });
+  const period = h("span", { class: "muted" }, range.label);
+  const noRun = isOwnOnly ? "None of your own Runs" : "No Run";
   return h("div", { class: "columns problems" },
-    h(Panel, { title: "Failures by cause", aside: h("a", { href: runsLink({ failed: "true" }) }, range.label) }, loaded(failed, causes)),
-    h(Panel, { title: "Warnings by code", aside: h("span", { class: "muted" }, range.label) }, loaded(warned, ({ warnings }) => (warnings.length === 0
-      ? allClear("No Run has a warning.")
+    h(Panel, { title: isOwnOnly ? "Your failures by cause" : "Failures by cause", aside: h("a", { href: runsLink({ failed: "true" }) }, range.label) },
+      loaded(failed, (runs) => (runs.length > 0 ? causes(runs) : allClear(`${noRun} has failed.`)))),
+    h(Panel, { title: isOwnOnly ? "Your warnings by code" : "Warnings by code", aside: period }, loaded(warned, ({ warnings }) => (warnings.length === 0
+      ? allClear(`${noRun} has a warning.`)
       : h("ul", { class: "list" }, warnings.map((one) => h("li", { key: one.code },
         h("div", { class: "row spread" }, h("a", { href: runsLink({ warning: one.code }) }, code(one.code)),
           badge(one.more ? `over ${plural(one.runs, "Run")}` : plural(one.runs, "Run"), "warn")),
@@ -41,7 +46,6 @@ export function Problems({ filter, range: id }) {
 
 /** @param {RunRow[]} failed */
 function causes(failed) {
-  if (failed.length === 0) return allClear("No Run has failed.");
   const groups = [...Map.groupBy(failed, causeOf)].toSorted(([, a], [, b]) => b.length - a.length);
   return [
     groups.slice(0, maxGroups).map(([key, runs]) => h("details", { class: "tool cause", key },

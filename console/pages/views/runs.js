@@ -1,4 +1,5 @@
 // The table of Runs. Its search, filters and page are URL parameters.
+import { ownOnlyNote } from "../admin/shared.js";
 import { listRuns, listSpecs } from "../api.js";
 import { cost, none, number, ranges, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
@@ -18,7 +19,7 @@ const failures = "failed or refused";
 const statuses = ["running", "suspended", "cancelling", "completed", "failed", "aborted", "abandoned"];
 
 /** @param {ViewProps} props */
-export function Runs({ params }) {
+export function Runs({ caller, params }) {
   const { range, tenant, before, q, status, failed, spec, kind, feedback, ...others } = params;
   const specs = useQuery(listSpecs, []).data ?? [];
   const runs = useQuery((signal) => {
@@ -29,7 +30,7 @@ export function Runs({ params }) {
   const filtered = Object.keys(params).some((name) => name !== "tenant" && name !== "before");
   /** @type {(label: string, name: string, all: string, options: string[][]) => Children} */
   const filter = (label, name, all, options) => select(label, params[name], [["", all], ...options], (value) => setParams({ [name]: value }));
-  return h(Page, { title: "Runs" },
+  return h(Page, { title: "Runs", subtitle: ownOnlyNote(caller, "Runs") },
     h("div", { class: "row toolbar crowded" },
       h(Search, { label: "Search text or ID", value: q }),
       select("Status", failed ? failures : status, [["", "Any status"], [failures], ...statuses.map((name) => [name])],

@@ -1,11 +1,12 @@
 // The schedules that the signed-in user may read, or those of the user whom a delegate names.
-import { listSpecs, path, query, request } from "../api.js";
-import { none } from "../format.js";
-import { refresh, useQuery } from "../hooks.js";
-import { h } from "../lib/preact.js";
+import { useEditableList } from "../admin/shared.js";
+import { actingFor, listSpecs, path, query, request, statusOf } from "../api.js";
+import { none, scopeName } from "../format.js";
+import { newIdempotencyKey, refresh, useIdempotency, useQuery } from "../hooks.js";
+import { h, useRef } from "../lib/preact.js";
 import { runLink, setParams } from "../router.js";
 import { Button, DialogButton, Form, confirmButton, field, notify } from "../ui/controls.js";
-import { Page, empty, loaded, noSpecs, pager, table } from "../ui/layout.js";
+import { Page, empty, loaded, noSpecs, notice, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { block, code, plain, text, time, zonedTime } from "../ui/text.js";
@@ -25,26 +26,33 @@ const outcome = ({ run_id: id, status }) => (id && status !== "starting" ? h("a"
 export function Schedules({ caller, params: { user, tenant, before } }) {
   const isDelegate = caller.roles.includes("delegate");
   const actsFor = isDelegate ? user : undefined;
-  /** @type {Record<string, string>} */
-  const headers = actsFor ? { [caller.principal_header ?? ""]: actsFor } : {};
-  const list = useQuery(async (signal) => {
-    /** @type {{schedules: Schedule[], next?: string}} */
-    const page = await (await request("GET", "/schedules" + query({ tenant, after: before }), { headers, signal })).json();
-    return page;
+  const headers = actingFor(actsFor);
+  const ownScope = { tenant: caller.scope.tenant, principal: actsFor || caller.scope.principal };
+  const listed = tenant || (caller.roles.includes("operator") && !actsFor ? "*" : undefined);
+  const list = useEditableList(async (signal) => {
+    /** @type {(owner?: string) => Promise<{schedules: Schedule[], next?: string, isOwnTenantOnly?: boolean}>} */
+    const load = async (owner) => (await request("GET", "/schedules" + query({ tenant: owner, after: before }), { headers, signal })).json();
+    try {
+      return await load(listed);
+    } catch (error) {
+      if (listed !== "*" || statusOf(error) !== 400) throw error;
+      return { ...await load(), isOwnTenantOnly: true }; // a custom store lists one tenant at a time
+    }
   }, [actsFor, tenant, before], pollMS);
 
   /** @param {Schedule} schedule */
   function actions(schedule) {
     const route = path`/schedules/${schedule.id}`;
-    const owns = schedule.scope.tenant === caller.scope.tenant && schedule.scope.principal === (actsFor || caller.scope.principal);
+    const owns = schedule.scope.tenant === ownScope.tenant && schedule.scope.principal === ownScope.principal;
     const mayStop = owns || caller.roles.includes("admin");
     /** @param {string} label @param {string} verb */
     const button = (label, verb) => h(Button, {
-      key: verb, class: "small", "aria-label": `${label} ${schedule.id}`, action: () => request("POST", `${route}/${verb}`, { headers }).then(refresh),
+      key: verb, class: "small", "aria-label": `${label} ${schedule.id}`, singleClick: true,
+      action: () => request("POST", `${route}/${verb}`, { headers }).then(refresh),
     }, label);
     return [
       h(DialogButton, { title: `History of ${schedule.id}`, class: "small", content: () => history(schedule) }, "History"),
-      owns && button("Run now", "run"),
+      owns && h(RunNow, { key: "run", id: schedule.id, headers }),
       mayStop && schedule.status === "active" && button("Pause", "pause"),
       owns && schedule.status === "paused" && button("Resume", "resume"),
       owns && schedule.status === "active" && schedule.expires_at && button("Renew", "resume"),
@@ -53,13 +61,19 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
     ];
   }
 
-  const create = h(DialogButton, { title: "New schedule", class: "primary", content: (close) => h(Editor, { headers, close }) }, "New schedule");
+  /** @param {() => void} close */
+  const newEditor = (close) => h("div", { class: "stack" },
+    h("p", null, "This schedule is for the tenant ", h("strong", null, text(ownScope.tenant)), ". Its Runs start as ", text(scopeName(ownScope)), "."),
+    tenant && tenant !== ownScope.tenant && notice("It will not be a schedule of ", text(tenant), ". To create one, sign in as a user of that tenant."),
+    h(Editor, { headers, close }));
+  const create = h(DialogButton, { title: "New schedule", class: "primary", content: newEditor }, "New schedule");
   return h(Page, { title: "Schedules", subtitle: "Runs that start at set times.", actions: create },
     isDelegate && h(Form, { label: "Show", submit: async (values) => setParams({ user: values.user.trim() }) },
       field("User", h("input", { name: "user", autocomplete: "off", defaultValue: user }))),
+    list.data?.isOwnTenantOnly && notice("Only the schedules of ", text(ownScope.tenant), " are shown, because this store lists one tenant at a time."),
     loaded(list, ({ schedules, next }) => [schedules.length === 0 ? empty("There are no schedules.") : table("Schedules", schedules, ({ id }) => id, [
       ["Spec", ({ spec, input }) => [text(spec), h("p", { class: "muted" }, text(input.slice(0, 80)))], "main"],
-      ["Owner", ({ scope }) => person(scope, "bare")],
+      ["Owner", ({ scope }) => person(scope, listed === "*" ? undefined : "bare")],
       ["When", ({ cron, at = "", time_zone: zone }) => (cron ? [code(cron), " ", text(zone)] : zonedTime(at, zone))],
       ["Status", ({ status, paused_reason: reason, expires_at: expiry }) => [
         badge(status, status === "paused" ? "warn" : "neutral"),
@@ -69,6 +83,26 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
       ["Latest", ({ recent }) => (recent.length > 0 ? outcome(recent[0]) : none)],
       ["Actions", actions, "actions"],
     ]), pager(before, next)]));
+}
+
+// How long after a Run has started another click on "Run now" still means that Run.
+const repeatMS = 3000;
+
+/**
+ * Starts a schedule's Run. A second click, or a retry after a lost response, has the same idempotency key.
+ * @param {{id: string, headers: Record<string, string>}} props
+ */
+function RunNow({ id, headers }) {
+  const last = useRef({ key: newIdempotencyKey(), expiresAt: Infinity });
+  async function action() {
+    if (performance.now() >= last.current.expiresAt) last.current = { key: newIdempotencyKey(), expiresAt: Infinity };
+    const isRepeat = last.current.expiresAt !== Infinity;
+    await request("POST", path`/schedules/${id}/run`, { headers: { ...headers, "Idempotency-Key": last.current.key } });
+    if (!isRepeat) last.current.expiresAt = performance.now() + repeatMS;
+    notify(isRepeat ? "The Run has already started." : "Started a Run.");
+    refresh();
+  }
+  return h(Button, { class: "small", "aria-label": `Run now ${id}`, action }, "Run now");
 }
 
 /** @param {Schedule} schedule */
@@ -93,11 +127,13 @@ const line = (name, defaultValue) => h("input", { name, autocomplete: "off", def
  */
 function Editor({ schedule, headers, close }) {
   const specs = useQuery(listSpecs, []);
+  const onlyOnce = useIdempotency();
   return loaded(specs, (published) => (published.length === 0 ? noSpecs() : h(Form, {
     label: "Save",
     async submit(values) {
       const body = { ...values, metadata: schedule?.metadata };
-      await request(schedule ? "PUT" : "POST", schedule ? path`/schedules/${schedule.id}` : "/schedules", { body, headers });
+      if (schedule) await request("PUT", path`/schedules/${schedule.id}`, { body, headers });
+      else await request("POST", "/schedules", { body, headers: { ...headers, ...onlyOnce(body) } });
       notify("Saved the schedule.");
       close();
       refresh();

@@ -1,4 +1,5 @@
 // The servers of the published Specs, their failing connections, and the caller's connection to each.
+import { seesOthers } from "../admin/shared.js";
 import { get, listConnections, listSpecs, path, post, query } from "../api.js";
 import { authorize } from "../consent.js";
 import { plural } from "../format.js";
@@ -6,10 +7,9 @@ import { refresh, useAction, useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { agentLink, link } from "../router.js";
 import { isOwn } from "../run/held.js";
-import { notify } from "../ui/controls.js";
+import { confirmButton, notify } from "../ui/controls.js";
 import { Page, Panel, errorBox, loaded, noSpecs } from "../ui/layout.js";
-import { person } from "../ui/person.js";
-import { badge, connectionBadge, failingServers, isFailing, problemOf } from "../ui/status.js";
+import { badge, connectionBadge, failingFor, failingServers, isFailing, lastTried, latestFirst, problemOf } from "../ui/status.js";
 import { RelativeTime, code, facts, text } from "../ui/text.js";
 
 /**
@@ -28,7 +28,7 @@ export function useServers(caller, tenant) {
   function row(spec, server) {
     const own = connections.data?.filter((one) => one.server_id === server.server_id && isOwn(one, caller));
     const stored = grants.data?.grants.find((one) => server.person && one.server_id === server.server_id && isOwn(one, caller));
-    const connection = own?.find(({ state }) => state === "ready") ?? own?.at(-1);
+    const connection = own?.toSorted(latestFirst)[0]; // one with a replaced credential stays listed for some minutes
     return h(ServerRow, { key: server.name, spec: spec.name, server, connection, stored, failing: failing.get(server.server_id) });
   }
   /** @param {Spec} spec */
@@ -41,7 +41,8 @@ export function useServers(caller, tenant) {
 export function Servers({ caller, params: { tenant } }) {
   const specs = useQuery(listSpecs, []);
   const { list, failing, error } = useServers(caller, tenant);
-  return h(Page, { title: "Servers", subtitle: "The MCP servers of each agent, who they are failing for, and your own connection to them." },
+  const subtitle = `The MCP servers of each agent, ${seesOthers(caller) ? "who they are failing for, " : ""}and your own connection to them.`;
+  return h(Page, { title: "Servers", subtitle },
     errorBox(error),
     loaded(specs, (all) => [
       unlistedFailures([...failing].filter(([id]) => !all.some(({ servers }) => servers.some((server) => server.server_id === id)))),
@@ -51,11 +52,11 @@ export function Servers({ caller, params: { tenant } }) {
 }
 
 /** @param {Connection[]} failing The failing connections to one server. */
-function failure([first, ...others]) {
+function failure(failing) {
+  const [latest] = failing;
   return h("p", { class: "problem" },
-    h("a", { href: link("/supervision", { q: first.url, health: "failing" }) },
-      "Failing for ", person(first.scope), others.length > 0 && ` and ${plural(others.length, "other connection")}`),
-    problemOf(first) && [": ", text(problemOf(first))]);
+    h("a", { href: link("/supervision", { q: latest.url, health: "failing" }) }, failingFor(failing)),
+    latest.checked_at && [", ", lastTried(latest)], problemOf(latest) && [": ", text(problemOf(latest))]);
 }
 
 /**
@@ -72,6 +73,8 @@ function unlistedFailures(servers) {
 function ServerRow({ spec, server, connection, stored, failing }) {
   const { busy, error, run } = useAction();
   const [result, setResult] = useState("");
+  // A test can fail before it reaches a connection, as when the secret is missing. The connection then keeps a status that is out of date.
+  const [outdated, setOutdated] = useState(/** @type {Connection | undefined} */ (undefined));
   const grant = connection?.grant ?? (stored && { ...stored, state: "valid" });
   /** @type {(label: string, action: () => Promise<string>, style?: string) => Children} */
   const button = (label, action, style) => h("button", {
@@ -80,6 +83,7 @@ function ServerRow({ spec, server, connection, stored, failing }) {
   async function test() {
     /** @type {Probe} */
     const probe = await post(path`/specs/${spec}/servers/${server.name}/probe`);
+    setOutdated(probe.error ? connection : undefined);
     if (probe.error) throw new Error(probe.error.message);
     const warnings = (probe.warnings ?? []).map((warning) => ` Warning: ${warning}.`);
     return `The server is reachable and has ${plural(probe.tool_count, "tool")}.${warnings.join("")}`;
@@ -92,25 +96,27 @@ function ServerRow({ spec, server, connection, stored, failing }) {
   async function disconnect() {
     await post(connection?.grant ? path`/connections/${connection.id}/disconnect` : path`/grants/${stored?.id ?? ""}/disconnect`);
     notify(`${server.name} is disconnected, and its authorization is deleted.`);
-    return "";
+    setResult("");
   }
   const consent = async () => ((await authorize(spec, server.name)) ? "" : "The server is already authorized.");
   const failsForCaller = connection && isFailing(connection);
-  const problem = !error && !(failing && failsForCaller) && problemOf(connection);
-  const own = connection ? connectionBadge(connection) : badge("not connected yet");
+  const problem = !error && (failsForCaller ? !failing && problemOf(connection) : connection?.grant?.why);
+  const testFailed = outdated !== undefined && outdated.checked_at === connection?.checked_at;
+  const own = connection ? connectionBadge({ ...connection, failing: connection.failing || testFailed }) : badge("not connected yet");
   return h("li", null,
     h("div", { class: "row spread" },
       h("div", null,
         h("div", { class: "row" }, h("h3", null, text(server.name)),
-          failing && !failsForCaller ? [badge("failing", "bad"), h("span", { class: "muted" }, "Your connection:"), own] : own),
+          failing && !failsForCaller && !testFailed ? [badge("failing", "bad"), h("span", { class: "muted" }, "Your connection:"), own] : own),
         facts(code(server.url), connection?.revision && `MCP ${connection.revision}`, connection?.tools && plural(connection.tools, "tool"),
           server.person && !grant && "requires user authorization"),
         grant?.state === "valid" && facts("authorized", grant.issuer && text(grant.issuer), grant.scopes.length && text(grant.scopes.join(" ")),
           grant.valid_until && Date.parse(grant.valid_until) > Date.now() && ["token expires ", h(RelativeTime, { at: grant.valid_until })])),
       h("div", { class: "row" },
         server.person && grant?.state !== "valid" && button("Authorize", consent, "primary"), button("Test", test),
-        connection?.state === "ready" && button("Refresh", refreshTools), grant && button("Disconnect", disconnect))),
+        connection?.state === "ready" && button("Refresh", refreshTools),
+        grant && confirmButton("Disconnect", server.name, "This deletes your authorization, and interrupts your calls in flight to this server.", disconnect))),
     failing && failure(failing),
     problem && h("p", { class: "problem" }, text(problem)),
-    h("div", { role: "status" }, busy ? "Connecting…" : errorBox(error) ?? (result && text(result))));
+    h("div", { role: "status" }, busy ? "Connecting…" : errorBox(error) ?? (result && !failsForCaller && text(result))));
 }

@@ -1,4 +1,5 @@
 // The live tree of nodes, tenants and connections.
+import { ownOnlyNote } from "../admin/shared.js";
 import { listConnections, path, post } from "../api.js";
 import { duration, none, number, plural, scopeName, sum } from "../format.js";
 import { refresh, useQuery } from "../hooks.js";
@@ -17,7 +18,8 @@ export function Supervision({ caller, params: { tenant, q = "", health } }) {
   const connections = useQuery((signal) => listConnections({ tenant }, signal), [tenant], 3000);
   /** @param {Connection} one */
   const matches = (one) => (!health || isFailing(one)) && searchText(one).includes(q.trim().toLowerCase());
-  return h(Page, { title: "Supervision", subtitle: "Pooled connections by node and tenant, updated every 3 seconds." },
+  const subtitle = ownOnlyNote(caller, "connections") || "Pooled connections by node and tenant, updated every 3 seconds.";
+  return h(Page, { title: "Supervision", subtitle },
     h("div", { class: "row toolbar" }, h(Search, { label: "Filter by server, user or node", value: q }),
       select("Health", health, [["", "Any state"], ["failing", "Failing only"]], (value) => setParams({ health: value }))),
     loaded(connections, (all) => {
@@ -82,5 +84,5 @@ function leaf(one, caller) {
       canManage && scope.principal && confirmButton("Reconnect", subject,
         "This closes the connection and interrupts its calls in flight. The next call opens a new one.",
         () => post(path`/connections/${one.id}/reconnect`))),
-    problem && h("p", { class: "problem" }, text(problem)));
+    problem && (isFailing(one) || grant?.why ? h("p", { class: "problem" }, text(problem)) : h("p", { class: "muted" }, "Earlier error: ", text(problem))));
 }
