@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/psych-systems/psych-go/journal/group"
@@ -12,12 +11,13 @@ import (
 
 // requireAbsentNotes aborts its transaction if one of the given notes exists. Plain SQL cannot raise an error, so it takes
 // the square root of a negative number. That depends on the row, because the planner would evaluate a constant.
-const requireAbsentNotes = `SELECT (SELECT sqrt(-length(notes.name)::float8) FROM psych_journal.notes
-		WHERE notes.tenant = absent.tenant AND notes.principal = absent.principal AND notes.name = absent.name AND expires_at > $4)
-	FROM unnest((SELECT $1::text[]), (SELECT $2::text[]), (SELECT $3::text[])) AS absent (tenant, principal, name)`
+const requireAbsentNotes = `SELECT FROM unnest((SELECT $1::text[]), (SELECT $2::text[]), (SELECT $3::text[])) AS absent (tenant, principal, name)
+	WHERE (SELECT sqrt(-length(notes.name)::float8) FROM psych_journal.notes
+		WHERE notes.tenant = absent.tenant AND notes.principal = absent.principal AND notes.name = absent.name
+			AND expires_at > (SELECT $4::bigint)) > 0`
 
-// queueAbsentNotes adds requireAbsentNotes to a commit, if one of its appends needs that.
-func queueAbsentNotes(batch *pgx.Batch, appends []*group.Append) {
+// checkAbsentNotes adds requireAbsentNotes to a commit, if one of its appends needs that.
+func checkAbsentNotes(commit *statements, appends []*group.Append) {
 	var tenants, principals, names []string
 	for _, pending := range appends {
 		for _, note := range pending.AbsentNotes {
@@ -27,7 +27,7 @@ func queueAbsentNotes(batch *pgx.Batch, appends []*group.Append) {
 		}
 	}
 	if len(names) > 0 {
-		batch.Queue(requireAbsentNotes, tenants, principals, names, time.Now().UnixNano())
+		commit.add(requireAbsentNotes, tenants, principals, names, time.Now().UnixNano())
 	}
 }
 

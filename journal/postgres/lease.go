@@ -25,7 +25,11 @@ const (
 	// deleteLease skips a locked row, which its owner may be renewing.
 	deleteLease = `DELETE FROM psych_journal.owners WHERE owner = (SELECT owner FROM psych_journal.owners
 		WHERE owner = $1 AND CASE WHEN isfinite(until) THEN ` + untilMicros + ` = $2 END FOR UPDATE SKIP LOCKED)`
+	deleteOldLeases = `DELETE FROM psych_journal.owners WHERE until < clock_timestamp() - interval '1 hour' AND owner <> $1`
 )
+
+// renewalsPerCleanup is the number of renewals that share one deleteOldLeases.
+const renewalsPerCleanup = 60
 
 // Renew implements [journal.Store]. It uses reserved connections, so blocked reads and
 // appends do not delay it. While the runs table is locked, it renews the lease and leaves
@@ -38,7 +42,9 @@ func (s *Store) Renew(ctx context.Context, owner string, lease time.Duration) (c
 			return err // the process executes no Runs
 		}
 		batch := s.leases.Batch()
-		batch.Queue(`DELETE FROM psych_journal.owners WHERE until < clock_timestamp() - interval '1 hour' AND owner <> $1`, owner)
+		if s.renewals.Add(1)%renewalsPerCleanup == 1 {
+			batch.Queue(deleteOldLeases, owner)
+		}
 		batch.Queue(renewLease, owner, lease.Microseconds())
 		var leases []sqljournal.Lease
 		batch.Queue(selectLeases).Query(func(rows pgx.Rows) (err error) {

@@ -3,7 +3,6 @@ package postgres
 import (
 	"errors"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -11,8 +10,8 @@ import (
 	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
-// queueReferences records which documents the new records and documents need.
-func (r *rows) queueReferences(batch *pgx.Batch) {
+// insertReferences records which documents the new records and documents need.
+func (r *rows) insertReferences(commit *statements) {
 	var runs, roots, sources, targets []string
 	supplied := map[string]bool{}
 	for _, row := range r.records {
@@ -43,14 +42,13 @@ func (r *rows) queueReferences(batch *pgx.Batch) {
 		}
 	}
 	if len(runs) > 0 {
-		// The subqueries hide the length of the arrays. The server would otherwise plan the statement each time.
-		batch.Queue(`INSERT INTO psych_journal.run_documents
+		commit.add(`INSERT INTO psych_journal.run_documents
 			SELECT (SELECT id FROM psych_journal.runs WHERE run_id = added.run_id COLLATE "C"), digest
 			FROM unnest((SELECT $1::text[]), (SELECT $2::text[])) AS added (run_id, digest) ON CONFLICT DO NOTHING`, runs, roots)
 	}
 	if len(sources) > 0 {
-		batch.Queue(`INSERT INTO psych_journal.document_links SELECT source, target
-			FROM unnest($1::text[], $2::text[], $3::boolean[]) AS added (source, target, required)
+		commit.add(`INSERT INTO psych_journal.document_links SELECT source, target
+			FROM unnest((SELECT $1::text[]), (SELECT $2::text[]), (SELECT $3::boolean[])) AS added (source, target, required)
 			WHERE required OR (SELECT true FROM psych_journal.documents WHERE digest = target COLLATE "C") ON CONFLICT DO NOTHING`,
 			sources, targets, required)
 	}

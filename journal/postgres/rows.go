@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -20,7 +19,12 @@ type rows struct {
 	compressor  *journalformat.Compressor
 	known       map[documentKey]struct{}
 	// offers is the writer's cache of that name, which is cleared if the commit fails.
-	offers    map[string]string
+	offers map[string]string
+	// server is the ID of the only server on which the commit may succeed.
+	server int64
+	// checksNotes means that the commit fails if one of the appends' AbsentNotes exists.
+	checksNotes bool
+
 	first     []*group.Append
 	documents []journal.Document
 	digests   []string
@@ -83,24 +87,35 @@ func (r *rows) addDocuments(record journal.Stored) {
 	}
 }
 
-// batch queues the whole transaction, so that it takes one round trip.
-func (r *rows) batch(batch *pgx.Batch) {
+// queue adds the whole transaction to a batch, so that it takes one round trip. Most commits are a single statement.
+func (r *rows) queue(batch *pgx.Batch, derived sqljournal.Derived) {
 	slices.SortStableFunc(r.records, func(a, b *group.Append) int { return cmp.Compare(a.RunID, b.RunID) })
+	// The later statements look up the new Runs and documents, so a statement of their own adds those.
+	var referenced statements
 	if len(r.first) > 0 {
-		r.queueRuns(batch)
+		r.insertRuns(&referenced)
 	}
 	if len(r.documents) > 0 {
-		r.queueDocuments(batch)
+		r.insertDocuments(&referenced)
 	}
-	r.queueRecords(batch)
-	r.queueReferences(batch)
-	r.queueTotals(batch)
-	if len(r.standings) > 0 {
-		batch.Queue(setStandings, standingArguments(slices.Collect(maps.Values(r.standings)))...)
+	referenced.queue(batch)
+
+	var commit statements
+	r.insertRecords(&commit)
+	r.insertReferences(&commit)
+	r.updateRuns(&commit)
+	commit = append(commit, derived.Independent...)
+	if r.checksNotes {
+		checkAbsentNotes(&commit, r.records)
+	}
+	commit.queue(batch)
+
+	for _, statement := range derived.Sequential {
+		batch.Queue(statement.SQL, statement.Args...)
 	}
 }
 
-func (r *rows) queueRuns(batch *pgx.Batch) {
+func (r *rows) insertRuns(commit *statements) {
 	slices.SortFunc(r.first, func(a, b *group.Append) int { return cmp.Compare(a.RunID, b.RunID) })
 	n := len(r.first)
 	tenants := make([]string, n)
@@ -131,10 +146,10 @@ func (r *rows) queueRuns(batch *pgx.Batch) {
 	for _, column := range derived {
 		arguments = append(arguments, column)
 	}
-	batch.Queue(addRuns, arguments...)
+	commit.add(addRuns, arguments...)
 }
 
-func (r *rows) queueDocuments(batch *pgx.Batch) {
+func (r *rows) insertDocuments(commit *statements) {
 	slices.SortFunc(r.documents, func(a, b journal.Document) int { return cmp.Compare(a.Digest, b.Digest) })
 	r.documents = slices.CompactFunc(r.documents, func(a, b journal.Document) bool { return a.Digest == b.Digest })
 	bodies := make([][]byte, len(r.documents))
@@ -142,10 +157,10 @@ func (r *rows) queueDocuments(batch *pgx.Batch) {
 		r.digests = append(r.digests, document.Digest)
 		bodies[i] = document.Body
 	}
-	batch.Queue(addDocuments, r.digests, bodies)
+	commit.add(addDocuments, r.digests, bodies)
 }
 
-func (r *rows) queueRecords(batch *pgx.Batch) {
+func (r *rows) insertRecords(commit *statements) {
 	n := 0
 	for _, row := range r.records {
 		n += len(row.Records)
@@ -177,12 +192,13 @@ func (r *rows) queueRecords(batch *pgx.Batch) {
 			bodies = append(bodies, body)
 		}
 	}
-	batch.Queue(addRecords, ids, seqs, ats, types, bodies, continues)
+	commit.add(addRecords, ids, seqs, ats, types, bodies, continues, r.server)
 }
 
 const (
 	standingColumns = `format, run_id, status, reason, owner, executor, suspended_until, waits_for, retry_at, changed_at`
-	standingArrays  = `$1::integer[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::bigint[], $8::text[], $9::bigint[], $10::bigint[]`
+	standingArrays  = `(SELECT $1::integer[]), (SELECT $2::text[]), (SELECT $3::text[]), (SELECT $4::text[]), (SELECT $5::text[]),
+		(SELECT $6::text[]), (SELECT $7::bigint[]), (SELECT $8::text[]), (SELECT $9::bigint[]), (SELECT $10::bigint[])`
 )
 
 // standingArguments returns the values of standingArrays.

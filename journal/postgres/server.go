@@ -13,9 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/journal/group"
 )
 
-// requireServer aborts its transaction on any other server. Plain SQL cannot raise an error, so it divides by zero.
-const requireServer = `SELECT 1 / (` + pgprimary.ServerID + ` = $1)::integer`
-
 // ServerID returns a nonzero number that changes when the database server restarts or is replaced. A runtime then checks
 // that the records it has written still exist. ServerID fails on a standby, which may still receive them.
 func (s *Store) ServerID(ctx context.Context) (id int64, err error) {
@@ -45,7 +42,7 @@ func (w *writer) isForOtherServer(pending *group.Append) bool {
 	return pending.Server != 0 && pending.Server != w.server
 }
 
-// isOtherServer reports whether err comes from requireServer.
+// isOtherServer reports whether addRecords has failed because it ran on another server.
 func isOtherServer(err error) bool {
 	const divisionByZero = "22012"
 	response, ok := errors.AsType[*pgconn.PgError](err)

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
@@ -22,6 +23,7 @@ type Store struct {
 	repeats  *repeats
 	backfill *sqljournal.Backfill
 	watch    *sqljournal.LeaseWatch
+	renewals *atomic.Int64
 	open     *openness
 }
 
@@ -54,7 +56,7 @@ func open(ctx context.Context, url string, oldest int) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	store := &Store{pools: pools{database: database}, watch: &sqljournal.LeaseWatch{}}
+	store := &Store{pools: pools{database: database}, watch: &sqljournal.LeaseWatch{}, renewals: &atomic.Int64{}}
 	if err := store.reserve(ctx); err != nil {
 		return nil, err
 	}

@@ -1,26 +1,28 @@
 package postgres
 
-import (
-	"github.com/jackc/pgx/v5"
+import "github.com/psych-systems/psych-go/internal/storage/runindex"
 
-	"github.com/psych-systems/psych-go/internal/storage/runindex"
+const (
+	totalColumns = `tokens, cost, outcome, call_error, run_error`
+	setTotals    = `tokens = runs.tokens + changed.tokens, cost = runs.cost + changed.cost, run_error = changed.run_error,
+		outcome = CASE changed.outcome WHEN '' THEN runs.outcome ELSE changed.outcome END,
+		call_error = CASE changed.outcome WHEN '' THEN runs.call_error ELSE changed.call_error END`
+
+	// addTotals adds to the totals of Runs. It changes no indexed column, so PostgreSQL can update the rows
+	// without index writes.
+	addTotals = `UPDATE psych_journal.runs SET ` + setTotals + `
+		FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[]), (SELECT $3::float8[]), (SELECT $4::text[]), (SELECT $5::text[]),
+			(SELECT $6::text[])) AS changed (run_id, ` + totalColumns + `)
+		WHERE runs.run_id = changed.run_id COLLATE "C" AND (kind = 'gateway' OR changed.tokens <> 0 OR changed.cost <> 0 OR changed.run_error <> '')`
 )
 
-// addTotals adds to the totals of Runs. It changes no indexed column, so PostgreSQL can update the rows
-// without index writes.
-const addTotals = `UPDATE psych_journal.runs SET tokens = runs.tokens + added.tokens, cost = runs.cost + added.cost, run_error = added.run_error,
-		outcome = CASE added.outcome WHEN '' THEN runs.outcome ELSE added.outcome END,
-		call_error = CASE added.outcome WHEN '' THEN runs.call_error ELSE added.call_error END
-	FROM unnest($1::text[], $2::bigint[], $3::float8[], $4::text[], $5::text[], $6::text[])
-		AS added (run_id, tokens, cost, outcome, call_error, run_error)
-	WHERE runs.run_id = added.run_id COLLATE "C" AND (kind = 'gateway' OR added.tokens <> 0 OR added.cost <> 0 OR added.run_error <> '')`
-
-// queueTotals adds the update of the Runs' totals to the batch. It requires r.records to be sorted by Run.
-func (r *rows) queueTotals(batch *pgx.Batch) {
+// updateRuns adds the updates of the Runs' totals and scheduling states to a commit. It updates each Run at most once. It
+// requires r.records to be sorted by Run.
+func (r *rows) updateRuns(commit *statements) {
 	var (
-		ids, outcomes, callErrors, runErrors []string
-		tokens                               []int64
-		costs                                []float64
+		ids                        []string
+		standings                  []standing
+		onlyTotals, standingTotals totalArrays
 	)
 	for i := 0; i < len(r.records); {
 		var totals runindex.Totals
@@ -33,16 +35,37 @@ func (r *rows) queueTotals(batch *pgx.Batch) {
 			totals.Outcome = ""
 			totals.CallError = ""
 		}
-		if totals != (runindex.Totals{}) {
+		if changed, found := r.standings[id]; found {
+			standings = append(standings, changed)
+			standingTotals.add(totals)
+		} else if totals != (runindex.Totals{}) {
 			ids = append(ids, id)
-			tokens = append(tokens, totals.Tokens)
-			costs = append(costs, totals.Cost)
-			outcomes = append(outcomes, totals.Outcome)
-			callErrors = append(callErrors, totals.CallError)
-			runErrors = append(runErrors, totals.RunError)
+			onlyTotals.add(totals)
 		}
 	}
 	if len(ids) > 0 {
-		batch.Queue(addTotals, ids, tokens, costs, outcomes, callErrors, runErrors)
+		commit.add(addTotals, append([]any{ids}, onlyTotals.arguments()...)...)
 	}
+	if len(standings) > 0 {
+		commit.add(setStandings, append(standingArguments(standings), standingTotals.arguments()...)...)
+	}
+}
+
+// totalArrays holds the values of totalColumns for several Runs.
+type totalArrays struct {
+	tokens                          []int64
+	costs                           []float64
+	outcomes, callErrors, runErrors []string
+}
+
+func (a *totalArrays) add(totals runindex.Totals) {
+	a.tokens = append(a.tokens, totals.Tokens)
+	a.costs = append(a.costs, totals.Cost)
+	a.outcomes = append(a.outcomes, totals.Outcome)
+	a.callErrors = append(a.callErrors, totals.CallError)
+	a.runErrors = append(a.runErrors, totals.RunError)
+}
+
+func (a *totalArrays) arguments() []any {
+	return []any{a.tokens, a.costs, a.outcomes, a.callErrors, a.runErrors}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/group"
@@ -27,28 +28,33 @@ const (
 )
 
 // The statements of a commit, in execution order. All processes take their locks in this order, and sorted by
-// name within a statement, to avoid deadlocks.
+// name within a statement, to avoid deadlocks. [rows.queue] combines them.
 const (
 	addRuns = `INSERT INTO psych_journal.runs (expires_at, ` + standingColumns + `, tenant, principal, spec, version, started_at,
 			` + sqljournal.StartColumns + `)
-		SELECT 0, * FROM unnest(` + standingArrays + `, $11::text[], $12::text[], $13::text[], $14::text[], $15::bigint[],
-			$16::text[], $17::text[], $18::text[], $19::text[], $20::text[], $21::text[])
+		SELECT 0, * FROM unnest(` + standingArrays + `, (SELECT $11::text[]), (SELECT $12::text[]), (SELECT $13::text[]),
+			(SELECT $14::text[]), (SELECT $15::bigint[]), (SELECT $16::text[]), (SELECT $17::text[]), (SELECT $18::text[]),
+			(SELECT $19::text[]), (SELECT $20::text[]), (SELECT $21::text[]))
 		ON CONFLICT (run_id) DO NOTHING`
-	addDocuments = `INSERT INTO psych_journal.documents (digest, body) SELECT * FROM unnest($1::text[], $2::bytea[]) ON CONFLICT (digest) DO NOTHING`
+	addDocuments = `INSERT INTO psych_journal.documents (digest, body) SELECT * FROM unnest((SELECT $1::text[]), (SELECT $2::bytea[]))
+		ON CONFLICT (digest) DO NOTHING`
 	// If the Run was deleted, the subquery yields NULL and the insert fails. It also fails if the Run's ID has
 	// since been reused and the new log is shorter than the one that the writer is appending to.
-	// The subqueries hide the length of the arrays. The server would otherwise plan each small commit again.
+	// On any other server than the one with the ID $7, it divides by zero, because plain SQL cannot raise an error.
 	addRecords = `INSERT INTO psych_journal.records (run, seq, at, type, body, tracked)
 		SELECT (SELECT id FROM psych_journal.runs WHERE run_id = added.run_id COLLATE "C"
 			AND (NOT continues OR (SELECT TRUE FROM psych_journal.records WHERE run = runs.id AND seq = added.seq - 1))
 			FOR KEY SHARE), seq, at, type, body, ` + sqljournal.Tracked + `
 		FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[]), (SELECT $3::bigint[]), (SELECT $4::text[]), (SELECT $5::bytea[]),
-			(SELECT $6::boolean[])) AS added (run_id, seq, at, type, body, continues)`
+			(SELECT $6::boolean[])) AS added (run_id, seq, at, type, body, continues)
+		WHERE 1 / (` + pgprimary.ServerID + ` = $7)::integer = 1`
+	// setStandings also adds to the totals of its Runs, which addTotals then omits.
 	setStandings = `UPDATE psych_journal.runs SET status = changed.status, reason = changed.reason, expires_at = 0,
 			suspended_until = changed.suspended_until, waits_for = changed.waits_for, retry_at = changed.retry_at,
 			owner = coalesce(changed.owner, runs.owner), executor = coalesce(changed.executor, runs.executor),
-			format = greatest(runs.format, changed.format), changed_at = changed.changed_at
-		FROM unnest(` + standingArrays + `) AS changed (` + standingColumns + `)
+			format = greatest(runs.format, changed.format), changed_at = changed.changed_at, ` + setTotals + `
+		FROM unnest(` + standingArrays + `, (SELECT $11::bigint[]), (SELECT $12::float8[]), (SELECT $13::text[]), (SELECT $14::text[]),
+			(SELECT $15::text[])) AS changed (` + standingColumns + `, ` + totalColumns + `)
 		WHERE runs.run_id = changed.run_id COLLATE "C"`
 )
 
@@ -259,23 +265,18 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 		compressor:  &w.compressor,
 		known:       w.documents,
 		offers:      w.offers,
+		server:      w.server,
+		checksNotes: !readsNotes,
 		standings:   map[string]standing{},
 	}
 	for _, i := range accepted {
 		rows.add(appends[i])
 	}
 	batch := w.database.Batch()
-	batch.Queue(requireServer, w.server)
 	if w.splitting {
 		batch.Queue(shortenLockTimeout)
 	}
-	rows.batch(batch)
-	for _, statement := range sqljournal.AppendStatements(w.features, rows.records, changes) {
-		batch.Queue(statement.SQL, statement.Args...)
-	}
-	if !readsNotes {
-		queueAbsentNotes(batch, rows.records)
-	}
+	rows.queue(batch, sqljournal.Derive(w.features, rows.records, changes))
 	if err := w.database.Pool().SendBatch(ctx, batch).Close(); err != nil {
 		for _, i := range accepted {
 			// Even if the server rejected this attempt, an earlier attempt may still have committed.

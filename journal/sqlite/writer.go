@@ -133,7 +133,8 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 				return err
 			}
 		}
-		return sqljournal.ExecAll(ctx, tx, sqljournal.AppendStatements(w.features, accepted, changes))
+		derived := sqljournal.Derive(w.features, accepted, changes)
+		return sqljournal.ExecAll(ctx, tx, slices.Concat(derived.Independent, derived.Sequential))
 	})
 	if err != nil {
 		w.clearCaches() // the caches describe rows that were rolled back

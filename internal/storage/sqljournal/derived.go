@@ -2,6 +2,7 @@ package sqljournal
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
@@ -28,30 +29,44 @@ func StartValues(started *journal.RunStarted) [6]string {
 	}
 }
 
-// indexStatements returns the statements that update the search tables and the file quota's table for a group of
-// appends. They must run after the appends' records have been written.
-func indexStatements(s *Store, appends []*group.Append) []Statement {
-	var statements []Statement
+// Derived holds the statements that update everything which is derived from a group of appends: the search tables, the
+// usage totals, the file quota's table, the webhook outbox and the files under /memory. They belong in the appends' own
+// transaction, after the rows in runs have been written.
+type Derived struct {
+	// Independent holds statements that need neither the new records nor each other's rows, and that change different
+	// tables. They may be combined with the statement that adds the records.
+	Independent []Statement
+	// Sequential holds the statements that must follow those and the records, one after another.
+	Sequential []Statement
+}
+
+// Derive returns the [Derived] statements of the accepted appends of a group. changes holds their changes to /memory, in the
+// order in which they were accepted.
+func Derive(s *Store, appends []*group.Append, changes []journal.MemoryChange) Derived {
+	var sequential []Statement
 	var rows detailRows
 	for _, pending := range appends {
 		var details runindex.Details
 		details.Add(pending.Records...)
-		rows.add(pending.RunID, details)
-		statements = append(statements, fileStatements(pending)...)
+		rows.addLabels(pending.RunID, details)
+		if details.Finished && s.schema >= 5 { // the migration to schema 5 queues every Run for addDetails
+			rows.endings = append(rows.endings, newEnding(pending.RunID, details.Answer, appends))
+		}
+		sequential = append(sequential, fileStatements(pending)...)
 		if pending.First == nil {
 			continue
 		}
 		rows.addStart(pending.RunID, pending.First)
 		if pending.First.Conversation == "" && runindex.Parent(pending.First) != "" {
-			statements = append(statements, Statement{
+			sequential = append(sequential, Statement{
 				`INSERT INTO psych_journal.unindexed_runs SELECT id FROM psych_journal.runs WHERE run_id = $1`, []any{pending.RunID},
 			})
 		}
 	}
-	if s.schema < 5 {
-		rows.endings = nil // the migration queues every Run for addDetails
+	return Derived{
+		Independent: append(rows.statements(s.db.Dialect()), addUsage(s, appends)...),
+		Sequential:  slices.Concat(sequential, addDeliveries(appends), memoryStatements(s.db.Dialect(), changes)),
 	}
-	return append(statements, rows.statements(s.db.Dialect())...)
 }
 
 // Roots returns the digests of a record's top-level documents: those that none of the record's other documents

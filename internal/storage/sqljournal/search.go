@@ -23,6 +23,9 @@ const (
 	// agree with [runindex.Failed].
 	isFailure = `(runs.status = 'failed' OR runs.kind = 'gateway' AND runs.outcome NOT IN ('', 'ok'))`
 
+	// probeUnindexed has no parameter for its limit, because PostgreSQL would then plan it for every chat message.
+	probeUnindexed = `SELECT run FROM psych_journal.unindexed_runs ORDER BY run LIMIT 1`
+
 	durationMS = `(runs.changed_at - runs.started_at) / 1000000`
 	// truncatedMS rounds the duration in the column ms down, to two significant digits below 100 seconds and to 10
 	// seconds above. For example, 1234 becomes 1200. Queries for percentiles group by it, and so return few rows.
@@ -92,7 +95,7 @@ func (s *Store) searchIfIndexed(ctx context.Context, filter journal.Filter) (fou
 	if err != nil {
 		return nil, false, err
 	}
-	probe := Query{Statement{selectUnindexed, []any{1}}, func(Row) error {
+	probe := Query{Statement{SQL: probeUnindexed}, func(Row) error {
 		complete = false
 		return nil
 	}}

@@ -2,13 +2,11 @@ package sqljournal
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
 )
 
 // Store implements the journal's optional interfaces, such as [journal.Searcher] and [journal.Deleter]. The SQLite and
@@ -30,6 +28,8 @@ type Store struct {
 	definitions definitionScan
 	// unmarked means that the file is known to have no [storeext.CopyMark].
 	unmarked atomic.Bool
+	// noteWrites counts the writes of notes; see putsPerSweep.
+	noteWrites atomic.Int64
 }
 
 // provider lets Store embed a Provider without exporting a field.
@@ -76,12 +76,4 @@ func DBOf(s *Store) DB { return s.db }
 type Statement struct {
 	SQL  string
 	Args []any
-}
-
-// AppendStatements returns the statements that update everything which is derived from a group of appends: the search
-// tables, the usage totals, the webhook outbox and the files under /memory. The caller must run them in the appends'
-// own transaction, after it has written the rows in runs and records. appends holds only the accepted appends, and
-// changes holds their changes to /memory, in the order in which they were accepted.
-func AppendStatements(s *Store, appends []*group.Append, changes []journal.MemoryChange) []Statement {
-	return slices.Concat(indexStatements(s, appends), addUsage(s, appends), addDeliveries(appends), memoryStatements(s.db.Dialect(), changes))
 }
