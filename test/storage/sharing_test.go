@@ -150,10 +150,12 @@ func TestPutNote_LeavesBacklogToSweep(t *testing.T) {
 		})
 		ctx, scope, name := t.Context(), messages.Scope{Tenant: "acme"}, fmt.Sprint("n", backlog)
 		check(notes.PutNote(ctx, scope, name, []byte("first"), time.Hour))
-		check(notes.PutNote(ctx, scope, name, []byte("second"), time.Hour))
-		expect(t, "notes after two writes", db.number(`SELECT count(*) FROM notes`), backlog-8)
+		for range 31 {
+			check(notes.PutNote(ctx, scope, name, []byte("later"), time.Hour))
+		}
+		expect(t, "notes after 32 writes", db.number(`SELECT count(*) FROM notes`), backlog-32*4)
 		expect(t, "first batch", must(notes.DeleteNotes(ctx, messages.Scope{}, 200)), int64(200))
-		expect(t, "second batch", must(notes.DeleteNotes(ctx, messages.Scope{}, backlog)), int64(backlog-209))
+		expect(t, "second batch", must(notes.DeleteNotes(ctx, messages.Scope{}, backlog)), int64(backlog-32*4-201))
 		expect(t, "value", string(must(notes.Note(ctx, scope, name))), "first")
 	})
 }

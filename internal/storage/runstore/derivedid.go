@@ -69,8 +69,13 @@ func UnusedKey(ctx context.Context, store journal.Store, tenant, key string, idO
 	}
 }
 
-// lookUpID reports whether a derived ID belongs to a stored Run, or belonged to a deleted one.
+// lookUpID reports whether a derived ID belongs to a stored Run, or belonged to a deleted one. Every Run's end calls it, so it
+// makes a single query unless the store is a custom one, or has a wrapper that may change what is read.
 func lookUpID(ctx context.Context, store journal.Store, tenant, id string) (exists, deleted bool, err error) {
+	if finder := storeext.RunOrNoteFinderOf(store); finder != nil && runlog.Abridges(store) {
+		exists, marked, err := finder.FindRunOrNote(ctx, id, messages.Scope{Tenant: tenant}, inventory.DeletedRun.Name(id))
+		return exists, marked && !exists, Failure(err)
+	}
 	if _, err = statusOf(ctx, store, id); !errors.Is(err, runlog.ErrUnknownRun) {
 		return err == nil, false, err
 	}

@@ -10,42 +10,60 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// expiredPerPut is the maximum number of expired notes that are deleted whenever a note is written. That keeps expired
-// notes from accumulating in a program that never calls [Store.DeleteNotes].
-const expiredPerPut = 4
+// One in putsPerSweep writes of notes also deletes up to expiredPerSweep expired ones. That keeps expired notes from
+// accumulating in a program that never calls [Store.DeleteNotes].
+const (
+	putsPerSweep    = 16
+	expiredPerSweep = 4 * putsPerSweep
+)
 
 const selectNote = `SELECT value FROM psych_journal.notes WHERE tenant = $1 AND principal = $2 AND name = $3 AND expires_at > $4`
 
+// insertNote stores a note. The statements below complete it, and differ in what they do if the name has a note. $6 is the
+// current time.
+const (
+	insertNote = `INSERT INTO psych_journal.notes (tenant, principal, name, value, expires_at) VALUES ($1, $2, $3, $4, $5)
+		ON CONFLICT (tenant, principal, name) DO UPDATE SET `
+	replaceNote = insertNote + `value = excluded.value, expires_at = excluded.expires_at`
+	putNote     = replaceNote + ` WHERE notes.expires_at <= $6`
+	// agreeOnNote rewrites an unexpired note unchanged, because RETURNING omits a row that was not written.
+	agreeOnNote = insertNote + `value = CASE WHEN notes.expires_at <= $6 THEN excluded.value ELSE notes.value END,
+		expires_at = CASE WHEN notes.expires_at <= $6 THEN excluded.expires_at ELSE notes.expires_at END RETURNING value`
+)
+
 // PutNote implements journal.NoteStore.
 func (s *Store) PutNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
-	return s.putNote(ctx, scope, name, value, ttl, time.Now().UnixNano())
+	args := append(noteArguments(scope, name, value, ttl), time.Now().UnixNano())
+	return s.writeNote(ctx, scope, Query{Statement: Statement{putNote, args}})
 }
 
 func (s internal) ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
-	return s.putNote(ctx, scope, name, value, ttl, math.MaxInt64)
+	return s.writeNote(ctx, scope, Query{Statement: Statement{replaceNote, noteArguments(scope, name, value, ttl)}})
 }
 
 func (s internal) AgreeOnNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) (agreed []byte, err error) {
-	now := time.Now().UnixNano()
-	read := Query{Statement{selectNote, []any{scope.Tenant, scope.Principal, name, now}}, Into(&agreed)}
-	err = s.putNote(ctx, scope, name, value, ttl, now, read)
+	args := append(noteArguments(scope, name, value, ttl), time.Now().UnixNano())
+	err = s.writeNote(ctx, scope, Query{Statement{agreeOnNote, args}, Into(&agreed)})
 	return agreed, err
 }
 
-// putNote stores a note. If one with that name exists, it is replaced only if it expires at or before replaceUntil, in
-// Unix nanoseconds. Pass the current time to replace only an expired note, or math.MaxInt64 to replace any note. The
-// queries in then follow in the same transaction.
-func (s *Store) putNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration, replaceUntil int64, then ...Query) error {
-	now := time.Now()
+// noteArguments returns the arguments of insertNote.
+func noteArguments(scope messages.Scope, name string, value []byte, ttl time.Duration) []any {
 	expires := int64(math.MaxInt64)
 	if ttl != 0 {
-		expires = now.Add(ttl).UnixNano()
+		expires = time.Now().Add(ttl).UnixNano()
 	}
-	put := Statement{`INSERT INTO psych_journal.notes (tenant, principal, name, value, expires_at) VALUES ($1, $2, $3, $4, $5)
-		ON CONFLICT (tenant, principal, name) DO UPDATE SET value = excluded.value, expires_at = excluded.expires_at
-		WHERE notes.expires_at <= $6`, []any{scope.Tenant, scope.Principal, name, value, expires, replaceUntil}}
-	sweep := Statement{s.deleteExpiredNotes(), []any{expiredPerPut, now.UnixNano()}}
-	return ExecBatch(forTenant(ctx, scope.Tenant), s.db, append([]Query{{Statement: put}, {Statement: sweep}}, then...)...)
+	return []any{scope.Tenant, scope.Principal, name, value, expires}
+}
+
+// writeNote commits a query that stores a note. It includes a sweep in the store's first write, so that a short-lived
+// program sweeps too.
+func (s *Store) writeNote(ctx context.Context, scope messages.Scope, write Query) error {
+	queries := []Query{write}
+	if s.noteWrites.Add(1)%putsPerSweep == 1 {
+		queries = append(queries, Query{Statement: Statement{s.deleteExpiredNotes(), []any{expiredPerSweep, time.Now().UnixNano()}}})
+	}
+	return ExecBatch(forTenant(ctx, scope.Tenant), s.db, queries...)
 }
 
 // Note implements journal.NoteStore.
