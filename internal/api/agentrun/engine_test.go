@@ -21,7 +21,7 @@ type slowStore struct {
 	reads *connshare.Share
 }
 
-func (s slowStore) Read(ctx context.Context, id string, _ int64) (records []journal.Record, err error) {
+func (s slowStore) Read(ctx context.Context, id string, after int64) (records []journal.Record, err error) {
 	err = s.reads.Do(ctx, "acme", func() error {
 		time.Sleep(time.Second)
 		records = []journal.Record{
@@ -30,7 +30,7 @@ func (s slowStore) Read(ctx context.Context, id string, _ int64) (records []jour
 		}
 		return nil
 	})
-	return records, err
+	return records[min(int(after), len(records)):], err
 }
 
 func TestEvents_SurviveAQueueOfMoreThanThirtySeconds(t *testing.T) {
@@ -42,7 +42,7 @@ func TestEvents_SurviveAQueueOfMoreThanThirtySeconds(t *testing.T) {
 		for range 100 {
 			streams.Go(func() {
 				var last journal.Type
-				for event, err := range engine.Events(t.Context(), "run", 0, journal.DetailWhole) {
+				for event, err := range engine.Events(t.Context(), "run", 1, journal.DetailWhole) {
 					if err != nil {
 						t.Errorf("the stream failed: %v", err)
 						return

@@ -84,6 +84,14 @@ func (h *Hub) Changed(id string) {
 	}
 }
 
+// Seq returns the sequence number of the last record that the hub knows a Run to have, or 0.
+func (h *Hub) Seq(id string) int64 {
+	if t := h.find(id); t != nil {
+		return t.snapshot().seq
+	}
+	return 0
+}
+
 // Watched returns the IDs of the Runs that have watchers in this process.
 func (h *Hub) Watched() (ids []string) {
 	h.mu.Lock()
