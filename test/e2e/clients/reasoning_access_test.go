@@ -112,7 +112,7 @@ func TestReasoning_ReachesUserOnNoRoute(t *testing.T) {
 			}
 			const a2aRequest = `{"jsonrpc":"2.0","id":1,"method":%[1]q,"params":{"message":{"messageId":%[1]q,"role":"ROLE_USER","parts":[{"text":"go"}]}}}`
 			for _, method := range []string{"SendMessage", "SendStreamingMessage"} {
-				contains(t, read("ann", "POST /a2a/support", fmt.Sprintf(a2aRequest, method), "A2A-Version", "1.0").body, "Done.")
+				contains(t, read("ann", "POST /a2a/support", fmt.Sprintf(a2aRequest, method), "A2A-Version", "1.0").body, "TASK_STATE_COMPLETED")
 			}
 			read("ann", "POST /a2a/support", `{"jsonrpc":"2.0","id":1,"method":"ListTasks","params":{"includeArtifacts":true}}`, "A2A-Version", "1.0")
 			const mcpRequest = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"support","arguments":{"input":"go"}}}`
