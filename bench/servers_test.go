@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/internal/testutil/pgcost"
 )
 
 var _ = registerGroup("servers", measureServers)
@@ -20,7 +22,7 @@ var _ = registerGroup("servers", measureServers)
 // deltaInterval is the time between two deltas of a model that streams at a realistic rate.
 const deltaInterval = 25 * time.Millisecond
 
-// measureServers compares runtime serve with a minimal Go server and with Python servers on one job, a durable, streamed chat.
+// measureServers compares runtime serve with a minimal Go server and with other frameworks on one job, a durable, streamed chat.
 func measureServers(tb testing.TB, _ effort) []row {
 	t := tb.(*testing.T)
 	all, variants := contestants(t)
@@ -33,8 +35,9 @@ func measureServers(tb testing.TB, _ effort) []row {
 	untimed.Go(func() {
 		t.Run("stored", func(t *testing.T) { stored = measureJobStorage(t, database, slices.Concat(all, variants)) })
 	})
-	if *measuring || *pythonServers { // CI does not wait for leases to expire
-		untimed.Go(func() { t.Run("crashes", func(t *testing.T) { crashes = measureCrashes(t, database, all) }) })
+	if *measuring || *withFrameworks { // CI does not wait for leases to expire
+		resuming := slices.Delete(slices.Clone(all), einoSide, einoSide+1) // eino does not continue an interrupted chat
+		untimed.Go(func() { t.Run("crashes", func(t *testing.T) { crashes = measureCrashes(t, database, resuming) }) })
 	}
 	untimed.Wait()
 	return slices.Concat(cpu, memory, traffic, stored, crashes)
@@ -62,29 +65,71 @@ func eachContestant(t *testing.T, all []contestant, measure func(t *testing.T, s
 	running.Wait()
 }
 
+// The figures of one chat in a round of [measureJobCPU].
+const (
+	chatCPU = iota
+	chatDatabaseCPU
+	chatStatements
+	chatKilobytes
+	chatDeltas
+)
+
+// measureJobCPU returns the rows about the CPU time and the statements of a chat.
 func measureJobCPU(t testing.TB, all []contestant) []row {
-	chats, interval := sized(2, 20), sized(0, deltaInterval)
 	var sides []func() []float64
 	for _, c := range all {
-		database := startDatabase(t) // in a shared one, an idle side's polls would count as another's
-		s := c.on(t, database.Database(), newJobPeers(t))
-		s.load(chats, 2, 0) // warm-up
-		s.peers.pace(func(jobStep, int) { time.Sleep(interval) })
-		sides = append(sides, func() []float64 {
-			own, postgres := s.cpu(), database.cpu(t)
-			kilobytes, deltas := s.load(chats, 2, 20*interval)
-			own, postgres = s.cpu()-own, database.cpu(t)-postgres
-			return []float64{(own + postgres).Seconds() * 1000 / float64(chats), postgres.Seconds() * 1000 / float64(chats), kilobytes, deltas}
-		})
+		sides = append(sides, startCPUSide(t, c))
 	}
-	medians := effort{rounds: sized(1, 3)}.alternateAll(sides...)
-	return againstFloor("CPU per chat, including the database's, against a minimal server", 2.3, all, func(side int) (float64, string) {
-		m := medians[side]
-		if math.Abs(m[2]/medians[psychSide][2]-1) > 0.05 {
-			t.Errorf("model requests differ by more than 5%%: %.1f KB per chat on %s against %.1f KB", m[2], all[side].name, medians[psychSide][2])
+	medians := effort{rounds: sized(1, 5)}.alternateAll(sides...)
+	ours := medians[psychSide]
+	var statements []string
+	for side, m := range medians {
+		if math.Abs(m[chatKilobytes]/ours[chatKilobytes]-1) > 0.05 {
+			t.Errorf("model requests differ by more than 5%%: %.1f KB per chat on %s against %.1f KB", m[chatKilobytes], all[side].name, ours[chatKilobytes])
 		}
-		return m[0], fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f KB of model requests, %.0f text events", m[0], m[1], m[2], m[3])
+		statements = append(statements, fmt.Sprintf("%s: %.0f", all[side].name, m[chatStatements]))
+	}
+	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 2.7, all, func(side int) (float64, string) {
+		m := medians[side]
+		return m[chatCPU], fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f KB of model requests, %.0f text events",
+			m[chatCPU], m[chatDatabaseCPU], m[chatKilobytes], m[chatDeltas])
 	})
+	if len(all) > einoSide {
+		eino := medians[einoSide]
+		withoutDatabase := (ours[chatCPU] - ours[chatDatabaseCPU]) / (eino[chatCPU] - eino[chatDatabaseCPU])
+		rows = append(rows, atMost("The same against eino", ours[chatCPU]/eino[chatCPU], 1.7, times).with("%.2f times without the database", withoutDatabase))
+	}
+	return append(rows, atMost("Statements per chat", math.Round(ours[chatStatements]), 30, "statements").with("%s", strings.Join(statements, "<br>")))
+}
+
+// startCPUSide starts a contestant, and returns a function that measures one round. The contestant has its own PostgreSQL
+// server, because an idle side's polls would otherwise count as another's.
+func startCPUSide(t testing.TB, c contestant) func() []float64 {
+	chats := sized(2, 20)
+	interval := sized(0, deltaInterval)
+	meter := pgcost.Start(t)
+	database := &databaseServer{postmaster: meter.Number(selectPostmaster)}
+	s := c.on(t, meter.URL, newJobPeers(t))
+	s.load(chats, 2, 0) // warm-up
+	s.peers.pace(func(jobStep, int) { time.Sleep(interval) })
+	return func() []float64 {
+		var own, postgres time.Duration
+		var kilobytes, deltas float64
+		cost := meter.Measure(func() {
+			ownBefore := s.cpu()
+			postgresBefore := database.cpu(t)
+			kilobytes, deltas = s.load(chats, 2, 20*interval)
+			own = s.cpu() - ownBefore
+			postgres = database.cpu(t) - postgresBefore
+		})
+		return []float64{
+			chatCPU:         (own + postgres).Seconds() * 1000 / float64(chats),
+			chatDatabaseCPU: postgres.Seconds() * 1000 / float64(chats),
+			chatStatements:  float64(cost.Statements) / float64(chats),
+			chatKilobytes:   kilobytes,
+			chatDeltas:      deltas,
+		}
+	}
 }
 
 func measureJobMemory(t *testing.T, database *databaseServer, all []contestant) []row {

@@ -19,7 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
 )
 
-var pythonServers = flag.Bool("python", false, "include the Python servers in the group servers, even without -table")
+var withFrameworks = flag.Bool("frameworks", false, "include eino and the Python servers in the group servers, even without -table")
 
 // benchPython is the conda-forge package of the interpreter. psych-runtime needs a newer one than Debian's, and a build from a
 // version manager often lacks profile-guided optimization.
@@ -32,22 +32,24 @@ type contestant struct {
 	start func(t testing.TB, database string, peers *jobPeers) (*hop, []*process)
 }
 
-// The positions of the first two contestants.
+// The positions of the first contestants.
 const (
 	psychSide = iota
 	floorSide
+	einoSide
 )
 
-// contestants returns the runtime and the floor, followed by the Python servers unless this is a check on small inputs. The
-// variants are configurations that only save storage.
+// contestants returns the runtime and the floor, followed by eino and the Python servers unless this is a check on small
+// inputs. The variants are configurations that only save storage.
 func contestants(t testing.TB) (all, variants []contestant) {
-	floor := floorContestant(t)
+	floor := goContestant(t, "Floor", "floor")
 	all = []contestant{psychContestant(t), floor}
-	if !*measuring && !*pythonServers {
+	if !*measuring && !*withFrameworks {
 		return all, nil
 	}
 	langgraph := installPython(t, "langgraph")
 	all = append(all,
+		goContestant(t, "eino", "frameworks/eino"),
 		pythonContestant("LangGraph", langgraph, "langgraph_server.py", "default"),
 		pythonContestant("`psych-runtime`", installPython(t, "psych-runtime"), "psych_runtime_server.py", "web", "worker"))
 	return all, []contestant{pythonContestant("LangGraph with `DeltaChannel`", langgraph, "langgraph_server.py", "delta")}
@@ -80,13 +82,13 @@ func startJobServer(t testing.TB, binary, database string, peers *jobPeers, sett
 	return server
 }
 
-// floorContestant builds the minimal server. It is not a role of the test binary, whose size would count as its memory.
-func floorContestant(t testing.TB) contestant {
-	binary := filepath.Join(t.TempDir(), "floor")
-	if output, err := exec.Command("go", "build", "-o", binary, "./floor").CombinedOutput(); err != nil {
-		t.Fatalf("building the floor: %v\n%s", err, output)
+// goContestant builds the server in a directory. It is not a role of the test binary, whose size would count as its memory.
+func goContestant(t testing.TB, name, dir string) contestant {
+	binary := filepath.Join(t.TempDir(), filepath.Base(dir))
+	if output, err := exec.Command("go", "build", "-C", dir, "-o", binary, ".").CombinedOutput(); err != nil {
+		t.Fatalf("building %s: %v\n%s", dir, err, output)
 	}
-	return contestant{"Floor", func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
+	return contestant{name, func(t testing.TB, database string, peers *jobPeers) (*hop, []*process) {
 		p := startProcess(t, exec.Command(binary, database, peers.model, peers.tools))
 		return newHop(t, p, p.readLine(t), "", "unused"), nil
 	}}

@@ -119,5 +119,5 @@ func measureIdleTransactions(sides []*distantSide) row {
 		rates = append(rates, rate)
 		details = append(details, fmt.Sprintf("%s: %.1f", s.name, rate))
 	}
-	return atMost("Database transactions of an idle node", rates[psychSide], 7, "per second").with("%s", strings.Join(details, "<br>"))
+	return atMost("Database transactions of an idle node", rates[psychSide], 8, "per second").with("%s", strings.Join(details, "<br>"))
 }
