@@ -45,10 +45,10 @@ func TestConnect_ResumesOnlyThePressedCardsChat(t *testing.T) {
 	s.checkCalled("contacts", `{"chat":1}`, `{"chat":2}`)
 }
 
-func TestConnections_ResumeNoChat(t *testing.T) {
+func TestConnections_ResumeOnlyTheOpenChat(t *testing.T) {
 	s := newAssistant(t)
 	playConnecting(t, s.signIn("ann", drive.Look{}), "connectInDialog")
-	s.checkCalled("contacts")
+	s.checkCalled("contacts", `{"chat":2}`)
 }
 
 func TestConnect_ExplainsACancelledLogin(t *testing.T) {

@@ -47,6 +47,7 @@ func TestApprovals_ShowRuleAndLabelsAndAcceptEdits(t *testing.T) {
 		if (!(await source.getAttribute("href")).endsWith(given.id)) throw new Error("the label links to another Run");
 
 		await card.getByRole("button", { name: "Edit" }).click();
+		await card.getByRole("button", { name: "Edit as JSON" }).click();
 		const editor = card.getByLabel("Edited arguments");
 		if (!(await editor.inputValue()).includes("\\u200d\\u3164\\udb40\\udc41")) throw new Error("the editor hides characters");
 		for (const [text, error] of [["{", "not valid JSON"], ["null", "must be a JSON object"], ['{"path":"/"}', "keep-root"]]) {
@@ -118,7 +119,7 @@ func TestApprovals_EditStringsAsText(t *testing.T) {
 			await card.getByRole("button", { name: "Edit" }).click();
 			const body = card.getByRole("textbox", { name: "body" });
 			if (await body.inputValue() !== "Hello,\nBye") throw new Error("the body is not shown as text");
-			if (await card.getByRole("textbox").count() !== 2) throw new Error("only path and body fit a text field");
+			if (await card.getByRole("textbox").count() !== 4) throw new Error("only the numbers, path and body fit a field");
 			await body.fill('Hello "Bob",\nBye');
 			await capture("approval-edit-text");
 			if (given.asJSON) await card.getByRole("button", { name: "Edit as JSON" }).click();

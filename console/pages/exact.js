@@ -8,13 +8,13 @@ const maxDepth = 3;
 
 /**
  * Parses a Run or a record. Call arguments and structured output become indented JSON text.
- * @param {string} text
+ * @param {string} text @param {number} [wrappers] How many objects and arrays enclose each record, if the text has several.
  */
-export function parseExact(text) {
+export function parseExact(text, wrappers = 0) {
   if (!/"(arguments|output)"/.test(text)) return JSON.parse(text);
   const tokens = text.match(tokenPattern) ?? [];
   const result = [];
-  let depth = 0;
+  let depth = -wrappers;
   for (let i = 0; i < tokens.length; i++) {
     result.push(tokens[i]);
     depth += nesting(tokens[i]);

@@ -1,11 +1,19 @@
 // Protects the user's edits. A dialog asks before it discards any. A draft is stored in the tab, so it survives
 // navigation, a reload and an expired token, and only signing out or closing the tab asks.
 import { scopeName } from "./format.js";
+import { useLayoutEffect, useRef } from "./lib/preact.js";
 
 /** @type {Set<object>} The open editors that have edits. */
 export const editors = new Set();
 
 export const mayDiscardEdits = () => editors.size === 0 || confirm("Discard your edits?");
+
+/** From markEdited until markSaved, the page asks before the user leaves the component. */
+export function useUnsavedEdits() {
+  const editor = useRef(null);
+  useLayoutEffect(() => () => void editors.delete(editor), []);
+  return { markEdited: () => void editors.add(editor), markSaved: () => void editors.delete(editor) };
+}
 
 const prefix = "psych.draft ";
 
@@ -48,11 +56,16 @@ export const editedDrafts = (caller) => keys().flatMap((key) => {
 
 const hasDrafts = () => keys().some((key) => read(key)?.text !== undefined);
 
+/** @type {Set<Unsent>} The unsent messages with files, which are lost when the page is unloaded. */
+const withFiles = new Set();
+
 /** A message that the user has not sent yet. Its text is stored in the tab, and its files only in the page. */
 export class Unsent {
   text = "";
   /** @type {File[]} */ files = [];
   #key;
+  /** @type {Set<{text: string, files: File[]}>} The messages that have left the box, but not the browser. */
+  #uploading = new Set();
 
   /** @param {string} [key] Without one, the text is not stored. */
   constructor(key) {
@@ -64,10 +77,18 @@ export class Unsent {
   change(changes) {
     Object.assign(this, changes);
     dispatchEvent(new Event("unsent"));
+    this.#store();
+  }
+
+  #store() {
+    const messages = [...this.#uploading, this];
+    if (messages.some(({ files }) => files.length > 0)) withFiles.add(this);
+    else withFiles.delete(this);
     if (!this.#key) return;
     sessionStorage.removeItem(this.#key);
+    const unsent = messages.map(({ text }) => text).filter(Boolean).join("\n");
     try {
-      if (this.text) sessionStorage.setItem(this.#key, JSON.stringify({ unsent: this.text }));
+      if (unsent) sessionStorage.setItem(this.#key, JSON.stringify({ unsent }));
     } catch {
       // The storage is full, so the text is only in the page.
     }
@@ -78,6 +99,18 @@ export class Unsent {
     const taken = { text: this.text, files: this.files };
     this.change({ text: "", files: [] });
     return taken;
+  }
+
+  /** Is like take, but a reload restores the text until release is called. */
+  takeForUpload() {
+    const taken = { text: this.text, files: this.files };
+    this.#uploading.add(taken);
+    this.change({ text: "", files: [] });
+    const release = () => {
+      this.#uploading.delete(taken);
+      this.#store();
+    };
+    return { ...taken, release };
   }
 
   /** @param {{text: string, files: File[]}} earlier */
@@ -105,6 +138,15 @@ export function discardDrafts() {
   if (hasDrafts() && !confirm("Discard your unpublished drafts?")) return false;
   for (const key of keys()) sessionStorage.removeItem(key);
   unsentMessages.clear();
+  withFiles.clear();
+  return true;
+}
+
+/** Asks before a login at another site discards attached files. Unlike the browser's own question, this one appears on iOS too. */
+export function mayDiscardFiles() {
+  if (withFiles.size === 0) return true;
+  if (!confirm("Logging in leaves this page, and removes the files that you have attached but not sent. Continue?")) return false;
+  for (const unsent of withFiles) unsent.change({ files: [] });
   return true;
 }
 
@@ -121,5 +163,5 @@ export function leaveAndReturn(url) {
 
 addEventListener("pageshow", () => (returning = false));
 addEventListener("beforeunload", (event) => {
-  if (editors.size > 0 || (hasDrafts() && !returning)) event.preventDefault();
+  if (editors.size > 0 || withFiles.size > 0 || (hasDrafts() && !returning)) event.preventDefault();
 });

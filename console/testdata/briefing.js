@@ -171,7 +171,7 @@ export async function decideTogether(page, given) {
     await route.continue();
   });
   await press(page, "Approve 19 calls");
-  await see(page, "Approved 18 of 19 calls. 1 had already been decided, or had changed.");
+  await see(page, "Approved 18 of 19 calls. Call 3: ada has already denied desk__edit.");
   assert.equal(sent.filter(({ seen }) => seen && seen === sent[0].seen).length, 19);
   await eventually(async () => assert.equal(await page.getByRole("article").count(), 2));
   await press(page, "Decide several calls together");
@@ -216,10 +216,6 @@ export async function approveWithoutCheck(page, given) {
 
 /** @type {Scenario} */
 export async function approveAfterEqualCall(page, given) {
-  // A poll that finds only one waiting call would close the list, so the page keeps getting the queue as it is now.
-  const queue = /\/v1\/runs\?.*status=suspended/;
-  const json = await (await page.waitForResponse(queue)).json();
-  await page.route(queue, (request) => request.fulfill({ json }));
   await press(page, "Decide several calls together");
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("checkbox", { name: /^2\. / }).check();

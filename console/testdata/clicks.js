@@ -12,7 +12,7 @@ const seeCards = (page, count) => eventually(async () => assert.equal(await page
 
 /** @param {Page} page */
 async function seeRejection(page) {
-  await see(page, "Nothing was approved, because the list has just changed.");
+  await see(page, "Nothing was decided, because the list has just changed.");
   await press(page, "Dismiss");
 }
 

@@ -43,13 +43,14 @@ export async function pressFirstCard(page) {
 
 /** @type {Scenario} */
 export async function connectInDialog(page) {
-  const run = await askToConnect(page, "crm__contacts {}");
+  const other = await askToConnect(page, 'crm__contacts {"chat":1}');
+  const run = await askToConnect(page, 'crm__contacts {"chat":2}');
   await visit(page, "chat/" + run.run_id);
   await press(page, "Connections");
   await press(page, "Connect crm");
   await see(page, "crm is connected.");
-  await see(page, "Connect crm?");
-  await assertUnchanged(page, run);
+  await see(page, "I read: Ann and Bob");
+  await assertUnchanged(page, other);
 }
 
 /** @type {Scenario} */

@@ -149,3 +149,15 @@ export const seeRows = (page, count) => page.waitForFunction((n) => document.que
 export const setClock = (page, ms) => page.evaluate((now) => {
   performance.now = () => now;
 }, ms);
+
+/**
+ * Takes an action that makes the page ask, and returns the question's type and text.
+ * @param {Page} page @param {"accept" | "dismiss"} answer @param {() => Promise<unknown>} action
+ */
+export async function answering(page, answer, action) {
+  const asked = page.waitForEvent("dialog").then(async (dialog) => {
+    await dialog[answer]();
+    return `${dialog.type()} ${dialog.message()}`;
+  });
+  return (await Promise.all([asked, action()]))[0];
+}

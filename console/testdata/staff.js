@@ -175,7 +175,7 @@ export async function followEvents(page) {
   await page.getByRole("heading", { name: "shop__drop" }).waitFor();
   let loads = 0;
   page.on("request", (request) => (loads += Number(request.url().includes("/v1/conversations/"))));
-  for (let i = 0; i < 6; i++) await Promise.all([page.waitForResponse(/status=suspended/), page.clock.runFor(5000)]); // the menu's badge still polls
+  for (let i = 0; i < 6; i++) await Promise.all([page.waitForResponse(/waiting=true/), page.clock.runFor(5000)]); // the menu's badge still polls
   assert.ok(loads <= 1, `the conversation was loaded ${loads} times during the wait`); // the wait's own event may be late
   await Promise.all([page.waitForRequest(/\/events$/), page.clock.fastForward(61_000)]); // a silent stream is opened again
   const id = (await page.getByRole("link", { name: "Trace" }).last().getAttribute("href"))?.split("/").at(-1);

@@ -3,7 +3,7 @@ import { isUnreachable, messageOf, post, statusOf } from "../api.js";
 import { browserZone, sum } from "../format.js";
 import { useAction, useEvent } from "../hooks.js";
 import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
-import { Button, Menu, notify, valueOf } from "../ui/controls.js";
+import { Button, Menu, valueOf, warn } from "../ui/controls.js";
 import { useContentHeight } from "../ui/fallbacks.js";
 import { errorBox, icon } from "../ui/layout.js";
 import { plain, text } from "../ui/text.js";
@@ -124,11 +124,12 @@ const modes = [
 
 /**
  * @param {{
- *   send: (message: Message) => Promise<unknown>, stop?: () => Promise<unknown>, focusKey?: string, children?: Children,
- *   unsent: import("../unsaved.js").Unsent,
- * }} props stop is set while the agent is working. The box takes the focus whenever focusKey changes.
+ *   send: (message: Message, onUploaded: () => void) => Promise<unknown>, stop?: () => Promise<unknown>, hasModes: boolean,
+ *   focusKey?: string, children?: Children, unsent: import("../unsaved.js").Unsent,
+ * }} props stop is set while the agent is working, and hasModes if it works on the shown version. The box takes the focus
+ *   whenever focusKey changes.
  */
-export function Composer({ send, stop, focusKey, unsent, children }) {
+export function Composer({ send, stop, hasModes, focusKey, unsent, children }) {
   const box = useRef(/** @type {HTMLTextAreaElement | null} */ (null));
   const picker = useRef(/** @type {HTMLInputElement | null} */ (null));
   const { busy, error, run } = useAction();
@@ -161,16 +162,18 @@ export function Composer({ send, stop, focusKey, unsent, children }) {
 
   /** @param {string} [mode] */
   async function deliver(mode) {
-    const taken = unsent.take();
+    const taken = unsent.takeForUpload();
     const input = taken.text.trim() ? taken.text : "See the attachments.";
     try {
       checkLimits(input, taken.files);
-      await send({ input, attachments: await Promise.all(taken.files.map((file) => encode(file, file.name))), mode });
+      await send({ input, attachments: await Promise.all(taken.files.map((file) => encode(file, file.name))), mode }, taken.release);
     } catch (failure) {
       unsent.prepend(taken); // the user may have started the next message
       const reason = messageOf(failure); // it is empty if the user has cancelled
-      if (!box.current && reason) notify(`Your message was not sent, and is back in its conversation. ${reason}`);
+      if (!box.current && reason) warn(`Your message was not sent, and is back in its conversation. ${reason}`);
       throw failure;
+    } finally {
+      taken.release();
     }
   }
   const isEmpty = () => !unsent.text.trim() && unsent.files.length === 0;
@@ -204,7 +207,7 @@ export function Composer({ send, stop, focusKey, unsent, children }) {
         }),
         h("button", { type: "button", class: "quiet", "aria-label": "Attach files", title: "Attach files", onClick: () => picker.current?.click() }, icon("paperclip")),
         h("span", { class: "spacer" }),
-        stop && h(Menu, { name: "Other ways to send", label: icon("ellipsis"), class: "modes" }, modes.map(([mode, name, effect]) =>
+        hasModes && h(Menu, { name: "Other ways to send", label: icon("ellipsis"), class: "modes" }, modes.map(([mode, name, effect]) =>
           h("button", { type: "button", class: "quiet", disabled: isEmpty(), onClick: () => submit(mode) }, h("strong", null, name), " ", h("span", null, effect)))),
         stop && h(Button, { action: () => stop().finally(() => box.current?.focus()) }, icon("square"), "Stop"),
         h("button", { key: "send", class: "primary", "aria-label": "Send the message", title: "Send", "aria-disabled": busy }, icon("arrow-up")))));

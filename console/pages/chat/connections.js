@@ -9,9 +9,9 @@ import { errorBox, icon, loaded } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { plain, text } from "../ui/text.js";
 
-/** @param {string} spec @param {Caller} caller */
-export function connectionsButton(spec, caller) {
-  return h(DialogButton, { key: spec, title: "Connections", class: "quiet", content: () => h(Connections, { spec, caller }) },
+/** @param {string} spec @param {Caller} caller @param {Run[]} runs Those of the open chat, oldest first. */
+export function connectionsButton(spec, caller, runs) {
+  return h(DialogButton, { key: spec, title: "Connections", class: "quiet", content: () => h(Connections, { spec, caller, runs }) },
     icon("server"), h("span", { class: "wide-only" }, "Connections"));
 }
 
@@ -37,8 +37,8 @@ function introduction(servers, missingLogin) {
   return "The agent can use these services once you have connected them.";
 }
 
-/** @param {{spec: string, caller: Caller}} props */
-function Connections({ spec, caller }) {
+/** @param {{spec: string, caller: Caller, runs: Run[]}} props */
+function Connections({ spec, caller, runs }) {
   const offer = useQuery((signal) => listServers(spec, signal), [spec]);
   /** @type {Query<{grants: StoredGrant[]}>} */
   const stored = useQuery((signal) => get("/grants" + query({ ...caller.scope }), signal), []);
@@ -53,7 +53,7 @@ function Connections({ spec, caller }) {
     offer.data && h("p", { class: "muted" }, introduction(servers, offer.data.missingLogin)),
     offer.data?.missingLogin && h("details", null, h("summary", null, "Details"), h("p", { class: "muted" }, text(offer.data.missingLogin))),
     loaded(offer, () => h("ul", { class: "list" },
-      servers.toSorted((a, b) => rank(a) - rank(b)).map((server) => h(Row, { key: server.name, spec, server })))),
+      servers.toSorted((a, b) => rank(a) - rank(b)).map((server) => h(Row, { key: server.name, spec, server, runs })))),
     errorBox(stored.error),
     (offer.data || offer.error) && others.length > 0 && [
       h("h3", { class: "label" }, "Your other logins"),
@@ -68,14 +68,16 @@ function stateOf({ needs, reachable, grant }) {
   return badge(grant ? "connected, but unavailable" : "unavailable", "warn");
 }
 
-/** @param {{spec: string, server: OfferedServer}} props */
-function Row({ spec, server }) {
+/** @param {{spec: string, server: OfferedServer, runs?: Run[]}} props */
+function Row({ spec, server, runs = [] }) {
   const { busy, error, run } = useAction();
   const { name, description, needs, grant } = server;
   const label = grant ? "Disconnect" : "Connect";
+  // If two versions of a message wait for the server, only one continues, because both would carry out the request.
+  const waiting = runs.findLast(({ waits }) => waits.some((wait) => wait.reason === "authorization" && wait.server === name));
   async function toggle() {
     if (grant) await post(path`/grants/${grant}/disconnect`).finally(refresh);
-    else if (!await authorize(spec, name, undefined, "connected")) refresh();
+    else if (!await authorize(spec, name, undefined, "connected", waiting?.run_id)) refresh();
   }
   return h("li", { class: "stack" },
     h("div", { class: "row spread" },

@@ -64,7 +64,7 @@ export function Chat({ id, caller, params, menu }) {
         newest && h("span", { class: "badge truncate" }, text(newest.spec)),
         !id && agentName && agents.data && select("Agent", agentName, agents.data.map(({ name }) => [name]), (name) => setParams({ agent: name })),
         h("span", { class: "spacer" }),
-        agent?.on_demand && !isOthers && connectionsButton(agent.name, caller),
+        agent?.on_demand && !isOthers && connectionsButton(agent.name, caller, found?.runs ?? []),
         found && newest && !isOthers && conversationActions(found.id, found.title ?? "", unsent),
         id && h("a", { class: "button quiet narrow-only", href: newChat, "aria-label": "New chat", title: "New chat" }, icon("plus"))),
       h("h2", { class: "unseen" }, "Conversation"),

@@ -28,8 +28,9 @@ const announce = () => dispatchEvent(new Event("sending"));
 /**
  * Shows a message above a composer until send has finished.
  * @param {Unsent} place @param {Message} message @param {(transfer: Transfer) => Promise<unknown>} send
+ * @param {() => void} [onUploaded] Is called once the whole message has left the browser.
  */
-export async function showWhileSending(place, message, send) {
+export async function showWhileSending(place, message, send, onUploaded) {
   const controller = new AbortController();
   /** @type {Sending} */
   const sending = { place, message, controller, isShown: message.attachments.length > 0, fraction: 0, movedAt: Date.now() };
@@ -38,11 +39,16 @@ export async function showWhileSending(place, message, send) {
     Object.assign(sending, changes);
     announce();
   }
+  /** @param {number} fraction */
+  function onProgress(fraction) {
+    if (fraction === 1) onUploaded?.();
+    update({ fraction, movedAt: Date.now() });
+  }
   const timer = setTimeout(update, textDelayMS, { isShown: true });
   inFlight.add(sending);
   announce();
   try {
-    await send({ signal: controller.signal, onProgress: (fraction) => update({ fraction, movedAt: Date.now() }) });
+    await send({ signal: controller.signal, onProgress });
   } catch (error) {
     if (!controller.signal.aborted) throw error;
     refresh();

@@ -1,18 +1,19 @@
 // Approves or denies several calls of one Run together.
-import { messageOf, path, post, statusOf } from "../api.js";
+import { messageOf } from "../api.js";
 import { number, plural } from "../format.js";
 import { refresh, useAction } from "../hooks.js";
 import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
-import { DialogButton, notify, valueOf } from "../ui/controls.js";
+import { DialogButton, notify, warn } from "../ui/controls.js";
 import { errorBox, focusTitle } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { code, text } from "../ui/text.js";
-import { ignoreRepeatedClick } from "./approval.js";
 import { findMessage, laterMessages, messageReminders, userMessages } from "./briefing.js";
+import { TooLate, sendDecision } from "./decide.js";
+import { unknownReminders, unknownWrites } from "./earlier.js";
 import { callGroups, findWarnings, groupByTool } from "./groups.js";
-import { keyOfWait, whyNotApprove } from "./held.js";
+import { keyOfRequest, reasonField, whyNotApprove } from "./held.js";
 import { useNewsCheck } from "./news.js";
-import { expectVanishing } from "./vanished.js";
+import { ignoreRepeatedClick } from "./vanished.js";
 import { warningsOf } from "./warnings.js";
 
 /** @import { News } from "./news.js" */
@@ -22,36 +23,42 @@ const heldCalls = (run) => run.waits.filter((wait) => wait.reason === "approval"
 
 /** @param {{run: Run, caller: Caller}} props */
 export function Bulk({ run, caller }) {
+  // An open list holds the approver's selection and reason, so it stays when a colleague's decisions leave a single call.
+  const [isOpen, setOpen] = useState(false);
+  const count = heldCalls(run).length;
   const title = "Decide several calls together";
-  return h("div", { class: "panel wait bulk row spread" },
-    h("strong", null, plural(heldCalls(run).length, "call"), " of one Run of ", text(run.spec), " wait for approval."),
-    h(DialogButton, { title, content: (close) => h(CallList, { loaded: run, caller, close }) }, title));
+  return count < 2 && !isOpen ? null : h("div", { class: "panel wait bulk row spread" },
+    h("strong", null, plural(count, "call"), " of one Run of ", text(run.spec), count > 1 ? " wait" : " waits", " for approval."),
+    h(DialogButton, { title, content: (close) => h(CallList, { loaded: run, caller, close, setOpen }) }, title));
 }
 
 /**
- * Sends one decision for each wait, and returns a report for the user. It stops at the first that fails, unless that call
- * merely no longer waits.
- * @param {Run} run @param {Wait[]} waits @param {"approve" | "deny"} operation @param {object} body
+ * Sends one decision for each wait, and reports the result. It stops at the first that fails, unless that call merely no
+ * longer waits.
+ * @param {Run} run @param {Wait[]} waits @param {Caller} caller @param {import("./decide.js").Decision} decision
  */
-async function decideEach(run, waits, operation, body) {
+async function decideEach(run, waits, caller, decision) {
   let decided = 0;
-  let late = 0;
+  /** @type {{position: number, cause: string}[]} */
+  const late = [];
   let failure = "";
   for (const wait of waits) {
     try {
-      await expectVanishing(run, [wait], post(path`/runs/${run.run_id}/${operation}`, { call_id: wait.call_id, seen: run.seq, ...body }));
+      await sendDecision(run, wait, caller, decision);
       decided++;
     } catch (error) {
-      if (![404, 409].includes(statusOf(error))) {
+      if (!(error instanceof TooLate)) {
         failure = `Check the others, because a request failed: ${messageOf(error)}`;
         break;
       }
-      late++;
+      late.push({ position: heldCalls(run).indexOf(wait) + 1, cause: error.message });
     }
   }
-  const count = decided === waits.length ? plural(decided, "call") : `${number(decided)} of ${plural(waits.length, "call")}`;
-  const skipped = late > 0 && `${number(late)} had already been decided, or had changed.`;
-  return [`${operation === "approve" ? "Approved" : "Denied"} ${count}.`, skipped, failure].filter(Boolean).join(" ");
+  const verb = decision.operation === "approve" ? "Approved" : "Denied";
+  if (decided === waits.length) return notify(`${verb} ${plural(decided, "call")}.`);
+  const causes = [...Map.groupBy(late, ({ cause }) => cause)]
+    .map(([cause, calls]) => `${calls.length > 1 ? "Calls" : "Call"} ${calls.map(({ position }) => position).join(", ")}: ${cause}`);
+  return warn([`${verb} ${number(decided)} of ${plural(waits.length, "call")}.`, ...causes, failure].filter(Boolean).join(" "));
 }
 
 /**
@@ -71,8 +78,8 @@ function countTools(waits) {
  */
 const countWarnings = (warnings) => [...Map.groupBy(warnings, ({ short }) => short)].map(([short, some]) => `${number(some.length)} ${short}`);
 
-/** @param {{loaded: Run, caller: Caller, close: () => void}} props */
-function CallList({ loaded, caller, close }) {
+/** @param {{loaded: Run, caller: Caller, close: () => void, setOpen: (isOpen: boolean) => void}} props */
+function CallList({ loaded, caller, close, setOpen }) {
   // The list keeps the Run as it was when it opened. Otherwise a call could appear just before a click on "Select all".
   const [run, setRun] = useState(loaded);
   const [selection, setSelection] = useState(/** @type {string[]} */ ([]));
@@ -89,12 +96,20 @@ function CallList({ loaded, caller, close }) {
     const target = news.wait ? findWarnings(ref.current, news.wait) : findMessage(ref.current, run, news.message);
     (target ?? ref.current).scrollIntoView();
   }, [news]);
-  useLayoutEffect(() => () => void setTimeout(restoreFocus), []);
+  useLayoutEffect(() => {
+    setOpen(true);
+    return () => {
+      setOpen(false);
+      setTimeout(restoreFocus);
+    };
+  }, []);
   const waits = heldCalls(run);
-  const selected = waits.filter((wait) => selection.includes(keyOfWait(wait)));
+  /** @param {Wait} wait A stopped approval loads the Run again, which must keep the selection. */
+  const keyOfSelection = (wait) => keyOfRequest(run, wait);
+  const selected = waits.filter((wait) => selection.includes(keyOfSelection(wait)));
   const ordinary = waits.filter((wait) => warningsOf(run, wait).length === 0);
   const reasonsToSkip = waits.flatMap((wait) => warningsOf(run, wait).slice(0, 1));
-  const reminders = [...messageReminders(run), ...countWarnings(selected.flatMap((wait) => warningsOf(run, wait)))];
+  const reminders = [...messageReminders(run), ...unknownReminders(run, waits), ...countWarnings(selected.flatMap((wait) => warningsOf(run, wait)))];
   const obstacle = whyNotApprove(run, caller);
 
   /** @param {"approve" | "deny"} operation */
@@ -102,28 +117,28 @@ function CallList({ loaded, caller, close }) {
     if (selected.length === 0) throw new Error("Select at least one call.");
     if (operation === "approve" && await hasNews(selected)) return;
     setNews(null);
-    notify(await decideEach(run, selected, operation, operation === "deny" ? { why } : {}));
+    await decideEach(run, selected, caller, { operation, fields: operation === "deny" ? { why } : {} });
     close();
     refresh();
   }
   /** @param {Wait} wait */
   function toggle(wait) {
-    const key = keyOfWait(wait);
+    const key = keyOfSelection(wait);
     setSelection(selection.includes(key) ? selection.filter((other) => other !== key) : [...selection, key]);
   }
   /** @param {"approve" | "deny"} operation @param {string} verb @param {string} [style] */
   const button = (operation, verb, style) => h("button", {
     type: "button", class: style, "aria-disabled": action.busy, onClick: () => action.run(() => decide(operation)),
   }, `${verb} ${plural(selected.length, "call")}`);
-  const label = "Reason to deny (shown to the model)";
   // A stopped approval scrolls the list, so the second half of a double click could change the selection.
   return h("div", { ref, class: "stack call-list", onClickCapture: action.busy ? ignoreRepeatedClick : undefined },
     errorBox(news?.reason),
     laterMessages(run),
+    unknownWrites(run, waits),
     userMessages(run),
     h("div", { class: "row" },
-      h("button", { type: "button", class: "small", onClick: () => setSelection([...selected, ...ordinary].map(keyOfWait)) }, "Select all"),
-      reasonsToSkip.length > 0 && h("button", { type: "button", class: "small", onClick: () => setSelection(waits.map(keyOfWait)) }, "Select the skipped too"),
+      h("button", { type: "button", class: "small", onClick: () => setSelection([...selected, ...ordinary].map(keyOfSelection)) }, "Select all"),
+      reasonsToSkip.length > 0 && h("button", { type: "button", class: "small", onClick: () => setSelection(waits.map(keyOfSelection)) }, "Select the skipped too"),
       h("button", { type: "button", class: "small", onClick: () => setSelection([]) }, "Select none")),
     reasonsToSkip.length > 0 && h("p", { class: "muted" },
       `"Select all" skips ${plural(reasonsToSkip.length, "call")}: ${countWarnings(reasonsToSkip).join(", ")}.`),
@@ -135,7 +150,7 @@ function CallList({ loaded, caller, close }) {
       h("p", { class: "selection", role: "status" }, selected.length > 0 ? countTools(selected) : "No call is selected."),
       obstacle && h("p", { class: "muted" }, obstacle, " You can deny the calls."),
       h("div", { class: "row" },
-        h("input", { class: "grow", dir: "auto", "aria-label": label, placeholder: label, onInput: (/** @type {Event} */ event) => setWhy(valueOf(event)) }),
+        reasonField(why, setWhy),
         !obstacle && button("approve", "Approve", "primary"),
         button("deny", "Deny"))));
 }

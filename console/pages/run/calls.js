@@ -4,7 +4,7 @@ import { isJSON, splitMembers } from "../exact.js";
 import { h, useMemo, useState } from "../lib/preact.js";
 import { exactJSON, textOrJSON } from "../ui/json.js";
 import { icon } from "../ui/layout.js";
-import { statusBadge } from "../ui/status.js";
+import { badge, statusBadge } from "../ui/status.js";
 import { block, code, text } from "../ui/text.js";
 
 /** @import { Trace } from "./trace.js" */
@@ -51,9 +51,11 @@ function excerptOf(json) {
 /**
  * A tool call, which opens to show the tool's exact name, the arguments and the result. A question has no excerpt, because the
  * conversation shows it in full.
- * @param {{name: string, title?: string, server?: string, status: string, input?: string, result?: string, hasExcerpt?: boolean}} props
+ * @param {{
+ *   name: string, title?: string, server?: string, status: string, input?: string, result?: string, hasExcerpt?: boolean, isRepeat?: boolean,
+ * }} props
  */
-export function Call({ name, title, server, status, input, result, hasExcerpt = name !== "ask_user" }) {
+export function Call({ name, title, server, status, input, result, isRepeat, hasExcerpt = name !== "ask_user" }) {
   const [open, setOpen] = useState(false);
   const excerpt = useMemo(() => (hasExcerpt && input ? excerptOf(input) : []), [input, hasExcerpt]);
   const onToggle = (/** @type {Event} */ event) => setOpen(/** @type {HTMLDetailsElement} */ (event.currentTarget).open);
@@ -62,6 +64,7 @@ export function Call({ name, title, server, status, input, result, hasExcerpt = 
       h("span", { class: "call-line" },
         h("span", null, server && [text(server), ": "], text(title ?? inWords(name))),
         statusBadge(status),
+        isRepeat && badge("repeats an earlier version's call", "warn"),
         excerpt.length > 0 && h("span", { class: "excerpt" }, excerpt.map((one, i) => [i > 0 && ", ", text(one)])))),
     open && h("div", { class: "stack" },
       h("span", { class: "label" }, "Tool"), code(name),

@@ -59,10 +59,10 @@ export function Conversation({ run, live, caller }) {
 }
 
 /**
- * Follows the unfinished Run of the branch, if that is not the page's own.
+ * Follows an unfinished Run whose steps the page does not show.
  * @param {{id: string}} props
  */
-function Follower({ id }) {
+export function Follower({ id }) {
   useRefreshOnChange(useLiveRun(id), false);
   return null;
 }

@@ -26,7 +26,7 @@ export function decider({ by, by_tenant: home, decided_by: claimed }, tenant) {
  */
 export function decisionNote(record, run) {
   if (record.reason !== "approval") return null;
-  return h("div", { class: "stack" },
+  return h("div", { class: "stack decision-note" },
     h("p", { class: "muted" }, record.approved ? "Approved by " : "Denied by ", decider(record, run.scope.tenant),
       record.arguments && " with edited arguments", record.why && [": ", text(record.why)]),
     record.arguments && block(prettyJSON(record.arguments), "Approved arguments", exactJSON));

@@ -4,6 +4,7 @@ import { number, plural, sum } from "../format.js";
 import { h } from "../lib/preact.js";
 import { runLink } from "../router.js";
 import { exactJSON } from "../ui/json.js";
+import { notice } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { block, code, facts } from "../ui/text.js";
 
@@ -85,4 +86,39 @@ export function unknownCalls({ unknown }) {
     h("summary", null, `${plural(calls.length + unlisted, "earlier call")} without a response`),
     h("ul", { class: "stack" }, openFirst.map(show)),
     unlisted > 0 && h("p", { class: "muted" }, `Older calls that are not shown: ${unlisted}`));
+}
+
+/**
+ * Returns the conversation's writes without a response, except those that one of some waits already lists for its own tool.
+ * @param {Run} run @param {Wait[]} waits
+ */
+const otherUnknownWrites = (run, waits) => run.unknown_writes?.filter((write) => !waits.some((wait) => wait.unknown?.name === write.tool)) ?? [];
+
+/**
+ * Warns of the writes of other tools that got no response. The model may be trying to reach the same effect in another way.
+ * @param {Run} run @param {Wait[]} waits
+ */
+export function unknownWrites(run, waits) {
+  const writes = otherUnknownWrites(run, waits);
+  if (writes.length === 0) return null;
+  const tools = [...new Set(writes.map((write) => write.tool))].map((tool, i) => [i > 0 && ", ", code(tool)]);
+  const isOne = countOf(writes) === 1;
+  return h("div", { class: "stack unknown-writes" },
+    notice(h("strong", null, isOne ? "An earlier call of " : `${number(countOf(writes))} earlier calls of `, tools, " got no response"),
+      `, so ${isOne ? "it" : "they"} may have taken effect.`),
+    h("details", { class: "earlier" },
+      h("summary", null, "What was sent"),
+      h("ul", { class: "stack" }, writes.map((write) => h("li", { class: "stack" },
+        facts(code(write.tool), write.times > 1 && plural(write.times, "call"), write.run_id && h("a", { href: runLink(write.run_id) }, "View its Run")),
+        write.arguments ? block(prettyJSON(write.arguments), `Arguments of an unanswered call of ${write.tool}`, exactJSON)
+          : h("p", { class: "muted" }, "The arguments are no longer stored."))))));
+}
+
+/**
+ * Returns the short form of what unknownWrites shows.
+ * @param {Run} run @param {Wait[]} waits
+ */
+export function unknownReminders(run, waits) {
+  const count = countOf(otherUnknownWrites(run, waits));
+  return count > 0 ? [`${plural(count, "earlier call")} with no response`] : [];
 }

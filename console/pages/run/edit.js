@@ -1,17 +1,23 @@
 // The form in which an approver changes the arguments of a held call. A string gets a text field, so that a mail's body has
-// its lines. Everything else is edited as JSON.
+// its lines, and so does a number. Everything else is edited as JSON.
 import { messageOf } from "../api.js";
 import { decodeEscapes, escapeJSON, inexact } from "../characters.js";
 import { joinMembers, splitMembers } from "../exact.js";
 import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
-import { Form, field, valueOf } from "../ui/controls.js";
+import { Button, Form, field, valueOf } from "../ui/controls.js";
 import { code } from "../ui/text.js";
+import { useUnsavedEdits } from "../unsaved.js";
 
 /** @import { Decide } from "./wait.js" */
 
-/** @typedef {{index: number, name: string, value: string, newline: string}} TextMember index is its position in the arguments. */
+/**
+ * @typedef {object} TextMember
+ * @property {number} index Its position in the arguments. @property {string} name @property {string} value
+ * @property {string} [newline] The line ending of a string. A number has none, and its value is its JSON.
+ */
 
 const maxFields = 20;
+const jsonNumber = /^-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/;
 
 /**
  * Returns the members that a text field can hold. Such a field hides invisible characters, and turns every line ending
@@ -22,6 +28,7 @@ const maxFields = 20;
 function textMembers(members) {
   return members.flatMap((member, index) => {
     const [[name, parsed]] = Object.entries(JSON.parse(`{${member}}`));
+    if (typeof parsed === "number") return [{ index, name, value: member.slice(member.lastIndexOf(":") + 1) }];
     if (typeof parsed !== "string") return [];
     const newline = parsed.includes("\r\n") ? "\r\n" : "\n";
     const value = parsed.replaceAll(newline, "\n");
@@ -32,6 +39,16 @@ function textMembers(members) {
 
 /** @param {string} value */
 const rowsFor = (value) => Math.min(value.split("\n").length + Math.floor(value.length / 80), 16);
+
+/**
+ * Returns the JSON of what the approver has typed for a member.
+ * @param {TextMember} member @param {string} typed
+ */
+function encode({ name, newline }, typed) {
+  if (newline) return JSON.stringify(typed.replaceAll("\n", newline));
+  if (!jsonNumber.test(typed.trim())) throw new Error(`${name} must be a number, such as 15 or 12.5.`);
+  return typed.trim();
+}
 
 /** @param {string} json */
 function checkIsObject(json) {
@@ -49,41 +66,44 @@ export function Editor({ wait, decide, close }) {
   const members = splitMembers(original);
   const texts = textMembers(members);
   const [typed, setTyped] = useState(/** @type {Record<number, string>} */ ({}));
-  const [asJSON, setAsJSON] = useState(texts.length === 0);
+  const [json, setJSON] = useState(texts.length === 0 ? original : null); // the initial text of the field for JSON
+  const asJSON = json !== null;
+  const { markEdited, markSaved } = useUnsavedEdits();
   const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
-  useLayoutEffect(() => ref.current?.querySelector("textarea")?.focus(), [asJSON]);
+  useLayoutEffect(() => /** @type {HTMLElement | undefined} */ (ref.current?.querySelector("textarea, input"))?.focus(), [asJSON]);
 
   // Parsing would round a large number, so a member that was not changed keeps its text.
   function withTyped() {
     const changed = texts.filter(({ index, value }) => index in typed && typed[index] !== value);
     if (changed.length === 0) return original;
     const edited = [...members];
-    for (const { index, name, newline } of changed) {
-      edited[index] = `${JSON.stringify(name)}:${JSON.stringify(typed[index].replaceAll("\n", newline))}`;
-    }
+    for (const member of changed) edited[member.index] = `${JSON.stringify(member.name)}:${encode(member, typed[member.index])}`;
     return escapeJSON(joinMembers(edited));
   }
   /** @param {Record<string, string>} values */
   async function submit(values) {
     const edited = asJSON ? values.edited : withTyped();
     checkIsObject(edited);
-    if (edited === original) await decide("approve", {}, `${wait.name} is approved.`);
-    else await decide("approve", {}, `${wait.name} is approved with your edit.`, edited);
+    const hasEnded = edited === original ? await decide({ operation: "approve" }, `${wait.name} is approved.`)
+      : await decide({ operation: "approve", edited }, `${wait.name} is approved with your edit.`);
+    if (hasEnded) markSaved();
   }
   /** @param {TextMember} member */
-  const textField = ({ index, name, value }) => field(code(name), h("textarea", {
-    dir: "auto", rows: rowsFor(value), value: typed[index] ?? value,
+  const textField = ({ index, name, value, newline }) => field(code(name), h(newline ? "textarea" : "input", {
+    // An input of the type "number" would round a large one.
+    ...(newline ? { dir: "auto", rows: rowsFor(value) } : { inputMode: "decimal", autocomplete: "off" }),
+    value: typed[index] ?? value,
     onInput: (/** @type {Event} */ event) => setTyped({ ...typed, [index]: valueOf(event) }),
   }));
   const jsonField = () => field("Edited arguments", h("textarea", {
-    name: "edited", class: "code", spellcheck: false, rows: rowsFor(original + "\n"), defaultValue: withTyped(),
+    name: "edited", class: "code", spellcheck: false, rows: rowsFor(original + "\n"), defaultValue: json ?? "",
   }));
   const extra = [
-    !asJSON && h("button", { type: "button", onClick: () => setAsJSON(true) }, "Edit as JSON"),
+    !asJSON && h(Button, { action: async () => setJSON(withTyped()) }, "Edit as JSON"),
     h("button", { type: "button", onClick: close }, "Cancel"),
   ];
   const hasOthers = !asJSON && texts.length < members.length;
   return h(Form, { submit, label: "Approve with these arguments", extra },
-    h("div", { ref, key: String(asJSON), class: "stack" }, asJSON ? jsonField() : texts.map(textField)),
+    h("div", { ref, key: String(asJSON), class: "stack", onInput: markEdited }, asJSON ? jsonField() : texts.map(textField)),
     h("p", { class: "muted" }, hasOthers && "The other arguments stay as they are above. ", "The call is checked again, and the model receives the edit."));
 }

@@ -4,22 +4,24 @@ import { Button, Form, field } from "../ui/controls.js";
 import { exactJSON } from "../ui/json.js";
 import { errorBox } from "../ui/layout.js";
 import { block, plain, text } from "../ui/text.js";
+import { useUnsavedEdits } from "../unsaved.js";
 import { isForClient } from "./trace.js";
 
 /** @typedef {{view: Children, read: (data: FormData) => unknown}} Control */
 
-/** @param {Wait} wait @param {import("./wait.js").Decide} decide */
-export function answerForm(wait, decide) {
+/** @param {{wait: Wait, decide: import("./wait.js").Decide}} props */
+export function AnswerForm({ wait, decide }) {
+  const { markEdited, markSaved } = useUnsavedEdits();
   const requests = Object.entries(wait.input?.requests ?? {}).map(([key, { params }], i) => ({ key, control: request(params, String(i), wait.kind === "question") }));
   return h(Form, {
     label: "Send",
     submit(_, data) {
       const answer = Object.fromEntries(requests.map(({ key, control }) => [key, { action: "accept", content: control.read(data) }]));
-      return decide("answer", { answer }, "Answer sent.");
+      return decide({ operation: "answer", fields: { answer } }, "Answer sent.").then(markSaved);
     },
-    extra: h(Button, { action: () => decide("answer", { decline: true }, "Request declined.") }, "Decline"),
+    extra: h(Button, { action: () => decide({ operation: "answer", fields: { decline: true } }, "Request declined.").then(markSaved) }, "Decline"),
   },
-  purpose(wait), requests.map(({ control }) => control.view));
+  purpose(wait), h("div", { class: "stack", onInput: markEdited }, requests.map(({ control }) => control.view)));
 }
 
 /** @param {Wait} wait */

@@ -123,7 +123,7 @@ export function findGaps(trace, start, end) {
       const to = Math.min(interval.to, period.to);
       if (to - from < minGapMS) continue;
       const open = !trace.finished && to === end;
-      gaps.push({ kind: "gap", ...period.activity, start: from, end: open ? undefined : to, records: [], children: [] });
+      gaps.push({ kind: "gap", ...period.activity, start: from, end: open ? undefined : to, records: [], children: [], decisions: [] });
       remainderMS -= to - from;
     }
   }

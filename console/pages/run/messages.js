@@ -8,10 +8,8 @@ import { Markdown } from "../ui/markdown.js";
 import { person } from "../ui/person.js";
 import { badge, runBadge } from "../ui/status.js";
 import { block, code, facts, text, time } from "../ui/text.js";
-import { Call, inWords, queuedCalls } from "./calls.js";
-import { decisionNote } from "./decision.js";
 import { attachments, producedFiles } from "./parts.js";
-import { subAgentProgress } from "./subagents.js";
+import { callRows, pendingRows } from "./rows.js";
 
 /** @import { Files } from "./parts.js" */
 /** @import { LiveRun } from "./stream.js" */
@@ -37,6 +35,7 @@ const steering = (run, received, note) => message("user", owner(run), [time(rece
  * @typedef {object} Display
  * @property {Files} files @property {Children} [note] It follows the agent's name.
  * @property {boolean} [collapsed] Whether reasoning is collapsed while it streams.
+ * @property {import("./rows.js").Context["isRepeat"]} [isRepeat]
  */
 
 /** @param {Run} run */
@@ -115,8 +114,6 @@ export function responses(run, live, display) {
   let content = [];
   /** @type {SteeringMessage[]} */
   let unread = [];
-  /** @type {RecordOf<"resumed">[]} The decisions whose call has not finished. */
-  let decisions = [];
   function flush() {
     if (content.flat().some(Boolean)) result.push(message("bot", text(run.spec), [display.note], content));
     content = [];
@@ -128,18 +125,8 @@ export function responses(run, live, display) {
       result.push(...unread.map((received) => steering(run, received)));
       unread = [];
     }
-    content.push(step(record, live, display));
-    if (record.type === "resumed") decisions.push(record);
-    if (record.type === "tool_call_finished" && !record.parent_call_id) {
-      // The call of a program or a sub-agent has no row, so its decision follows the next one.
-      const due = decisions.filter(({ call_id: id }) => id === record.call_id || !live.trace.spans.some((span) => span.callID === id));
-      content.push(due.map((decision) => decisionNote(decision, run)));
-      decisions = decisions.filter((decision) => !due.includes(decision));
-    }
+    content.push(step(record, run, live, display));
   }
-  // The row of a queued call says that it is approved. The note would appear above it, beside another call.
-  const queued = queuedCalls(live.trace).map(({ id }) => id);
-  content.push(decisions.filter(({ call_id: id }) => !queued.includes(id)).map((decision) => decisionNote(decision, run)));
   content.push(...ending(run, live, display));
   flush();
   return [...result, ...unread.map((received) => steering(run, received, live.trace.finished ? "left for the next Run" : "waits for the next turn"))];
@@ -150,20 +137,16 @@ function reasoningOf(source, open) {
   return source && h("details", { class: "reasoning", open }, h("summary", null, "Reasoning"), h(Markdown, { source }));
 }
 
-/** @param {RunRecord} record @param {LiveRun} live @param {Display} display */
-function step(record, { trace }, { files }) {
+/** @param {RunRecord} record @param {Run} run @param {LiveRun} live @param {Display} display */
+function step(record, run, { trace }, { files, isRepeat }) {
   if (record.type === "model_call_finished") {
     return [reasoningOf(record.reasoning, false), record.text && h(Markdown, { source: record.text, files }), attachments(record.run_id, record.parts)];
   }
   if (record.type !== "tool_call_finished" || record.parent_call_id) return null;
   const question = trace.questions.get(record.seq);
-  const input = trace.spans.find((span) => span.records.includes(record))?.arguments;
-  const title = record.title ?? titleOf(record.call_id, trace.records, record.seq);
+  const call = trace.spans.find((span) => span.records.includes(record));
   return [
-    h(Call, {
-      name: record.name, title, server: trace.serverOf(record.name), status: record.outcome, input, result: record.result,
-      ...connectionRequest(record, trace.records),
-    }),
+    call && callRows(call, { run, trace, isRepeat }, connectionRequest(record, trace.records)),
     question && [h("p", { class: "verbatim" }, text(question)), h("blockquote", { class: "answer verbatim" }, text(record.result))],
     attachments(record.run_id, record.parts),
   ];
@@ -185,18 +168,6 @@ function connectionRequest(finished, records) {
   return { title: `Connect ${wait.server}`, status: isDeclined || isInterrupted ? "declined" : finished.outcome, hasExcerpt: false };
 }
 
-/**
- * Returns the title with which a call started. Call IDs can repeat, so the last start before a position counts.
- * @param {string | undefined} callID @param {RunRecord[]} records
- */
-function titleOf(callID, records, before = Infinity) {
-  const previous = records.findLast((record) => record.seq < before && isOfCall(record) && record.call_id === callID);
-  return previous?.type === "tool_call_started" ? previous.title : undefined;
-}
-
-/** @param {RunRecord} record */
-const isOfCall = (record) => record.type === "tool_call_started" || record.type === "tool_call_finished";
-
 // A Run that waits for a server writes these between its attempts.
 const betweenAttempts = new Set(["run_continued", "takeover_started", "message_received"]);
 
@@ -211,18 +182,14 @@ function serverOutage(records) {
 }
 
 /** @param {Run} run @param {LiveRun} live @param {Display} display */
-function ending(run, { trace, draft, reasoning }, { files, collapsed }) {
+function ending(run, { trace, draft, reasoning }, { files, collapsed, isRepeat }) {
   const { records, finished, spans } = trace;
   const lastText = records.findLast((record) => record.type === "model_call_finished")?.text;
   const outputLabel = finished?.state === "completed" ? "Validated output" : "Output of the failed Run";
   const unsuccessful = finished && finished.state !== "completed" && stateBadge({ ...run, status: finished.state, waits_for: undefined });
   return [
-    ...spans.filter((span) => span.kind === "tool" && !span.end)
-      .flatMap((span) => [
-        h(Call, { name: span.name, title: titleOf(span.callID, records), server: trace.serverOf(span.name), status: "running", input: span.arguments }),
-        subAgentProgress(run, span, spans, inWords),
-      ]),
-    queuedCalls(trace).map(({ row }) => row),
+    ...spans.filter((span) => span.kind === "tool" && !span.end).map((span) => callRows(span, { run, trace, isRepeat })),
+    ...pendingRows({ run, trace }),
     reasoningOf(reasoning, !draft && !collapsed),
     draft && h(Markdown, { source: draft, files }),
     serverOutage(records),

@@ -45,6 +45,7 @@ export function useNewsCheck(shown, show) {
     const current = await getRun(shown.run_id);
     const news = newMessage(seenAtClick, current)
       ?? newRepeat(seenRun.current, current, waits)
+      ?? newUnknownWrite(seenRun.current, current)
       ?? newFailure(seenRun.current, current, waits)
       ?? newFailure(shown, current, waits) // a check has recovered, and failed again
       ?? newlyUncompared(shown, current, waits);
@@ -72,6 +73,13 @@ function newRepeat(before, current, waits) {
   if (!wait) return null;
   const likeness = writesRepeatedBy(current, wait).some((write) => write.approximate) ? "similar" : "the same";
   return { wait, reason: `Nothing was approved, because a call with ${likeness} arguments has just been sent. Check it, and decide again.` };
+}
+
+/** @param {Run} before @param {Run} current @returns {News | null} */
+function newUnknownWrite({ unknown_writes: before = [] }, { unknown_writes: current = [] }) {
+  const known = new Set(before.map((write) => JSON.stringify(write)));
+  if (countOf(current) <= countOf(before) && current.every((write) => known.has(JSON.stringify(write)))) return null;
+  return { reason: "Nothing was approved, because another call has just got no response. Check whether it took effect, and decide again." };
 }
 
 /** @param {Run} before @param {Run} current @param {Wait[]} waits @returns {News | null} */

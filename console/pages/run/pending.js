@@ -4,6 +4,14 @@ import { useQuery } from "../hooks.js";
 import { useRef } from "../lib/preact.js";
 import { canDecide } from "./wait.js";
 
+const pollMS = 5000;
+
+/**
+ * Reports whether a Run's waits may change while its row does not, as when a call of a running Run is decided.
+ * @param {RunRow} row
+ */
+const isVolatile = (row) => row.status !== "suspended";
+
 /** @param {RunRow} row */
 const versionOf = (row) => `${row.run_id} ${row.changed_at}`;
 
@@ -22,7 +30,7 @@ async function readReasons(id, caller, signal) {
 }
 
 /**
- * Returns the number of calls in suspended Runs that the caller can decide, and their Runs. It stops counting at limit.
+ * Returns the number of calls in waiting Runs that the caller can decide, and their Runs. It stops counting at limit.
  * @param {RunRow[]} rows @param {Caller} caller @param {number} limit
  */
 export function usePendingCalls(rows, caller, limit) {
@@ -36,12 +44,13 @@ export function usePendingCalls(rows, caller, limit) {
     // The Runs are read one at a time, so that a long queue does not use up the tenant's rate limit.
     for (const row of rows) {
       if (total >= limit) break;
-      const reasons = known.get(versionOf(row)) ?? await readReasons(row.run_id, caller, signal);
+      const cached = isVolatile(row) ? undefined : known.get(versionOf(row));
+      const reasons = cached ?? await readReasons(row.run_id, caller, signal);
       known.set(versionOf(row), reasons);
       total += reasons.length;
     }
     return total;
-  }, versions, () => 0); // with a function as its interval, a failed load is retried
+  }, versions, () => (rows.some(isVolatile) ? pollMS : 0)); // with a function as its interval, a failed load is retried
   shown.current = data ?? shown.current;
   // A row has only the reason of its first wait, which may be a login that precedes an approval.
   const described = rows.map((row) => ({ ...row, reason: reasonsByVersion.current.get(versionOf(row))?.[0] ?? row.reason }));

@@ -10,14 +10,43 @@ import { totalTokens } from "../format.js";
  * @property {number} start Unix milliseconds.
  * @property {number} [end] Absent while the span is open.
  * @property {string} [outcome]
+ * @property {string} [cause] Why it did not succeed.
  * @property {string} [child] The Run that a call of a sub-agent started.
+ * @property {boolean} [hasOnlyRead] Whether that Run has completed without a write.
+ * @property {boolean} [hasInnerDecisions] Whether a call of that Run was approved or denied.
  * @property {string} [callID]
+ * @property {string} [title] @property {string} [class] Those of the call's tool.
+ * @property {RecordOf<"resumed">[]} decisions The approvals and denials of the call.
  * @property {string} [arguments]
  * @property {string} [rule] The check that let the call start, or stopped it.
  * @property {string[]} [labels] The labels that the call's result brings.
  * @property {RunRecord[]} records
  * @property {Span[]} children The calls that a program made.
  */
+
+/** @typedef {{name: string, arguments?: string, decisions: RecordOf<"resumed">[]}} DecidedCall */
+
+/**
+ * Returns the tool calls among spans, each followed by those of its program.
+ * @param {Span[]} spans
+ */
+export const callsIn = (spans) => spans.filter((span) => span.kind === "tool").flatMap((span) => [span, ...span.children]);
+
+/**
+ * Reports whether a call was sent to a tool that is not read-only.
+ * @param {Span} call
+ */
+export const isWrite = (call) => Boolean(call.class) && call.class !== "read-only" && !call.child && call.outcome !== "refused";
+
+/**
+ * Returns what a record says about the failure of the spans that it ends. A tool reports its own error in its result.
+ * @param {RunRecord} record
+ */
+function causeIn(record) {
+  if (record.type === "tool_call_finished") return record.outcome === "ok" ? undefined : record.error?.message || record.result;
+  if (record.type === "model_call_finished") return record.cut;
+  return record.type === "run_finished" ? record.error?.message : undefined;
+}
 
 /** @type {Record<string, string>} */
 const waitNames = { task: "Waiting for a task", agent: "Waiting for sub-agents", conversation: "Queued" };
@@ -56,6 +85,10 @@ export class Trace {
   #asked = new Map();
   /** @type {Map<number, string>} The questions of ask_user, by the sequence number of their result. */
   questions = new Map();
+  /** @type {Map<string, DecidedCall>} The calls that have been approved or denied and have no span yet, by ID. */
+  decided = new Map();
+  /** @type {Map<string, Span>} The calls of sub-agents, by the ID of the sub-agent's Run. */
+  #callsByChild = new Map();
   /** @type {Map<string, Span>} */ #open = new Map();
   /** @type {Map<string, string>} The requested arguments by call ID. A refused call has no others. */
   #requested = new Map();
@@ -101,8 +134,10 @@ export class Trace {
         this.#finishModel(record);
         break;
       case "tool_call_started":
-        Object.assign(this.#call(record), { arguments: record.arguments, labels: record.labels, child: record.child });
-        if (record.child) this.children++;
+        this.#startCall(record);
+        break;
+      case "child_finished":
+        Object.assign(this.#callsByChild.get(record.child) ?? {}, { hasOnlyRead: record.state === "completed" && !record.writes?.length });
         break;
       case "tool_call_finished":
         this.#call(record);
@@ -119,6 +154,7 @@ export class Trace {
         break;
       case "resumed":
         if (record.arguments) this.#requested.set(record.call_id, record.arguments);
+        if (record.reason === "approval") this.#noteDecision(record);
         this.#open.get("wait " + record.call_id)?.records.push(record);
         this.#close("wait " + record.call_id, record, record.approved ? "ok" : "denied");
         break;
@@ -168,7 +204,7 @@ export class Trace {
   #span(key, kind, name, record, siblings = this.spans) {
     let span = this.#open.get(key);
     if (!span) {
-      span = { kind, name, tenant: this.started?.scope.tenant, start: Date.parse(record.at), records: [], children: [] };
+      span = { kind, name, tenant: this.started?.scope.tenant, start: Date.parse(record.at), records: [], children: [], decisions: [] };
       this.#open.set(key, span);
       siblings.push(span);
     }
@@ -177,7 +213,7 @@ export class Trace {
 
   /** @param {string} key @param {RunRecord} record @param {string} [outcome] */
   #close(key, record, outcome) {
-    Object.assign(this.#open.get(key) ?? {}, { end: Date.parse(record.at), outcome });
+    Object.assign(this.#open.get(key) ?? {}, { end: Date.parse(record.at), outcome, cause: outcome && causeIn(record) });
     this.#open.delete(key);
   }
 
@@ -212,8 +248,38 @@ export class Trace {
     span.callID = record.call_id;
     span.arguments ??= record.arguments ?? this.#requested.get(record.call_id);
     span.rule = record.rule ?? span.rule;
+    span.title = record.title ?? span.title;
     span.records = [record];
+    span.decisions.push(...this.decided.get(record.call_id)?.decisions ?? []);
+    this.decided.delete(record.call_id);
     return span;
+  }
+
+  /** @param {RecordOf<"tool_call_started">} record */
+  #startCall(record) {
+    const span = Object.assign(this.#call(record), { arguments: record.arguments, labels: record.labels, child: record.child, class: record.class });
+    if (!record.child) return;
+    this.children++;
+    this.#callsByChild.set(record.child, span);
+  }
+
+  /**
+   * Stores a decision with its call. One on a sub-agent's call is also in that sub-agent's records, which have the call.
+   * @param {RecordOf<"resumed">} record
+   */
+  #noteDecision(record) {
+    const id = record.call_id;
+    const wait = this.#open.get("wait " + id)?.records[0];
+    if (wait?.type !== "suspended") return;
+    const started = this.#open.get("call " + (wait.agent_call_id ?? id));
+    if (wait.origin) {
+      if (started) started.hasInnerDecisions = true;
+    } else if (started) {
+      started.decisions.push(record);
+    } else {
+      const decisions = [...this.decided.get(id)?.decisions ?? [], record];
+      this.decided.set(id, { name: wait.name ?? id, arguments: record.arguments ?? wait.arguments, decisions });
+    }
   }
 
   /** @param {RecordOf<"tool_call_finished">} record */

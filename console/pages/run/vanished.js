@@ -1,5 +1,5 @@
 // When a user cancels a Run or a colleague decides a call, its card vanishes, and the next card may move under the pointer.
-// This module suspends approvals for a moment, so that a click that was meant for the first card does not approve the second.
+// This module suspends decisions for a moment, so that a click that was meant for the first card does not decide the second.
 import { useLayoutEffect, useRef } from "../lib/preact.js";
 
 const pauseMS = 3000;
@@ -14,7 +14,7 @@ let vanished = [];
  * Identifies a call. Unlike keyOfWait, it stays the same when the Run is suspended again after a decision on another call.
  * @param {Run} run @param {Wait} wait
  */
-const keyOfCall = (run, wait) => JSON.stringify([(wait.origin ?? run).run_id, (wait.origin ?? wait).call_id, wait.reason, wait.name]);
+export const keyOfCall = (run, wait) => JSON.stringify([(wait.origin ?? run).run_id, (wait.origin ?? wait).call_id, wait.reason, wait.name]);
 
 /** Cards also vanish when the user opens another page, so only those of the current page count. */
 const recentlyVanished = () => vanished.filter(({ at, page }) => performance.now() - at < pauseMS && page === location.hash);
@@ -64,5 +64,16 @@ export function forgetVanished() {
 
 /** Fails if a card has just vanished unexpectedly. */
 export function checkNoneVanished() {
-  if (recentlyVanished().length > 0) throw new Error("Nothing was approved, because the list has just changed. Check the call, and decide again.");
+  if (recentlyVanished().length > 0) throw new Error("Nothing was decided, because the list has just changed. Check the request, and decide again.");
+}
+
+/**
+ * When a call is decided, the next card moves into its place. The second half of a double click would then decide a call
+ * that no one has read.
+ * @param {MouseEvent} click
+ */
+export function ignoreRepeatedClick(click) {
+  if (click.detail <= 1) return;
+  click.preventDefault();
+  click.stopPropagation();
 }

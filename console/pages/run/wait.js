@@ -1,5 +1,4 @@
 // A card for each decision that a Run waits for.
-import { messageOf, path, post, statusOf } from "../api.js";
 import { authorize } from "../consent.js";
 import { refresh } from "../hooks.js";
 import { h, useId, useLayoutEffect, useRef } from "../lib/preact.js";
@@ -11,13 +10,19 @@ import { RelativeTime, code, facts, text } from "../ui/text.js";
 import { Approval } from "./approval.js";
 import { userMessages } from "./briefing.js";
 import { Bulk } from "./bulk.js";
-import { answerForm } from "./elicitation.js";
-import { isOwn, keyOfWait, originLink, toolOf } from "./held.js";
+import { reportTooLate, sendDecision } from "./decide.js";
+import { AnswerForm } from "./elicitation.js";
+import { isOwn, keyOfRequest, originLink, toolOf } from "./held.js";
 import { requestedAt, useRecent } from "./recent.js";
 import { isForClient } from "./trace.js";
-import { expectVanishing, useVanishing } from "./vanished.js";
+import { checkNoneVanished, ignoreRepeatedClick, useVanishing } from "./vanished.js";
 
-/** @typedef {(operation: string, body: object, confirmation: string, edited?: string) => Promise<void>} Decide */
+/** @import { Decision } from "./decide.js" */
+
+/**
+ * @typedef {(decision: Decision, confirmation: string, prepare?: () => Promise<Decision | null>) => Promise<boolean>} Decide
+ *   prepare, if set, returns the decision to send instead, or null to send none. The result is whether the wait has ended.
+ */
 /** @typedef {{run: Run, wait: Wait, caller: Caller, inChat?: boolean}} Props */
 
 /**
@@ -28,14 +33,13 @@ export const canDecide = (run, reason, caller) => reason !== "authorization" || 
 
 /**
  * Returns a card for each of some waits of a Run. If several are approvals, it also offers to decide those together.
- * The key keeps a card's input across reloads, and discards it if the request changes.
  * @param {Run} run @param {Wait[]} waits @param {Caller} caller
  * @param {boolean} [inChat] The cards follow the conversation's messages, so they do not repeat them.
  */
 export function waitCards(run, waits, caller, inChat) {
   const held = waits.filter((wait) => wait.reason === "approval");
-  const cards = waits.map((wait) => h(WaitCard, { key: run.run_id + keyOfWait(wait), run, wait, caller, inChat }));
-  const bulk = held.length > 1 ? [h(Bulk, { key: run.run_id, run, caller })] : [];
+  const cards = waits.map((wait) => h(WaitCard, { key: keyOfRequest(run, wait), run, wait, caller, inChat }));
+  const bulk = held.length > 0 ? [h(Bulk, { key: run.run_id, run, caller })] : [];
   return inChat ? [...cards, ...bulk] : [...bulk, ...cards]; // a chat is scrolled to its end
 }
 
@@ -57,21 +61,23 @@ function WaitCard({ run, wait, caller, inChat }) {
       else focusTitle();
     };
   }, []);
+  // The agent may make the very same request again right after a decision. The card then stays, and must start afresh.
+  const body = useRef({ key: 0, decidedExpiry: "" }).current;
+  if (body.decidedExpiry && body.decidedExpiry !== wait.expires_at) Object.assign(body, { key: body.key + 1, decidedExpiry: "" });
+  const { key } = body;
   /** @type {Decide} */
-  async function decide(operation, body, confirmation, edited) {
-    const json = JSON.stringify({ call_id: wait.call_id, seen: run.seq, ...body });
-    try {
-      // Edited arguments are sent as typed, because parsing them would round large numbers.
-      const sent = edited ? `${json.slice(0, -1)},"arguments":${edited}}` : json;
-      await expectVanishing(run, [wait], post(path`/runs/${run.run_id}/${operation}`, sent));
+  async function decide(chosen, confirmation, prepare) {
+    checkNoneVanished();
+    const decision = prepare ? await prepare() : chosen;
+    if (!decision) return false;
+    await sendDecision(run, wait, caller, decision).then(() => {
+      body.decidedExpiry = wait.expires_at;
       notify(inChat ? "" : confirmation); // a chat shows the decision itself, but the error of an earlier attempt must disappear
-    } catch (error) {
-      if (![404, 409].includes(statusOf(error))) throw error;
-      notify(messageOf(error)); // the wait is over, so the card is about to disappear
-    }
+    }, reportTooLate);
     refresh();
+    return true;
   }
-  return h("article", { ref, class: "panel wait", "aria-labelledby": id },
+  return h("article", { ref, class: "panel wait", "aria-labelledby": id, onClickCapture: guardButtons },
     h("div", { class: "panel-head" },
       h("h2", { id, class: "row", tabIndex: -1 }, heading(run, wait, inChat)),
       facts(originLink(wait),
@@ -79,10 +85,15 @@ function WaitCard({ run, wait, caller, inChat }) {
         requested && ["requested ", h(RelativeTime, { at: requested, isPast: true })],
         ["expires ", h(RelativeTime, { at: wait.expires_at })])),
     blockedCalls(wait),
-    wait.reason === "approval" ? h(Approval, { run, wait, caller, inChat, recent, decide }) : h("div", { class: "columns padded" },
-      wait.reason === "input" && answerForm(wait, decide),
+    wait.reason === "approval" ? h(Approval, { key, run, wait, caller, inChat, recent, decide }) : h("div", { key, class: "columns padded" },
+      wait.reason === "input" && h(AnswerForm, { wait, decide }),
       wait.reason === "authorization" && h(Authorization, { run, wait, caller, decide }),
       !inChat && h("div", { class: "stack" }, userMessages(run))));
+}
+
+/** @param {MouseEvent} click */
+function guardButtons(click) {
+  if (/** @type {Element} */ (click.target).closest("button")) ignoreRepeatedClick(click);
 }
 
 /**
@@ -109,6 +120,7 @@ function heading(run, wait, inChat) {
 function Authorization({ run, wait, caller, decide }) {
   const state = wait.deniable ? "connected" : "authorized";
   async function action() {
+    checkNoneVanished();
     if (await authorize(run.spec, [wait.origin?.agent, wait.server].filter(Boolean).join("/"), run.run_id, state)) return;
     notify(`${wait.server} is already ${state}.`);
     refresh();
@@ -118,7 +130,7 @@ function Authorization({ run, wait, caller, decide }) {
       h("p", null, "The agent would like to use ", text(wait.server), " with your account. You log in there, and then return to this page."),
       h("div", { class: "row" },
         h(Button, { class: "primary", action }, "Connect"),
-        h(Button, { action: () => decide("deny", {}, `The agent continues without ${wait.server}.`) }, "Not now")));
+        h(Button, { action: () => decide({ operation: "deny" }, `The agent continues without ${wait.server}.`) }, "Not now")));
   }
   return h("div", { class: "stack" }, h("p", null, text(wait.because)),
     h("p", { class: "muted" }, isOwn(run, caller) ? h(Button, { class: "primary", action }, "Authorize") : "Only the Run's owner can authorize the server."));

@@ -66,7 +66,7 @@ function Row({ span, axis, expanded = false }) {
       h("span", { class: "name", title: plain(span.name) }, icon(icons[span.kind]), exact(span.name), problem && statusBadge(problem)),
       h("span", { class: "track" }, h("i", { style: { left: `${left}%`, width: `${right - left}%` } })),
       h("span", { class: "number muted" }, span.kind !== "event" && duration(length))),
-    h("div", { class: "note" }, note(span), progress && h("p", { class: "row" },
+    h("div", { class: "note" }, note(span), causeOf(span), progress && h("p", { class: "row" },
       h("progress", { "aria-label": "Progress", ...(progress.total && { max: progress.total, value: progress.progress }) }), text(progress.message))),
     open && h("div", { class: "detail stack" },
       facts(timestamp(span.start), `${duration(span.start - axis.start)} after the start`),
@@ -96,7 +96,6 @@ function note({ kind, records, children, child, tenant = "" }) {
       return [
         child && h("a", { href: runLink(child) }, "View the sub-agent's Run"),
         children.length > 0 && h("p", null, `${plural(children.length, "call")} from this program`),
-        "error" in last && last.error && h("p", null, text(last.error.message)),
       ];
     case "resumed": {
       const answered = first.type === "suspended" && isForClient(first) ? "returned the result of" : "answered";
@@ -117,6 +116,14 @@ function note({ kind, records, children, child, tenant = "" }) {
   }
 }
 
+const maxCauseLength = 500;
+
+/**
+ * Returns the start of why a step has failed. The row's details have a tool's whole result.
+ * @param {Span} span
+ */
+const causeOf = ({ cause }) => cause && h("p", { class: "cause" }, text(cause.length > maxCauseLength ? cause.slice(0, maxCauseLength).toWellFormed() + "…" : cause));
+
 /** @param {Usage} [usage] */
 function tokenCounts(usage = {}) {
   const counts = Object.entries(usage).map(([name, count]) => `${number(count)} ${name.replaceAll("_", " ")} tokens`);
@@ -135,7 +142,6 @@ function details(record) {
       return [
         facts(record.endpoint && text(`endpoint ${record.endpoint}`), ...tokenCounts(record.usage), record.cost && `cost ${cost(record.cost)}`,
           record.unpriced && "no price"),
-        record.cut && h("p", null, text(record.cut)),
         record.refusal && h("p", null, text(`The model refused: ${record.refusal}`)),
         record.warnings?.map((warning) => h("p", null, text(warning))),
         record.omitted_tools?.map((tool) => h("p", null, text(`${tool.name} was omitted: ${tool.reason}`))),

@@ -1,5 +1,6 @@
 // Buttons, form fields, dialogs and notifications.
-import { complaintOf, refresh, useAction, useEvent } from "../hooks.js";
+import { isUnreachable, messageOf } from "../api.js";
+import { refresh, useAction, useEvent } from "../hooks.js";
 import { Fragment, h, render, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { setParams } from "../router.js";
 import { editors, mayDiscardEdits } from "../unsaved.js";
@@ -9,28 +10,44 @@ import { plain, text } from "./text.js";
 /** @param {string} message */
 export const notify = (message) => dispatchEvent(new CustomEvent("notify", { detail: message }));
 
+/**
+ * Is like notify, for an action that has not succeeded.
+ * @param {string} message
+ */
+export const warn = (message) => dispatchEvent(new CustomEvent("warn", { detail: message }));
+
+/**
+ * Reports a failed action. The connection's banner disappears once the runtime responds again, so the user would
+ * otherwise assume that a lost request had been repeated.
+ * @param {unknown} error
+ */
+const reportFailure = (error) => warn(isUnreachable(error) ? "Your last action got no response. Check whether it took effect, and repeat it if not." : messageOf(error));
+
 /** Shows the last notification until the user dismisses it or navigates. */
 export function Notification() {
-  const [message, setMessage] = useState("");
-  useEvent("notify", (/** @type {CustomEvent<string>} */ event) => setMessage(event.detail));
-  useEvent("hashchange", () => setMessage(""));
-  return h("div", { role: "status" }, message && h(BottomBar, null, text(message),
-    h("button", { class: "quiet small", "aria-label": "Dismiss", onClick: () => setMessage("") }, icon("x"))));
+  const [{ message, isWarning }, setNote] = useState({ message: "", isWarning: false });
+  const dismiss = () => setNote({ message: "", isWarning: false });
+  const show = (/** @type {CustomEvent<string>} */ event) => setNote({ message: event.detail, isWarning: event.type === "warn" });
+  useEvent("notify", show);
+  useEvent("warn", show);
+  useEvent("hashchange", dismiss);
+  return h("div", { role: "status" }, message && h(BottomBar, { isWarning }, text(message),
+    h("button", { class: "quiet small", "aria-label": "Dismiss", onClick: dismiss }, icon("x"))));
 }
 
 /**
  * A bar at the bottom of the window. It publishes its height as --bar-height, which the style sheets subtract from that of the
  * window, so that the bar covers no control.
- * @param {{children?: Children}} props
+ * @param {{isWarning?: boolean, children?: Children}} props
  */
-function BottomBar({ children }) {
+function BottomBar({ isWarning, children }) {
   const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
   const { style } = document.documentElement;
   const publishHeight = () => style.setProperty("--bar-height", `${ref.current?.offsetHeight ?? 0}px`);
   useLayoutEffect(publishHeight);
   useEvent("resize", publishHeight);
   useLayoutEffect(() => () => void style.removeProperty("--bar-height"), []);
-  return h("div", { ref, class: "notification" }, children);
+  return h("div", { ref, class: isWarning ? "notification warn" : "notification" }, children);
 }
 
 /**
@@ -45,7 +62,7 @@ export function Button({ action, singleClick, ...props }) {
   /** @param {MouseEvent} event */
   function onClick({ detail: clicks }) {
     if (singleClick && clicks > 1) return;
-    void run(() => action().catch((error) => notify(complaintOf(error))));
+    void run(() => action().catch(reportFailure));
   }
   return h("button", { ...props, type: "button", "aria-disabled": busy, onClick });
 }

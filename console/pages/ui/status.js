@@ -28,10 +28,12 @@ export const dependency = (name) => dependencies[name] ?? name;
 
 /**
  * Returns a Run's status. A gateway Run completes even if its call fails, so it shows the call's outcome.
+ * Any other Run may complete although one of its writes got no response.
  * @param {Summary} run @param {string} [outcome]
  */
 export function runBadge(run, outcome) {
   if (outcome && outcome !== "ok") return badge(outcome === "unknown" ? "outcome unknown" : outcome, "bad");
+  if (run.has_unknown_write && isFinished(run)) return badge(`${run.status}, unknown write`, run.status === "failed" ? "bad" : "warn");
   if (run.waits_for === "conversation") return badge("queued", "warn");
   if (run.waits_for) return badge(`waiting for ${dependency(run.waits_for)}`, "warn");
   return run.status === "suspended" ? badge(`waiting for ${run.reason}`, "warn") : statusBadge(run.status);

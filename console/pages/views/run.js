@@ -8,6 +8,7 @@ import { briefingPollMS } from "../run/briefing.js";
 import { Conversation } from "../run/conversation.js";
 import { FeedbackPanel, downloadCase } from "../run/feedback.js";
 import { isOwn } from "../run/held.js";
+import { OverdueStop, stopRuns } from "../run/stop.js";
 import { useLiveRun } from "../run/stream.js";
 import { descendsFrom, treePanel, useTree } from "../run/tree.js";
 import { waitCards } from "../run/wait.js";
@@ -40,6 +41,7 @@ export function RunView({ id, caller }) {
   }, loaded({ data: run, error }, (shown) => [
     h(Totals, { run: shown, trace, tree: tree.data }),
     errorBox(shown.error ? `${shown.error.kind}: ${shown.error.message}` : ""),
+    h(OverdueStop, { conversation: shown.conversation }),
     warnings(shown),
     waits(shown, trace, caller),
     errorBox(tree.error), tree.data?.length ? treePanel(tree.data, id) : null,
@@ -82,7 +84,7 @@ function summary(run, { started }) {
 
 /** @param {Run} run @param {Caller} caller @param {Trace} trace */
 function actions(run, caller, { started }) {
-  if (!isFinished(run)) return h(Button, { key: "cancel", action: () => post(path`/runs/${run.run_id}/cancel`).finally(refresh) }, "Cancel Run");
+  if (!isFinished(run)) return h(Button, { key: "cancel", action: () => stopRuns([run]) }, "Cancel Run");
   async function retry() {
     /** @type {Run} */
     const next = await post(path`/runs/${run.run_id}/retry`);
@@ -91,7 +93,8 @@ function actions(run, caller, { started }) {
   const permitted = isOwn(run, caller) || caller.roles.includes("operator");
   return !started?.client && [
     h(Button, { key: "case", action: () => downloadCase(run.run_id) }, "Download as a case"),
-    permitted && !started?.parent && run.status !== "completed" && h(Button, { key: "retry", class: "primary", action: retry }, "Retry"),
+    // This button takes the place of "Cancel Run", so the second half of a double click would start the Run again.
+    permitted && !started?.parent && run.status !== "completed" && h(Button, { key: "retry", class: "primary", action: retry, singleClick: true }, "Retry"),
   ];
 }
 

@@ -12,6 +12,7 @@ import { person } from "../ui/person.js";
 import { badge, elapsed, failureReason, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
 import { search } from "./search.js";
+import { userFilter } from "./userfilter.js";
 
 const pageSize = 50;
 // Unlike the status "failed", this choice includes gateway calls that did not succeed.
@@ -39,7 +40,7 @@ export function Runs({ caller, params }) {
       filter("Kind", "kind", "Any kind", [["agent", "Agent Runs"], ["gateway", "Gateway calls"], ["child", "Sub-agent Runs"]]),
       filter("Feedback", "feedback", "Any feedback", [["-1", "Rated bad"], ["1", "Rated good"]]),
       select("Time range", range, [["", "Any time"], ...ranges.map(({ id, label }) => [id, label])], (id) => setParams({ range: id, since: "", until: "" })),
-      h(DialogButton, { title: "More filters", content: moreFilters }, "More filters")),
+      h(DialogButton, { title: "More filters", content: (close) => moreFilters(caller, runs.data ?? [], close) }, "More filters")),
     filtered && h("div", { class: "row" }, Object.entries(others).map(chip), h("a", { href: link("/runs") }, "Clear filters")),
     loaded(runs, (rows) => [
       rows.length > 0 && runTable(rows.slice(0, pageSize), Boolean(feedback)),
@@ -56,14 +57,14 @@ function chip([name, value]) {
   return h("a", { class: "chip", href: linkWith({ [name]: "" }), "aria-label": `Remove the filter ${label}` }, label, icon("x"));
 }
 
-/** @param {() => void} close */
-function moreFilters(close) {
+/** @param {Caller} caller @param {RunRow[]} rows @param {() => void} close */
+function moreFilters(caller, rows, close) {
   return h(Form, {
     label: "Add filters",
     async submit({ principal, tool, warning, version, key, value, since, until }) {
       if (!key !== !value) throw new Error("Enter both a metadata key and its value.");
       setParams({
-        ...(principal && { principal }), ...(key && { ["metadata." + key]: value }),
+        ...await userFilter(principal, caller, rows), ...(key && { ["metadata." + key.trim()]: value.trim() }),
         ...(tool && { tool: tool.trim() }), ...(version && { version: version.trim() }), ...(warning && { warning: warning.trim() }),
         ...(since && { since: new Date(since).toISOString(), range: "" }), ...(until && { until: new Date(until).toISOString() }),
       });
