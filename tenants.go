@@ -76,6 +76,8 @@ type Tenant struct {
 	DeleteRuns string
 	// Rules allow, hold or deny the tenant's calls, in addition to those of [Options.Approvals].
 	Rules []approval.Rule
+	// Bind lists the arguments that the runtime fills in, in addition to those of [Options.Approvals].
+	Bind []approval.Binding
 	// ApprovalsByOther turns on [approval.Rules.ByOther] for this tenant. False does not turn it off.
 	ApprovalsByOther bool
 	// IdentityURLs lists the servers for which a Spec that the tenant's admin publishes may set [spec.Server.Identity].

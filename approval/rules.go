@@ -41,6 +41,8 @@ type Rules struct {
 	Labels map[string][]string
 	// TrustedTools lists the public names of the tools whose successful results vouch for a value in trusted(x).
 	TrustedTools []string
+	// Bind lists the arguments that the runtime fills in from the Scope.
+	Bind []Binding
 }
 
 // Check returns [failure.SpecInvalid] for an invalid entry in Selectors, Always or Never. The runtime checks

@@ -36,7 +36,7 @@ func (a Approvals) validate(found *document.Problems) {
 
 // WhyNot implements document.Explainer.
 func (Approvals) WhyNot(field string) string {
-	if field == "rules" || field == "labels" || field == "trusted_tools" {
+	if field == "rules" || field == "bind" || field == "labels" || field == "trusted_tools" {
 		return "set it at the top level"
 	}
 	return ""
@@ -52,6 +52,17 @@ func validateRulesWith(compile func(string, []approval.Rule) (*gate.List, docume
 	*found = append(*found, problems...)
 	for i := 0; i < len(rules) && len(problems) == 0; i++ {
 		validatePublicPatterns(document.Index(path+".rules", i)+".tools", rules[i].Tools, found)
+	}
+}
+
+// validateBindings validates the field "bind" of the object at path.
+func validateBindings(path string, bindings []approval.Binding, found *document.Problems) {
+	_, problems := gate.CompileBindings(path, bindings)
+	*found = append(*found, problems...)
+	for i := 0; i < len(bindings) && len(problems) == 0; i++ {
+		at := document.Index(path+".bind", i)
+		validatePublicPatterns(at+".tools", bindings[i].Tools, found)
+		validatePublicPatterns(at+".except", bindings[i].Except, found)
 	}
 }
 

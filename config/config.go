@@ -52,6 +52,8 @@ type Config struct {
 	Approvals Approvals
 	// Rules allow, hold or deny calls by their tool, arguments and labels. The strictest match wins.
 	Rules []approval.Rule
+	// Bind lists the arguments that the runtime fills in from the Scope, so that the model neither sees nor chooses them.
+	Bind []approval.Binding
 	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
 	// these tools.
 	Labels map[string][]string
@@ -150,6 +152,7 @@ func (c Config) ApprovalRules() approval.Rules {
 		Never:        c.Approvals.Never,
 		ByOther:      c.Approvals.ByOther,
 		Custom:       c.Rules,
+		Bind:         c.Bind,
 		Labels:       c.Labels,
 		TrustedTools: c.TrustedTools,
 	}

@@ -47,6 +47,7 @@ type written struct {
 	Egress           writtenEgress              `yaml:"egress"`
 	Approvals        Approvals                  `yaml:"approvals"`
 	Rules            []approval.Rule            `yaml:"rules"`
+	Bind             []approval.Binding         `yaml:"bind"`
 	Labels           map[string][]string        `yaml:"labels"`
 	TrustedTools     []string                   `yaml:"trusted_tools"`
 	Pins             string                     `yaml:"pins,nonnull"`
@@ -155,6 +156,7 @@ func Parse(file string, data []byte) (Config, error) {
 	config.Approvals = in.Approvals
 	config.Catalogue = in.Catalogue
 	config.Rules = in.Rules
+	config.Bind = in.Bind
 	config.Labels = in.Labels
 	config.TrustedTools = in.TrustedTools
 	config.Pins = resolvePath(file, in.Pins)
@@ -202,6 +204,7 @@ func (w written) validate(found *document.Problems) {
 	validateQuotas(w.Quotas, found)
 	w.Approvals.validate(found)
 	validateRules("$", w.Rules, found)
+	validateBindings("$", w.Bind, found)
 	validateLabels(w.Labels, found)
 	validateTrustedTools(w.TrustedTools, found)
 	if w.Elicitation && w.Store != nil && w.Store.Kind == Memory {

@@ -13,6 +13,7 @@ func TestSchema_IsCurrent(t *testing.T) {
 		"Model.API":     {"examples": []string{APIOpenAI, APIOpenAIResponses, APIAnthropic, APIScripted}},
 		"Rule":          {"required": []string{"name", "then"}},
 		"Rule.Then":     {"enum": []string{"allow", "ask", "deny"}},
+		"Binding":       {"required": []string{"tools", "arguments"}},
 		"Total":         {"required": []string{"max", "per", "period"}},
 		"Total.Of":      {"type": []string{"string", "number"}},
 		"Total.Per":     {"examples": []string{"user", "tenant"}},

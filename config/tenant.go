@@ -49,6 +49,8 @@ type Tenant struct {
 	DeleteRuns string `yaml:"delete_runs,nonnull"`
 	// Rules allow, hold or deny the tenant's calls, in addition to the top-level rules.
 	Rules []approval.Rule `yaml:"rules"`
+	// Bind lists the arguments that the runtime fills in, in addition to those of the top-level bind.
+	Bind []approval.Binding `yaml:"bind"`
 	// Approvals adds to the top-level approvals.
 	Approvals TenantApprovals `yaml:"approvals"`
 	// IdentityURLs lists the URLs of the MCP servers for which a Spec that the tenant's admin publishes may set identity. The
@@ -156,6 +158,7 @@ func (t Tenant) validate(path string, found *document.Problems) {
 		found.Add(path+".delete_runs", "%v", err)
 	}
 	validateRules(path, t.Rules, found)
+	validateBindings(path, t.Bind, found)
 	addProblems(path, "budget", policy.BudgetProblems(t.Budget), found)
 	addProblems(path, "webhooks", policy.WebhookProblems(t.Webhooks), found)
 }

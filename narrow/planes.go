@@ -8,6 +8,7 @@ const (
 	PlaneTenant      Plane = "tenant"
 	PlaneSpec        Plane = "spec"
 	PlanePins        Plane = "pins"
+	PlaneBind        Plane = "bind"
 	PlaneUnreachable Plane = "unreachable"
 	PlaneWithheld    Plane = "withheld"
 )
@@ -21,6 +22,8 @@ type Planes struct {
 	// Unpinned holds the tools that differ from the server's pinned definitions. It maps each name to a
 	// description of the difference.
 	Unpinned map[string]string
+	// Unbound holds the tools that lack an argument which the operator has bound. It maps each name to the reason.
+	Unbound map[string]string
 	// Reachable reports whether the server is currently available.
 	Reachable bool
 	// Withheld is the set of tools that are temporarily disabled.
@@ -28,7 +31,7 @@ type Planes struct {
 }
 
 // Callable reports whether the tool with this server-side name may be called. If not, it also returns the
-// first plane that denies the tool, in the order tenant, Spec, pins, unreachable, withheld.
+// first plane that denies the tool, in the order tenant, Spec, pins, bind, unreachable, withheld.
 func Callable(tool string, planes Planes) (bool, Plane) {
 	switch {
 	case !planes.Tenant.Permits(tool):
@@ -37,6 +40,8 @@ func Callable(tool string, planes Planes) (bool, Plane) {
 		return false, PlaneSpec
 	case planes.Unpinned[tool] != "":
 		return false, PlanePins
+	case planes.Unbound[tool] != "":
+		return false, PlaneBind
 	case !planes.Reachable:
 		return false, PlaneUnreachable
 	case planes.Withheld.Permits(tool):

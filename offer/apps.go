@@ -44,7 +44,7 @@ func (o *Offer) addAppTools() {
 			tool := toolOf(server, listed)
 			if _, inTable := o.table.Lookup(tool.Public); !inTable && !taken[tool.Public] && server.offers(listed) {
 				taken[tool.Public] = true
-				o.appTools = append(o.appTools, tool)
+				o.appTools = append(o.appTools, o.hideBound(tool))
 			}
 		}
 	}

@@ -18,7 +18,7 @@ import (
 func (o *Offer) Definitions() map[string]model.Tool {
 	definitions := map[string]model.Tool{}
 	add := func(tool Tool) {
-		definitions[tool.Public] = model.Tool{Name: tool.Public, Description: tool.Description, InputSchema: tool.InputSchema}
+		definitions[tool.Public] = model.Tool{Name: tool.Public, Description: tool.Description, InputSchema: tool.ShownSchema()}
 	}
 	for _, tool := range o.callable() {
 		add(tool)
@@ -130,15 +130,17 @@ func (o *Offer) serverDocuments(tenant string) []journal.Document {
 	}
 	tools := map[string][]tooldefs.Tool{}
 	for _, tool := range o.callable() {
-		if schema, found := shown[tool.Public]; found { // it may have an earlier turn's spelling
-			tool.InputSchema = schema
+		schema, found := shown[tool.Public] // it may have an earlier turn's spelling
+		if !found {
+			schema = tool.ShownSchema()
 		}
 		tools[tool.Server] = append(tools[tool.Server], tooldefs.Tool{
 			Name:        tool.Name,
 			Class:       string(tool.Class),
 			Idempotent:  tool.Idempotent,
 			Description: tool.Description,
-			InputSchema: tool.InputSchema,
+			InputSchema: schema,
+			FullSchema:  tool.fullSchema(),
 		})
 	}
 	documents := make([]journal.Document, len(o.servers))
@@ -154,11 +156,13 @@ func (o *Offer) otherTools() tooldefs.Set {
 	set := tooldefs.Set{Description: o.Lines, AsWritten: true, Wording: tooldefs.Wording}
 	for i, tool := range o.Shown {
 		if recorded := o.Recorded[i]; recorded.Server == "" {
+			defined, _ := o.table.Lookup(tool.Name)
 			set.Tools = append(set.Tools, tooldefs.Tool{
 				Name:        tool.Name,
 				Class:       recorded.Class,
 				Description: tool.Description,
 				InputSchema: tool.InputSchema,
+				FullSchema:  defined.fullSchema(),
 			})
 		}
 	}

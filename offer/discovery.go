@@ -97,7 +97,7 @@ func writeListing(out *strings.Builder, tools []Tool, by caller) {
 	for _, tool := range tools {
 		name := tool.Server + " " + tool.Name
 		if by.role == byProgram {
-			name = tool.Public + parameters(tool.InputSchema)
+			name = tool.Public + parameters(tool.ShownSchema())
 		}
 		fmt.Fprintf(out, "%s: %s\n", name, shorten(tool.Description, maxListedChars))
 	}
@@ -108,7 +108,7 @@ func writeListing(out *strings.Builder, tools []Tool, by caller) {
 func writeHits(out *strings.Builder, tools []Tool) {
 	best := min(bestHits, len(tools))
 	for _, tool := range tools[:best] {
-		arguments, complete := tooldefs.Parameters(visible.Unescape(tool.InputSchema))
+		arguments, complete := tooldefs.Parameters(visible.Unescape(tool.ShownSchema()))
 		if !complete {
 			arguments = strings.TrimPrefix(arguments+"; see "+narrow.GetToolInfo+" for all arguments", "; ")
 		}
@@ -142,20 +142,21 @@ func (o *Offer) getToolInfo(arguments json.RawMessage, by caller) (string, error
 	if err != nil {
 		return "", err
 	}
+	schema := tool.ShownSchema()
 	if by.role == byModel {
-		tool.InputSchema = visible.Unescape(tooldefs.WithoutUnusedDefs(tool.InputSchema))
+		schema = visible.Unescape(tooldefs.WithoutUnusedDefs(schema))
 	}
-	return describeTool(tool.Name, tool), nil
+	return describeTool(tool.Name, tool, schema), nil
 }
 
 // describeTool formats a tool's class, description and input schema as the result of get_tool_info. name is the name by
 // which the caller must call the tool: the server's own name for call_tool, or the public name for a program.
-func describeTool(name string, tool Tool) string {
+func describeTool(name string, tool Tool, schema json.RawMessage) string {
 	of := ""
 	if tool.Server != "" {
 		of = " of server " + tool.Server
 	}
-	return fmt.Sprintf("%s%s (%s)\n%s\nInput schema: %s\n", name, of, tool.Class, tool.Description, schemaText(tool.InputSchema))
+	return fmt.Sprintf("%s%s (%s)\n%s\nInput schema: %s\n", name, of, tool.Class, tool.Description, schemaText(schema))
 }
 
 // parameters formats the properties of an input schema as a Python parameter list, such as "(order, reason=...)".

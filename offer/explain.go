@@ -19,7 +19,7 @@ type Explained struct {
 	// ExcludedBy is the access layer that removed the tool; empty if it is callable.
 	ExcludedBy narrow.Plane `json:"excluded_by"`
 	// Why describes how the tool differs from its pin, the reviewed copy of its definition, or says that it has none.
-	// It is set only if ExcludedBy is [narrow.PlanePins].
+	// For [narrow.PlaneBind], it names the argument that the tool lacks. It is empty for the other planes.
 	Why string `json:"why,omitempty"`
 }
 
@@ -47,7 +47,7 @@ func (o *Offer) Explain() []Explained {
 	for _, server := range o.servers {
 		excluded = append(excluded, explainExcluded(server)...)
 	}
-	return append(callable, excluded...)
+	return slices.Concat(callable, excluded, o.unboundHosts)
 }
 
 func explainExcluded(server Server) []Explained {
@@ -61,8 +61,11 @@ func explainExcluded(server Server) []Explained {
 				Class:      class,
 				ExcludedBy: plane,
 			}
-			if plane == narrow.PlanePins {
+			switch plane {
+			case narrow.PlanePins:
 				row.Why = server.unpinned[name]
+			case narrow.PlaneBind:
+				row.Why = server.unbound[name]
 			}
 			rows = append(rows, row)
 		}

@@ -178,7 +178,6 @@ func (o *Offer) routeDiscovery(name, arguments string, tenant TenantPlane) (Rout
 	if err == nil && target.BuiltIn {
 		err = failure.New(failure.KindUnknownTool, fmt.Sprintf("%s is not a server or host tool", query.Name), nil)
 	}
-	target.Tool.InputSchema = visible.Unescape(target.Tool.InputSchema)
-	route.Answer = describeTool(target.Tool.Public, target.Tool)
+	route.Answer = describeTool(target.Tool.Public, target.Tool, visible.Unescape(target.Tool.ShownSchema()))
 	return route, err
 }

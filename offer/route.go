@@ -3,6 +3,7 @@ package offer
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
@@ -195,6 +196,9 @@ func (o *Offer) unknownTool(name string, by caller) error {
 			return unavailable(server)
 		}
 	}
+	if slices.ContainsFunc(o.unboundHosts, func(host Explained) bool { return host.Name == name }) {
+		return denied(name, narrow.PlaneBind)
+	}
 	return o.noTool("", name, by)
 }
 
@@ -244,6 +248,7 @@ func denied(public string, plane narrow.Plane) error {
 		narrow.PlaneTenant:      "the tenant does not permit it",
 		narrow.PlaneSpec:        "the Spec does not grant it",
 		narrow.PlanePins:        "it is new or has changed since its server was pinned, and an operator must review it",
+		narrow.PlaneBind:        "it lacks an argument that the operator has bound",
 		narrow.PlaneUnreachable: "its server cannot be reached",
 		narrow.PlaneWithheld:    "it is withheld for now",
 	}[plane]
@@ -266,7 +271,7 @@ func (t Tool) parseArguments(arguments string) (json.RawMessage, error) {
 // hasInput reports whether the tool's schema describes any argument.
 func (t Tool) hasInput() bool {
 	found := false
-	err := rawjson.EachMember(t.InputSchema, func(keyword, value []byte) {
+	err := rawjson.EachMember(t.ShownSchema(), func(keyword, value []byte) {
 		switch string(keyword) {
 		case "properties", "patternProperties":
 			_ = rawjson.EachMember(value, func(_, _ []byte) { found = true }) // any other value names no property

@@ -36,6 +36,9 @@ type checked = callcheck.Result
 func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, routeErr error) {
 	route := &call.route
 	if routeErr == nil {
+		routeErr = c.bindArguments(call, logged)
+	}
+	if routeErr == nil {
 		rejection := call.executor().admit(c, call) // it finds the files, which the guards compare
 		routeErr = cmp.Or(c.turn.checkGuards(*route, logged, call.files), rejection)
 	}
@@ -54,7 +57,7 @@ func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, rou
 	default:
 		call.lastWait = logged.Wait
 	}
-	if logged.Edit == nil && call.lastWait != nil && logged.ParentCallID != "" {
+	if logged.Edit == nil && call.lastWait != nil && logged.ParentCallID != "" && !call.rebound {
 		route.Arguments = call.lastWait.Arguments // a replayed program may format them differently
 	}
 	if c.hasLostSession(route.Tool) {
@@ -111,9 +114,10 @@ func (c *callRunner) prepare(call *toolCall, next phase) {
 	})
 }
 
-// isApproved reports whether a call that has not started has an approval, and its tool has not changed since.
+// isApproved reports whether a call that has not started has an approval, and neither its tool nor its bound arguments
+// have changed since.
 func (c *toolCall) isApproved() bool {
-	return c.lastWait != nil && matchesDefinition(c.lastWait, c.route.Tool)
+	return c.lastWait != nil && !c.rebound && matchesDefinition(c.lastWait, c.route.Tool)
 }
 
 // onPrepared handles the result of [run.prepareCall] or [run.findTarget]: the gate's decision and the call's target. It

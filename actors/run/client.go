@@ -52,7 +52,7 @@ func (c *Client) check(route offer.Route) error {
 	if c == nil || c.Check == nil || route.Tool.Public != c.Tool {
 		return nil
 	}
-	return c.Check.CheckArguments(route.Tool.InputSchema, route.Arguments)
+	return c.Check.CheckArguments(route.Tool.ShownSchema(), route.Arguments)
 }
 
 // addsArgument reports whether the call has an argument that its tool does not declare.

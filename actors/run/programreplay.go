@@ -33,6 +33,8 @@ type programCall struct {
 	number    int
 	name      string
 	arguments json.RawMessage
+	// bound holds the arguments with the bound ones set. It is nil if there are none, or no record is left to compare them with.
+	bound json.RawMessage
 	// save is nil unless the call saves a file.
 	save *programfiles.Save
 }
@@ -221,6 +223,9 @@ func sameCall(before journal.Call, call programCall) bool {
 
 // normalArguments returns the arguments as they are recorded. A file tool normalizes its path, as from "/files" to "/files/".
 func (c programCall) normalArguments() []byte {
+	if c.bound != nil {
+		return c.bound
+	}
 	if _, row := toolkind.BuiltIn(c.name); row == nil || row.Kind != toolkind.File || c.save != nil {
 		return c.arguments
 	}

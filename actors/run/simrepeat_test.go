@@ -50,7 +50,9 @@ func (l *lostWrites) find(tool, arguments string) *lostWrite {
 
 // wasRepeated reports whether the model has deliberately used a write's arguments again.
 func (l *lostWrites) wasRepeated(arguments string) bool {
-	return slices.ContainsFunc(l.all, func(lost *lostWrite) bool { return lost.isRepeated && lost.Arguments == arguments })
+	return slices.ContainsFunc(l.all, func(lost *lostWrite) bool {
+		return lost.isRepeated && withoutCustomer(lost.Arguments) == withoutCustomer(arguments)
+	})
 }
 
 // declaresWrite reports whether a tool is known to write. The servers' tool "set" has no annotations.

@@ -72,6 +72,7 @@ func (t *turnRunner) withUnmatched(entries []journal.Entry) []journal.Entry {
 				response = journal.WithWarnings(response, warning.RuleUnmatched.New(text, "%s", text))
 			}
 			response = journal.WithWarnings(response, t.missingTools()...)
+			response = journal.WithWarnings(response, t.unboundTools()...)
 			entries[i] = journal.WithWarnings(response, t.missingSessions()...)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package cel evaluates the conditions of approval rules, which are written in the Common Expression Language.
-// Import it for its side effect in every program that executes Runs under such rules:
+// Package cel evaluates the conditions of approval rules and the values of bound arguments, which are written in the
+// Common Expression Language. Import it for its side effect in every program that executes Runs under such rules:
 //
 //	import _ "github.com/psych-systems/psych-go/approval/cel"
 //
@@ -25,6 +25,7 @@ import (
 
 func init() {
 	gate.CompileCondition = compile
+	gate.CompileValue = compileValue
 	gate.CompileNumber = func(expression string) (gate.Condition, error) { return compileField(ofField, expression) }
 }
 

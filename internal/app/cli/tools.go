@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -131,12 +132,18 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 	}
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "\nNAME\tCLASS\tSHOWN")
+	if len(found.Bound) > 0 {
+		fmt.Fprint(table, "\tBOUND")
+	}
 	if explain {
 		fmt.Fprint(table, "\tEXCLUDED BY")
 	}
 	fmt.Fprintln(table)
 	for _, tool := range found.Tools {
 		fmt.Fprintf(table, "%s\t%s\t%s", tool.Name, tool.Class, visibility(tool))
+		if len(found.Bound) > 0 {
+			fmt.Fprintf(table, "\t%s", terminal.Printable(strings.Join(found.Bound[tool.Name], ", ")))
+		}
 		if explain {
 			fmt.Fprintf(table, "\t%s", tool.ExcludedBy)
 			if tool.Why != "" {

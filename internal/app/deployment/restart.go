@@ -12,7 +12,7 @@ import (
 // needsNoRestart matches the settings that may change while a process serves. Those are the settings that
 // [Deployment.Reload] applies, apart from the prices. They also include default_scope, which only other commands read.
 // Every other setting needs a restart, including one that is added later.
-var needsNoRestart = regexp.MustCompile(`^(tenants|rules|labels|trusted_tools|pins|retention|quotas|egress|default_scope|` +
+var needsNoRestart = regexp.MustCompile(`^(tenants|rules|bind|labels|trusted_tools|pins|retention|quotas|egress|default_scope|` +
 	`approvals\.(selectors|always|never|by_other)|telemetry\.content)$`)
 
 // settingsOfFields names the settings of the fields whose name or place differs from the file's.

@@ -192,6 +192,9 @@ func (r *replay) conclude(ctx context.Context, c *call) {
 	if c.old.Rule == gate.ByPolicy && r.Policy == nil {
 		r.report.PolicyAssumed++
 	}
+	if r.isRebound(c) {
+		r.report.Rebound++
+	}
 	if r.incomplete {
 		r.report.LabelsIncomplete++
 	}
@@ -212,6 +215,8 @@ func (r *replay) whyNotDecidable(c *call) Skip {
 		return SkipUndecided
 	case !rawjson.IsObject(c.arguments):
 		return SkipUnrecorded
+	case r.needsSchema(c):
+		return SkipSchema
 	default:
 		return ""
 	}
@@ -279,13 +284,16 @@ func (r *replay) callID(turn int, id string) totals.CallID {
 func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Example {
 	started := r.state.Started
 	input := c.input.Of(r.gateTool(c.tool, class), c.arguments)
+	input, unbound := r.bind(c, input)
 	input.Tool.Unannotated = c.unannotated
 	input = withLostWrite(c, input)
 	input = r.rules.WithSentFiles(input, r.relabelSent(c.files))
 	input.RawSchema = c.offered.schemaOf(input.Tool)
 	input.Sources = r.sources(r.rules).Sources(ctx, c.position)
-	decision := r.rules.Decide(r.withPolicy(ctx, c, input))
-	decision = r.count(ctx, c, decision, false)
+	decision := gate.Refusal(unbound)
+	if unbound == nil {
+		decision = r.count(ctx, c, r.rules.Decide(r.withPolicy(ctx, c, input)), false)
+	}
 	edited := false
 	if decision.Verdict == journal.VerdictAsk && c.approved {
 		// After an approval, only a denial changes what happens.
@@ -294,6 +302,7 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 		files := c.files
 		if c.edit != nil {
 			again.Arguments = c.edit
+			again, _ = r.bind(c, again) // the same values were bound above
 			files = c.editFiles
 		}
 		again = r.rules.WithSentFiles(again, r.relabelSent(files))

@@ -23,6 +23,8 @@ type Report struct {
 	// Unchecked counts the other calls, and UncheckedBecause divides them by reason.
 	Unchecked        int          `json:"unchecked"`
 	UncheckedBecause map[Skip]int `json:"unchecked_because"`
+	// Rebound counts the checked calls whose arguments the bindings would have changed.
+	Rebound int `json:"rebound,omitempty"`
 	// PolicyAssumed counts the checked calls that a Go policy decided. The test repeats its recorded verdict.
 	PolicyAssumed int `json:"policy_assumed"`
 	// LabelsIncomplete counts the checked calls that may lack labels, because an earlier Run or a sub-agent's is missing.
@@ -44,6 +46,7 @@ const (
 	SkipUndecided  Skip = "undecided"
 	SkipUnrecorded Skip = "arguments_not_recorded"
 	SkipClass      Skip = "class_not_recorded"
+	SkipSchema     Skip = "schema_not_recorded"
 	SkipTenant     Skip = "tenant_denied"
 )
 
@@ -53,6 +56,7 @@ var skipDescriptions = map[Skip]string{
 	SkipUndecided:  "ended before the gate decided",
 	SkipUnrecorded: "stopped in a program, and the arguments were not recorded",
 	SkipClass:      "the verdict depends on the tool's class, which an older release did not record",
+	SkipSchema:     "lacks a bound argument, and its tool's schema was not recorded",
 	SkipTenant:     "the tenant is deleted, or its stored policy is unreadable",
 }
 
@@ -141,6 +145,9 @@ func (r *Report) Lines() (lines []string) {
 		terminal.Plural(r.Checked, "call"), r.Since.Local().Format(time.DateTime), r.Changed, r.Unchecked)
 	for _, reason := range slices.Sorted(maps.Keys(r.UncheckedBecause)) {
 		add("  %d not checked: %s", r.UncheckedBecause[reason], skipDescriptions[reason])
+	}
+	if r.Rebound > 0 {
+		add("  %d checked with other arguments, which bind would have set", r.Rebound)
 	}
 	if r.PolicyAssumed > 0 {
 		add("  %d checked on the assumption that the Go policy repeats its recorded verdict", r.PolicyAssumed)

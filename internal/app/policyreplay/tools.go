@@ -54,7 +54,7 @@ func (t turnTools) schemaOf(tool gate.Tool) json.RawMessage {
 	}
 	for _, defined := range t.definitions[tool.Server] {
 		if tool.Full == defined.Name || tool.Full == tool.Server+"__"+defined.Name {
-			return defined.InputSchema
+			return defined.OwnSchema()
 		}
 	}
 	return nil

@@ -34,19 +34,21 @@ func Compile(settings approval.Rules) (*Settings, error) {
 		return nil, err
 	}
 	custom, problems := CompileList("$", settings.Custom)
-	if err := FirstError(slices.Concat(problems, LabelProblems(settings.Labels), TrustedToolProblems(settings.TrustedTools))); err != nil {
+	bind, bindProblems := CompileBindings("$", settings.Bind)
+	if err := FirstError(slices.Concat(problems, bindProblems, LabelProblems(settings.Labels), TrustedToolProblems(settings.TrustedTools))); err != nil {
 		return nil, failure.New(failure.KindSpecInvalid, err.Error(), err)
 	}
 	settings.Selectors = slices.Clone(settings.Selectors)
 	settings.Always = slices.Clone(settings.Always)
 	settings.Never = slices.Clone(settings.Never)
 	settings.Custom = CloneRules(settings.Custom)
+	settings.Bind = CloneBindings(settings.Bind)
 	settings.Labels = maps.Clone(settings.Labels)
 	settings.TrustedTools = slices.Clone(settings.TrustedTools)
 	for name, patterns := range settings.Labels {
 		settings.Labels[name] = slices.Clone(patterns)
 	}
-	return &Settings{settings: settings, custom: custom, labels: slices.Sorted(maps.Keys(settings.Labels))}, nil
+	return &Settings{settings: settings, custom: custom, bind: bind, labels: slices.Sorted(maps.Keys(settings.Labels))}, nil
 }
 
 // FirstError returns the first problem as an error, or nil.

@@ -5,6 +5,7 @@ package gate
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -215,11 +216,13 @@ func checkArguments(call Call) error {
 }
 
 // Refusal returns the decision that denies a call with err, because its arguments are invalid or because the caller may
-// not use the tool. The kind of err determines whether the rule is [ByArguments] or [ByAccess].
+// not use the tool. err determines whether the rule is [ByArguments], [ByBind] or [ByAccess].
 func Refusal(err error) Decision {
 	rule := ByAccess
 	if failure.KindOf(err) == failure.KindInvalidArguments {
 		rule = ByArguments
+	} else if errors.Is(err, errCannotBind) {
+		rule = ByBind
 	}
 	return Decision{Verdict: journal.VerdictDeny, Rule: rule, Err: err}
 }

@@ -53,7 +53,7 @@ func (r restriction) String() string {
 	return r.name
 }
 
-// restrictions yields the rules that deny, ask or count, the labels, and approvals.always.
+// restrictions yields the rules that deny, ask or count, the bindings, the labels, and approvals.always.
 func (r Rules) restrictions(yield func(restriction) bool) {
 	for _, list := range [...]*List{r.Process.custom, r.Tenant} {
 		if list == nil {
@@ -65,6 +65,11 @@ func (r Rules) restrictions(yield func(restriction) bool) {
 					return
 				}
 			}
+		}
+	}
+	for binding := range r.Bindings().all {
+		if !yield(restriction{name: "bind", patterns: binding.Tools}) {
+			return
 		}
 	}
 	for _, name := range r.Process.labels {

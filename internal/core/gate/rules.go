@@ -17,6 +17,8 @@ type Rules struct {
 	Process *Settings
 	// Tenant holds the tenant's own rules, if any.
 	Tenant *List
+	// TenantBind holds the tenant's own bindings, if any.
+	TenantBind *BindList
 	// TenantByOther is the tenant's own setting; see [Rules.ByOther].
 	TenantByOther bool
 	// Denied, if not nil, is the error with which every call is denied, regardless of the rules.
@@ -31,6 +33,7 @@ func (r Rules) ByOther() bool { return r.Process.settings.ByOther || r.TenantByO
 type Settings struct {
 	settings approval.Rules
 	custom   *List
+	bind     *BindList
 	// labels holds the sorted names of the labels.
 	labels []string
 }
@@ -257,6 +260,7 @@ const (
 	requiresConditions = "conditions"
 	requiresLimits     = "limits"
 	requiresByOther    = "by_other"
+	requiresBind       = "bind"
 )
 
 // Requires returns the value of [journal.RunStarted.Requires] for a new Run under these rules: "conditions" if a rule
@@ -264,7 +268,8 @@ const (
 // which cannot enforce such rules does not execute the Run without them.
 //
 // The word "limits" follows if a rule has a total or reads unknown, or if hasUserBudget is set, and "by_other" under that
-// setting. A release that does not know one of the words can neither claim the Run nor approve its calls.
+// setting. Bindings count as conditions, and add the word "bind". A release that does not know one of the words can
+// neither claim the Run nor approve its calls.
 func (r Rules) Requires(hasUserBudget bool) string {
 	words := r.requiredChecks()
 	if hasUserBudget || r.UsesUnknown() || r.HasTotals() {
@@ -272,6 +277,9 @@ func (r Rules) Requires(hasUserBudget bool) string {
 	}
 	if r.ByOther() {
 		words += " " + requiresByOther
+	}
+	if !r.Bindings().IsEmpty() {
+		words += " " + requiresBind
 	}
 	return strings.TrimSpace(words)
 }
@@ -295,7 +303,7 @@ func (r Rules) HasTotals() bool {
 
 func (r Rules) requiredChecks() string {
 	switch process := r.Process.custom; {
-	case process != nil && process.hasConditions, r.Tenant != nil && r.Tenant.hasConditions:
+	case process != nil && process.hasConditions, r.Tenant != nil && r.Tenant.hasConditions, !r.Bindings().IsEmpty():
 		return requiresConditions
 	case process != nil, r.Tenant != nil, len(r.Process.labels) > 0:
 		return requiresRules

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -62,6 +63,15 @@ func (s *Sources) current() ([]func() map[string]spec.Version, access.Chain) {
 func (s *Sources) HasSpec(name, hash string) bool {
 	sources, _ := s.current()
 	return slices.ContainsFunc(sources, func(source func() map[string]spec.Version) bool { return source()[name].Hash() == hash })
+}
+
+// FileSpecs returns the Specs of all sources.
+func (s *Sources) FileSpecs() (versions []spec.Version) {
+	sources, _ := s.current()
+	for _, source := range sources {
+		versions = slices.AppendSeq(versions, maps.Values(source()))
+	}
+	return versions
 }
 
 // Operators returns the Scopes to which a source's tokens file gives the operator role.

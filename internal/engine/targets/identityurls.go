@@ -35,11 +35,19 @@ func sourceOf(root *journal.RunStarted) specSource {
 // TargetInSpec is like [Targets.Target] for a server of a published Version. It also applies the tenant's
 // identity_urls and rejects an alias that is exempt from approval, if the Version is from the tenant's admin.
 func (t *Targets) TargetInSpec(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string) (*messages.Target, error) {
+	servers := func() ([]policy.NamedServer, error) { return t.serversOf(scope.Tenant, version), nil }
+	if err := t.checkBoundAlias(scope.Tenant, server, servers); err != nil {
+		return nil, err
+	}
 	return t.targetFrom(ctx, scope, server, session, published(version))
 }
 
 // TargetInRun is like [Targets.TargetInSpec] for a server of the Run with the given first entry.
 func (t *Targets) TargetInRun(ctx context.Context, started *journal.RunStarted, server spec.Server, session string) (*messages.Target, error) {
+	servers := func() ([]policy.NamedServer, error) { return t.serversOfRun(ctx, started) }
+	if err := t.checkBoundAlias(started.Scope.Tenant, server, servers); err != nil {
+		return nil, err
+	}
 	return t.targetFrom(ctx, started.Scope, server, session, func() (specSource, error) { return t.sourceOfRun(ctx, started) })
 }
 

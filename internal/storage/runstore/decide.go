@@ -61,6 +61,9 @@ func (e DecisionChecks) checkEntry(ctx context.Context, store journal.Store, sta
 	call := state.Call(resumed.CallID)
 	err := cmp.Or(e.checkCaller(state, *call.Wait), e.checkByOther(state.Started, resumed), checkUnclaimed(call, now))
 	if err == nil && len(resumed.Arguments) > 0 {
+		resumed.Arguments, err = bindEdit(e.rules(state.Started.Scope.Tenant).Bindings(), state.Started, call.Wait, resumed.Arguments)
+	}
+	if err == nil && len(resumed.Arguments) > 0 {
 		err = e.check(ctx, store, state, resumed)
 	}
 	if err == nil && resumed.Reason == journal.ReasonInput {

@@ -69,6 +69,11 @@ var restrictingFields = []struct {
 		func(t Tenant) bool { return t.Rules != nil },
 	},
 	{
+		Omission{"bind", "[]"},
+		func(r *rules) bool { return len(r.bind) > 0 },
+		func(t Tenant) bool { return t.Bind != nil },
+	},
+	{
 		Omission{"egress", "{deny_hosts: []}"},
 		func(r *rules) bool { return len(r.denyHosts) > 0 },
 		func(t Tenant) bool { return t.DenyHosts != nil },

@@ -43,6 +43,7 @@ type Tenant struct {
 	Retention        journal.Retention
 	DeleteRuns       string
 	Rules            []approval.Rule
+	Bind             []approval.Binding
 	ApprovalsByOther bool
 	IdentityURLs     []string
 	// Lifts permits nothing by itself, so it is not among the settings that are compared.
@@ -87,6 +88,9 @@ type rules struct {
 	// custom is Tenant.Rules, and compiled returns its compiled form. compiled may be nil if there are no rules.
 	custom   []approval.Rule
 	compiled func() *gate.List
+	// bind and compiledBind are the same for Tenant.Bind.
+	bind         []approval.Binding
+	compiledBind func() *gate.BindList
 	// reserved returns the index of servers. It may be nil if there are none.
 	reserved func() reservations
 }
@@ -115,10 +119,12 @@ func New(tenants map[string]Tenant) (*Policy, error) {
 func (r *rules) compileRules() error {
 	list, problems := gate.CompileList("$", r.custom)
 	r.compiled = func() *gate.List { return list }
-	return gate.FirstError(problems)
+	bind, bindProblems := gate.CompileBindings("$", r.bind)
+	r.compiledBind = func() *gate.BindList { return bind }
+	return gate.FirstError(append(problems, bindProblems...))
 }
 
-// compile validates and copies all settings. It only copies Rules.
+// compile validates and copies all settings. It only copies Rules and Bind.
 func compile(tenant Tenant) (*rules, error) {
 	r := &rules{
 		servers:          map[string]string{},
@@ -174,6 +180,7 @@ func compile(tenant Tenant) (*rules, error) {
 	}
 	r.byOther = tenant.ApprovalsByOther
 	r.custom = gate.CloneRules(tenant.Rules)
+	r.bind = gate.CloneBindings(tenant.Bind)
 	r.reserved = sync.OnceValue(r.indexServers)
 	r.budget = cloneBudget(tenant.Budget)
 	r.webhooks = cloneWebhooks(tenant.Webhooks)
@@ -214,6 +221,9 @@ func (p *Policy) Gate(process *gate.Settings, tenant string) gate.Rules {
 	rules := gate.Rules{Process: process, TenantByOther: r.byOther, Denied: r.checkTenant(tenant)}
 	if r.compiled != nil {
 		rules.Tenant = r.compiled()
+	}
+	if r.compiledBind != nil {
+		rules.TenantBind = r.compiledBind()
 	}
 	return rules
 }

@@ -61,6 +61,9 @@ func (u Update) Set(tenant string, settings Tenant, report func(rule string, err
 		compiled.compiled, err = gate.CompileLater(compiled.custom, report)
 	}
 	if err == nil {
+		compiled.compiledBind, err = gate.CompileBindingsLater(compiled.bind, report)
+	}
+	if err == nil {
 		u.put(tenant, compiled)
 	}
 	return err

@@ -42,6 +42,7 @@ func widenings(old, now *rules) (c changes) {
 	c.budget(old.budget, now.budget)
 	c.webhooks(old.webhooks, now.webhooks)
 	c = append(c, RuleWidenings(old.custom, now.custom)...)
+	c = append(c, BindWidenings(old.bind, now.bind)...)
 	c = append(c, ByOtherWidenings(old.byOther, now.byOther)...)
 	if old.onlyAdminsDelete && !now.onlyAdminsDelete {
 		c.add("delete_runs now lets owners delete their Runs")

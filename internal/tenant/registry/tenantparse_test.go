@@ -41,6 +41,11 @@ var fields = map[string]struct {
 			`[{name: a, tools: [s__a], then: ask}, {name: b, then: allow}]`,
 		},
 	},
+	"bind": {
+		`[{tools: [s__a], arguments: {id: scope.tenant}}]`,
+		nil,
+		[]string{omitted, `[{tools: [s__a], arguments: {id: "'other'"}}]`, `[{tools: ["s__*"], arguments: {id: scope.tenant}}]`},
+	},
 	"identity_urls": {`["https://a.example"]`, []string{omitted, `["https://A.example:443/"]`}, []string{`["https://b.example"]`, `["https://a.example/mcp"]`}},
 	"approvals":     {`{by_other: true}`, nil, []string{omitted, `{by_other: false}`}},
 	"delete_runs":   {`admin`, nil, []string{omitted, `owner`}},

@@ -27,6 +27,7 @@ func ApprovalWidenings(old, now approval.Rules) []string {
 	}
 	changes = append(changes, describeExtra("trusted_tools now lists", now.TrustedTools, old.TrustedTools)...)
 	changes = append(changes, policy.ByOtherWidenings(old.ByOther, now.ByOther)...)
+	changes = append(changes, policy.BindWidenings(old.Bind, now.Bind)...)
 	return append(changes, policy.RuleWidenings(old.Custom, now.Custom)...)
 }
 

@@ -17,6 +17,7 @@ func TestApprovalWidenings_CoverEveryField(t *testing.T) {
 		return config.Config{
 			Approvals: config.Approvals{Always: []string{"a__b"}, ByOther: true},
 			Rules:     []approval.Rule{{Name: "r", Tools: []string{"a__*"}, When: "true", Total: total, Then: journal.VerdictDeny}},
+			Bind:      []approval.Binding{{Tools: []string{"a__*"}, Arguments: map[string]string{"id": "scope.tenant"}}},
 			Labels:    map[string][]string{"private": {"a__b"}},
 		}
 	}
@@ -26,6 +27,7 @@ func TestApprovalWidenings_CoverEveryField(t *testing.T) {
 		"Never":        func(c *config.Config) { c.Approvals.Never = []string{"a__b"} },
 		"ByOther":      func(c *config.Config) { c.Approvals.ByOther = false },
 		"Custom":       func(c *config.Config) { c.Rules = nil },
+		"Bind":         func(c *config.Config) { c.Bind = nil },
 		"Labels":       func(c *config.Config) { c.Labels = nil },
 		"TrustedTools": func(c *config.Config) { c.TrustedTools = []string{"a__b"} },
 		"Name":         func(c *config.Config) { c.Rules[0].Name = "s" },

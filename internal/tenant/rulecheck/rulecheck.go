@@ -69,6 +69,8 @@ func Process(process approval.Rules, specs []spec.Version) []string {
 	}
 	c.checkTrustedTools()
 	c.checkRules(topLevelField, process.Custom, process.Custom)
+	c.checkBindings("bind", process.Bind)
+	c.checkBoundAliases(process.Bind, specs)
 	c.checkPatterns("approvals.always", process.Always, gate.Tool.MayBe)
 	c.checkPatterns("approvals.never", process.Never, gate.Tool.Is)
 	return c.warnings
@@ -77,7 +79,7 @@ func Process(process approval.Rules, specs []spec.Version) []string {
 // Tenant returns warnings about the rules in a tenant's valid policy. Each starts with field. The Specs that the policy
 // forbids are ignored.
 func Tenant(field, name string, settings policy.Tenant, process approval.Rules, specs []spec.Version) []string {
-	if len(settings.Rules) == 0 {
+	if len(settings.Rules) == 0 && len(settings.Bind) == 0 {
 		return nil
 	}
 	update := new(policy.Policy).Update(true)
@@ -92,6 +94,7 @@ func Tenant(field, name string, settings policy.Tenant, process approval.Rules, 
 		c.tenant = name
 	}
 	c.checkRules(field, settings.Rules, slices.Concat(process.Custom, settings.Rules))
+	c.checkBindings(bindField(field), settings.Bind)
 	if c.steps < 0 {
 		return append(c.warnings, field+": some rules were not checked, because there are too many combinations of patterns and tools")
 	}

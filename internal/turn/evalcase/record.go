@@ -271,7 +271,7 @@ func (r *recorder) define(server string, tool tooldefs.Tool) {
 		Class:       tool.Class,
 		Idempotent:  tool.Idempotent,
 		Description: tool.Description,
-		InputSchema: JSON(tool.InputSchema),
+		InputSchema: JSON(tool.OwnSchema()),
 	})
 }
 

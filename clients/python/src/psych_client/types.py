@@ -1503,7 +1503,7 @@ ToolsToolsItem = TypedDict("ToolsToolsItem", {
     "class": str,
     "deferred": bool,
     "callable": bool,
-    "excluded_by": Literal["", "tenant", "spec", "pins", "unreachable", "withheld"],
+    "excluded_by": Literal["", "tenant", "spec", "pins", "bind", "unreachable", "withheld"],
     "why": NotRequired[str],
     "description": NotRequired[str],
     "input_schema": NotRequired[Any],

@@ -1,0 +1,97 @@
+package offer
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
+	"github.com/psych-systems/psych-go/narrow"
+)
+
+// The operator may bind arguments, which the runtime then fills in. An offer hides those arguments, and
+// withholds the tools that lack them. It holds no values, so all tenants get the same definitions.
+
+// Bindings describes the bound arguments. Its dynamic type must be comparable, and two values must differ if their bindings do.
+type Bindings interface {
+	// IsEmpty reports whether there are no bindings.
+	IsEmpty() bool
+	// BoundFor returns the sorted names of a tool's bound arguments, or the reason why the tool is withheld.
+	BoundFor(public, server, name string, kind narrow.Kind, schema []byte) (names []string, whyWithheld string)
+}
+
+// ShownSchema returns the input schema that a model, a program or a client of the gateway reads. It is InputSchema without
+// the bound arguments.
+func (t Tool) ShownSchema() json.RawMessage {
+	if t.withoutBound != nil {
+		return t.withoutBound
+	}
+	return t.InputSchema
+}
+
+func (o *Offer) boundNames(tool Tool) (names []string, whyWithheld string) {
+	if o.bound == nil {
+		return nil, ""
+	}
+	return o.bound.BoundFor(tool.Public, tool.Server, tool.Name, tool.Kind, tool.InputSchema)
+}
+
+// hideBound returns a tool whose [Tool.ShownSchema] lacks the bound arguments.
+func (o *Offer) hideBound(tool Tool) Tool {
+	if names, _ := o.boundNames(tool); len(names) > 0 {
+		tool.withoutBound = tooldefs.WithoutArguments(tool.InputSchema, names)
+	}
+	return tool
+}
+
+// unboundIn returns the tools of a server that are withheld because they lack a bound argument. The result maps each
+// tool's name to the reason, and is nil if there are none.
+func (o *Offer) unboundIn(server Server) (unbound map[string]string) {
+	if o.bound == nil {
+		return nil
+	}
+	for _, listed := range server.allTools() {
+		if _, why := o.boundNames(toolOf(server, listed)); why != "" && !listed.GetNarrowed() {
+			if unbound == nil {
+				unbound = map[string]string{}
+			}
+			unbound[listed.GetName()] = why
+		}
+	}
+	return unbound
+}
+
+// addHost appends a tool of no server to tools, unless it is withheld because it lacks a bound argument.
+func (o *Offer) addHost(tools []Tool, host Tool) []Tool {
+	if _, why := o.boundNames(host); why != "" {
+		o.unboundHosts = append(o.unboundHosts, Explained{Name: host.Public, Class: string(host.Class), ExcludedBy: narrow.PlaneBind, Why: why})
+		return tools
+	}
+	return append(tools, o.hideBound(host))
+}
+
+// Unbound returns the rows of [Offer.Explain] for the tools that are withheld because they lack a bound argument.
+func (o *Offer) Unbound() []Explained {
+	if o.bound == nil {
+		return nil
+	}
+	return slices.DeleteFunc(o.Explain(), func(row Explained) bool { return row.ExcludedBy != narrow.PlaneBind })
+}
+
+// BoundArguments returns the sorted names of the bound arguments of each callable tool that has any, by public name.
+func (o *Offer) BoundArguments() map[string][]string {
+	bound := map[string][]string{}
+	for _, tool := range o.callable() {
+		if names, _ := o.boundNames(tool); len(names) > 0 {
+			bound[tool.Public] = names
+		}
+	}
+	return bound
+}
+
+// fullSchema returns the tool's own input schema if it differs from the shown one, and otherwise nil.
+func (t Tool) fullSchema() json.RawMessage {
+	if t.withoutBound == nil {
+		return nil
+	}
+	return t.InputSchema
+}

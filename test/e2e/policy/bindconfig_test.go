@@ -1,0 +1,162 @@
+package policy_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/spec"
+	"github.com/psych-systems/psych-go/test/internal/harness"
+)
+
+func TestBind_RejectsInvalidConfiguration(t *testing.T) {
+	for binding, want := range map[string]string{
+		`{arguments: {id: scope.tenant}}`:                              "needs tools",
+		`{tools: [a__b]}`:                                              "needs arguments",
+		`{tools: [a__b], arguments: {id: acme}}`:                       "needs quotes of its own",
+		`{tools: [a__b], arguments: {id: "metadata['id']"}}`:           "undeclared reference",
+		`{tools: [a__b], arguments: {id: args.id}}`:                    "undeclared reference",
+		`{tools: [a__b], arguments: {id: "{'a': 1}"}}`:                 "must be a string",
+		`{tools: [call_tool], arguments: {id: scope.tenant}}`:          "cannot be bound",
+		`{tools: ["client__*"], arguments: {id: scope.tenant}}`:        "cannot be bound",
+		`{tools: [a__b], arguments: {id: scope.tenant}, except: [.a]}`: "public name",
+	} {
+		for _, file := range []string{"bind: [%s]", "tenants: {acme: {bind: [%s]}}"} {
+			_, err := config.Parse("runtime.yaml", fmt.Appendf(nil, file, binding))
+			if err == nil || !strings.Contains(err.Error(), "runtime.yaml:1") || !strings.Contains(err.Error(), want) {
+				t.Errorf("%s: got %v, want %q", binding, err, want)
+			}
+		}
+	}
+}
+
+func TestBind_InATenantsPolicy(t *testing.T) {
+	c := newCRM(t, false)
+	c.configure("{}")
+	operator := c.runtime.Admin()
+	tenantAdmin := operator.As(access.Caller{Scope: harness.Acme, Roles: []access.Role{access.Admin}})
+	put := func(by admin.Client, tenant, policy, etag string) error {
+		_, err := by.PutTenant(t.Context(), tenant, []byte(policy), etag)
+		return err
+	}
+	const constant = `bind: [{tools: ["crm__*"], arguments: {customer_id: "'C-42'"}}]` + "\n"
+	check(t, put(operator, "*", bindCustomer, ""))
+	if err := put(operator, "acme", "{}", ""); err == nil || !strings.Contains(err.Error(), "bind: []") {
+		t.Errorf("a policy that omits bind got %v", err)
+	}
+	check(t, put(operator, "acme", constant, ""))
+	id := c.run(c.script("direct", "orders", foreignCall))
+	c.wantCustomers("C-42")
+	if started := only[journal.RunStarted](c.node, id); journalformat.Tag(started, []byte("{}")) != "run_started@17" {
+		t.Errorf("an older release could execute a Run that requires %q", started.Requires)
+	}
+
+	for _, policy := range []string{
+		"bind: []",
+		strings.Replace(constant, "42", "43", 1),
+		strings.Replace(constant, "}}]", "}, except: [crm__export]}]", 1),
+		strings.Replace(constant, "}}]", `}}, {tools: [lookup], arguments: {customer_id: "'globex'"}}]`, 1),
+	} {
+		if err := put(tenantAdmin, "acme", policy, admin.AnyETag); failure.KindOf(err) != failure.KindAccessDenied {
+			t.Errorf("the tenant's admin stored %s: %v", policy, err)
+		}
+	}
+	check(t, put(tenantAdmin, "acme", constant+"delete_runs: admin", admin.AnyETag))
+
+	c.configure(bindCustomer)
+	if got := c.decision(c.run(c.script("direct", "orders", "{}"))); got != "deny "+gate.ByBind {
+		t.Errorf("with two values for one argument, the decision is %q", got)
+	}
+
+	check(t, put(operator, "acme", "bind: []", admin.AnyETag))
+	records, _, err := operator.Audit(t.Context(), "acme", admin.Page{})
+	check(t, err)
+	const widened = "widened: bind: the argument customer_id of crm__* was removed or changed"
+	if !slices.ContainsFunc(records, func(record journal.AuditRecord) bool { return strings.Contains(record.Detail, widened) }) {
+		t.Errorf("the audit log is %+v", records)
+	}
+}
+
+func TestBind_AnotherAliasDoesNotEscape(t *testing.T) {
+	call := harness.Steps("sales__orders " + foreignCall)
+	for name, prepare := range map[string]func(c *crm, t *testing.T, sales spec.Server) (spec.Version, string){
+		"a published Spec": func(_ *crm, t *testing.T, sales spec.Server) (spec.Version, string) {
+			return harness.Agent(t, nil, sales), call
+		},
+		"a stored Spec": func(c *crm, t *testing.T, sales spec.Server) (spec.Version, string) {
+			_, err := c.runtime.Admin().PutSpec(t.Context(), "acme", c.specs["deferred"], "")
+			check(t, err)
+			clear(c.specs)
+			return harness.Agent(t, nil, sales), call
+		},
+		"a reservation": func(c *crm, t *testing.T, sales spec.Server) (spec.Version, string) {
+			_, err := c.runtime.Admin().PutTenant(t.Context(), "acme", fmt.Appendf(nil, "servers: {crm: %q}", c.url), "")
+			check(t, err)
+			clear(c.specs)
+			return harness.Agent(t, nil, sales), call
+		},
+		"the parent's Spec": func(c *crm, t *testing.T, sales spec.Server) (spec.Version, string) {
+			clear(c.specs)
+			helper := &spec.Spec{Model: spec.Model{Model: "m"}, MCPServers: []spec.Server{sales}}
+			addHelper := func(s *spec.Spec) { s.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: helper}} }
+			return harness.Agent(t, addHelper, spec.Server{Name: "crm", URL: c.url}), harness.Steps(`helper {"task":` + quoted(call) + "}")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCRM(t, false)
+			version, input := prepare(c, t, spec.Server{Name: "sales", URL: c.url + "/?x=1", Preload: new(true)})
+			run, err := c.runtime.Start(t.Context(), harness.Acme, version, input)
+			check(t, err)
+			result, err := run.Wait(t.Context()) // it fails, unless only its sub-agent does
+			c.wantCustomers()
+			if got := fmt.Sprint(result.Text, err); !strings.Contains(got, `server "sales" may not be used`) {
+				t.Errorf("the Run ended with %s", got)
+			}
+
+			c.configure(`bind: [{tools: ["crm__*", "sales__*"], arguments: {customer_id: scope.tenant}}]`)
+			c.run(version, input)
+			c.wantCustomers("acme")
+		})
+	}
+}
+
+func TestBind_MisspelledToolIsHeld(t *testing.T) {
+	c := newCRM(t, false)
+	c.configure(`bind: [{tools: [crm__odrers], arguments: {customer_id: scope.tenant}}]`)
+	if got := c.decision(c.run(c.script("direct", "orders", foreignCall))); got != "ask "+gate.BySpelling {
+		t.Errorf("the decision is %q", got)
+	}
+}
+
+func TestBind_Backtest(t *testing.T) {
+	c := newCRM(t, false)
+	c.run(c.script("direct", "orders", "{}"))
+	c.configure("{}")
+	c.run(c.script("direct", "orders", foreignCall))
+	c.run(c.script("direct", "export", "{}"))
+	rules := c.configure(bindCustomer + `rules: [{name: own, tools: [crm__orders], when: "args.customer_id != 'acme'", then: deny}]`)
+	changes, report := backtest(t, c.options.Store, rules)
+	if !slices.Equal(changes, []string{"crm__export allow>deny"}) || report.Checked != 3 || report.Rebound != 1 {
+		t.Errorf("got the changes %q in %+v", changes, report)
+	}
+}
+
+func TestBind_RecordedCasePasses(t *testing.T) {
+	c := newCRM(t, false)
+	options := c.options
+	options.Approvals = c.configure(bindCustomer)
+	for _, path := range []string{"direct", "deferred", "host"} {
+		version, input := c.script(path, "orders", foreignCall)
+		cases := load(t, export(t, options.Store, c.run(version, input)))
+		checkTrials(t, eval.Suite{Options: options, Version: version}.Run(t.Context(), cases), "as recorded | pass")
+	}
+}
