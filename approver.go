@@ -74,6 +74,9 @@ func (a Approver) Approve(ctx context.Context, id, callID string, options ...Dec
 	return a.handle.decide(ctx, id, agentrun.Decision{Action: waitkind.Approve, CallID: callID}, options)
 }
 
+// EndSeries ends the approvals that cover further calls in a Run's conversation; see [Runs.EndSeries].
+func (a Approver) EndSeries(ctx context.Context, id string) error { return a.handle.endSeries(ctx, id) }
+
 // Deny rejects a call that is waiting for approval. The model receives the reason.
 func (a Approver) Deny(ctx context.Context, id, callID, why string, options ...DecisionOption) error {
 	return a.handle.decide(ctx, id, agentrun.Decision{Action: waitkind.Deny, CallID: callID, Why: why}, options)

@@ -188,6 +188,13 @@ func WithArguments(arguments json.RawMessage) DecisionOption {
 	return func(decision *approval.Decision) { decision.Arguments = arguments }
 }
 
+// WithSeries makes an approval also cover the next calls of its tool in the conversation, up to a count and a time. A limit of
+// 0 is the highest that the wait offers in [journal.Suspended.Series]. Approve fails with [failure.InvalidArguments] if the
+// wait offers less or no series, or together with [WithArguments].
+func WithSeries(calls int, duration time.Duration) DecisionOption {
+	return func(decision *approval.Decision) { decision.Series = agentrun.SeriesLimits(calls, duration) }
+}
+
 // Approve approves a call that is waiting for approval. It does not check the owner, or any role; for an ID from a
 // request, use [Approver.Approve]. The call ID may be empty if only one call is waiting. Approve fails with
 // [*approval.NotWaiting] if the call is not waiting, and with [*approval.Expired] if the wait has expired. The process
@@ -242,6 +249,20 @@ func (r Runs) decide(ctx context.Context, id string, decision approval.Decision,
 		checks = runstore.DecisionChecks{Gate: r.runtime.gate, Policy: r.runtime.options.Policy}
 	}
 	return blameContext(ctx, runstore.Decide(ctx, wakeup.ExpectResume(ctx, r.store), id, decision, checks))
+}
+
+// Series returns the approvals that cover the next calls of a Run, or of its follow-up once it has finished; see
+// [WithSeries]. It does not check the owner; pass an ID from a request to [User.Find] first.
+func (r Runs) Series(ctx context.Context, id string) ([]journal.Series, error) {
+	series, err := runstore.ReadSeries(ctx, r.store, id)
+	return series, blameContext(ctx, err)
+}
+
+// EndSeries ends the series of a Run and of its conversation's newest Run, so that the next calls wait for approval again.
+// It succeeds if there are none. It does not check the owner; for an ID from a request, use [User.EndSeries] or
+// [Approver.EndSeries].
+func (r Runs) EndSeries(ctx context.Context, id string) error {
+	return blameContext(ctx, runstore.EndSeries(ctx, r.store, id))
 }
 
 // Cancel cancels a Run. It does not check the owner; for an ID from a request, use [User.Cancel]. An unowned Run finishes

@@ -80,6 +80,8 @@ type Tenant struct {
 	Bind []approval.Binding
 	// ApprovalsByOther turns on [approval.Rules.ByOther] for this tenant. False does not turn it off.
 	ApprovalsByOther bool
+	// SeriesTools adds to [approval.Series.Tools] for this tenant.
+	SeriesTools []string
 	// IdentityURLs lists the servers for which a Spec that the tenant's admin publishes may set [spec.Server.Identity].
 	// Nil permits none. It does not limit the operator's Specs.
 	IdentityURLs []string

@@ -200,6 +200,9 @@ func (u User) Cancel(ctx context.Context, id string) error {
 	return u.handle.decide(ctx, id, agentrun.Decision{Action: waitkind.Cancel}, nil)
 }
 
+// EndSeries ends the approvals that cover further calls in the conversation of one of the user's Runs; see [Runs.EndSeries].
+func (u User) EndSeries(ctx context.Context, id string) error { return u.handle.endSeries(ctx, id) }
+
 // SetFeedback stores the user's rating of one of their Runs, and replaces their earlier one. The score is 1 or -1, and
 // the comment may be empty. See [Runs.SetFeedback] for the errors.
 func (u User) SetFeedback(ctx context.Context, id string, score int, comment string) error {
@@ -293,18 +296,27 @@ func (h handle) visibleFilter(ctx context.Context, filter journal.Filter) (journ
 	return filter, blameContext(ctx, err)
 }
 
+func (h handle) endSeries(ctx context.Context, id string) error {
+	found, err := h.find(ctx, id)
+	if err != nil {
+		return err
+	}
+	return blameContext(ctx, h.service.EndSeries(ctx, id, found.Scope))
+}
+
 // decide records a decision in the caller's name, on a Run that the caller may see.
 func (h handle) decide(ctx context.Context, id string, decision agentrun.Decision, options []DecisionOption) error {
 	found, err := h.find(ctx, id)
 	if err != nil {
 		return err
 	}
-	// An option can set any field, such as the name of the decider. So copy only those of Seen and WithArguments.
+	// An option can set any field, such as the name of the decider. So copy only those of Seen, WithArguments and WithSeries.
 	var chosen approval.Decision
 	for _, apply := range options {
 		apply(&chosen)
 	}
 	decision.Seen = chosen.Seen
 	decision.Arguments = chosen.Arguments
+	decision.Series = chosen.Series
 	return blameContext(ctx, h.service.Decide(ctx, id, found.Scope, decision))
 }

@@ -39,6 +39,8 @@ type Decision struct {
 	Answer json.RawMessage
 	// Arguments, if set, replaces the arguments of the approved call.
 	Arguments json.RawMessage
+	// Series, if set, makes the approval cover the tool's next calls too. A zero limit is the one that the wait offers.
+	Series *journal.SeriesLimits
 	// Context, if set, replaces the instructions and tools of the Run's caller from the next turn.
 	Context *journal.ClientContext
 	// Relayed means that Answer came over A2A or MCP, so that its values are not trusted.
@@ -63,6 +65,10 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 		return journal.Resumed{}, notWaiting("the request of the agent %s expired at %s; that agent fails, and run %s continues",
 			wait.Origin.Agent, wait.ExpiresAt.UTC().Format(time.RFC3339), id)
 	}
+	series, err := decision.newSeries(state, call.Wait, now)
+	if err != nil {
+		return journal.Resumed{}, err
+	}
 	return journal.Resumed{
 		Reason:    call.Wait.Reason,
 		CallID:    call.CallID,
@@ -75,6 +81,7 @@ func Decide(state *journal.State, decision Decision, now time.Time) (journal.Res
 		Why:       decision.Why,
 		Answer:    decision.Answer,
 		Arguments: decision.Arguments,
+		Series:    series,
 		Context:   decision.Context,
 		Typed:     !decision.Relayed && len(decision.Answer) > 0 && call.Wait.Server == "" && !call.Wait.ForClient(),
 	}, nil

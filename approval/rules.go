@@ -33,6 +33,8 @@ type Rules struct {
 	Never []string
 	// ByOther means that a Run's own user may deny its calls, but not approve them.
 	ByOther bool
+	// Series lists the tools for which an approval can also cover the next calls.
+	Series Series
 	// Custom holds rules that can depend on a call's arguments and labels. Those that ask or deny take
 	// precedence over Never.
 	Custom []Rule
@@ -45,7 +47,7 @@ type Rules struct {
 	Bind []Binding
 }
 
-// Check returns [failure.SpecInvalid] for an invalid entry in Selectors, Always or Never. The runtime checks
+// Check returns [failure.SpecInvalid] for an invalid entry in Selectors, Always, Never or Series. The runtime checks
 // the other fields when it compiles them.
 func (r Rules) Check() error {
 	for _, selector := range r.Selectors {
@@ -54,7 +56,7 @@ func (r Rules) Check() error {
 				"the approval selector %q must be @read-only, @write or @destructive", selector), nil)
 		}
 	}
-	for _, pattern := range slices.Concat(r.Always, r.Never) {
+	for _, pattern := range slices.Concat(r.Always, r.Never, r.Series.Tools) {
 		if !narrow.ValidPattern(pattern) {
 			return failure.New(failure.KindSpecInvalid, fmt.Sprintf(
 				"the approval pattern %q must be a public tool name, or a prefix followed by \"*\"", pattern), nil)
@@ -66,7 +68,7 @@ func (r Rules) Check() error {
 				"%s is built in, so Always does not apply to it; list it in a custom rule that asks", name), nil)
 		}
 	}
-	return nil
+	return r.Series.checkLimits()
 }
 
 // Hold reports whether a tool needs approval, and by which rule. An unknown class counts

@@ -105,6 +105,7 @@ var agedReads = []string{
 
 var agedDeletions = []string{
 	"{user} DELETE /v1/runs/{run}/feedback",
+	"{user} DELETE /v1/runs/{run}/series",
 	"{user} DELETE /v1/runs/{run}",
 	"{user} DELETE /v1/conversations/{conversation}",
 	"{user} DELETE /v1/memory/{memory}/MEMORY.md",

@@ -32,6 +32,11 @@ func (a Approvals) validate(found *document.Problems) {
 		}
 	}
 	validatePublicPatterns("$.approvals.never", a.Never, found)
+	validatePublicPatterns("$.approvals.series.tools", a.Series.Tools, found)
+	limits := approval.Series{MaxCalls: a.Series.MaxCalls, MaxDuration: a.Series.MaxDuration}
+	if err := (approval.Rules{Series: limits}).Check(); err != nil {
+		found.Add("$.approvals.series", "%v", err)
+	}
 }
 
 // WhyNot implements document.Explainer.

@@ -129,6 +129,8 @@ type Approvals struct {
 	Never []string `yaml:"never" blank:"ok"`
 	// ByOther requires that someone other than a Run's user approves its calls. The user may still deny them.
 	ByOther bool `yaml:"by_other"`
+	// Series lets an approval also cover the next calls of its tool.
+	Series approval.Series `yaml:"series"`
 	// ExpireAfter is how long a suspended Run waits for a decision, from 1s to 365d. The default is 24h.
 	ExpireAfter time.Duration `yaml:"expire_after"`
 }
@@ -151,6 +153,7 @@ func (c Config) ApprovalRules() approval.Rules {
 		Always:       c.Approvals.Always,
 		Never:        c.Approvals.Never,
 		ByOther:      c.Approvals.ByOther,
+		Series:       c.Approvals.Series,
 		Custom:       c.Rules,
 		Bind:         c.Bind,
 		Labels:       c.Labels,

@@ -64,10 +64,18 @@ type Tenant struct {
 // their values cannot tell "budget: {}" from an omitted budget.
 func (t Tenant) Lifts() []string { return t.lifts }
 
-// TenantApprovals holds the approval setting that a tenant may turn on for itself.
+// TenantApprovals holds the approval settings of one tenant.
 type TenantApprovals struct {
 	// ByOther turns on approvals.by_other for this tenant. False does not turn off the top-level setting.
 	ByOther bool `yaml:"by_other"`
+	// Series adds to the top-level approvals.series.
+	Series *TenantSeries `yaml:"series"`
+}
+
+// TenantSeries is the part of approvals.series that a tenant's policy can set.
+type TenantSeries struct {
+	// Tools lists further tools for which this tenant's approvers are offered a series.
+	Tools []string `yaml:"tools" blank:"ok"`
 }
 
 // WhyNot implements document.Explainer.
@@ -159,6 +167,9 @@ func (t Tenant) validate(path string, found *document.Problems) {
 	}
 	validateRules(path, t.Rules, found)
 	validateBindings(path, t.Bind, found)
+	if series := t.Approvals.Series; series != nil {
+		validatePublicPatterns(path+".approvals.series.tools", series.Tools, found)
+	}
 	addProblems(path, "budget", policy.BudgetProblems(t.Budget), found)
 	addProblems(path, "webhooks", policy.WebhookProblems(t.Webhooks), found)
 }

@@ -25,13 +25,15 @@ func (a *API) approve(r request, found journal.Summary) (response, error) {
 	var body struct {
 		decision
 
-		DecidedBy string          `json:"decided_by"`
-		Arguments json.RawMessage `json:"arguments"`
+		DecidedBy string                `json:"decided_by"`
+		Arguments json.RawMessage       `json:"arguments"`
+		Series    *journal.SeriesLimits `json:"series"`
 	}
 	return a.decide(r, found, waitkind.Approve, &body, &body.responseMode, func(d *agentrun.Decision) error {
 		d.CallID = body.CallID
 		d.Seen = body.Seen
 		d.DecidedBy = body.DecidedBy
+		d.Series = body.Series
 		if !rawjson.Absent(body.Arguments) {
 			d.Arguments = body.Arguments
 		}
@@ -78,6 +80,10 @@ func (a *API) answer(r request, found journal.Summary) (response, error) {
 
 func (a *API) cancel(r request, found journal.Summary) (response, error) {
 	return a.decide(r, found, waitkind.Cancel, &struct{}{}, nil, func(*agentrun.Decision) error { return nil })
+}
+
+func (a *API) endSeries(r request, found journal.Summary) (response, error) {
+	return response{body: struct{}{}}, a.service(r).EndSeries(r.Context(), found.RunID, found.Scope)
 }
 
 // service returns the [agentrun.Service] that starts Runs and records decisions with the permissions of the request's

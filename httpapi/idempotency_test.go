@@ -138,6 +138,7 @@ func repeatCases() map[string]repeatCase {
 		"answer":             {prepare: start("ask"), body: `{"decline":true,"wait":true}`, other: `{"answer":{}}`},
 		"claimCall":          {prepare: function, body: claim},
 		"returnResult":       {prepare: set("", "", function, do("POST /v1/runs/{run}/claim", claim)), body: `{"call_id":"f","claimant":"p","outcome":"ok"}`},
+		"endSeries":          {prepare: start("hello")},
 		"cancel":             {prepare: start("refund")},
 		"cancelThread":       {prepare: chat("1"), between: chat("2")},
 		"deleteRun":          {prepare: start("hello")},

@@ -71,6 +71,8 @@ type run struct {
 	ByOther bool           `json:"by_other,omitempty"`
 	Text    string         `json:"text"`
 	Error   *journal.Error `json:"error"`
+	// Series holds the approvals that cover the Run's next calls, or those of its first follow-up.
+	Series []journal.Series `json:"series,omitempty"`
 	// IncompleteText is the text of a response that a cancellation or the deadline has ended. If ReachedLengthLimit is set, it is instead
 	// that of the final response, which was too long and has therefore failed the Run.
 	IncompleteText     string `json:"incomplete_text,omitempty"`
@@ -243,6 +245,9 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 	result.Draft = started.Draft
 	result.HasUnknownWrite = len(state.UnknownCalls) > 0
 	result.ByOther = len(result.Waits) > 0 && agentrun.EngineOf(a.Runtime).Gate(started.Scope.Tenant).ByOther()
+	if result.Series, err = a.storedRuns().Series(ctx, &state.State); err != nil {
+		return run{}, err
+	}
 	if state.Finished != nil {
 		result.Text = state.Finished.Text
 		result.IncompleteText = state.Finished.IncompleteText

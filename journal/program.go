@@ -106,7 +106,7 @@ func (s *State) startNested(seq int64, entry ToolCallStarted) string {
 		return fmt.Sprintf("call %s is suspended", entry.CallID)
 	}
 	call.Started = &entry
-	call.Approval = call.Wait
+	call.Approval = call.ownApproval()
 	call.Wait = nil
 	return ""
 }

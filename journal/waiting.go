@@ -57,7 +57,7 @@ func (s *State) suspendCall(seq int64, entry Suspended) string {
 		return fmt.Sprintf("call %s has not started", entry.CallID)
 	}
 	if entry.Deniable && call.approved() {
-		call.Approval = call.Wait // it still applies after the login
+		call.Approval = call.ownApproval() // it still applies after the login
 	}
 	call.wait(seq, entry)
 	return ""

@@ -51,6 +51,8 @@ func (c *callRunner) admit(call *toolCall, logged journal.Call, name string, rou
 	case logged.Decision == nil && logged.Wait != nil && logged.Wait.Deniable:
 		call.lastWait = logged.Approval // an approval may have preceded the wait for a login
 	case logged.Decision == nil:
+	case isReleased(&logged):
+		call.release = logged.Decision
 	case !logged.Decision.Approved:
 		c.stop(call, name, gate.Denial(name, *logged.Decision))
 		return
@@ -94,12 +96,14 @@ func (c *callRunner) prepare(call *toolCall, next phase) {
 		root = c.rootToRead(call)
 	}
 	program := c.parentOf(call.id)
+	gated := gate.NewCall(c.log, call.id, c.log.LabelsFor(program)).Of(gateTool(tool), call.route.Arguments)
+	gated.Series = c.seriesFor(call)
 	c.emit(prepareCall{
 		root:    root,
 		purpose: forCall(call.id),
 		server:  c.server(tool.Server),
 		Request: callcheck.Request{
-			Call:        gate.NewCall(c.log, call.id, c.log.LabelsFor(program)).Of(gateTool(tool), call.route.Arguments),
+			Call:        gated,
 			CallID:      call.id,
 			InputSchema: tool.InputSchema,
 			SentFiles:   c.sentFiles(call),
@@ -180,6 +184,11 @@ func (c *callRunner) onFirstAttemptPrepared(call *toolCall, target *messages.Tar
 	}
 	if err != nil {
 		c.refuse(call, tool.Public, err)
+		return
+	}
+	if c.hasLostSeries(call, result) {
+		c.table.move(call, phaseIdle)
+		c.prepare(call, phasePreparing)
 		return
 	}
 	call.checked = result
@@ -264,6 +273,7 @@ func (c *callRunner) newApproval(call *toolCall, now time.Time) journal.Suspende
 	wait.Reasons = call.checked.Reasons
 	wait.Labels = call.checked.Seen
 	wait.Unknown = call.checked.Earlier
+	wait.Series = call.checked.Offer
 	wait.Description = truncate.MarkedBytes(call.route.Tool.Description, maxRecordedDescription)
 	if schema := call.route.Tool.InputSchema; len(schema) <= maxRecordedSchema && c.client == nil {
 		wait.InputSchema = schema

@@ -160,15 +160,17 @@ func (c *callRunner) orders(kind narrow.Kind) bool {
 // did. A call that is undecided or denied is not about to be sent, so it is never queued.
 func (c *callRunner) queueIfBlocked(i int) bool {
 	logged := &c.log.Calls[i]
-	if len(c.order.entries) == 0 || (logged.Wait != nil && !hasApproval(logged)) {
+	mayBeSent := logged.Wait == nil || hasApproval(logged) || isReleased(logged)
+	if len(c.order.entries) == 0 || !mayBeSent {
 		return false
 	}
 	c.order.entries[i].queued = c.isBlocked(i)
 	return c.order.entries[i].queued
 }
 
+// hasApproval reports whether a call has an approval of its own.
 func hasApproval(logged *journal.Call) bool {
-	return logged.Decision != nil && logged.Decision.Approved
+	return logged.Decision != nil && logged.Decision.Approved && !isReleased(logged)
 }
 
 func awaitsApproval(logged *journal.Call) bool {

@@ -28,7 +28,7 @@ for await (const event of run.events()) {
     if (event.data.kind === "question") {
       await event.answer({ answer: "Blue" });
     } else if (JSON.stringify(event.data.arguments) === '{"order":7}') {
-      await event.approve({ decidedBy: "cho" });
+      await event.approve({ decidedBy: "cho", series: { calls: 2 } });
     } else {
       await assert.rejects(decided[0].deny(), (error) => error instanceof ConflictError && error.code === "not_waiting");
       await event.deny("Too much", { decidedBy: "dee" });
@@ -53,6 +53,9 @@ const { records } = await client.request("get", "/v1/runs/{run}/records", { path
 assert.deepEqual(records.flatMap((record) => (record.type === "resumed" ? record.decided_by ?? [] : [])), ["cho", "dee"]);
 assert.deepEqual(await all(run.events({ after: result.data.seq })), []);
 await assert.rejects(all(run.events({ signal: AbortSignal.abort() })), { name: "AbortError" });
+assert.deepEqual(result.data.series?.map((series) => series.calls), [2]);
+await run.endSeries();
+assert.equal((await run.read()).series, undefined);
 assert.equal((await run.feedback(1, "Thanks")).score, 1);
 
 const hook = await fetch(`${url}/control/webhook`);

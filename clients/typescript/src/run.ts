@@ -18,8 +18,11 @@ export interface WaitEvent {
   reasoning: string;
   /** The Run that waits. */
   runId: string;
-  /** The option arguments replaces all of the call's arguments. decidedBy names the person who decided. */
-  approve(options?: { arguments?: object; decidedBy?: string }): Promise<void>;
+  /**
+   * The option arguments replaces all of the call's arguments. decidedBy names the person who decided. If the wait offers a
+   * series, one such as { calls: 15, seconds: 600 } also covers the tool's next calls.
+   */
+  approve(options?: { arguments?: object; decidedBy?: string; series?: { calls?: number; seconds?: number } }): Promise<void>;
   deny(why?: string, options?: { decidedBy?: string }): Promise<void>;
   /** Fills in the wait's form, as in { answer: "Blue" } for a question. For several forms, pass each under its key. */
   answer(content: Record<string, unknown>): Promise<void>;
@@ -167,6 +170,11 @@ export class Run {
 
   async cancel(): Promise<void> {
     await this.#transport.request("post", "/v1/runs/{run}/cancel", { path: { run: this.id } });
+  }
+
+  /** Ends the approvals that cover further calls in the Run's conversation. */
+  async endSeries(): Promise<void> {
+    await this.#transport.request("delete", "/v1/runs/{run}/series", { path: { run: this.id } });
   }
 
   async retry(): Promise<Run> {

@@ -43,6 +43,8 @@ type Decision struct {
 	Why string
 	// Arguments, if set, replaces the arguments of an approved call.
 	Arguments json.RawMessage
+	// Series, if set, makes an approval cover the next calls of its tool too. A zero limit is the one that the wait offers.
+	Series *journal.SeriesLimits
 	// Answer is the requested input, in the form that psych.Runs.Answer takes.
 	Answer json.RawMessage
 	// Relayed means that Answer came over A2A or MCP, where another model may have written it. The function trusted(x)

@@ -162,6 +162,7 @@ func (r Recorder) convert(d Decision) approval.Decision {
 		made.Reason = journal.ReasonApproval
 		made.Approved = true
 		made.Arguments = d.Arguments
+		made.Series = d.Series
 	case waitkind.Deny:
 		made.Reason = journal.ReasonApproval
 		made.Why = d.Why

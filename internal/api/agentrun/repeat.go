@@ -97,6 +97,9 @@ func (s Service) firstArrival(ctx context.Context, key idempotency.Key, id strin
 		now.CallID = waiting[0].CallID
 	}
 	fields := stable.Format("%q %q %d %q %q %q", d.Action, d.CallID, d.Seen, d.Why, rawjson.Canonical(d.Arguments), rawjson.Canonical(d.Answer))
+	if d.Series != nil {
+		fields = append(fields, stable.Format(" series %d %d ", d.Series.Calls, d.Series.Seconds)...)
+	}
 	digest := sha256.Sum256(append(fields, d.DecidedBy...)) // without DecidedBy, the digest is that of earlier releases
 	return idempotency.Agree(ctx, key, digest[:], now)
 }
@@ -122,6 +125,7 @@ func (s Service) isRecorded(ctx context.Context, id string, d Decision) (bool, e
 		want.Reason = wait.Reason
 	}
 	same := s.hasMade(*made) && made.DecidedBy == want.DecidedBy && made.Reason == want.Reason && made.Approved == want.Approved && made.Why == want.Why
+	same = same && (made.Covered || (made.Series == nil) == (want.Series == nil))
 	if len(made.Arguments)+len(want.Arguments) > 0 {
 		same = same && cmp.Or(rawjson.Canonical(made.Arguments), rawjson.Canonical(wait.Arguments)) == rawjson.Canonical(want.Arguments)
 	}

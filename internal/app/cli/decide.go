@@ -70,6 +70,8 @@ func (p *program) resumeHint(decided, id string) string {
 func (p *program) approveCommand() *cobra.Command {
 	var d decision
 	var arguments string
+	var seriesCalls int
+	var seriesDuration time.Duration
 	cmd := &cobra.Command{
 		Use:   "approve ID --by NAME",
 		Short: "Approve a held call",
@@ -80,9 +82,13 @@ call needs --call, and a call that waits again needs --seen too.
 --arguments replaces all of the call's arguments. They must match the tool's schema and
 must not be denied by a rule of the configuration or of the tenant. Otherwise the
 command exits with 2, and the call keeps waiting.
-With approvals.by_other, --by must name someone other than the Run's user.`,
+With approvals.by_other, --by must name someone other than the Run's user.
+
+If "runs show" offers a series, --next or --for makes the approval also cover the tool's
+next calls in the conversation. The limit that you omit is the offered one.`,
 		Example: `  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --config runtime.yaml
-  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --arguments '{"order": 1043, "amount": 50}'`,
+  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --arguments '{"order": 1043, "amount": 50}'
+  runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --next 15 --for 10m`,
 		Args: exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -98,12 +104,39 @@ With approvals.by_other, --by must name someone other than the Run's user.`,
 					return usageError("--arguments: "+err.Error(), nil)
 				}
 			}
+			hasCount := cmd.Flags().Changed("next")
+			hasDuration := cmd.Flags().Changed("for")
+			if (hasCount && seriesCalls <= 0) || (hasDuration && seriesDuration <= 0) {
+				return usageError("--next and --for must be positive; omit both to approve only this call", nil)
+			}
+			if hasCount || hasDuration {
+				made.Series = agentrun.SeriesLimits(seriesCalls, seriesDuration)
+			}
 			return p.decide(ctx, d, id, p.resumeHint("approved", id), p.approve(ctx, d.by, made))
 		},
 	}
 	d.flags(cmd)
 	cmd.Flags().StringVar(&arguments, "arguments", "", "replace the call's arguments with this `JSON` object; - reads standard input")
+	cmd.Flags().IntVar(&seriesCalls, "next", 0, "also cover the tool's next `N` calls")
+	cmd.Flags().DurationVar(&seriesDuration, "for", 0, "also cover the tool's calls for this `DURATION`, such as 10m")
 	return p.configurable(cmd)
+}
+
+func (p *program) endSeriesCommand() *cobra.Command {
+	return p.configurable(&cobra.Command{
+		Use:   "end-series ID",
+		Short: "End the approvals that cover further calls in a Run's conversation",
+		Args:  exactlyOne("ID"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return p.withRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
+				if err := runs.EndSeries(cmd.Context(), id); err != nil {
+					return &workError{err}
+				}
+				p.note("the next calls will wait for approval")
+				return nil
+			})
+		},
+	})
 }
 
 // approve returns a function that records an approval. It applies the settings, the rules and the Go policy that

@@ -36,7 +36,7 @@ or answer. A serving process then continues the Run, or resume continues it here
   runtime runs approve run_4kq… --call call_2_1 --seen 8 --by ann --config runtime.yaml
   runtime runs resume run_4kq… --config runtime.yaml`,
 	}, p.listCommand(), p.showCommand(), p.recordsCommand(), p.requestCommand(), p.approveCommand(), p.denyCommand(),
-		p.answerCommand(), p.cancelCommand(), p.resumeCommand(), p.retryCommand(), p.removeCommand())
+		p.answerCommand(), p.endSeriesCommand(), p.cancelCommand(), p.resumeCommand(), p.retryCommand(), p.removeCommand())
 }
 
 // runsDeployment returns the deployment whose store the commands for Runs use. A user who omits --config may expect the
@@ -102,6 +102,8 @@ func (p *program) showRun(ctx context.Context, store journal.Store, id string) e
 		}
 		blocks = append(blocks, transcript.Lines(record))
 	}
+	inForce, _ := runstore.ReadSeries(ctx, store, id) // the transcript of a Run with contradictory records is still useful
+	blocks = append(blocks, transcript.SeriesInForce(inForce))
 	// A held call can be approved while the turn's other calls are still running, so a running Run may have a briefing too.
 	if !standing.Status.Ended() {
 		briefing, run := readBriefing(ctx, store, id)

@@ -13,7 +13,7 @@ import (
 // [Deployment.Reload] applies, apart from the prices. They also include default_scope, which only other commands read.
 // Every other setting needs a restart, including one that is added later.
 var needsNoRestart = regexp.MustCompile(`^(tenants|rules|bind|labels|trusted_tools|pins|retention|quotas|egress|default_scope|` +
-	`approvals\.(selectors|always|never|by_other)|telemetry\.content)$`)
+	`approvals\.(selectors|always|never|by_other|series)|telemetry\.content)$`)
 
 // settingsOfFields names the settings of the fields whose name or place differs from the file's.
 var settingsOfFields = map[string]string{

@@ -67,13 +67,19 @@ func heldCall(entry journal.Suspended) call {
 }
 
 func startedCall(entry journal.ToolCallStarted) call {
+	old := Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule}
+	isCovered := entry.CoveredBy != nil
+	if isCovered { // the rules have held the call, and an approver has let it pass
+		old = Decision{journal.VerdictAsk, gate.BySelectors}
+	}
 	return call{
+		approved:    isCovered,
 		id:          entry.CallID,
 		program:     entry.ParentCallID,
 		arguments:   entry.Arguments,
 		files:       entry.SentFiles,
 		unannotated: entry.Unannotated,
-		old:         Decision{cmp.Or(entry.Verdict, journal.VerdictAllow), entry.Rule},
+		old:         old,
 		tool:        journal.OfferedTool{Name: entry.Name, Server: entry.Server, Tool: entry.Tool, Class: entry.Class},
 	}
 }

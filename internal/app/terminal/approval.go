@@ -71,7 +71,7 @@ func (s *Transcript) suspension(wait journal.Suspended) []string {
 	for _, label := range wait.Labels {
 		lines = append(lines, s.conversationLabel(label)...)
 	}
-	return append(lines, s.inputRequests(wait)...)
+	return slices.Concat(lines, s.seriesOffer(wait.Series), s.inputRequests(wait))
 }
 
 // classPrefix returns the class of a waiting call, as in "write, ". A program or a sub-agent is classed as read-only
@@ -111,6 +111,8 @@ func (s *Transcript) decision(entry journal.Resumed) []string {
 	case entry.Approved && entry.Reason == journal.ReasonInput:
 		label = "answered"
 		colour = s.paint.Good
+	case entry.Covered:
+		return nil // the call's start shows whether the series has covered it
 	case entry.Approved:
 		label = "approved"
 		colour = s.paint.Good
@@ -126,6 +128,9 @@ func (s *Transcript) decision(entry journal.Resumed) []string {
 			s.label(s.paint.warning, "after") + visible.Arguments(entry.Arguments),
 		}
 		s.arguments[entry.CallID] = string(entry.Arguments)
+	}
+	if entry.Series != nil {
+		text += ", and " + describeSeries(*entry.Series)
 	}
 	if entry.Why != "" {
 		text += ": " + entry.Why

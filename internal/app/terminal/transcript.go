@@ -139,7 +139,7 @@ func (s *Transcript) lines(record journal.Record) []string {
 				Tool:   entry.Name,
 			})
 		}
-		return s.delegation(entry)
+		return append(s.cover(entry), s.delegation(entry)...)
 	case journal.ChildFinished:
 		return s.childEnd(entry)
 	case journal.MessageReceived:

@@ -67,6 +67,8 @@ type Decision struct {
 	Reasons []journal.HoldReason
 	// AsksAgain means that the call has an approval, but would exceed a total that its approver was not shown.
 	AsksAgain bool
+	// Offer is the largest series that the call's approver may give, or nil.
+	Offer *journal.SeriesLimits
 	// Err is the error that the caller receives. It is set for [journal.VerdictDeny].
 	Err error
 	// Charges is what the call adds to the totals of rules. Pass the Decision to [Tally.Count] before sending the call.
@@ -185,7 +187,7 @@ func (r Rules) check(facts *Facts) Decision {
 	if whyNot.phrase != "" {
 		decision.Reasons = append(decision.Reasons, whyNot.reason)
 	}
-	return decision
+	return r.withSeries(call, decision)
 }
 
 // selectorOf returns the selector of a class. An unknown class counts as destructive.

@@ -21,6 +21,8 @@ type Rules struct {
 	TenantBind *BindList
 	// TenantByOther is the tenant's own setting; see [Rules.ByOther].
 	TenantByOther bool
+	// TenantSeries lists the tenant's further tools for which a series is offered.
+	TenantSeries []string
 	// Denied, if not nil, is the error with which every call is denied, regardless of the rules.
 	Denied error
 }

@@ -226,6 +226,7 @@ func (d Decision) applying(tool string, charge Charge, why explanation) Decision
 	case d.Verdict == journal.VerdictAsk:
 		d.Because += ", and by " + why.phrase
 		d.Reasons = append(slices.Clip(d.Reasons), why.reason)
+		d.Offer = nil
 		return d
 	default:
 		return ask(r.Name, why.phrase, why.reason)

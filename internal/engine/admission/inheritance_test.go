@@ -106,6 +106,8 @@ var inheritanceTable = []inheritanceRow{
 	// A follow-up or a retry keeps Sessions only for servers with "session: conversation", and this Spec has none.
 	{"Sessions", nothing, nothing, nothing, nothing, small, map[string]string{"browser": "label"}},
 	{"Labels", "Labels", "Labels", "Labels", "Labels", small, []journal.Label{{Name: "private", RunID: "run_earlier", CallID: "c", Tool: "crm__read"}}},
+	// Only the first follow-up gets Series, and only if its Version is the same. The sample has no calls left, so none gets it.
+	{"Series", nothing, nothing, nothing, nothing, small, []journal.Series{{ID: "run_earlier:5", Name: "shop__refund", Calls: 1, Used: 1}}},
 
 	// The account of writes.
 	{"Unknown", "Unknown", "Unknown", "Unknown", nothing, sized, []journal.UnknownWrite{{Name: "shop__refund", RunID: "run_earlier", CallID: "c"}}},

@@ -34,6 +34,15 @@ func (t approvalTally) String() string {
 func describeApprovals(ctx context.Context, store journal.Store, id, tenant string) (string, error) {
 	var tallies []*approvalTally
 	byPair := map[[2]string]*approvalTally{}
+	count := func(tool, approver string, at time.Time) {
+		pair := [2]string{tool, approver}
+		if byPair[pair] == nil {
+			byPair[pair] = &approvalTally{tool: tool, approver: approver}
+			tallies = append(tallies, byPair[pair])
+		}
+		byPair[pair].count++
+		byPair[pair].last = at
+	}
 	tools := map[string]string{}                                                     // by call ID
 	for record, err := range runlog.Each(ctx, store, id, 1, journal.DetailOutline) { // the first record has only the input
 		if isUnreadable(err) { // such a Run must still be deleted
@@ -46,16 +55,13 @@ func describeApprovals(ctx context.Context, store journal.Store, id, tenant stri
 		case journal.Suspended:
 			tools[entry.CallID] = entry.Name
 		case journal.Resumed:
-			if entry.Reason != journal.ReasonApproval || !entry.Approved {
-				continue
+			if entry.Reason == journal.ReasonApproval && entry.Approved && !entry.Covered {
+				count(tools[entry.CallID], approverOf(entry, tenant), record.At)
 			}
-			pair := [2]string{tools[entry.CallID], approverOf(entry, tenant)}
-			if byPair[pair] == nil {
-				byPair[pair] = &approvalTally{tool: pair[0], approver: pair[1]}
-				tallies = append(tallies, byPair[pair])
+		case journal.ToolCallStarted:
+			if cover := entry.CoveredBy; cover != nil {
+				count(entry.Name, approverOf(journal.Resumed{By: cover.By, ByTenant: cover.ByTenant, DecidedBy: cover.DecidedBy}, tenant), record.At)
 			}
-			byPair[pair].count++
-			byPair[pair].last = record.At
 		}
 	}
 	return formatApprovals(tallies), nil

@@ -47,7 +47,7 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 		if err == nil {
 			err = checks.checkEntry(ctx, store, state, &resumed, now)
 		}
-		return []journal.Entry{resumed}, err
+		return withCovered(state, resumed), err
 	})
 	if child != nil && err == nil {
 		return decideOnRoot(ctx, store, child, decision, sent, checks)

@@ -87,7 +87,11 @@ func (f *Followed) UpdateWrites(ctx context.Context, store journal.Store, next *
 	if err != nil {
 		return err
 	}
-	return u.readBranches(ctx, slices.Concat(f.unseen(runs), unreported, f.OpenBranches))
+	err = u.readBranches(ctx, slices.Concat(f.unseen(runs), unreported, f.OpenBranches))
+	if !slices.Equal(next.Unknown, f.Unknown) { // an unknown outcome on another branch ends a series too
+		next.Series = nil
+	}
+	return err
 }
 
 // unseen returns those of the conversation's Runs, which are listed newest first, that f knew nothing about when it received

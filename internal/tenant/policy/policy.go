@@ -45,6 +45,7 @@ type Tenant struct {
 	Rules            []approval.Rule
 	Bind             []approval.Binding
 	ApprovalsByOther bool
+	SeriesTools      []string
 	IdentityURLs     []string
 	// Lifts permits nothing by itself, so it is not among the settings that are compared.
 	Lifts []string `json:"-"`
@@ -83,6 +84,7 @@ type rules struct {
 	retention        journal.Retention
 	onlyAdminsDelete bool
 	byOther          bool
+	seriesTools      []string
 	// identityURLs is sorted.
 	identityURLs []string
 	// custom is Tenant.Rules, and compiled returns its compiled form. compiled may be nil if there are no rules.
@@ -179,6 +181,10 @@ func compile(tenant Tenant) (*rules, error) {
 		return nil, err
 	}
 	r.byOther = tenant.ApprovalsByOther
+	r.seriesTools = slices.Clone(tenant.SeriesTools)
+	if err := (approval.Rules{Series: approval.Series{Tools: r.seriesTools}}).Check(); err != nil {
+		return nil, err
+	}
 	r.custom = gate.CloneRules(tenant.Rules)
 	r.bind = gate.CloneBindings(tenant.Bind)
 	r.reserved = sync.OnceValue(r.indexServers)
@@ -218,7 +224,7 @@ func (p *Policy) Description(tenant, alias string) string { return p.rulesOf(ten
 // its conditions, so call it only on that tenant's behalf.
 func (p *Policy) Gate(process *gate.Settings, tenant string) gate.Rules {
 	r := p.rulesOf(tenant)
-	rules := gate.Rules{Process: process, TenantByOther: r.byOther, Denied: r.checkTenant(tenant)}
+	rules := gate.Rules{Process: process, TenantByOther: r.byOther, TenantSeries: r.seriesTools, Denied: r.checkTenant(tenant)}
 	if r.compiled != nil {
 		rules.Tenant = r.compiled()
 	}

@@ -44,6 +44,9 @@ func widenings(old, now *rules) (c changes) {
 	c = append(c, RuleWidenings(old.custom, now.custom)...)
 	c = append(c, BindWidenings(old.bind, now.bind)...)
 	c = append(c, ByOtherWidenings(old.byOther, now.byOther)...)
+	for _, pattern := range without(now.seriesTools, old.seriesTools) {
+		c.add("approvals.series.tools now lists %s", pattern)
+	}
 	if old.onlyAdminsDelete && !now.onlyAdminsDelete {
 		c.add("delete_runs now lets owners delete their Runs")
 	}

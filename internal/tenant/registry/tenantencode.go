@@ -24,6 +24,9 @@ func EncodeTenant(settings policy.Tenant, withURLs bool) []byte {
 		Egress:    config.TenantEgress{DenyHosts: settings.DenyHosts},
 		Approvals: config.TenantApprovals{ByOther: settings.ApprovalsByOther},
 	}
+	if settings.SeriesTools != nil {
+		written.Approvals.Series = &config.TenantSeries{Tools: settings.SeriesTools}
+	}
 	copyFields(&written, settings)
 	data, _ := json.Marshal(treeOf(reflect.ValueOf(written))) // valid settings have finite numbers
 	return data

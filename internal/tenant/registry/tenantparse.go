@@ -65,6 +65,9 @@ func TenantSettings(written config.Tenant) policy.Tenant {
 		ApprovalsByOther: written.Approvals.ByOther,
 		Lifts:            written.Lifts(),
 	}
+	if series := written.Approvals.Series; series != nil {
+		settings.SeriesTools = series.Tools
+	}
 	copyFields(&settings, written)
 	return settings
 }

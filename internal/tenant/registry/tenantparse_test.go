@@ -47,7 +47,7 @@ var fields = map[string]struct {
 		[]string{omitted, `[{tools: [s__a], arguments: {id: "'other'"}}]`, `[{tools: ["s__*"], arguments: {id: scope.tenant}}]`},
 	},
 	"identity_urls": {`["https://a.example"]`, []string{omitted, `["https://A.example:443/"]`}, []string{`["https://b.example"]`, `["https://a.example/mcp"]`}},
-	"approvals":     {`{by_other: true}`, nil, []string{omitted, `{by_other: false}`}},
+	"approvals":     {`{by_other: true, series: {tools: [s__a]}}`, nil, []string{omitted, `{series: {tools: [s__a]}}`, `{by_other: true, series: {tools: ["*"]}}`}},
 	"delete_runs":   {`admin`, nil, []string{omitted, `owner`}},
 	"webhooks":      {`{w: {url: "https://a.example", credential: sign}}`, nil, []string{omitted, `{w: {url: "https://a.example", credential: other}}`}},
 }

@@ -26,9 +26,21 @@ func ApprovalWidenings(old, now approval.Rules) []string {
 		changes = append(changes, describeExtra("labels."+name+" no longer lists", old.Labels[name], now.Labels[name])...)
 	}
 	changes = append(changes, describeExtra("trusted_tools now lists", now.TrustedTools, old.TrustedTools)...)
+	changes = append(changes, seriesWidenings(old.Series, now.Series)...)
 	changes = append(changes, policy.ByOtherWidenings(old.ByOther, now.ByOther)...)
 	changes = append(changes, policy.BindWidenings(old.Bind, now.Bind)...)
 	return append(changes, policy.RuleWidenings(old.Custom, now.Custom)...)
+}
+
+func seriesWidenings(old, now approval.Series) []string {
+	changes := describeExtra("approvals.series.tools now lists", now.Tools, old.Tools)
+	if now.Limits().Calls > old.Limits().Calls {
+		changes = append(changes, fmt.Sprintf("approvals.series.max_calls is now %d", now.Limits().Calls))
+	}
+	if now.Limits().Seconds > old.Limits().Seconds {
+		changes = append(changes, fmt.Sprintf("approvals.series.max_duration is now %d seconds", now.Limits().Seconds))
+	}
+	return changes
 }
 
 // EgressWidenings describes each change of the policy that permits more requests.

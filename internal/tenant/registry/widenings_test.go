@@ -3,6 +3,7 @@ package registry
 import (
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/config"
@@ -28,6 +29,9 @@ func TestApprovalWidenings_CoverEveryField(t *testing.T) {
 		"ByOther":      func(c *config.Config) { c.Approvals.ByOther = false },
 		"Custom":       func(c *config.Config) { c.Rules = nil },
 		"Bind":         func(c *config.Config) { c.Bind = nil },
+		"Series":       func(c *config.Config) { c.Approvals.Series.Tools = []string{"a__b"} },
+		"MaxCalls":     func(c *config.Config) { c.Approvals.Series.MaxCalls = 21 },
+		"MaxDuration":  func(c *config.Config) { c.Approvals.Series.MaxDuration = time.Hour },
 		"Labels":       func(c *config.Config) { c.Labels = nil },
 		"TrustedTools": func(c *config.Config) { c.TrustedTools = []string{"a__b"} },
 		"Name":         func(c *config.Config) { c.Rules[0].Name = "s" },
@@ -47,7 +51,7 @@ func TestApprovalWidenings_CoverEveryField(t *testing.T) {
 	if changes := ApprovalWidenings(strict().ApprovalRules(), strict().ApprovalRules()); len(changes) > 0 {
 		t.Errorf("equal settings have the widenings %q", changes)
 	}
-	for _, settings := range []any{approval.Rules{}, approval.Rule{}, approval.Total{}, config.Approvals{}, config.TenantApprovals{}} {
+	for _, settings := range []any{approval.Rules{}, approval.Rule{}, approval.Total{}, approval.Series{}, config.Approvals{}, config.TenantApprovals{}} {
 		for field := range reflect.TypeOf(settings).Fields() {
 			change := widen[field.Name]
 			if change == nil {

@@ -73,6 +73,7 @@ func Process(process approval.Rules, specs []spec.Version) []string {
 	c.checkBoundAliases(process.Bind, specs)
 	c.checkPatterns("approvals.always", process.Always, gate.Tool.MayBe)
 	c.checkPatterns("approvals.never", process.Never, gate.Tool.Is)
+	c.checkPatterns("approvals.series.tools", process.Series.Tools, gate.Tool.Is)
 	return c.warnings
 }
 

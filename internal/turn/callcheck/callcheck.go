@@ -61,6 +61,8 @@ type Result struct {
 	Brings []string
 	// Earlier holds the earlier calls of the same tool whose outcomes are unknown. It is nil unless one is open.
 	Earlier *journal.UnknownWrite
+	// Series is the series that covers the call, if the rule is [gate.BySeries].
+	Series *journal.Series
 	// Ungated means that the gate has no check for the tool, so there is no verdict.
 	Ungated bool
 	// Unvalidated means that the tool has a schema which could not be applied, or only in part.
@@ -117,6 +119,9 @@ func (c Checker) Decide(ctx context.Context, request Request) (Result, error) {
 	call := rules.WithSentFiles(request.Call, request.SentFiles)
 	call.Schema = schema
 	call.Sources = sources
+	if call.Series, err = c.seriesInForce(ctx, request); err != nil {
+		return Result{}, err
+	}
 	byClient := gate.HasClient(c.Run)
 	client := gate.ClientLabels{Notes: c.Notes, Run: c.Run, Now: c.Clock()}
 	// Each call of a client is a separate Run, so the labels of its earlier calls must be loaded. They are needed if a
@@ -165,6 +170,12 @@ func (c Checker) decide(ctx context.Context, rules gate.Rules, request Request, 
 		call.Unknown = nil // a gateway client's list has played no part, so do not load it now
 	}
 	result.Decision = rules.ExplainUnknown(call, result.Decision, unknown.used)
+	if result.Rule == gate.BySeries {
+		result.Series = call.Series
+	}
+	if !c.canEndSeries() {
+		result.Offer = nil
+	}
 	if earlier := call.Earlier(); earlier != nil {
 		result.Earlier = new(earlier.ShownFor(request.Arguments))
 	}

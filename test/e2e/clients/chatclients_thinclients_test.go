@@ -123,6 +123,7 @@ func newFlakyDeployment(t *testing.T) *flakyDeployment {
 	for name, text := range map[string]string{
 		"runtime.yaml": fmt.Sprintf(`{store: "sqlite:psych.db", specs: specs, model: {api: openai, base_url: %q}, http: {listen: "${LISTEN}", tokens: tokens.yaml}, secrets: {file: secrets.yaml},
  egress: {allow_cidrs: [127.0.0.1/32], allow_http: true},
+ approvals: {series: {tools: [shop__refund]}}, rules: [{name: large, tools: [shop__refund], when: "args.order > 100", then: ask}],
  tenants: {acme: {webhooks: {done: {url: %q, credential: signing, events: [run.completed], metadata: true}}}}}`, model.URL(), d.url+"/control/receive"),
 		"secrets.yaml":       fmt.Sprintf(`{acme: {"*": {signing: %q}}}`, thinSecret),
 		"tokens.yaml":        fmt.Sprintf(`[{sha256: "%x", tenant: acme, principal: backend, roles: [delegate, approver]}]`, sha256.Sum256([]byte("psych_backend"))),

@@ -121,6 +121,7 @@ var matrix = []struct {
 	{pattern: "POST /v1/runs/{run}/feedback", want: viewers, body: `{"score":1}`},
 	{pattern: "GET /v1/runs/{run}/feedback", want: viewers},
 	{pattern: "DELETE /v1/runs/{run}/feedback", want: viewers},
+	{pattern: "DELETE /v1/runs/{run}/series", want: viewers},
 	{pattern: "POST /v1/runs/{run}/approve", want: approvers, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/deny", want: viewers, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/answer", want: viewers, permitted: 409, body: `{"decline":true}`},

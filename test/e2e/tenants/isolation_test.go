@@ -150,6 +150,7 @@ func TestIsolation_DeletionsChangeNothingThatBystandersRead(t *testing.T) {
 		"DELETE /v1/memory/private/MEMORY.md",
 		"DELETE /v1/schedules/{schedule}",
 		"DELETE /v1/runs/{run}/feedback",
+		"DELETE /v1/runs/{run}/series",
 		"DELETE /v1/runs/{filed}",
 		"DELETE /v1/conversations/{conversation}",
 	} {

@@ -176,6 +176,11 @@ class AsyncOperations:
         response = await self._send("POST", "/v1/runs/{run}/cancel", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key})
         return cast(types.Run, response.json())
 
+    async def end_series(self, run: str, *, idempotency_key: str | None = None) -> dict[str, Any]:
+        """End the approvals that cover further calls in a Run's conversation."""
+        response = await self._send("DELETE", "/v1/runs/{run}/series", path={"run": run}, header={"Idempotency-Key": idempotency_key})
+        return cast(dict[str, Any], response.json())
+
     async def read_stats(self, *, group_by: Literal["version", "principal"] | None = None, limit: int | None = None, step: str | None = None, status: types.Status | None = None, failed: Literal[True] | None = None, tenant: str | None = None, principal: str | None = None, spec: str | None = None, version: str | None = None, tool: str | None = None, feedback: Literal[1, -1] | None = None, warning: str | None = None, kind: Literal["agent", "gateway", "child"] | None = None, since: str | None = None, until: str | None = None, metadata: dict[str, str] | None = None, conversation: str | None = None, q: str | None = None) -> types.ReadStatsResponse:
         """Total the Runs that the caller may see, by start time, Version or user."""
         response = await self._send("GET", "/v1/stats", query={"group_by": group_by, "limit": limit, "step": step, "status": status, "failed": failed, "tenant": tenant, "principal": principal, "spec": spec, "version": version, "tool": tool, "feedback": feedback, "warning": warning, "kind": kind, "since": since, "until": until, "metadata": metadata, "conversation": conversation, "q": q})
@@ -712,6 +717,11 @@ class Operations:
         """Cancel a Run."""
         response = self._send("POST", "/v1/runs/{run}/cancel", body=body, path={"run": run}, header={"Idempotency-Key": idempotency_key})
         return cast(types.Run, response.json())
+
+    def end_series(self, run: str, *, idempotency_key: str | None = None) -> dict[str, Any]:
+        """End the approvals that cover further calls in a Run's conversation."""
+        response = self._send("DELETE", "/v1/runs/{run}/series", path={"run": run}, header={"Idempotency-Key": idempotency_key})
+        return cast(dict[str, Any], response.json())
 
     def read_stats(self, *, group_by: Literal["version", "principal"] | None = None, limit: int | None = None, step: str | None = None, status: types.Status | None = None, failed: Literal[True] | None = None, tenant: str | None = None, principal: str | None = None, spec: str | None = None, version: str | None = None, tool: str | None = None, feedback: Literal[1, -1] | None = None, warning: str | None = None, kind: Literal["agent", "gateway", "child"] | None = None, since: str | None = None, until: str | None = None, metadata: dict[str, str] | None = None, conversation: str | None = None, q: str | None = None) -> types.ReadStatsResponse:
         """Total the Runs that the caller may see, by start time, Version or user."""

@@ -425,6 +425,21 @@ class Summary(TypedDict):
     changed_at: str
 
 
+class Series(TypedDict):
+    id: str
+    name: str
+    calls: int
+    used: int
+    expires_at: str
+    by: str
+    by_tenant: NotRequired[str]
+    decided_by: NotRequired[str]
+    decider: NotRequired[Literal["user", "other"]]
+    version: str
+    definition: str
+    labels: NotRequired[list[str]]
+
+
 class RunEarlierAnswersItem(TypedDict):
     seq: int
     at: str
@@ -552,6 +567,11 @@ class UnknownWrite(TypedDict):
     cleared_before: NotRequired[str]
 
 
+class WaitSeries(TypedDict):
+    calls: int
+    seconds: int
+
+
 class WaitInput(TypedDict):
     requests: dict[str, Any]
     state: NotRequired[str]
@@ -584,6 +604,7 @@ Wait = TypedDict("Wait", {
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[Label]],
     "unknown": NotRequired[UnknownWrite],
+    "series": NotRequired[WaitSeries],
     "description": NotRequired[str],
     "input_schema": NotRequired[Any],
     "input": NotRequired[WaitInput],
@@ -671,6 +692,7 @@ class Run(TypedDict):
     attachments: NotRequired[list[Part]]
     delegate: NotRequired[str]
     by_other: NotRequired[bool]
+    series: NotRequired[list[Series]]
     incomplete_text: NotRequired[str]
     typed_from: NotRequired[TypedFrom]
     relayed: NotRequired[bool]
@@ -873,6 +895,7 @@ class RunStarted(TypedDict):
     open_branches: NotRequired[list[str]]
     seen_runs: NotRequired[list[str]]
     sessions: NotRequired[dict[str, str]]
+    series: NotRequired[list[Series]]
     unknown_calls: NotRequired[list[UnknownCall]]
     traceparent: NotRequired[str]
     tracestate: NotRequired[str]
@@ -896,6 +919,7 @@ HistoryJoined = TypedDict("HistoryJoined", {
     "open_branches": NotRequired[list[str]],
     "seen_runs": NotRequired[list[str]],
     "sessions": NotRequired[dict[str, str]],
+    "series": NotRequired[list[Series]],
 })
 
 
@@ -1072,6 +1096,13 @@ class OutputRejected(TypedDict):
     feedback: str
 
 
+class ToolCallStartedCoveredBy(TypedDict):
+    series: str
+    by: str
+    by_tenant: NotRequired[str]
+    decided_by: NotRequired[str]
+
+
 ToolCallStarted = TypedDict("ToolCallStarted", {
     "run_id": str,
     "seq": int,
@@ -1089,6 +1120,7 @@ ToolCallStarted = TypedDict("ToolCallStarted", {
     "verdict": NotRequired[Verdict],
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[str]],
+    "covered_by": NotRequired[ToolCallStartedCoveredBy],
     "child": NotRequired[str],
     "replay": NotRequired[int],
     "atomic": NotRequired[bool],
@@ -1199,6 +1231,11 @@ class SuspendedBlocksItem(TypedDict):
     name: str
 
 
+class SuspendedSeries(TypedDict):
+    calls: int
+    seconds: int
+
+
 class SuspendedInput(TypedDict):
     requests: dict[str, Any]
     state: NotRequired[str]
@@ -1231,6 +1268,7 @@ Suspended = TypedDict("Suspended", {
     "rule": NotRequired[Rule],
     "labels": NotRequired[list[Label]],
     "unknown": NotRequired[UnknownWrite],
+    "series": NotRequired[SuspendedSeries],
     "description": NotRequired[str],
     "input_schema": NotRequired[Any],
     "input": NotRequired[SuspendedInput],
@@ -1294,6 +1332,8 @@ class Resumed(TypedDict):
     why: NotRequired[str]
     answer: NotRequired[Any]
     arguments: NotRequired[Any]
+    series: NotRequired[Series]
+    covered: NotRequired[bool]
     typed: NotRequired[bool]
     claimant: NotRequired[str]
     rule: NotRequired[str]
@@ -1801,6 +1841,11 @@ class RetryRequest(TypedDict):
     stream: NotRequired[StreamRun]
 
 
+class ApproveRequestSeries(TypedDict):
+    calls: NotRequired[int]
+    seconds: NotRequired[int]
+
+
 class ApproveRequest(TypedDict):
     call_id: NotRequired[CallID]
     seen: NotRequired[Seen]
@@ -1808,6 +1853,7 @@ class ApproveRequest(TypedDict):
     stream: NotRequired[StreamRun]
     decided_by: NotRequired[DecidedBy]
     arguments: NotRequired[Any]
+    series: NotRequired[ApproveRequestSeries]
 
 
 class DenyRequest(TypedDict):
