@@ -50,7 +50,7 @@ const (
 type Event struct {
 	// Type is [EventTextDelta], [EventReasoningDelta], [EventTextReset], [EventToolProgress] or the type of Record.
 	Type journal.Type
-	// Record is zero for a live update.
+	// Record is zero for a live update. Its slices and maps may be shared with the runtime, and must not be modified.
 	Record journal.Record
 	// Turn is the Run's current turn; 0 before the first.
 	Turn int

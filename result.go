@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/deepcopy"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
@@ -63,6 +64,7 @@ type Result struct {
 }
 
 // resultOf returns the result of a Run, and the error with which it finished. State is empty for a Run in progress.
+// The Run's records may be cached, so the result has copies of their parts, which the application may modify.
 func resultOf(run *runlog.Summary) (Result, error) {
 	result := Result{
 		Seq:            run.Seq,
@@ -70,7 +72,7 @@ func resultOf(run *runlog.Summary) (Result, error) {
 		WarningDetails: run.WarningDetails,
 		UnknownCalls:   run.UnknownCalls,
 		Refused:        run.Refused,
-		Files:          run.Produced(),
+		Files:          deepcopy.Of(run.Produced()),
 	}
 	result.Usage, result.Cost = run.TreeUsage()
 	for _, answer := range run.EarlierAnswers {
@@ -87,7 +89,7 @@ func resultOf(run *runlog.Summary) (Result, error) {
 		return result, run.Finished.Error.Err()
 	case run.Standing.Status == journal.StatusSuspended:
 		result.State = StateSuspended
-		result.Waits = run.Waits()
+		result.Waits = deepcopy.Of(run.Waits())
 	}
 	return result, nil
 }

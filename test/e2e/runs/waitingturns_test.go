@@ -46,6 +46,33 @@ func TestWaitInEachTurn_ReadsOnlyNewRecordsOnTwoNodes(t *testing.T) {
 	})
 }
 
+// An application may edit the arguments of a wait in place, as json.Unmarshal does, before it approves the call.
+func TestResult_DoesNotShareCachedRecords(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		const turns = 12 // enough records for the cache
+		node := newTreeFixture(t, psych.Options{Store: harness.NewStore(t)}, func(s *spec.Spec) { s.Limits.MaxTurns = 2 * turns })
+		run := node.start(strings.Repeat("crm__write;", turns) + "crm__write,crm__drop")
+		node.wait(run, psych.StateSuspended)
+		for range turns {
+			node.approve(run.ID(), node.awaitWaits(run.ID(), 1)...)
+			node.resume(run.ID(), psych.StateSuspended)
+		}
+		readArguments := func() []byte {
+			result, err := node.Runs().Get(t.Context(), run.ID())
+			if err != nil || len(result.Waits) != 2 || len(result.Waits[0].Arguments) == 0 {
+				t.Fatalf("the Run waits for %+v: %v", result.Waits, err)
+			}
+			return result.Waits[0].Arguments // not the last record, which each read fetches again
+		}
+		arguments := readArguments()
+		want := string(arguments)
+		clear(arguments)
+		if got := string(readArguments()); got != want {
+			t.Errorf("the next read has the arguments %q, want %q", got, want)
+		}
+	})
+}
+
 func testWaitInEachTurn(t testing.TB, store journal.Store) {
 	const turns = 24
 	counter := &pageCounter{Store: store}
