@@ -247,7 +247,7 @@ func (b Briefer) earlierWrites(ctx context.Context, id string, held []Wait) (ear
 		uncompared := 0
 		if write.Arguments == "" && slices.Contains(tools, write.Tool) {
 			// A count includes the calls that were found to differ, and only then lost their arguments.
-			different := waiting.countDifferent(writes, write) - waiting.countDifferent(listed, write)
+			different := repeated.countDifferent(writes, write) - repeated.countDifferent(listed, write)
 			uncompared = write.Times - different
 		}
 		earlier = append(earlier, approval.EarlierWrite{
@@ -300,10 +300,11 @@ func (h heldCalls) equalTo(write model.Write) equalCalls {
 }
 
 // countDifferent counts the calls with the tool and outcome of like whose arguments are known, and equal no waiting call's.
+// The keys of h must have the arguments exactly as the writes do.
 func (h heldCalls) countDifferent(writes []model.Write, like model.Write) (count int) {
 	for _, write := range writes {
 		isAlike := write.Tool == like.Tool && write.Outcome == like.Outcome
-		if isAlike && write.Arguments != "" && len(h.equalTo(write).callIDs) == 0 {
+		if isAlike && write.Arguments != "" && len(h[heldKey{write.Tool, write.Arguments}].callIDs) == 0 {
 			count += write.Times
 		}
 	}

@@ -36,11 +36,16 @@ func isAnswered(call journal.Call) bool { return isDecided(call) && isAnswer(*ca
 func isPending(call journal.Call) bool { return call.Wait != nil && call.Decision == nil }
 
 // showing returns the parent's call under which a wait of the child appears, or nil if the parent does not show that
-// wait. origin identifies the wait.
+// wait. origin identifies the wait. A poll looks up each of the child's waits, so showing avoids the copies of
+// [Delegation.shown].
 func (d Delegation) showing(origin journal.Origin) *journal.Call {
-	for _, call := range d.shown() {
-		if call.Wait != nil && call.Wait.Origin == origin {
-			return &call
+	shows := func(wait *journal.Suspended) bool { return wait != nil && wait.Origin == origin }
+	if shows(d.Call.Wait) {
+		return new(d.Call)
+	}
+	for i := range d.Call.ChildWaits {
+		if further := &d.Call.ChildWaits[i]; shows(further.Wait) {
+			return further
 		}
 	}
 	return nil
