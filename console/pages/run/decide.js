@@ -8,7 +8,7 @@ import { expectVanishing } from "./vanished.js";
 const retryMS = 2000;
 
 /** @typedef {"approve" | "deny" | "answer"} Operation */
-/** @typedef {{seen?: number, why?: string, answer?: object, decline?: boolean}} DecisionFields */
+/** @typedef {{seen?: number, why?: string, answer?: object, decline?: boolean, series?: {calls: number}}} DecisionFields */
 /** @typedef {{operation: Operation, fields?: DecisionFields, edited?: string}} Decision edited is the JSON of new arguments. */
 
 /** The error for a decision on a wait that had already ended. Its message is a sentence about what ended it. */

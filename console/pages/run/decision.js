@@ -1,6 +1,6 @@
 // Says who decided a call or cancelled a Run.
 import { prettyJSON } from "../exact.js";
-import { scopeName } from "../format.js";
+import { plural, scopeName } from "../format.js";
 import { h } from "../lib/preact.js";
 import { exactJSON } from "../ui/json.js";
 import { person } from "../ui/person.js";
@@ -21,6 +21,15 @@ export function decider({ by, by_tenant: home, decided_by: claimed }, tenant) {
 }
 
 /**
+ * Returns the end of a sentence about an approval that starts a series, or that is part of one.
+ * @param {Entries["resumed"]} record
+ */
+export function seriesSuffix({ series, covered }) {
+  if (series) return `, with up to ${plural(series.calls, "more call")}`;
+  return covered ? " in a series" : "";
+}
+
+/**
  * Tells a Run's user who approved or denied a call, why, and with which arguments. It is null for an answer.
  * @param {Entries["resumed"]} record @param {{scope: Scope}} run
  */
@@ -28,6 +37,6 @@ export function decisionNote(record, run) {
   if (record.reason !== "approval") return null;
   return h("div", { class: "stack decision-note" },
     h("p", { class: "muted" }, record.approved ? "Approved by " : "Denied by ", decider(record, run.scope.tenant),
-      record.arguments && " with edited arguments", record.why && [": ", text(record.why)]),
+      seriesSuffix(record), record.arguments && " with edited arguments", record.why && [": ", text(record.why)]),
     record.arguments && block(prettyJSON(record.arguments), "Approved arguments", exactJSON));
 }

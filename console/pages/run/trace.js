@@ -154,7 +154,8 @@ export class Trace {
         break;
       case "resumed":
         if (record.arguments) this.#requested.set(record.call_id, record.arguments);
-        if (record.reason === "approval") this.#noteDecision(record);
+        // A series that ends a wait may not cover the call after all, so only the call's start counts as its approval.
+        if (record.reason === "approval" && !record.covered) this.#noteDecision(record);
         this.#open.get("wait " + record.call_id)?.records.push(record);
         this.#close("wait " + record.call_id, record, record.approved ? "ok" : "denied");
         break;
@@ -258,6 +259,10 @@ export class Trace {
   /** @param {RecordOf<"tool_call_started">} record */
   #startCall(record) {
     const span = Object.assign(this.#call(record), { arguments: record.arguments, labels: record.labels, child: record.child, class: record.class });
+    if (record.covered_by) {
+      const { run_id, seq, at, call_id, covered_by: { by, by_tenant, decided_by } } = record;
+      span.decisions.push({ type: "resumed", run_id, seq, at, call_id, reason: "approval", approved: true, covered: true, by, by_tenant, decided_by });
+    }
     if (!record.child) return;
     this.children++;
     this.#callsByChild.set(record.child, span);

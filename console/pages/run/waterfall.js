@@ -9,7 +9,7 @@ import { empty, icon } from "../ui/layout.js";
 import { Markdown } from "../ui/markdown.js";
 import { dependency, nextAttempt, statusBadge } from "../ui/status.js";
 import { block, code, exact, facts, plain, text } from "../ui/text.js";
-import { decider } from "./decision.js";
+import { decider, seriesSuffix } from "./decision.js";
 import { findGaps } from "./gaps.js";
 import { attachments } from "./parts.js";
 import { timeScale } from "./scale.js";
@@ -100,7 +100,8 @@ function note({ kind, records, children, child, tenant = "" }) {
     case "resumed": {
       const answered = first.type === "suspended" && isForClient(first) ? "returned the result of" : "answered";
       const [yes, no] = last.reason === "input" ? [answered, "declined"] : ["approved", "denied"];
-      return h("p", null, decider(last, tenant), ` ${last.approved ? yes : no} `, subject, last.arguments && " with edited arguments", last.why && [": ", text(last.why)]);
+      return h("p", null, decider(last, tenant), ` ${last.approved ? yes : no} `, subject, seriesSuffix(last),
+        last.arguments && " with edited arguments", last.why && [": ", text(last.why)]);
     }
     case "retry_scheduled":
       return last.dependency !== "agent" && last.dependency !== "conversation" && text(last.because);

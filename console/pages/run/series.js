@@ -1,0 +1,51 @@
+// An approval can also cover the next calls of its tool. This module has that choice on a card, and the notice in a chat.
+import { path, request } from "../api.js";
+import { duration, plural, timestamp } from "../format.js";
+import { refresh, useNow } from "../hooks.js";
+import { Fragment, h } from "../lib/preact.js";
+import { Button, notify, select } from "../ui/controls.js";
+import { icon } from "../ui/layout.js";
+import { code } from "../ui/text.js";
+import { decider } from "./decision.js";
+
+const usualCounts = [1, 5, 10, 20, 50, 100];
+const expiryCheckMS = 1000;
+
+/** @param {number} seconds */
+const lifetime = (seconds) => (seconds % 60 === 0 ? plural(seconds / 60, "minute") : duration(seconds * 1000));
+
+/**
+ * Returns the controls with which an approver extends an approval, if the wait offers that.
+ * @param {Wait} wait @param {number} calls It is 0 for an approval of only this call. @param {(calls: number) => void} setCalls
+ */
+export function seriesChoice({ series: offer }, calls, setCalls) {
+  if (!offer) return null;
+  const counts = [...usualCounts.filter((count) => count < offer.calls), offer.calls];
+  const toggle = () => setCalls(calls > 0 ? 0 : offer.calls);
+  return h("div", { class: "stack" },
+    h("label", { class: "check" }, h("input", { type: "checkbox", checked: calls > 0, onChange: toggle }), "Also approve this tool's next calls"),
+    calls > 0 && h("div", { class: "row" },
+      select("Number of calls", String(calls), counts.map((count) => [String(count), `Up to ${plural(count, "call")}`]), (count) => setCalls(Number(count))),
+      h("span", { class: "muted" }, `with any arguments, in this conversation, for ${lifetime(offer.seconds)}`)));
+}
+
+/**
+ * Shows which calls of a Run, or of its follow-up, need no approval.
+ * @param {{run: Run, onEnd: () => void}} props
+ */
+export function SeriesInForce({ run, onEnd }) {
+  const now = useNow(expiryCheckMS);
+  const inForce = (run.series ?? []).filter((series) => Date.parse(series.expires_at) > now);
+  async function end() {
+    await request("DELETE", path`/runs/${run.run_id}/series`);
+    notify("The next calls will wait for approval.");
+    onEnd();
+    refresh();
+  }
+  /** @param {Series} series */
+  const describe = (series) => h("p", { key: series.id },
+    decider(series, run.scope.tenant), ` has approved up to ${plural(series.calls - series.used, "more call")} of `, code(series.name),
+    `, until ${timestamp(series.expires_at)}.`);
+  return h(Fragment, null, inForce.length > 0 && h("div", { class: "row notice", role: "status" },
+    icon("info"), h("div", null, inForce.map(describe)), h("span", { class: "spacer" }), h(Button, { action: end }, "End")));
+}
