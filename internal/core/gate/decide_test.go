@@ -2,6 +2,7 @@ package gate_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/psych-systems/psych-go/approval"
@@ -25,6 +26,23 @@ func TestDecide_DeniesInvalidArguments(t *testing.T) {
 	call.Arguments = []byte(`{"n":"one"}`)
 	if got := rules.Decide(call); got.Verdict != journal.VerdictDeny || got.Rule != gate.ByArguments {
 		t.Errorf("invalid arguments: %+v", got)
+	}
+}
+
+func TestDecide_DoesNotCallUncheckedArgumentsAMismatch(t *testing.T) {
+	schema, err := schemacheck.Compile([]byte(`{"type":"object","properties":{"next":{"$ref":"#"}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	call := callOf("s", "a", narrow.ReadOnly)
+	call.Schema = schema
+	call.Arguments = []byte(strings.Repeat(`{"next":`, 300) + "{}" + strings.Repeat("}", 300))
+	got := rulesOf(t, approval.Rules{}).Decide(call)
+	if got.Verdict != journal.VerdictDeny || got.Rule != gate.ByArguments {
+		t.Fatalf("got %+v", got)
+	}
+	if text := got.Err.Error(); !strings.Contains(text, "too complex to check") || strings.Contains(text, "not match") {
+		t.Errorf("the error is %q", text)
 	}
 }
 

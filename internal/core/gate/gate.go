@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/prefixset"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -210,7 +211,12 @@ func checkArguments(call Call) error {
 	if call.Tool.SendsFiles {
 		call.Arguments = fileref.WithSamples(call.Arguments)
 	}
-	if err := call.Schema.Explain(call.Arguments); err != nil {
+	err := call.Schema.Explain(call.Arguments)
+	if errors.Is(err, schemacheck.ErrTooCostly) {
+		return failure.New(failure.KindInvalidArguments,
+			fmt.Sprintf("the arguments of %s are too large or too complex to check against its input schema; send less in one call", call.Tool.Public), err)
+	}
+	if err != nil {
 		return failure.New(failure.KindInvalidArguments,
 			fmt.Sprintf("the arguments of %s do not match its input schema: %s", call.Tool.Public, err), err)
 	}
