@@ -38,6 +38,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ToolCallStarted{Unannotated: true}, journal.ToolCallFinished{RetryAfterMS: 1},
 			journal.RunFinished{ModelMessage: "m"}, journal.ModelCallFinished{Blocked: `{"1":0}`},
 			journal.RunStarted{Input: `"parts"`}, journal.RunStarted{Thread: "t"}, journal.Resumed{Rule: "r"},
+			journal.RunStarted{Replacement: true},
 			journal.ModelCallFinished{Replaced: journal.ReplacedSettings{NoReasoningEffort: true}, ShortenedLater: `{"1":0}`},
 			journal.RunStarted{WarningDetails: warnings}, journal.TurnStarted{WarningDetails: warnings},
 			journal.WithWarnings(journal.ToolCallFinished{}, warnings...), journal.Suspended{WarningDetails: warnings, UnknownCalls: unknown},
