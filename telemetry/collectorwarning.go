@@ -17,7 +17,7 @@ func isCollectorWarning(err error) bool {
 	if err == nil {
 		return false
 	}
-	if joined, ok := err.(interface{ Unwrap() []error }); ok { //nolint:errorlint // this visits each link itself
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		causes := joined.Unwrap()
 		return len(causes) == 1 && isCollectorWarning(causes[0])
 	}

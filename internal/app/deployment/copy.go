@@ -42,7 +42,7 @@ func (d *Deployment) Copy(ctx context.Context, options storecopy.Options) (store
 func (d *Deployment) checkBackupSource(ctx context.Context, path string) error {
 	mark, err := sqliteconn.MarkOf(ctx, path)
 	if err != nil || mark != storeext.MarkedAsBackup {
-		return nil //nolint:nilerr // the copy then fails to read the file too, and says why
+		return nil // after an error, the copy fails to read the file too, and says why
 	}
 	records, err := d.UnmigratedRecords(ctx)
 	if err != nil {

@@ -31,10 +31,11 @@ func AbsentNotes(ctx context.Context) []journal.Note {
 // Transparent is embedded by a wrapper whose Append passes on its context and returns the wrapped store's error.
 type Transparent struct{}
 
-func (Transparent) isTransparent() {}
+// IsTransparent marks the wrapper.
+func (Transparent) IsTransparent() {}
 
 type transparentWrapper interface {
-	isTransparent()
+	IsTransparent()
 	Unwrap() journal.Store
 }
 

@@ -101,8 +101,8 @@ func (o Outcomes) BeforeAppend(ctx context.Context, runID string, expected int64
 		return err
 	}
 	for _, record := range records {
-		if rejected := run.Add(record) != nil; rejected { // the append will fail, as after a conflict
-			return nil
+		if err := run.Add(record); err != nil {
+			return nil //nolint:nilerr // the append fails too, as after a conflict, and reports the cause
 		}
 		if !isUnknownOutcome(record) {
 			continue
