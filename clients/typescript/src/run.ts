@@ -87,7 +87,7 @@ export class Run {
    * It executes the calls of the handle's tools, which do not appear as waits.
    */
   async *events({ after = 0, signal }: { after?: number; signal?: AbortSignal } = {}): AsyncGenerator<Event> {
-    const shown = new Map<string, string>(); // a Run records a wait again each time that it suspends
+    const shown = new Map<string, string>(); // a Run may record a wait again when it suspends
     let [text, turn] = ["", 0];
     let reasoning = "";
     let recorded = ""; // the text of the finished responses
