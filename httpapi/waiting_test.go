@@ -61,5 +61,12 @@ func TestListRuns_ListsThoseWithAnOpenWaitOldestFirst(t *testing.T) {
 		if got := custom.send(0, "cho", route+"&limit=3", ""); got.Get("runs.#.run_id").Raw != `["first","working","own"]` {
 			t.Errorf("a custom store returned %.2000s", got.Raw)
 		}
+
+		// Older Runs that execute their last approved calls must not hide one that still waits.
+		s.addUsers("busy", 200, twoCalls(approved("a"), approved("b"), continued)...)
+		s.check(s.add("behind", "acme/ann", twoCalls(approved("a"), continued)...))
+		if got := s.send(1, "cho", route, ""); got.Get("runs.#.run_id").Raw != `["first","working","own","last","behind"]` {
+			t.Errorf("behind 200 busy Runs, got %s", got.Get("runs.#.run_id"))
+		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"reflect"
 	"slices"
 
@@ -15,7 +16,8 @@ import (
 )
 
 const (
-	// maxReadRunning limits the running Runs whose records [Runs.Waiting] reads.
+	// maxReadRunning limits the running Runs whose records [Runs.Waiting] reads, if the store cannot select those that
+	// have waited in their current turn.
 	maxReadRunning = 200
 	// customPageSize is the number of Runs that [Runs.Waiting] requests from a custom store at a time.
 	customPageSize = 1000
@@ -32,11 +34,16 @@ func (r Runs) Waiting(ctx context.Context, filter journal.Filter, user messages.
 	if err != nil {
 		return nil, err
 	}
-	running, err := r.oldest(ctx, filter, journal.StatusRunning, maxReadRunning, user)
+	// Any number of the running Runs may turn out to have no open wait, so they are not limited to a page.
+	running, err := r.oldest(ctx, filter, journal.StatusRunning, math.MaxInt32, user)
 	if err != nil {
 		return nil, err
 	}
+	byStart := func(a, b journal.RunInfo) int { return a.StartedAt.Compare(b.StartedAt) }
 	for _, run := range running {
+		if len(found) >= limit && byStart(run, found[limit-1]) >= 0 {
+			break // the page is full of older Runs
+		}
 		if slices.ContainsFunc(found, func(listed journal.RunInfo) bool { return listed.RunID == run.RunID }) {
 			continue // it has continued between the two queries
 		}
@@ -45,9 +52,9 @@ func (r Runs) Waiting(ctx context.Context, filter journal.Filter, user messages.
 		}
 		if run.Reason != "" {
 			found = append(found, run)
+			slices.SortStableFunc(found, byStart)
 		}
 	}
-	slices.SortStableFunc(found, func(a, b journal.RunInfo) int { return a.StartedAt.Compare(b.StartedAt) })
 	found = found[:min(len(found), limit)]
 	for i := range found {
 		found[i].Metadata = bodylabel.Without(found[i].Metadata)
@@ -87,6 +94,9 @@ func (r Runs) oldest(ctx context.Context, filter journal.Filter, status journal.
 		if !errors.Is(err, errors.ErrUnsupported) {
 			return found, runstore.Failure(err)
 		}
+	}
+	if status == journal.StatusRunning {
+		limit = maxReadRunning
 	}
 	// Any other store lists only the newest Runs first, so read to the end of its list.
 	var found []journal.RunInfo
