@@ -92,6 +92,18 @@ func (f *chatFixture) startAndWait(route, body string) string {
 	return gjson.Get(got.body, "run_id").Str
 }
 
+// withJoinedDeltas appends the text and the reasoning of a stream in any protocol to its body. Timing decides which deltas are
+// merged, so the body itself may have a word only in parts.
+func withJoinedDeltas(body string) string {
+	parts := []string{body}
+	for _, path := range []string{
+		"text", "delta", "choices.0.delta.content", "choices.0.delta.reasoning_content", "result.artifactUpdate.artifact.parts.0.text",
+	} {
+		parts = append(parts, streamed(body, path))
+	}
+	return strings.Join(parts, "\n")
+}
+
 func TestReasoning_ReachesUserOnNoRoute(t *testing.T) {
 	t.Parallel()
 	for _, provider := range []mcptest.Provider{mcptest.OpenAIResponses, mcptest.Anthropic, mcptest.Gemini, mcptest.DeepSeek, mcptest.OpenRouter} {
@@ -101,6 +113,7 @@ func TestReasoning_ReachesUserOnNoRoute(t *testing.T) {
 			read := func(token, route, body string, headers ...string) chatReply {
 				t.Helper()
 				got := f.do(token, route, body, headers...)
+				got.body = withJoinedDeltas(got.body)
 				if confidential.MatchString(got.body) {
 					t.Errorf("%s reads the instructions or the reasoning in %s %s: %.2000s", token, route, headers, got.body)
 				}
@@ -112,7 +125,7 @@ func TestReasoning_ReachesUserOnNoRoute(t *testing.T) {
 			}
 			const a2aRequest = `{"jsonrpc":"2.0","id":1,"method":%[1]q,"params":{"message":{"messageId":%[1]q,"role":"ROLE_USER","parts":[{"text":"go"}]}}}`
 			for _, method := range []string{"SendMessage", "SendStreamingMessage"} {
-				contains(t, read("ann", "POST /a2a/support", fmt.Sprintf(a2aRequest, method), "A2A-Version", "1.0").body, "TASK_STATE_COMPLETED")
+				contains(t, read("ann", "POST /a2a/support", fmt.Sprintf(a2aRequest, method), "A2A-Version", "1.0").body, "Done.", "TASK_STATE_COMPLETED")
 			}
 			read("ann", "POST /a2a/support", `{"jsonrpc":"2.0","id":1,"method":"ListTasks","params":{"includeArtifacts":true}}`, "A2A-Version", "1.0")
 			const mcpRequest = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"support","arguments":{"input":"go"}}}`
