@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -25,6 +27,25 @@ func TestAgreeOnNote_KeepsFirstValueUntilItExpires(t *testing.T) {
 		must(db.Exec(`UPDATE notes SET expires_at = 1`))
 		expect(t, "the value after the expiry", agree(db.a, "third", time.Hour), "third")
 		expect(t, "the value that it keeps", agree(db.b, "fourth", time.Hour), "third")
+	})
+}
+
+func TestAppend_WritesNothingIfAnAbsentNoteExists(t *testing.T) {
+	eachDatabase(t, func(t *testing.T, db *database) {
+		appendWithout := func(id, name string) error {
+			ctx := storeext.WithAbsentNotes(t.Context(), []journal.Note{{Scope: ann, Name: name}})
+			return db.a.Append(ctx, id, 0, storetest.Numbered(id, 0, start("acme", "spec")))
+		}
+		check(db.b.(journal.NoteStore).PutNote(t.Context(), ann, "lost", []byte("1"), time.Hour))
+		if err := appendWithout("repeat", "lost"); !errors.Is(err, storeext.ErrNoteExists) {
+			t.Errorf("the append returned %v, want ErrNoteExists", err)
+		}
+		expect(t, "Runs after the rejected append", db.number(`SELECT count(*) FROM runs`), 0)
+
+		check(appendWithout("other", "missing"))
+		must(db.Exec(`UPDATE notes SET expires_at = 1`))
+		check(appendWithout("repeat", "lost"))
+		expect(t, "records", db.number(`SELECT count(*) FROM records`), 2)
 	})
 }
 
