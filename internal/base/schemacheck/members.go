@@ -67,6 +67,16 @@ func (s *Schema) ExplainToUser(data []byte) error {
 	return errors.New(strings.Join(reasons, "; "))
 }
 
+// RejectsMember reports whether the named member of an object is invalid, whatever the other members are.
+func (s *Schema) RejectsMember(data []byte, name string) bool {
+	var object map[string]any
+	if json.Unmarshal(data, &object) != nil {
+		return false
+	}
+	errs := s.validateAlone([]any{map[string]any{name: object[name]}}, false)
+	return len(errs) > 0 && errs[0] != nil
+}
+
 // memberReasons describes each invalid or missing member of an object. It passes the validator's reasons through reword.
 func (s *Schema) memberReasons(data []byte, reword func(string) string) (reasons []string) {
 	var object map[string]any

@@ -81,9 +81,13 @@ func (b Bindings) Bound(tool Tool, schema []byte) (names []string, whyWithheld s
 			return nil, "bind lists it, but only the arguments of servers' tools and host tools can be bound"
 		}
 		for _, name := range binding.names {
-			if declares(schema, name) {
+			switch {
+			case declares(schema, name):
 				names = append(names, name)
-			} else if !slices.ContainsFunc(binding.Except, tool.Is) {
+			case declaresIndirectly(schema, name): // under except, the call would be sent without the argument
+				return nil, fmt.Sprintf("its schema has the bound argument %s only under a keyword such as $ref or allOf, "+
+					"and not in its own properties", name)
+			case !slices.ContainsFunc(binding.Except, tool.Is):
 				return nil, fmt.Sprintf("it does not declare the bound argument %s; if it needs none, list it in the binding's except", name)
 			}
 		}
@@ -99,6 +103,34 @@ func (b Bindings) BoundFor(public, server, name string, kind narrow.Kind, schema
 
 func declares(schema []byte, name string) bool {
 	return rawjson.Member(schema, "properties", name) != nil
+}
+
+// declaresIndirectly reports whether one of the subschemas that describe the arguments' object declares an argument. It also
+// reports true if there are too many to search.
+func declaresIndirectly(schema []byte, name string) bool {
+	const maxSubschemas = 256
+	found := [][]byte{schema}
+	add := func(subschema []byte) {
+		if subschema != nil {
+			found = append(found, subschema)
+		}
+	}
+	for i := 0; i < len(found); i++ {
+		subschema := found[i]
+		if len(found) > maxSubschemas || declares(subschema, name) {
+			return true
+		}
+		for _, keyword := range [...]string{"allOf", "anyOf", "oneOf"} {
+			_ = rawjson.EachElement(rawjson.Member(subschema, keyword), add) // any other value has no subschemas
+		}
+		add(rawjson.Member(subschema, "then"))
+		add(rawjson.Member(subschema, "else"))
+		reference := rawjson.Text(subschema, "$ref")
+		if pointer, isLocal := strings.CutPrefix(reference, "#/"); isLocal {
+			add(rawjson.Member(schema, strings.Split(pointer, "/")...))
+		}
+	}
+	return false
 }
 
 // SchemaOf returns a schema that declares the members of a call's arguments. It stands in for one that was not recorded.
@@ -197,6 +229,22 @@ func (b Bindings) Holds(scope messages.Scope, tool Tool, schema, arguments []byt
 	return err == nil && SameArguments(bound, arguments), err
 }
 
+// CheckValues fails if the tool's schema rejects the value of a bound argument. The caller cannot correct that value. The
+// error omits the validator's reason, which would quote the hidden schema, such as an enum of all customers.
+func (b Bindings) CheckValues(call Call) error {
+	if call.Schema == nil {
+		return nil
+	}
+	names, _ := b.Bound(call.Tool, call.RawSchema) // the call of a withheld tool does not get here
+	for _, name := range names {
+		if call.Schema.RejectsMember(call.Arguments, name) {
+			return cannotBind(call.Tool, fmt.Sprintf("the value of the bound argument %s does not match the tool's input schema; "+
+				"check its type and value in bind", name))
+		}
+	}
+	return nil
+}
+
 // SameArguments reports whether two JSON texts have the same value, however a store has formatted them.
 func SameArguments(a, b []byte) bool {
 	return bytes.Equal(a, b) || rawjson.DigestOf(a) == rawjson.DigestOf(b)
@@ -210,6 +258,33 @@ func cannotBind(tool Tool, why string) error {
 // Escapes handles a server that has two aliases. It returns a pattern that binds its tools under the alias known, if no
 // binding has the same arguments for those tools under alias. It also returns the pattern that is missing. Otherwise both are "".
 func (b Bindings) Escapes(alias, known string) (pattern, missing string) {
+	return b.findUnmatched(alias, known, func(_, other *binding, name string) bool { return slices.Contains(other.names, name) })
+}
+
+// Differs is a stricter form of [Bindings.Escapes]. It also returns a pattern if an argument has another expression under
+// alias, or if only that alias has all of its tools in except.
+func (b Bindings) Differs(alias, known string) (pattern string) {
+	pattern, _ = b.findUnmatched(alias, known, func(own, other *binding, name string) bool {
+		exceptsMore := other.exceptsAll(alias) && !own.exceptsAll(known)
+		return other.Arguments[name] == own.Arguments[name] && !exceptsMore
+	})
+	return pattern
+}
+
+func (b *binding) exceptsAll(alias string) bool {
+	return matchesAll(b.Except, narrow.Prefix(alias)+"*") || matchesAll(b.Except, alias+"__*")
+}
+
+// findUnmatched implements [Bindings.Escapes]. replaces reports whether the binding other can replace own for an argument.
+func (b Bindings) findUnmatched(alias, known string, replaces func(own, other *binding, name string) bool) (pattern, missing string) {
+	isReplaced := func(own *binding, name, tools string) bool {
+		for other := range b.all {
+			if matchesAll(other.Tools, tools) && replaces(own, other, name) {
+				return true
+			}
+		}
+		return false
+	}
 	for binding := range b.all {
 		for _, pattern := range binding.Tools {
 			tools, reaches := toolsOfAlias(pattern, known)
@@ -218,7 +293,7 @@ func (b Bindings) Escapes(alias, known string) (pattern, missing string) {
 			}
 			missing := narrow.Prefix(alias) + tools
 			for _, name := range binding.names {
-				if !b.bindsAll(missing, name) {
+				if !isReplaced(binding, name, missing) {
 					return pattern, missing
 				}
 			}
@@ -241,14 +316,8 @@ func toolsOfAlias(pattern, alias string) (tools string, reaches bool) {
 	return "", false
 }
 
-// bindsAll reports whether an argument is bound for every tool that a pattern matches. It tests the pattern as if it were a
-// name: only a pattern that covers all of "crm__*" matches that text.
-func (b Bindings) bindsAll(pattern, argument string) bool {
-	matches := func(own string) bool { return narrow.Match(own, pattern) }
-	for binding := range b.all {
-		if slices.Contains(binding.names, argument) && slices.ContainsFunc(binding.Tools, matches) {
-			return true
-		}
-	}
-	return false
+// matchesAll reports whether one of patterns matches every tool that pattern does. It tests pattern as if it were a name:
+// only a pattern that covers all of "crm__*" matches that text.
+func matchesAll(patterns []string, pattern string) bool {
+	return slices.ContainsFunc(patterns, func(own string) bool { return narrow.Match(own, pattern) })
 }

@@ -3,6 +3,7 @@ package targets
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -16,7 +17,9 @@ import (
 // checkBoundAlias fails if a server's alias would escape a binding. A binding names tools by their server's alias, so it is
 // compared with the other aliases of that server: those in the server's own Spec, which own returns, those in the published
 // Specs, and the reserved ones. Another tenant's Specs do not count, or its admin could block this tenant's servers.
-func (t *Targets) checkBoundAlias(tenant string, server spec.Server, own func() ([]policy.NamedServer, error)) error {
+func (t *Targets) checkBoundAlias(
+	ctx context.Context, tenant string, server spec.Server, own func() ([]policy.NamedServer, error), find func() (specSource, error),
+) error {
 	bindings := t.Planes.Bindings(tenant)
 	if bindings.IsEmpty() {
 		return nil
@@ -25,14 +28,32 @@ func (t *Targets) checkBoundAlias(tenant string, server spec.Server, own func() 
 	if err != nil {
 		return unknownSource(err)
 	}
-	named := policy.NameOf(server)
-	err = cmp.Or(
-		policy.CheckBoundAlias(bindings, named, inSpec),
-		policy.CheckBoundAlias(bindings, named, t.Planes.Policy().ReservedServers(tenant)))
+	reserved := t.Planes.Policy().ReservedServers(tenant)
+	known := slices.Concat(inSpec, reserved)
 	for _, version := range t.publishedFor(tenant) {
-		err = cmp.Or(err, policy.CheckBoundAlias(bindings, named, t.serversOf(tenant, version)))
+		known = append(known, t.serversOf(tenant, version)...)
 	}
-	return err
+	named := policy.NameOf(server)
+	if err := policy.CheckBoundAlias(bindings, named, known); err != nil {
+		return err
+	}
+	// An operator may give one server two aliases with different values. A tenant's admin may use only the reserved ones.
+	denial := policy.CheckAdminsAlias(bindings, named, known)
+	if denial == nil || slices.Contains(reserved, named) {
+		return nil
+	}
+	source, err := find()
+	if err != nil {
+		return unknownSource(err)
+	}
+	restricted, err := t.hasTenantAdminsNames(ctx, tenant, source)
+	if err != nil {
+		return unknownSource(err)
+	}
+	if restricted {
+		return denial
+	}
+	return nil
 }
 
 // publishedFor returns the shared Specs and the tenant's own, whether or not the tenant may use them.

@@ -36,7 +36,7 @@ func sourceOf(root *journal.RunStarted) specSource {
 // identity_urls and rejects an alias that is exempt from approval, if the Version is from the tenant's admin.
 func (t *Targets) TargetInSpec(ctx context.Context, scope messages.Scope, version spec.Version, server spec.Server, session string) (*messages.Target, error) {
 	servers := func() ([]policy.NamedServer, error) { return t.serversOf(scope.Tenant, version), nil }
-	if err := t.checkBoundAlias(scope.Tenant, server, servers); err != nil {
+	if err := t.checkBoundAlias(ctx, scope.Tenant, server, servers, published(version)); err != nil {
 		return nil, err
 	}
 	return t.targetFrom(ctx, scope, server, session, published(version))
@@ -45,10 +45,11 @@ func (t *Targets) TargetInSpec(ctx context.Context, scope messages.Scope, versio
 // TargetInRun is like [Targets.TargetInSpec] for a server of the Run with the given first entry.
 func (t *Targets) TargetInRun(ctx context.Context, started *journal.RunStarted, server spec.Server, session string) (*messages.Target, error) {
 	servers := func() ([]policy.NamedServer, error) { return t.serversOfRun(ctx, started) }
-	if err := t.checkBoundAlias(started.Scope.Tenant, server, servers); err != nil {
+	find := func() (specSource, error) { return t.sourceOfRun(ctx, started) }
+	if err := t.checkBoundAlias(ctx, started.Scope.Tenant, server, servers, find); err != nil {
 		return nil, err
 	}
-	return t.targetFrom(ctx, started.Scope, server, session, func() (specSource, error) { return t.sourceOfRun(ctx, started) })
+	return t.targetFrom(ctx, started.Scope, server, session, find)
 }
 
 // CheckIdentity makes only the check of identity_urls that [Targets.TargetInSpec] makes.

@@ -89,12 +89,29 @@ func (p *Policy) ReservedServers(tenant string) (named []NamedServer) {
 	return named
 }
 
-// CheckBoundAlias fails if a server may be one of known, and its own alias would escape a binding of that one. As for a
-// reserved alias, nested paths count as one server.
+// mayBeAliasOf reports whether s may be the other server under another alias. As for a reserved alias, nested paths count as
+// one server.
+func (s NamedServer) mayBeAliasOf(other NamedServer) bool {
+	return s.Alias != other.Alias && (strings.HasPrefix(s.Site, other.Site) || strings.HasPrefix(other.Site, s.Site))
+}
+
+// CheckAdminsAlias is a further check for an alias that a tenant's admin has chosen. It fails if the alias would give one
+// of known the bindings that were meant for another server, such as a value that the admin can choose.
+func CheckAdminsAlias(bindings gate.Bindings, server NamedServer, known []NamedServer) error {
+	for _, other := range known {
+		if server.mayBeAliasOf(other) && bindings.Differs(server.Alias, other.Alias) != "" {
+			return deniedBySetting(nil, fmt.Sprintf("server %q may not be used", server.Alias), fmt.Sprintf(
+				": its address may reach the server %q, for which bind has other values or exceptions; "+
+					"use that alias, or have an operator reserve this one in the tenant's servers setting", other.Alias))
+		}
+	}
+	return nil
+}
+
+// CheckBoundAlias fails if a server may be one of known, and its own alias would escape a binding of that one.
 func CheckBoundAlias(bindings gate.Bindings, server NamedServer, known []NamedServer) error {
 	for _, other := range known {
-		isSameServer := strings.HasPrefix(server.Site, other.Site) || strings.HasPrefix(other.Site, server.Site)
-		if !isSameServer || other.Alias == server.Alias {
+		if !server.mayBeAliasOf(other) {
 			continue
 		}
 		if pattern, missing := bindings.Escapes(server.Alias, other.Alias); pattern != "" {

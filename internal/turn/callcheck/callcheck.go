@@ -160,6 +160,11 @@ func (c Checker) decide(ctx context.Context, rules gate.Rules, request Request, 
 	result := Result{Decision: decide(call), Seen: call.Labels, Brings: rules.Brings(call.Tool, request.Arguments)}
 	hasSchema := !request.Described && len(request.InputSchema) > 0
 	result.Unvalidated = hasSchema && (call.Schema == nil || call.Schema.Partial())
+	if result.Rule == gate.ByArguments {
+		if err := rules.Bindings().CheckValues(call); err != nil {
+			result.Decision = gate.Refusal(err)
+		}
+	}
 	if request.Repairs && call.Schema != nil && result.Rule == gate.ByArguments {
 		result.Decision, result.Arguments = withoutEmpty(call, result.Decision, decide)
 	}

@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -135,7 +136,7 @@ func TestBind_Values(t *testing.T) {
 		{`[]`, harness.Acme, gate.ByBind},
 		{`dyn(null)`, harness.Acme, gate.ByBind},
 		{`scope.principal`, psych.Scope{Tenant: "acme", Principal: "base64:/files/id.txt"}, gate.ByBind},
-		{`17`, harness.Acme, gate.ByArguments},
+		{`17`, harness.Acme, gate.ByBind},
 	} {
 		c.configure(fmt.Sprintf(`bind: [{tools: [crm__orders], arguments: {customer_id: %q}}]`, test.expression))
 		version, input := c.script("direct", "orders", foreignCall)
@@ -145,6 +146,30 @@ func TestBind_Values(t *testing.T) {
 		}
 		if got != test.want {
 			t.Errorf("%s: got %q, want %q", test.expression, got, test.want)
+		}
+	}
+}
+
+func TestBind_InvalidValueRevealsNoSchema(t *testing.T) {
+	type object = map[string]any
+	schema := object{"type": "object", "required": []string{"note"}, "properties": object{
+		"note":        object{"type": "string"},
+		"customer_id": object{"enum": []string{"acme", "globex"}},
+	}}
+	tool := psych.NewTool("lookup", "Looks up.", func(context.Context, psych.Scope, object) (string, error) { return "done", nil })
+	c := newCRM(t, false)
+	c.options.Tools = []psych.HostTool{tool.WithSchema(schema).ReadOnly()}
+	c.node = startNode(t, c.options, c.specs)
+	c.configure(bindCustomer)
+	for _, test := range []struct{ tenant, arguments, want string }{
+		{"initech", `{"note":"a"}`, gate.ByBind},
+		{"initech", `{"note":1.5}`, gate.ByBind},
+		{"acme", `{}`, gate.ByArguments},
+	} {
+		version, input := c.script("host", "", test.arguments)
+		finished := only[journal.ToolCallFinished](c.node, c.wait(c.runtime.Start(t.Context(), psych.Scope{Tenant: test.tenant}, version, input)))
+		if finished.Rule != test.want || strings.Contains(fmt.Sprint(finished.Result, finished.Error), "globex") {
+			t.Errorf("%+v: got the rule %q and %+v", test, finished.Rule, finished.Error)
 		}
 	}
 }

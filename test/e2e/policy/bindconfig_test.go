@@ -8,6 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/app/eval"
@@ -126,6 +127,67 @@ func TestBind_AnotherAliasDoesNotEscape(t *testing.T) {
 			c.run(version, input)
 			c.wantCustomers("acme")
 		})
+	}
+}
+
+func TestBind_AdminCannotBorrowAnotherServersAlias(t *testing.T) {
+	for name, test := range map[string]struct{ bind, call, want string }{
+		"its value": {
+			`[{tools: ["crm__*"], arguments: {customer_id: scope.tenant}}, {tools: ["hr__*"], arguments: {customer_id: scope.principal}}]`,
+			"hr__orders {}", "ann",
+		},
+		"its exception": {`[{tools: ["*"], arguments: {customer_id: scope.tenant}, except: ["hr__*"]}]`, "hr__export {}", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCRM(t, false)
+			c.configure("bind: " + test.bind)
+			operator := c.runtime.Admin()
+			tenantAdmin := operator.As(access.Caller{Scope: harness.Acme, Roles: []access.Role{access.Admin}})
+			publish := func(by admin.Client, name, alias string) spec.Version {
+				version := harness.Agent(t, func(s *spec.Spec) { s.Name = name }, spec.Server{Name: alias, URL: c.url, Preload: new(true)})
+				_, err := by.PutSpec(t.Context(), "acme", version, "")
+				check(t, err)
+				return version
+			}
+			_, err := operator.PutTenant(t.Context(), "acme", []byte("{}"), "")
+			check(t, err)
+			c.run(publish(tenantAdmin, "honest", "crm"), harness.Steps("crm__orders {}"))
+			c.wantCustomers("acme")
+
+			borrowed := publish(tenantAdmin, "borrowed", "hr")
+			run, err := c.runtime.Start(t.Context(), harness.Acme, borrowed, harness.Steps(test.call))
+			check(t, err)
+			if _, err := run.Wait(t.Context()); err == nil || !strings.Contains(err.Error(), `server "hr" may not be used`) {
+				t.Errorf("the Run ended with %v", err)
+			}
+			c.wantCustomers()
+
+			c.run(publish(operator, "intended", "hr"), harness.Steps(test.call))
+			c.wantCustomers(test.want)
+			_, err = operator.PutTenant(t.Context(), "acme", fmt.Appendf(nil, "servers: {hr: %q}", c.url), admin.AnyETag)
+			check(t, err)
+			c.run(borrowed, harness.Steps(test.call))
+			c.wantCustomers(test.want)
+		})
+	}
+}
+
+func TestBind_ExceptDoesNotUnbindAComposedSchema(t *testing.T) {
+	list, problems := gate.CompileBindings("$", []approval.Binding{
+		{Tools: []string{"crm__*"}, Arguments: map[string]string{"id": "scope.tenant"}, Except: []string{"crm__list*"}},
+	})
+	check(t, gate.FirstError(problems))
+	for schema, isWithheld := range map[string]bool{
+		`{"$ref":"#/$defs/A","$defs":{"A":{"properties":{"id":{}}}}}`:                     true,
+		`{"allOf":[{"anyOf":[{},{"properties":{"id":{}}}]}]}`:                             true,
+		`{"$ref":"#/$defs/A","$defs":{"A":{"$ref":"#/$defs/A"}}}`:                         true,
+		`{"allOf":[{"properties":{"name":{}}}],"$defs":{"A":{"properties":{"id":{}}}}}`:   false,
+		`{"properties":{"a":{"$ref":"#/$defs/A"}},"$defs":{"A":{"properties":{"id":1}}}}`: false,
+	} {
+		_, why := gate.Bindings{Process: list}.Bound(gate.NewTool("crm__list", "crm", "list", ""), []byte(schema))
+		if (why != "") != isWithheld {
+			t.Errorf("%s: the reason for withholding it is %q", schema, why)
+		}
 	}
 }
 
