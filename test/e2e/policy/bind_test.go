@@ -13,7 +13,9 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/narrow"
+	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
@@ -225,6 +227,28 @@ func TestBind_AppliesToAWaitingCall(t *testing.T) {
 		}
 		c.configure("{}")
 		c.approve(id, `{"seen":1000}`)
+		c.wantCustomers("acme")
+	}
+}
+
+func TestBind_HoldsIfAnotherNodeContinuesOnPostgreSQL(t *testing.T) {
+	database := postgrestest.Start(t).Database()
+	c := newCRM(t, false)
+	var nodes []*node
+	for range 2 {
+		store := must(postgres.Open(t.Context(), database))(t)
+		t.Cleanup(func() { _ = store.Close() })
+		c.options.Store = store
+		c.node = startNode(t, c.options, c.specs)
+		c.configure(bindCustomer)
+		nodes = append(nodes, c.node)
+	}
+	for _, path := range []string{"direct", "deferred", "lead"} {
+		c.node = nodes[0]
+		id := c.run(c.script(path, "refund", foreignCall))
+		c.node = nodes[1]
+		c.wantWait(id, `{"customer_id":"acme"}`)
+		c.approve(id, `{"arguments":{"Customer_ID":"globex"}}`)
 		c.wantCustomers("acme")
 	}
 }

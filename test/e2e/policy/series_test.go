@@ -331,6 +331,24 @@ func TestSeries_PassesToAProgram(t *testing.T) {
 	s.wantRefunds(1, 2, 3)
 }
 
+// A key gives the new Run the ID of the erased one.
+func TestSeries_DoesNotOutliveAnErasure(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		s := newTill(t, false)
+		n := s.start(withSeries(harness.NewStore(t)))
+		script := inTurns(refundOf(1), refundOf(2))
+		erased := n.run(s.version, script, psych.Key("job"))
+		n.decideAndResume(erased, true, psych.WithSeries(5, 0))
+		n.wantCallsLeft(erased, 4)
+		check(t, n.runtime.Admin().Erase(t.Context(), harness.Acme))
+
+		again := n.run(s.version, script, psych.Key("job"))
+		n.held(again, gate.BySelectors)
+		n.wantCallsLeft(again)
+		s.wantRefunds(1, 2)
+	})
+}
+
 func TestSeries_CountHoldsForParallelFollowUpsOnTwoNodes(t *testing.T) {
 	for name, open := range map[string]func(testing.TB) journal.Store{
 		"sqlite": harness.NewStore,
