@@ -16,6 +16,9 @@ type Quotas struct {
 	FileBytes *int64 `yaml:"file_bytes,nonnull"`
 	// PrincipalFileBytes is like FileBytes, for each of the tenant's principals. The default is 16GiB.
 	PrincipalFileBytes *int64 `yaml:"principal_file_bytes,nonnull"`
+	// ScaledImageBytes limits the stored copies of images that were scaled for a model. If it is full, images are scaled
+	// without storing the copy. The default is 16GiB.
+	ScaledImageBytes *int64 `yaml:"scaled_image_bytes,nonnull"`
 	// UsageTotals limits the daily totals, of which each Spec and model adds one a day. The default is 10,000,000.
 	UsageTotals *int64 `yaml:"usage_totals,nonnull"`
 	// WebhookEvents limits the undelivered events. The default is 10,000,000.

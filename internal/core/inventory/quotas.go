@@ -46,6 +46,10 @@ var (
 		"principal_file_bytes", 16 << 30, func(q *journal.Quotas) **int64 { return &q.PrincipalFileBytes },
 		"bytes of files for one user", "delete this user's Runs",
 	}
+	ScaledImageQuota = &Quota{
+		"scaled_image_bytes", 16 << 30, func(q *journal.Quotas) **int64 { return &q.ScaledImageBytes },
+		"bytes of scaled images", "wait until some expire",
+	}
 	UsageQuota = &Quota{
 		"usage_totals", 10_000_000, func(q *journal.Quotas) **int64 { return &q.UsageTotals },
 		"daily usage totals", "",

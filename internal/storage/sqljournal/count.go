@@ -56,6 +56,8 @@ func (s *Store) CountStored(ctx context.Context, quota, tenant string, limit int
 		return s.definitionBytes(ctx, tenant)
 	case quota == inventory.MemoryQuota.Name:
 		return s.countMemory(ctx, tenant)
+	case quota == inventory.ScaledImageQuota.Name:
+		return s.scaledImageBytes(ctx, tenant)
 	}
 	rows, known := countedRows[quota]
 	if !known {

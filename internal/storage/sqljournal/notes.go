@@ -71,8 +71,17 @@ func (s *Store) Note(ctx context.Context, scope messages.Scope, name string) ([]
 	return SelectValue[[]byte](ctx, s.db, selectNote, scope.Tenant, scope.Principal, name, time.Now().UnixNano())
 }
 
-// listedValue selects a note's value in a listing. It omits scaled images, a page of which could fill the memory.
-var listedValue = `CASE WHEN name LIKE '` + inventory.ScaledImage.Name("%") + `' THEN NULL ELSE value END`
+var (
+	isScaledImage = `name LIKE '` + inventory.ScaledImage.Name("%") + `'`
+	// listedValue selects a note's value in a listing. It omits scaled images, a page of which could fill the memory.
+	listedValue = `CASE WHEN ` + isScaledImage + ` THEN NULL ELSE value END`
+)
+
+// scaledImageBytes returns the size of a tenant's unexpired scaled images.
+func (s *Store) scaledImageBytes(ctx context.Context, tenant string) (int64, error) {
+	return SelectValue[int64](ctx, s.db, `SELECT CAST(coalesce(sum(length(value)), 0) AS BIGINT) FROM psych_journal.notes
+		WHERE tenant = $1 AND `+isScaledImage+` AND expires_at > $2`, tenant, time.Now().UnixNano())
+}
 
 // ListNotes implements [journal.NoteLister].
 func (s *Store) ListNotes(ctx context.Context, scope messages.Scope, after journal.Note, limit int) ([]journal.Note, error) {

@@ -41,6 +41,33 @@ func TestImage_IsNotScaledAgainAfterARestart(t *testing.T) {
 	})
 }
 
+func TestImage_IsScaledButNotStoredIfTheQuotaIsFull(t *testing.T) {
+	t.Parallel()
+	store := harness.NewStore(t)
+	mock := mcptest.NewModel(t)
+	mock.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer { return mcptest.Say("Seen.") })
+	runtime := harness.Start(t, psych.Options{
+		Store:  store,
+		Model:  psych.OpenAI(mock.URL(), nil),
+		Quotas: map[string]journal.Quotas{"*": {ScaledImageBytes: new(int64)}},
+	})
+	wide := noisyPNG(t, 9000)
+	attach := psych.Attach(model.Part{Type: model.PartImage, MediaType: "image/png", Data: wide})
+	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), "Look.", attach)
+	testfail.On(t, err)
+	result, err := run.Wait(t.Context())
+	testfail.On(t, err)
+
+	body := string(mock.Requests()[0].Body)
+	if len(result.Warnings) > 0 || !strings.Contains(body, "data:image/") || strings.Contains(body, base64.StdEncoding.EncodeToString(wide)) {
+		t.Errorf("the model did not get a scaled image; the warnings are %q", result.Warnings)
+	}
+	listed, err := storeext.Resolve(store).Notes.NotesWithPrefix(t.Context(), harness.Acme, inventory.ScaledImage.Name(""))
+	if err != nil || len(listed) > 0 {
+		t.Errorf("the store has %d copies: %v", len(listed), err)
+	}
+}
+
 func checkScaledOnce(t *testing.T, store journal.Store) {
 	ctx := t.Context()
 	mock := mcptest.NewModel(t)

@@ -97,6 +97,10 @@ var quotaCases = map[*inventory.Quota]quotaCase{
 	inventory.NoteQuota: {3, func(s *stores, scope psych.Scope) error {
 		return agentrun.EngineOf(s.runtime).Features.Notes.PutNote(s.t.Context(), scope, inventory.MessageKey.Name("key"), []byte("1"), time.Hour)
 	}},
+	inventory.ScaledImageQuota: {3000, func(s *stores, scope psych.Scope) error {
+		notes := agentrun.EngineOf(s.runtime).Features.Notes
+		return notes.PutNote(s.t.Context(), scope, inventory.ScaledImage.Name("copy"), make([]byte, 1000), time.Hour)
+	}},
 	inventory.MemoryQuota: {3 << 10, func(s *stores, scope psych.Scope) error {
 		_, err := s.runtime.AgentMemory(scope, "support").Replace(s.t.Context(), "empty", nil, psych.MemoryOptions{})
 		return err
