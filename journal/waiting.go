@@ -65,7 +65,7 @@ func (s *State) suspendCall(seq int64, entry Suspended) string {
 
 // wait marks the call as suspended. If the entry repeats the call's current one, WaitSeq does not change.
 func (c *Call) wait(seq int64, entry Suspended) {
-	if c.Wait == nil || !reflect.DeepEqual(*c.Wait, entry) {
+	if c.Wait == nil || !reflect.DeepEqual(c.Wait, &entry) { // by pointer, which allocates no copies
 		c.WaitSeq = seq
 	}
 	c.Wait = &entry
