@@ -148,7 +148,7 @@ export class Trace {
         break;
       case "suspended":
         if (record.kind === "question" && !record.origin) this.#asked.set(record.call_id, record);
-        // A wait is recorded again each time the Run suspends.
+        // A wait may be recorded again when the Run suspends.
         this.#span("wait " + record.call_id, "wait", `Waiting for ${isForClient(record) ? "the client" : record.reason}`, record).records = [record];
         this.#close("retry", record);
         break;
