@@ -3,6 +3,11 @@ package postgres
 import "github.com/psych-systems/psych-go/internal/storage/runindex"
 
 const (
+	// likeOneRow follows an unnest whose rows are joined with runs, and removes none of them. The planner expects ten rows
+	// from an array. While runs is small, it would scan the table rather than look up ten Runs, and keep that plan as the
+	// table grows. It expects a limit that it cannot evaluate to leave a tenth of the rows, so it uses the index.
+	likeOneRow = `LIMIT (SELECT NULL::bigint)`
+
 	totalColumns = `tokens, cost, outcome, call_error, run_error`
 	setTotals    = `tokens = runs.tokens + changed.tokens, cost = runs.cost + changed.cost, run_error = changed.run_error,
 		outcome = CASE changed.outcome WHEN '' THEN runs.outcome ELSE changed.outcome END,
@@ -11,8 +16,8 @@ const (
 	// addTotals adds to the totals of Runs. It changes no indexed column, so PostgreSQL can update the rows
 	// without index writes.
 	addTotals = `UPDATE psych_journal.runs SET ` + setTotals + `
-		FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[]), (SELECT $3::float8[]), (SELECT $4::text[]), (SELECT $5::text[]),
-			(SELECT $6::text[])) AS changed (run_id, ` + totalColumns + `)
+		FROM (SELECT * FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[]), (SELECT $3::float8[]), (SELECT $4::text[]),
+			(SELECT $5::text[]), (SELECT $6::text[])) ` + likeOneRow + `) AS changed (run_id, ` + totalColumns + `)
 		WHERE runs.run_id = changed.run_id COLLATE "C" AND (kind = 'gateway' OR changed.tokens <> 0 OR changed.cost <> 0 OR changed.run_error <> '')`
 )
 

@@ -53,8 +53,8 @@ const (
 			suspended_until = changed.suspended_until, waits_for = changed.waits_for, retry_at = changed.retry_at,
 			owner = coalesce(changed.owner, runs.owner), executor = coalesce(changed.executor, runs.executor),
 			format = greatest(runs.format, changed.format), changed_at = changed.changed_at, ` + setTotals + `
-		FROM unnest(` + standingArrays + `, (SELECT $11::bigint[]), (SELECT $12::float8[]), (SELECT $13::text[]), (SELECT $14::text[]),
-			(SELECT $15::text[])) AS changed (` + standingColumns + `, ` + totalColumns + `)
+		FROM (SELECT * FROM unnest(` + standingArrays + `, (SELECT $11::bigint[]), (SELECT $12::float8[]), (SELECT $13::text[]),
+			(SELECT $14::text[]), (SELECT $15::text[])) ` + likeOneRow + `) AS changed (` + standingColumns + `, ` + totalColumns + `)
 		WHERE runs.run_id = changed.run_id COLLATE "C"`
 )
 

@@ -77,12 +77,24 @@ func (m *Meter) Measure(operation func()) (cost Cost) {
 // counts only when it closes, so the operation must close all of its connections, and no others may be open.
 func (m *Meter) Scans(table string, operation func()) int {
 	m.tb.Helper()
-	before := m.scansSoFar(table)
-	operation()
-	return m.scansSoFar(table) - before
+	return m.growth(table, "seq_scan + idx_scan", operation)
 }
 
-func (m *Meter) scansSoFar(table string) int {
+// RowsRead is like [Meter.Scans], but returns the number of rows that the scans read.
+func (m *Meter) RowsRead(table string, operation func()) int {
+	m.tb.Helper()
+	return m.growth(table, "seq_tup_read + idx_tup_fetch", operation)
+}
+
+// growth returns how much an operation adds to counter, which is an expression on a table's row in pg_stat_user_tables.
+func (m *Meter) growth(table, counter string, operation func()) int {
+	m.tb.Helper()
+	before := m.countSoFar(table, counter)
+	operation()
+	return m.countSoFar(table, counter) - before
+}
+
+func (m *Meter) countSoFar(table, counter string) int {
 	m.tb.Helper()
 	const others = `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`
 	deadline := time.Now().Add(testenv.HangTimeout)
@@ -93,5 +105,5 @@ func (m *Meter) scansSoFar(table string) int {
 		time.Sleep(10 * time.Millisecond)
 	}
 	m.Exec(`SELECT pg_stat_force_next_flush()`) // of this connection's own counts
-	return m.Number(`SELECT seq_scan + idx_scan FROM pg_stat_user_tables WHERE relid = '` + table + `'::regclass`)
+	return m.Number(`SELECT ` + counter + ` FROM pg_stat_user_tables WHERE relid = '` + table + `'::regclass`)
 }
