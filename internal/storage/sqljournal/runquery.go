@@ -267,8 +267,12 @@ func (q *runQuery) pageInOrder(columns, direction string) string {
 	//
 	// The SQLite driver can cancel a query only until its first row. The unary plus in ORDER BY forces a sort, so that
 	// all the searching happens before that row and can be cancelled.
-	return q.hint + `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`) +
-		` ORDER BY +started_at ` + direction + `, id ` + direction
+	onPage := q.dialect.Pick(` IN `+ids, ` = ANY(ARRAY`+ids+`)`)
+	if q.limit == 1 && q.dialect == Postgres {
+		// PostgreSQL expects ten IDs in an array. For those it would cache a plan that scans runs, while that table is small.
+		onPage = ` = ` + ids
+	}
+	return q.hint + `SELECT ` + columns + ` FROM psych_journal.runs WHERE id` + onPage + ` ORDER BY +started_at ` + direction + `, id ` + direction
 }
 
 // clampedNanos returns t in Unix nanoseconds. Unlike UnixNano, it returns the smallest or largest int64 for a time that
