@@ -41,6 +41,7 @@ export async function requestDrop(page) {
 export async function openQueue(page) {
   await page.clock.setFixedTime(Date.now()); // the page then never finds it time to read a Run again
   await visit(page, "waiting");
+  await page.reload(); // if the queue was already open, it shows the previous card until its next poll
   await page.getByRole("button", { name: "Approve", exact: true }).waitFor();
   assert.equal(await later(page).count(), 0);
 }

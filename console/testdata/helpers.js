@@ -124,10 +124,11 @@ export async function startRun(page, input, agent = "support") {
 }
 
 /**
- * Continues the conversation of the Run whose page is open.
+ * Continues the conversation of the Run whose page is open, once that Run has finished. An earlier message would steer it.
  * @param {Page} page @param {string} input @param {{name: string, mimeType: string, buffer: Buffer}[]} [files]
  */
 export async function followUp(page, input, files) {
+  await seeFinished(page);
   await follow(page, "Continue in Chat");
   if (files) await page.locator(".composer [type=file]").setInputFiles(files);
   await sayAndTrace(page, input);
