@@ -29,7 +29,14 @@ const (
 	minCandidates = 500
 )
 
-func (s internal) SearchWithOwnLogins(ctx context.Context, filter journal.Filter, user messages.Scope) (found []journal.RunInfo, err error) {
+func (s internal) SearchWithOwnLogins(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error) {
+	return s.searchInSlot(ctx, filter, func(ctx context.Context) ([]journal.RunInfo, error) { return s.searchWithOwnLogins(ctx, filter, user) })
+}
+
+// searchInSlot runs a search of several queries in one of the tenant's slots.
+func (s *Store) searchInSlot(
+	ctx context.Context, filter journal.Filter, search func(context.Context) ([]journal.RunInfo, error),
+) (found []journal.RunInfo, err error) {
 	ctx = forTenant(ctx, filter.Tenant)
 	if err := s.prepareSearch(ctx, filter); err != nil {
 		return nil, err
@@ -39,7 +46,7 @@ func (s internal) SearchWithOwnLogins(ctx context.Context, filter journal.Filter
 		inSlot = s.scan
 	}
 	err = inSlot(ctx, filter.Tenant, func(ctx context.Context) (err error) {
-		found, err = s.searchWithOwnLogins(ctx, filter, user)
+		found, err = search(ctx)
 		return err
 	})
 	return found, err

@@ -13,20 +13,8 @@ import (
 const hasWaitedInTurn = `(SELECT type LIKE 'suspended%' FROM psych_journal.records
 	WHERE run = runs.id AND (type LIKE 'suspended%' OR type LIKE 'turn_started%') ORDER BY seq DESC LIMIT 1)`
 
-func (s internal) SearchWaiting(ctx context.Context, filter journal.Filter, user messages.Scope) (found []journal.RunInfo, err error) {
-	ctx = forTenant(ctx, filter.Tenant)
-	if err := s.prepareSearch(ctx, filter); err != nil {
-		return nil, err
-	}
-	inSlot := s.list
-	if mayScan(filter) {
-		inSlot = s.scan
-	}
-	err = inSlot(ctx, filter.Tenant, func(ctx context.Context) (err error) {
-		found, err = s.searchWaiting(ctx, filter, user)
-		return err
-	})
-	return found, err
+func (s internal) SearchWaiting(ctx context.Context, filter journal.Filter, user messages.Scope) ([]journal.RunInfo, error) {
+	return s.searchInSlot(ctx, filter, func(ctx context.Context) ([]journal.RunInfo, error) { return s.searchWaiting(ctx, filter, user) })
 }
 
 func (s *Store) searchWaiting(ctx context.Context, filter journal.Filter, user messages.Scope) (found []journal.RunInfo, _ error) {
