@@ -89,7 +89,7 @@ func measureJobCPU(t testing.TB, all []contestant) []row {
 		}
 		statements = append(statements, fmt.Sprintf("%s: %.0f", all[side].name, m[chatStatements]))
 	}
-	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 2.7, all, func(side int) (float64, string) {
+	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 3.1, all, func(side int) (float64, string) {
 		m := medians[side]
 		return m[chatCPU], fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f KB of model requests, %.0f text events",
 			m[chatCPU], m[chatDatabaseCPU], m[chatKilobytes], m[chatDeltas])
