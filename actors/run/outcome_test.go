@@ -82,6 +82,35 @@ func TestMachine_RetryOfInterruptedWriteDoesNotWait(t *testing.T) {
 	}
 }
 
+// The Run claims itself again if a login arrives while a listing fails for want of it. That is no crash, so the write is still
+// known to be unsent.
+func TestMachine_MessageStopsAWriteThatHasWaitedForTwoLogins(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := requestedCall(t, "a__set")
+		w.restart()
+		w.answerCall(await[sendCall](w), notSentBecause(errConsent))
+		w.play()
+
+		w.logIn()
+		w.restart()
+		listing := await[getCatalogue](w)
+		w.logIn()
+		w.machine.turn.onCatalogue(listing.requestID, nil, errConsent)
+		w.take()
+		w.answerCall(await[sendCall](w), notSentBecause(errConsent))
+		w.play()
+
+		w.appendExternal(journal.MessageReceived{Input: "Stop"})
+		w.logIn()
+		w.restart()
+		await[askModel](w)
+		if w.sent["c"] != 2 {
+			t.Fatal("the write was sent again after the message")
+		}
+		w.requireOutcome("c", journal.OutcomeRefused)
+	})
+}
+
 func TestMachine_EndsBeforeItHasRecordedAWait(t *testing.T) {
 	task := &messages.ToolResult{Task: &messages.Task{Id: "task", InputRequests: []byte(`{}`)}}
 	for name, test := range map[string]struct {
@@ -157,7 +186,7 @@ func TestMachine_StoreStallsAfterAProgramHasExited(t *testing.T) {
 	})
 }
 
-// The second login makes the Run claim itself again, which looks like a crash in its records.
+// The second login makes the Run claim itself again, which must not look like a crash in its records.
 func TestMachine_RefusesUnsentWriteAfterTwoLoginsAndALostSession(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := requestedCall(t, "a__set")
@@ -171,8 +200,9 @@ func TestMachine_RefusesUnsentWriteAfterTwoLoginsAndALostSession(t *testing.T) {
 		w.machine.turn.onCatalogue(listing.requestID, nil, errConsent)
 		w.take()
 		call := await[sendCall](w)
-		if !w.state().Call("c").Lost {
-			t.Fatal("the run has not claimed itself again")
+		state := w.state()
+		if state.Continued != 3 || state.Call("c").Lost {
+			t.Fatalf("the run has been claimed %d times, want 3; the call is lost: %t", state.Continued, state.Call("c").Lost)
 		}
 		w.answerCall(call, sessionReplaced())
 		w.play()

@@ -137,6 +137,10 @@ func (r *simRun) checkRepeat(started journal.ToolCallStarted) {
 		r.lost.approvedTools = append(r.lost.approvedTools, started.Name)
 		return
 	}
+	if r.actor != nil && r.actor.m.ending != nil { // the start was queued before the Run began to finish
+		truth.mustNotBeSent = true
+		return
+	}
 	if lost := r.lost.find(started.Name, string(started.Arguments)); lost != nil && !r.isOfSameResponse(lost, started) {
 		violate(unapprovedRepeat, "%s equals %s %s", r.describe(truth), lost.RunID, lost.CallID)
 	}

@@ -84,6 +84,8 @@ func (r *simRun) noteLastStep(callID string) { r.truth(callID).dueMessages = r.m
 // only the retry can give it a known outcome.
 func (r *simRun) checkNotStale(truth *callTruth) {
 	switch {
+	case truth.mustNotBeSent:
+		violate("a call was sent although its start was stored while its run was finishing", "%s", r.describe(truth))
 	case truth.isRead() || truth.lostOwner || truth.repeats > 0:
 	case truth.dueMessages > max(r.messages.read, truth.seenMessages):
 		violate("a write was sent after a message that its decider had not seen", "%s", r.describe(truth))
