@@ -83,6 +83,10 @@ func (r *simRun) observeForSeries(entry journal.Entry) {
 		isEnd = entry.Outcome == journal.OutcomeUnknown
 	case journal.ChildFinished:
 		isEnd = len(entry.UnknownCalls) > 0
+	case journal.Resumed:
+		if entry.Covered { // it replaces the user's earlier decision, and lasts only as long as its series
+			r.truth(entry.CallID).decided = nil
+		}
 	case journal.ToolCallStarted:
 		if entry.CoveredBy != nil {
 			r.truth(entry.CallID).uncovered = r.spendSeries(entry)

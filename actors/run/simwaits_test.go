@@ -33,7 +33,9 @@ func (r *simRun) checkSuspension(records []journal.Record) {
 	}
 	for _, call := range r.state.Waiting() {
 		wait := *call.Wait
-		if wait.Expired(time.Now()) {
+		// A sub-agent that has continued tries its login again. Its parent repeats that wait only once a poll finds it still open.
+		isRetriedLogin := wait.Reason == journal.ReasonAuthorization && wait.Origin.RunID != "" && !r.run(wait.Origin.RunID).state.Resting
+		if wait.Expired(time.Now()) || isRetriedLogin {
 			continue
 		}
 		if !slices.Contains(reasons, wait.Reason) || wait.ExpiresAt.Before(r.standing.ExpiresAt) {
