@@ -115,8 +115,9 @@ func declaresIndirectly(schema []byte, name string) bool {
 			found = append(found, subschema)
 		}
 	}
-	for i := 0; i < len(found); i++ {
-		subschema := found[i]
+	for next := 0; next < len(found); { // found grows in the loop
+		subschema := found[next]
+		next++
 		if len(found) > maxSubschemas || declares(subschema, name) {
 			return true
 		}

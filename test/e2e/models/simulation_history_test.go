@@ -94,6 +94,7 @@ type history struct {
 	requests   []request
 	executions map[string]int  // by arguments.ID
 	approved   map[string]bool // by arguments.ID
+	denied     []string        // the arguments.ID of each call that the approver has denied
 	answers    map[string]int  // by arguments.ID, for the user and the client
 	lostGrants []lostGrant
 	// calm holds the periods in which bad responses were the only faults.
@@ -197,6 +198,9 @@ func (h *history) checkLocalCall(c *simulatedCall) string {
 
 // failedWithoutCause reports whether a call failed although no fault was injected and its Run was not stopped.
 func (h *history) failedWithoutCause(c *simulatedCall) bool {
+	if slices.Contains(h.denied, c.ID) { // after an unknown outcome, any write may wait for the approver
+		return false
+	}
 	return c.outcomes[0].Outcome != journal.OutcomeOK && !c.stopped && !c.stale && h.isCalm(c.requestedAt, c.finishedAt)
 }
 

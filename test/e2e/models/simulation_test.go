@@ -280,6 +280,7 @@ func (s *simulation) decideWaits() {
 			case wait.Reason != journal.ReasonApproval:
 			case s.randomFor("approval "+id).IntN(3) == 0:
 				if runs.Deny(ctx, run.RunID, wait.CallID, "operator", "", seen) == nil {
+					s.history.denied = append(s.history.denied, id)
 					s.counts["denials"]++
 				}
 			case runs.Approve(ctx, run.RunID, wait.CallID, "operator", seen) == nil:

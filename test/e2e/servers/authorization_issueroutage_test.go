@@ -101,6 +101,7 @@ func TestIssuerOutage_LongOneFailsOnlyANewRun(t *testing.T) {
 		}
 
 		issuer.On(mcptest.TokenEndpoint, mcptest.Ordinary())
+		time.Sleep(time.Minute) // the grant's longest backoff, which the Run's own delay follows
 		harness.WaitFor(t, func() bool { return len(server.Requests(mcptest.CallOf("find"))) == 3 })
 	})
 }
