@@ -223,6 +223,8 @@ func TestProgram_ReportsUnreachableServer(t *testing.T) {
 		withSandbox(t)(o)
 		o.Tools = []psych.HostTool{psych.NewTool("lookup", "Stop it.", func(context.Context, messages.Scope, struct{}) (string, error) {
 			server.Stop()
+			// Until the client has noticed that its idle connection is closed, it may send the call there, which is then unknown.
+			time.Sleep(time.Second)
 			return "", nil
 		}).ReadOnly()}
 	})
