@@ -97,9 +97,10 @@ func TestPythonClients_UseGatewayAndAgent(t *testing.T) {
 func TestPythonAgent_IsPeer(t *testing.T) {
 	t.Parallel()
 	server := servePython(t, "mcp2", "a2a_server.py")
-	agent := newScriptedAgent(t, spec.Server{URL: server.Origin()}, nil, psych.MCP{})
 	task := func(text string) string { return fmt.Sprintf(`%s {"task":%q}`, "historian__ask", text) }
 	for i, path := range []string{"/rpc", "/rest"} {
+		// Each path has its own runtime, which would otherwise hold the repeat of the cancelled task.
+		agent := newScriptedAgent(t, spec.Server{URL: server.Origin()}, nil, psych.MCP{})
 		agent.version = harness.Agent(t, func(s *spec.Spec) { s.Peers = []spec.Peer{{Name: "historian", URL: server.Origin() + path}} })
 		since := len(server.Requests())
 		agent.expect(t, task("echo"), journal.OutcomeOK, "echo")

@@ -21,7 +21,7 @@ func TestApprove_EditsArgumentsOverHTTP(t *testing.T) {
 	}
 	recorded := len(s.records(id))
 	for arguments, want := range map[string]string{
-		`{"amount":60}`: "Too much.", `{"amount":101}`: "maximum", `{"amount":"1"}`: "number", `{"amount":99,"amount":1}`: "amount",
+		`{"amount":60}`: "Too much.", `{"amount":101}`: "greater than 100", `{"amount":"1"}`: "number", `{"amount":99,"amount":1}`: "amount",
 		`{"amount":1,"other":1e999}`: "1e999", `{"Amount":1}`: "Amount", `{}`: "large", `[]`: "object", `"{}"`: "object",
 	} {
 		if got := approve("approver", arguments); got.status != http.StatusBadRequest || !strings.Contains(got.body, want) {
