@@ -8,23 +8,26 @@ import (
 	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
-// The last release records all open waits in each suspension, and this build only some. Each must continue the other's log.
+// The last release records all open waits in each suspension, and this build only some. Each must read and decide the
+// other's waits. Both keep running, because the last release does not poll for a Run that this build has executed.
 func TestRollingUpgrade_ProcessesTakeTurnsDecidingWaits(t *testing.T) {
 	t.Parallel()
 	binaries := []string{testenv.RuntimeBinary(t), lastRelease.binary(t)}
 	eachDatabase(t, func(t *testing.T, db *database) {
 		const count = 4
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
-		current := serve(t, binaries[1], db, peers)
-		current.authorize()
-		id := current.start("together refund, refund, refund, refund")
+		old := serve(t, binaries[1], db, peers)
+		old.authorize()
+		id := old.start("together refund, refund, refund, refund")
+		old.await(id, "suspended")
+		processes := []*process{serve(t, binaries[0], db, peers), old}
+		current := old
 		for decided := range count {
 			harness.WaitUntil(t, fmt.Sprint(count-decided, " waits"), func() bool {
 				run := current.get("runs/" + id)
 				return run.Get("status").Str == "suspended" && int(run.Get("waits.#").Int()) == count-decided
 			})
-			current.kill()
-			current = serve(t, binaries[decided%2], db, peers)
+			current = processes[decided%2]
 
 			run := current.get("runs/" + id)
 			if waits, refunds := int(run.Get("waits.#").Int()), int(peers.refunds.Load()); waits != count-decided || refunds != decided {
