@@ -110,7 +110,7 @@ def main() -> None:
     site.stage()
     if site.errors:
         sys.exit("\n".join(site.errors))
-    for asset in ("site.css", "table.js", "moved.js"):
+    for asset in ("site.css", "table.js"):
         (out / "docs" / asset).write_bytes((HERE / asset).read_bytes())
     (out / "mkdocs.yml").write_text(configuration(), encoding="utf-8")
 

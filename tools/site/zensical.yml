@@ -11,7 +11,7 @@ theme:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
 extra_css: [site.css]
-extra_javascript: [table.js, moved.js]
+extra_javascript: [table.js]
 extra:
   polyfills: [iframe-worker.js]
 validation: {invalid_links: true, invalid_link_anchors: true}
