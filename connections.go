@@ -8,13 +8,13 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/mcp/connhealth"
+	"github.com/psych-systems/psych-go/internal/mcp/oauth"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/oauth"
 )
 
 // Connection is the status of a pooled connection. It holds no secret.
@@ -211,7 +211,7 @@ func askAt[Response any](ctx context.Context, r *Runtime, at *actor.PID, request
 		ctx, cancel = context.WithTimeout(ctx, defaultRequestTimeout)
 		defer cancel()
 	}
-	response, err := supervision.Ask(ctx, r.system.Root, at, request)
+	response, err := supervise.Ask(ctx, r.system.Root, at, request)
 	if typed, ok := response.(Response); ok && err == nil {
 		return typed, nil
 	}
@@ -230,13 +230,13 @@ func newRequestID() string { return admission.NewRunID() }
 var errNoPool = failure.New(failure.KindSpecInvalid, "the runtime has no connections: Options.MCP is not set", nil)
 
 // AuthorizationRedirect prompts a user to authorize a server; see [MCP.Redirect].
-type AuthorizationRedirect = grant.AuthorizationRedirect
+type AuthorizationRedirect = oauthgrant.AuthorizationRedirect
 
 // Authorization describes the access that a user is prompted to grant.
-type Authorization = grant.Authorization
+type Authorization = oauthgrant.Authorization
 
 // Redirection is one flow of an [AuthorizationRedirect].
-type Redirection = grant.Redirection
+type Redirection = oauthgrant.Redirection
 
 // AuthorizationOverride holds workarounds for a server whose authorization does not follow
 // the specification.
@@ -273,7 +273,7 @@ func grantOf(status *messages.GrantStatus) *Grant {
 }
 
 // StoredGrant describes an OAuth grant in the token store. It holds no secret.
-type StoredGrant = grant.Stored
+type StoredGrant = oauthgrant.Stored
 
 // Grants lists the OAuth grants in the token store, one per scope and server, whether or
 // not a connection is open. An empty principal matches every principal. An empty tenant

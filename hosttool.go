@@ -21,9 +21,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/hostcall"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 // HostTool is a tool that is implemented by a Go function; see [NewTool].

@@ -8,9 +8,9 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/storage/restore"
 	"github.com/psych-systems/psych-go/internal/tenant/webhook"
 )
@@ -50,7 +50,7 @@ func (r *Runtime) Close(ctx context.Context) error {
 	if r.cluster != nil {
 		r.cluster.Leave(ctx)
 	} else {
-		supervision.Shutdown(r.system)
+		supervise.Shutdown(r.system)
 	}
 	err = errors.Join(err, r.targets.Close(ctx))
 	r.egress.Close()

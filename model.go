@@ -14,13 +14,13 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
 	"github.com/psych-systems/psych-go/internal/llm/cloud"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/llm/route"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/endpoint"
-	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/secret"
 )
 

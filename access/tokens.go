@@ -15,8 +15,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 	"github.com/psych-systems/psych-go/messages"

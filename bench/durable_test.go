@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 var _ = registerGroup("durable", measureDurable)

@@ -14,10 +14,10 @@ import (
 	"github.com/psych-systems/psych-go/actors/catalog"
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/actors/pool"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/limiter"
-	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -46,7 +46,7 @@ func newFixture(t testing.TB, p peer) *fixture {
 		t.Fatal(err)
 	}
 	h := &fixture{
-		system: supervision.NewSystem(logger), egress: out,
+		system: supervise.NewSystem(logger), egress: out,
 		dials:    limiter.New(limiter.Dials, limiter.DialsPerServer),
 		listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),
 	}
@@ -62,7 +62,7 @@ func newFixture(t testing.TB, p peer) *fixture {
 		if err := h.system.Root.StopFuture(h.pool).Wait(); err != nil {
 			t.Error(err)
 		}
-		supervision.Shutdown(h.system)
+		supervise.Shutdown(h.system)
 		out.Close()
 	})
 	return h
@@ -119,8 +119,8 @@ func (h *fixture) calls(t testing.TB, to *messages.Target, callers, each int) []
 	for i := range callers {
 		all[i] = &caller{pool: h.pool, to: to, left: each, done: done.Done, name: fmt.Sprint(i)}
 		done.Add(1)
-		pid := h.system.Root.Spawn(supervision.Answering(zap.NewNop(), nil,
-			func(*supervision.Ledger) supervision.Answerer { return all[i] }))
+		pid := h.system.Root.Spawn(supervise.Answering(zap.NewNop(), nil,
+			func(*supervise.Ledger) supervise.Answerer { return all[i] }))
 		defer h.system.Root.Stop(pid)
 	}
 	done.Wait()
@@ -168,7 +168,7 @@ func (c *caller) Receive(ctx actor.Context) {
 	}
 }
 
-// End implements [supervision.Answerer]. A caller receives no requests.
+// End implements [supervise.Answerer]. A caller receives no requests.
 func (*caller) End(actor.Context) {}
 
 func (c *caller) call(ctx actor.Context) {

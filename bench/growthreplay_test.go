@@ -8,7 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/pgcost"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )

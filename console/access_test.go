@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 )
 
 // Another test checks the accessibility of the demo's pages, but the demo shows neither an input request nor

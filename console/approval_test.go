@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 // An approver sees the exact arguments, and the call is sent as shown.

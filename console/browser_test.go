@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 )
 
 // Starting Node.js and Chromium costs more than most of these tests, so they share one browser. Each page still has its

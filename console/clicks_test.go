@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/approval"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 func TestApprove_PausesAfterACardVanishes(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/console"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/oidcprovider"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
-	"github.com/psych-systems/psych-go/mcptest/oidcprovider"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/spec"
 )
 

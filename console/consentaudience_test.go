@@ -3,8 +3,8 @@ package console_test
 import (
 	"testing"
 
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 // The login succeeds, but the server rejects its tokens. The console must not simply ask for another login.

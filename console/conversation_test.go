@@ -7,8 +7,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/journal"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/model"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/approval"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/app/demo"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/secret"
 )
 

@@ -3,8 +3,8 @@ package console_test
 import (
 	"testing"
 
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/journal"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 func TestFeedback_LeadsFromAThumbToACase(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/spec"
 )
 

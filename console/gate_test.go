@@ -8,8 +8,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 // capture defines a function for a page's script that saves a screenshot if the -screenshots flag is set.

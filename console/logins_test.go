@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 func TestApprovals_AreNotHiddenByTheLoginsOfOthers(t *testing.T) {

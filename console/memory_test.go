@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/journal"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 func TestMemory_EditClearAndDelete(t *testing.T) {

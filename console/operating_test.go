@@ -9,9 +9,9 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/memories"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
 )

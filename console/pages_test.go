@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 )
 
 // An unreachable server shows the same error message that a Run would get.

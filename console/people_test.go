@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/journal"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/model"
 )
 

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 )
 
 // scenario calls a function that a module in testdata exports, and decodes its return value

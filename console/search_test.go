@@ -3,7 +3,7 @@ package console_test
 import (
 	"testing"
 
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 )
 
 func TestSearch_LooksUpAPastedRunID(t *testing.T) {

@@ -3,7 +3,7 @@ package console_test
 import (
 	"testing"
 
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 )
 
 func TestApprovals_SelfApproverStartsInChatAndDecidesOnlyOwnCalls(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 func TestApprovals_WordEachReason(t *testing.T) {

@@ -17,11 +17,11 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/console"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/oidcprovider"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
-	"github.com/psych-systems/psych-go/mcptest/oidcprovider"
 )
 
 // serveWithSSO serves a configuration at address until the test ends. oidc is the value of http.oidc. The Spec "sales" comes from

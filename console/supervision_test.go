@@ -5,9 +5,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/secret"
 )
 

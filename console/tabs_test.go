@@ -3,7 +3,7 @@ package console_test
 import (
 	"testing"
 
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 )
 
 // The fixture serves HTTP/1.1, for which a browser opens at most six connections.

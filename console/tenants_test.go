@@ -5,8 +5,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 func TestTenants_StartFromTheUnlistedPolicyAndAreRestoredOnlyOnRequest(t *testing.T) {

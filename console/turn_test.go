@@ -3,9 +3,9 @@ package console_test
 import (
 	"testing"
 
+	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
-	drive "github.com/psych-systems/psych-go/mcptest/browser"
 )
 
 func TestTurn_ShowsChangesAndWhatAnOlderRunLacks(t *testing.T) {

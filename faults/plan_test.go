@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 	"pgregory.net/rapid"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -130,13 +130,13 @@ func TestNew_FailsTestOnInvalidFault(t *testing.T) {
 }
 
 // failingActor responds to each request with an error.
-type failingActor struct{ ledger *supervision.Ledger }
+type failingActor struct{ ledger *supervise.Ledger }
 
 func (e *failingActor) End(actor.Context) {}
 
 func (e *failingActor) Receive(ctx actor.Context) {
 	if request, ok := ctx.Message().(*messages.ListConnections); ok {
-		e.ledger.Fail(ctx, supervision.NameOf(ctx.Sender(), request), errors.New("nothing to list"))
+		e.ledger.Fail(ctx, supervise.NameOf(ctx.Sender(), request), errors.New("nothing to list"))
 	}
 }
 
@@ -144,11 +144,11 @@ func (e *failingActor) Receive(ctx actor.Context) {
 // before the timeout.
 func countResponses(t testing.TB, plan *faults.Plan, requests int, timeout time.Duration) int {
 	t.Helper()
-	system := supervision.NewSystem(zap.NewNop())
-	defer supervision.Shutdown(system)
-	pid := system.Root.Spawn(supervision.Answering(zap.NewNop(), plan.Delivery("pool"),
-		func(ledger *supervision.Ledger) supervision.Answerer { return &failingActor{ledger} },
-		actor.WithGuardian(supervision.Guardian(supervision.Pool, supervision.Watch{Logger: zap.NewNop()})),
+	system := supervise.NewSystem(zap.NewNop())
+	defer supervise.Shutdown(system)
+	pid := system.Root.Spawn(supervise.Answering(zap.NewNop(), plan.Delivery("pool"),
+		func(ledger *supervise.Ledger) supervise.Answerer { return &failingActor{ledger} },
+		actor.WithGuardian(supervise.Guardian(supervise.Pool, supervise.Watch{Logger: zap.NewNop()})),
 		actor.WithReceiverMiddleware(plan.Receive("pool")...)))
 	var callers sync.WaitGroup
 	var mu sync.Mutex
@@ -157,7 +157,7 @@ func countResponses(t testing.TB, plan *faults.Plan, requests int, timeout time.
 		callers.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
-			answer, err := supervision.Ask(ctx, system.Root, pid, &messages.ListConnections{RequestId: fmt.Sprint(i)})
+			answer, err := supervise.Ask(ctx, system.Root, pid, &messages.ListConnections{RequestId: fmt.Sprint(i)})
 			mu.Lock()
 			defer mu.Unlock()
 			if _, ok := answer.(*messages.Connections); ok && err == nil {
@@ -216,8 +216,8 @@ func TestPlan_RequestsSurviveDelayDuplicateAndPanic(t *testing.T) {
 // The actor's work finishes immediately here. If its result overtook the copy, the copy would look like a new call.
 func TestDuplicate_ArrivesBeforeTheResultOfTheOriginal(t *testing.T) {
 	plan := faults.New(t, faults.Replay("duplicate connection CallTool #1"))
-	system := supervision.NewSystem(zap.NewNop())
-	defer supervision.Shutdown(system)
+	system := supervise.NewSystem(zap.NewNop())
+	defer supervise.Shutdown(system)
 	received := make(chan string, 4)
 	connection := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 		switch ctx.Message().(type) {

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
-	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/tidwall/gjson"
 	"golang.org/x/oauth2"
 
+	"github.com/psych-systems/psych-go/internal/testutil/inspector"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
-	"github.com/psych-systems/psych-go/mcptest/inspector"
 )
 
 type mcpClient struct {

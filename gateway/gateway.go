@@ -9,8 +9,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/messages"

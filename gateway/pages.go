@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/internal/mcp/resourcetools"
-	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/elicitation"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
-	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 	"github.com/psych-systems/psych-go/journal"
 )
 

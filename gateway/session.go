@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/gate"
-	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
 )
 
 func (v *clientRequest) owner() mcpserver.Owner {

@@ -12,9 +12,9 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
-	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 )
 
 const (

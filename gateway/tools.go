@@ -9,12 +9,12 @@ import (
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/warning"
-	"github.com/psych-systems/psych-go/internal/mcp/mcpserver"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 

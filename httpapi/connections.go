@@ -7,8 +7,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/report"
 )
 
 // restrict limits a list's tenant and principal filters to what the caller may see, and returns them. An operator's

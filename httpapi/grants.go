@@ -7,8 +7,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/report"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/tokenstore"
 )

@@ -6,8 +6,8 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
-	"github.com/psych-systems/psych-go/report"
 )
 
 // urlMask hides the keys that hosted servers put in the path of their URL. A user who had such a key could call the server

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"net/http"
 
-	"github.com/psych-systems/psych-go/internal/api/chat"
+	"github.com/psych-systems/psych-go/httpapi/internal/chat"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"

@@ -14,10 +14,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/model/scripted"
 )
 

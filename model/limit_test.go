@@ -12,11 +12,11 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/endpoint"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 // generateFrom sends one request to a client of api, whose endpoint responds with write.

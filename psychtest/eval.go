@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 

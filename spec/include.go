@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/base/charset"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 )
 

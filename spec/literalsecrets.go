@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 )
 

@@ -3,7 +3,7 @@ package spec
 import (
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 )
 

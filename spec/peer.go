@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/messages"
 )
 

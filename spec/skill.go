@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 )

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 )
 
 // Version is a validated Spec with its hash. It is immutable and safe to share. The zero value

@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -44,7 +44,7 @@ type metrics struct {
 // The values of labels. Any other value is reported as "other".
 var (
 	tokenKinds       = []string{"input", "output", "cache_read", "cache_write", "reasoning"}
-	actors           = []string{"connection", "catalog", "tokenrefresh", "run", "scheduler", supervision.Pool, supervision.Runs, supervision.Router, supervision.Carrier}
+	actors           = []string{"connection", "catalog", "tokenrefresh", "run", "scheduler", supervise.Pool, supervise.Runs, supervise.Router, supervise.Carrier}
 	connectionStates = []string{"idle", "connecting", "ready", "backing-off", "closed"}
 	breakerStates    = []string{"closed", "half-open", "open"}
 	grantStates      = []string{"none", "acquiring", "valid", "refreshing", "backing-off", "needs-authorization"}
@@ -250,9 +250,9 @@ func (m *metrics) obtained(refreshed bool) {
 // supervised counts a supervisor's decision about a failed actor.
 func (m *metrics) supervised(event psych.Supervision) {
 	switch event.Decision {
-	case supervision.Restart, supervision.RestartTop:
+	case supervise.Restart, supervise.RestartTop:
 		m.restarts.WithLabelValues(known(actors, event.Actor), "restart").Inc()
-	case supervision.GiveUp:
+	case supervise.GiveUp:
 		m.restarts.WithLabelValues(known(actors, event.Actor), "give up").Inc()
 	}
 }

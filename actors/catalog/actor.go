@@ -9,9 +9,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/async"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -24,7 +24,7 @@ const workers = 4
 func Props(deps Deps) *actor.Props {
 	deps = deps.withDefaults()
 	versions := &versionCounter{}
-	return supervision.Answering(deps.Logger, deps.Delivery, func(ledger *supervision.Ledger) supervision.Answerer {
+	return supervise.Answering(deps.Logger, deps.Delivery, func(ledger *supervise.Ledger) supervise.Answerer {
 		return &catalog{deps: deps, ledger: ledger, versions: versions}
 	}, actor.WithReceiverMiddleware(deps.Middleware...))
 }
@@ -32,14 +32,14 @@ func Props(deps Deps) *actor.Props {
 // catalog runs a machine as an actor and applies its effects.
 type catalog struct {
 	deps     Deps
-	ledger   *supervision.Ledger
+	ledger   *supervise.Ledger
 	versions *versionCounter
 	machine  *machine
 	work     *async.Group
 	// deadlineTimers has the function that stops the deadline timer of each waiting request.
-	deadlineTimers map[supervision.Asked]func()
+	deadlineTimers map[supervise.Asked]func()
 	// requests holds the requests that have no response yet.
-	requests map[supervision.Asked]*messages.GetCatalogue
+	requests map[supervise.Asked]*messages.GetCatalogue
 	// inspected is the ETag of the latest list for which Deps.Inspect returned true.
 	inspected string
 	// watchedLabel is the label that the session had at the latest attempt to open the change stream.
@@ -64,8 +64,8 @@ type (
 	}
 	fetchDue     struct{}
 	sweepDue     struct{ number uint64 }
-	askerOverdue struct{ asked supervision.Asked }
-	releaseDue   struct{ asked supervision.Asked }
+	askerOverdue struct{ asked supervise.Asked }
+	releaseDue   struct{ asked supervise.Asked }
 	watchDue     struct{ epoch uint64 }
 	watchOpened  struct{ epoch uint64 }
 	watchChanged struct{ epoch uint64 }
@@ -132,8 +132,8 @@ func (c *catalog) start(ctx actor.Context) {
 	c.machine = newMachine(c.deps.TTL, c.versions)
 	c.machine.closed = failure.New(failure.KindMcpServerUnreachable, "the connection is not open", nil)
 	c.work = async.NewGroup(ctx, workers)
-	c.deadlineTimers = map[supervision.Asked]func(){}
-	c.requests = map[supervision.Asked]*messages.GetCatalogue{}
+	c.deadlineTimers = map[supervise.Asked]func(){}
+	c.requests = map[supervise.Asked]*messages.GetCatalogue{}
 	c.changePending = &atomic.Bool{}
 	c.stopFetchTimer = func() {}
 	c.stopSweepTimer = func() {}
@@ -142,7 +142,7 @@ func (c *catalog) start(ctx actor.Context) {
 	}
 }
 
-// End implements [supervision.Answerer].
+// End implements [supervise.Answerer].
 func (c *catalog) End(actor.Context) {
 	if c.work != nil {
 		c.work.Close()
@@ -150,7 +150,7 @@ func (c *catalog) End(actor.Context) {
 }
 
 func (c *catalog) onRequest(ctx actor.Context, request *messages.GetCatalogue) {
-	asked := supervision.NameOf(ctx.Sender(), request)
+	asked := supervise.NameOf(ctx.Sender(), request)
 	if c.machine.waits(asked) {
 		return
 	}
@@ -203,7 +203,7 @@ func (c *catalog) apply(ctx actor.Context, effects []effect) {
 }
 
 // finish stops tracking a request, and returns it.
-func (c *catalog) finish(asked supervision.Asked) *messages.GetCatalogue {
+func (c *catalog) finish(asked supervise.Asked) *messages.GetCatalogue {
 	if stop, set := c.deadlineTimers[asked]; set {
 		stop()
 		delete(c.deadlineTimers, asked)

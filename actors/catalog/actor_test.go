@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/catalog"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -109,7 +109,7 @@ func withCatalog(t *testing.T, s *source, deps catalog.Deps, test func(t *testin
 	t.Helper()
 	testenv.Bubble(t, func(t *testing.T) {
 		deps.Source, deps.Logger = s, zap.NewNop()
-		system := supervision.NewSystem(zap.NewNop())
+		system := supervise.NewSystem(zap.NewNop())
 		var child *actor.PID
 		parent := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 			if _, started := ctx.Message().(*actor.Started); started {
@@ -131,7 +131,7 @@ func withCatalog(t *testing.T, s *source, deps catalog.Deps, test func(t *testin
 		if err := system.Root.StopFuture(parent).Wait(); err != nil {
 			t.Error(err)
 		}
-		supervision.Shutdown(system)
+		supervise.Shutdown(system)
 	})
 }
 

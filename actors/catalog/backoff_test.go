@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -24,7 +24,7 @@ func TestMachine_BacksOffWhileNotificationsChangeNothing(t *testing.T) {
 		m.onDue(now)
 	}
 	listAndNotify("same")
-	if m.onRequest(supervision.Asked{}, false, now); m.state != Fetching {
+	if m.onRequest(supervise.Asked{}, false, now); m.state != Fetching {
 		t.Fatal("a caller had to wait for the backoff")
 	}
 	if wait := listAndNotify("changed"); wait != minFetchInterval {

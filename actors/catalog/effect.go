@@ -3,7 +3,7 @@ package catalog
 import (
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -12,16 +12,16 @@ type effect interface{ isEffect() }
 
 type (
 	respondSnapshot struct {
-		asked    supervision.Asked
+		asked    supervise.Asked
 		snapshot *messages.Snapshot
 	}
 	respondFailure struct {
-		asked supervision.Asked
+		asked supervise.Asked
 		why   error
 	}
 	// releaseAfter schedules the release of a held request.
 	releaseAfter struct {
-		asked supervision.Asked
+		asked supervise.Asked
 		wait  time.Duration
 	}
 	// fetch starts a fetch. etag identifies the cached list, and wanted is true if a caller is waiting.

@@ -7,13 +7,13 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/base/async"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-var watchBackoff = supervision.Backoff{Base: time.Second, Cap: time.Minute}
+var watchBackoff = supervise.Backoff{Base: time.Second, Cap: time.Minute}
 
 // fetch lists the tools on a worker, which sends the result as a fetched message. If the server's list equals the
 // cached one, the listing has no tools, and the result reuses the cached ones.

@@ -3,14 +3,14 @@ package catalog
 import (
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 )
 
 // onRequestAfterCall handles a request whose sender got the result of a call at resultAt. That call may have changed the
 // list, and list_changed may still be in flight. So the request is held until the notification arrives, or for
 // [toolcall.SettleTime] after the result. resultAt is zero if there was no such call.
-func (m *machine) onRequestAfterCall(asked supervision.Asked, fresh bool, resultAt, now time.Time) []effect {
+func (m *machine) onRequestAfterCall(asked supervise.Asked, fresh bool, resultAt, now time.Time) []effect {
 	m.expire(now)
 	wait := resultAt.Add(toolcall.SettleTime).Sub(now)
 	mayBeAnnounced := wait > 0 && !m.refused
@@ -34,7 +34,7 @@ func (m *machine) servesListFromBefore(at time.Time) bool {
 }
 
 // release handles a request like one that has just arrived, if it is still held.
-func (m *machine) release(asked supervision.Asked, now time.Time) []effect {
+func (m *machine) release(asked supervise.Asked, now time.Time) []effect {
 	if !m.held[asked] {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/testutil/effectcheck"
 	"github.com/psych-systems/psych-go/messages"
@@ -30,7 +30,7 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 		inFlight, epoch := uint64(0), uint64(0)
 		resultAt := map[string]time.Time{}              // by request, if it follows a call and is not overdue
 		startedAt := map[*messages.Snapshot]time.Time{} // of each list's fetch
-		releaseAt := map[supervision.Asked]time.Time{}
+		releaseAt := map[supervise.Asked]time.Time{}
 		watching := false // a stream is open, opening or scheduled
 		take := func(effects []effect) {
 			for _, one := range effects {

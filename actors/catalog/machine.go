@@ -5,9 +5,9 @@ import (
 	"maps"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -68,12 +68,12 @@ type machine struct {
 	// due is true while a background fetch is scheduled.
 	due bool
 	// waiting maps each waiting request to the number of the fetch that it needs: the current one or the next.
-	waiting map[supervision.Asked]uint64
+	waiting map[supervise.Asked]uint64
 	// held is the set of requests that wait for a late list_changed; see onRequestAfterCall.
-	held map[supervision.Asked]bool
+	held map[supervise.Asked]bool
 	// needFresh marks the waiting requests that have Fresh set. If the server sends a malformed list, they fail instead
 	// of getting the previous one. Entries of completed requests are removed when the next such request arrives.
-	needFresh map[supervision.Asked]bool
+	needFresh map[supervise.Asked]bool
 	// used is true if a request arrived since the last sweep, and usedSinceFetch if one arrived since
 	// startedAt.
 	used, usedSinceFetch bool
@@ -102,9 +102,9 @@ func newMachine(ttl time.Duration, versions *versionCounter) *machine {
 	return &machine{
 		ttl:       ttl,
 		versions:  versions,
-		waiting:   map[supervision.Asked]uint64{},
-		held:      map[supervision.Asked]bool{},
-		needFresh: map[supervision.Asked]bool{},
+		waiting:   map[supervise.Asked]uint64{},
+		held:      map[supervise.Asked]bool{},
+		needFresh: map[supervise.Asked]bool{},
 	}
 }
 
@@ -113,12 +113,12 @@ func (m *machine) inFlight() bool { return m.state == Fetching || m.state == Ref
 // onRequest responds from the cache if the list is within its TTL and the caller accepts a cached one. Otherwise the
 // request waits for a fetch. A fetch that is already in flight is too old if the caller wants a fresh list, or if
 // list_changed has arrived since it started, so such a request waits for the next one.
-func (m *machine) onRequest(asked supervision.Asked, fresh bool, now time.Time) []effect {
+func (m *machine) onRequest(asked supervise.Asked, fresh bool, now time.Time) []effect {
 	m.used = true
 	m.usedSinceFetch = true
 	m.expire(now)
 	if fresh {
-		maps.DeleteFunc(m.needFresh, func(earlier supervision.Asked, _ bool) bool { return !m.waits(earlier) })
+		maps.DeleteFunc(m.needFresh, func(earlier supervise.Asked, _ bool) bool { return !m.waits(earlier) })
 		m.needFresh[asked] = true
 	}
 	switch {
@@ -153,13 +153,13 @@ func (m *machine) expire(now time.Time) {
 }
 
 // waits reports whether a request is held or waits for a fetch.
-func (m *machine) waits(asked supervision.Asked) bool {
+func (m *machine) waits(asked supervise.Asked) bool {
 	_, waits := m.waiting[asked]
 	return waits || m.held[asked]
 }
 
 // onOverdue handles the deadline of a request. One that is only held gets the cached list instead of the error.
-func (m *machine) onOverdue(asked supervision.Asked, why error, now time.Time) []effect {
+func (m *machine) onOverdue(asked supervise.Asked, why error, now time.Time) []effect {
 	effects := m.release(asked, now)
 	if !m.waits(asked) {
 		return effects

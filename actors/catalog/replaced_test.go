@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/catalog"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -38,8 +38,8 @@ func (s *replacedSource) Watch(_ context.Context, _, changed func()) (bool, erro
 func TestCatalog_RetriesStreamIfItsRefusalFollowsTheReplacement(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		s := &replacedSource{}
-		system := supervision.NewSystem(zap.NewNop())
-		defer supervision.Shutdown(system)
+		system := supervise.NewSystem(zap.NewNop())
+		defer supervise.Shutdown(system)
 		parent := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 			if _, started := ctx.Message().(*actor.Started); started {
 				ctx.Spawn(catalog.Props(catalog.Deps{Source: s, Logger: zap.NewNop()}))

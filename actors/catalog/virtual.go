@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -28,7 +28,7 @@ type Virtual struct {
 	machine *machine
 	// requests counts the requests, and callbacks holds those that are pending.
 	requests  int
-	callbacks map[supervision.Asked]func(*messages.Snapshot, error)
+	callbacks map[supervise.Asked]func(*messages.Snapshot, error)
 	// due numbers the scheduled fetches. Only the latest one runs.
 	due int
 }
@@ -38,14 +38,14 @@ func NewVirtual(world World, ttl time.Duration) *Virtual {
 	return &Virtual{
 		world:     world,
 		machine:   newMachine(ttl, &versionCounter{}),
-		callbacks: map[supervision.Asked]func(*messages.Snapshot, error){},
+		callbacks: map[supervise.Asked]func(*messages.Snapshot, error){},
 	}
 }
 
 // Ask requests the tool list, and calls answer exactly once.
 func (v *Virtual) Ask(answer func(*messages.Snapshot, error)) {
 	v.requests++
-	asked := supervision.Asked{ID: strconv.Itoa(v.requests)}
+	asked := supervise.Asked{ID: strconv.Itoa(v.requests)}
 	v.callbacks[asked] = answer
 	v.apply(v.machine.onRequest(asked, false, v.world.Now()))
 }
@@ -86,7 +86,7 @@ func (v *Virtual) apply(effects []effect) {
 	}
 }
 
-func (v *Virtual) respond(asked supervision.Asked, snapshot *messages.Snapshot, why error) {
+func (v *Virtual) respond(asked supervise.Asked, snapshot *messages.Snapshot, why error) {
 	answer := v.callbacks[asked]
 	delete(v.callbacks, asked)
 	answer(snapshot, why)

@@ -10,15 +10,15 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
-var connectBackoff = supervision.Backoff{Base: 200 * time.Millisecond, Cap: 30 * time.Second}
+var connectBackoff = supervise.Backoff{Base: 200 * time.Millisecond, Cap: 30 * time.Second}
 
 // applyAll applies effects. If calls then wait for a check, it starts a trial if possible.
 func (c *connection) applyAll(ctx actor.Context, effects []effect) {
@@ -54,7 +54,7 @@ func (c *connection) apply(ctx actor.Context, effect effect) (more []effect) {
 		c.work.After(connectBackoff.Wait(e.failures), retryDue{e.slot, e.epoch})
 	case waitUntil:
 		if c.deadlineTimers == nil {
-			c.deadlineTimers = map[supervision.Asked]func(){}
+			c.deadlineTimers = map[supervise.Asked]func(){}
 		}
 		c.deadlineTimers[e.asked] = c.work.After(time.Until(e.deadline), askerOverdue{e.asked})
 	case forwardCatalogue:
@@ -84,7 +84,7 @@ func (c *connection) apply(ctx actor.Context, effect effect) (more []effect) {
 }
 
 // stopDeadline stops the deadline timer of a request that is no longer queued.
-func (c *connection) stopDeadline(asked supervision.Asked) {
+func (c *connection) stopDeadline(asked supervise.Asked) {
 	if stop, set := c.deadlineTimers[asked]; set {
 		stop()
 		delete(c.deadlineTimers, asked)

@@ -8,8 +8,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/base/async"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -17,7 +17,7 @@ import (
 // tokenObtained is the message with which the worker of [connection.authorizeFirst] reports back to the actor. err is
 // nil if a token is now available.
 type tokenObtained struct {
-	asked   supervision.Asked
+	asked   supervise.Asked
 	request *messages.GetCatalogue
 	err     error
 }
@@ -25,7 +25,7 @@ type tokenObtained struct {
 // authorizeFirst requests an OAuth token on a worker goroutine, after which onTokenObtained lists the tools. It serves
 // a tool list request with Authorize set, whose sender wants the user logged in. Normally a token is requested only
 // after the server has rejected a request, but some servers list their tools without one.
-func (c *connection) authorizeFirst(asked supervision.Asked, request *messages.GetCatalogue) {
+func (c *connection) authorizeFirst(asked supervise.Asked, request *messages.GetCatalogue) {
 	tokens := c.authorizer
 	need := &messages.NeedToken{Operation: "authorize", DeadlineUnixMs: request.GetDeadlineUnixMs()}
 	proto.Merge(need, request.GetLogin())

@@ -7,7 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -96,8 +96,8 @@ type Deps struct {
 	// Delivery is middleware that runs before the actor records a request as pending, so that fault injection can
 	// simulate a lost message. A message that it drops is neither counted nor responded to.
 	Delivery []actor.ReceiverMiddleware
-	// Observe receives the actor's supervision decisions; see [supervision.Watch].
-	Observe func(supervision.Event)
+	// Observe receives the actor's supervision decisions; see [supervise.Watch].
+	Observe func(supervise.Event)
 }
 
 func (d Deps) withDefaults() Deps {

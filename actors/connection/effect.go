@@ -3,7 +3,7 @@ package connection
 import (
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -38,27 +38,27 @@ type (
 	}
 	// waitUntil schedules onOverdue for a queued request's deadline.
 	waitUntil struct {
-		asked    supervision.Asked
+		asked    supervise.Asked
 		deadline time.Time
 	}
 	forwardCatalogue struct {
 		slot  string
-		asked supervision.Asked
+		asked supervise.Asked
 	}
 	failCatalogue struct {
-		asked supervision.Asked
+		asked supervise.Asked
 		why   error
 	}
 	startCall struct {
-		asked    supervision.Asked
+		asked    supervise.Asked
 		attempt  int
 		slot     string
 		message  *messages.CallTool
 		deadline time.Time
 	}
-	cancelWork    struct{ asked supervision.Asked }
+	cancelWork    struct{ asked supervise.Asked }
 	respondToCall struct {
-		asked supervision.Asked
+		asked supervise.Asked
 		done  *messages.CallDone
 	}
 	refreshCatalog struct{ slot string }

@@ -6,15 +6,15 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 // A request for a token may find its actor stopped. A Run retries after that, as if the request had been in the mailbox.
 func TestRequestToken_StoppedActorIsTemporary(t *testing.T) {
-	system := supervision.NewSystem(zap.NewNop())
-	defer supervision.Shutdown(system)
+	system := supervise.NewSystem(zap.NewNop())
+	defer supervise.Shutdown(system)
 	tokens := &authorizer{root: system.Root, self: system.NewLocalPID("stopped")}
 	err := tokens.requestToken(t.Context(), &messages.NeedToken{})
 	if failure.KindOf(err) != failure.KindMcpServerUnreachable || !errors.Is(err, messages.ErrOwnFault) {

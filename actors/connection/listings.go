@@ -8,7 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -25,12 +25,12 @@ type listings struct {
 	// authorizing counts the requests that wait for a token.
 	authorizing int
 	// repeated marks the requests that [connection.listAgain] has repeated. It may include completed ones.
-	repeated map[supervision.Asked]bool
+	repeated map[supervise.Asked]bool
 	stall    stall
 }
 
 type relayed struct {
-	asked supervision.Asked
+	asked supervise.Asked
 	// lostAt is when the connection stops expecting the catalog's response. Without it, one lost message would keep the
 	// connection open forever.
 	lostAt time.Time
@@ -51,7 +51,7 @@ func (r relayed) sessionLabel() string {
 
 // reportStall notifies the sender of a new tool list request if the server has stalled, so that a Run does not wait long
 // for an optional server. The request stays pending.
-func (c *connection) reportStall(ctx actor.Context, asked supervision.Asked, request *messages.GetCatalogue) {
+func (c *connection) reportStall(ctx actor.Context, asked supervise.Asked, request *messages.GetCatalogue) {
 	wait := max(time.Duration(request.GetWaitMs())*time.Millisecond, toolcall.OptionalServerWait)
 	stalled := c.listings.stall.onRequest(asked, wait, time.Now())
 	waitsForUs := c.machine.consentErr != nil || c.delayed.Load() > 0
@@ -115,7 +115,7 @@ func (c *connection) listAgain(ctx actor.Context, failed relayed) bool {
 	if _, kept := c.machine.slots[name]; !kept { // the session was released
 		return false
 	}
-	maps.DeleteFunc(c.listings.repeated, func(asked supervision.Asked, _ bool) bool { return c.ledger.Request(asked) == nil })
+	maps.DeleteFunc(c.listings.repeated, func(asked supervise.Asked, _ bool) bool { return c.ledger.Request(asked) == nil })
 	c.listings.repeated[failed.asked] = true
 	c.applyAll(ctx, c.machine.onSessionLost(name, failed.session.epoch, time.Now()))
 	c.applyAll(ctx, c.machine.onGetCatalogue(failed.asked, request, time.Now()))

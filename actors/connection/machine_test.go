@@ -8,8 +8,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -21,7 +21,7 @@ var (
 	errInterrupted = failure.New(failure.KindMcpServerUnreachable, "cut off", nil)
 )
 
-func asked(id string) supervision.Asked { return supervision.Asked{Asker: "run", ID: id} }
+func asked(id string) supervise.Asked { return supervise.Asked{Asker: "run", ID: id} }
 
 func ready(t testing.TB) *machine {
 	t.Helper()

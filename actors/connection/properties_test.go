@@ -9,8 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/effectcheck"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -25,11 +25,11 @@ type world struct {
 	now      time.Time
 	requests int
 	// pending holds the calls and listings without a response.
-	pending map[supervision.Asked]bool
+	pending map[supervise.Asked]bool
 	// open holds the epoch of each slot's open session.
 	open map[string]uint64
 	// sent marks the calls that have reached the server.
-	sent map[supervision.Asked]bool
+	sent map[supervise.Asked]bool
 
 	dials    []connect
 	backoffs []retryAfter
@@ -77,7 +77,7 @@ func (w *world) apply(effects []effect) {
 	}
 }
 
-func (w *world) complete(request supervision.Asked) {
+func (w *world) complete(request supervise.Asked) {
 	if !w.pending[request] {
 		w.Fatalf("request %s got two responses", request.ID)
 	}
@@ -97,7 +97,7 @@ func take[T any](t *rapid.T, items *[]T) T {
 
 func drawSlot(t *rapid.T) string { return rapid.SampledFrom([]string{"", "run1"}).Draw(t, "slot") }
 
-func (w *world) newRequest(t *rapid.T) (supervision.Asked, *messages.Target) {
+func (w *world) newRequest(t *rapid.T) (supervise.Asked, *messages.Target) {
 	w.requests++
 	request := asked(fmt.Sprint(w.requests))
 	w.pending[request] = true
@@ -220,9 +220,9 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 			machine:  newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute}),
 			produced: produced,
 			now:      begin,
-			pending:  map[supervision.Asked]bool{},
+			pending:  map[supervise.Asked]bool{},
 			open:     map[string]uint64{},
-			sent:     map[supervision.Asked]bool{},
+			sent:     map[supervise.Asked]bool{},
 		}
 		t.Repeat(w.actions())
 		for len(w.attempts) > 0 {

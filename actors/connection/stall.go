@@ -4,8 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -19,7 +19,7 @@ const stallMemory = time.Minute
 // times one tool list request at a time, and notifies later Runs. It resets the stall whenever it gets a list.
 type stall struct {
 	// timed is the request that is being timed, and since is when it arrived. since is zero if there is none.
-	timed supervision.Asked
+	timed supervise.Asked
 	since time.Time
 	// until is the end of stallMemory, and lasted is how long the request that started it has taken.
 	until  time.Time
@@ -28,7 +28,7 @@ type stall struct {
 
 // onRequest registers a tool list request, and reports whether the server has stalled for at least wait, which is how long
 // the request's sender would wait for it.
-func (s *stall) onRequest(asked supervision.Asked, wait time.Duration, now time.Time) bool {
+func (s *stall) onRequest(asked supervise.Asked, wait time.Duration, now time.Time) bool {
 	if s.since.IsZero() {
 		s.timed = asked
 		s.since = now
@@ -39,7 +39,7 @@ func (s *stall) onRequest(asked supervision.Asked, wait time.Duration, now time.
 
 // onFailed registers the failure of a request. Time that it spent waiting for a login or for this process does not count
 // against the server.
-func (s *stall) onFailed(asked supervision.Asked, why error, now time.Time) {
+func (s *stall) onFailed(asked supervise.Asked, why error, now time.Time) {
 	if s.since.IsZero() || asked != s.timed {
 		return
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/async"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -46,7 +46,7 @@ type caughtUp struct{ err error }
 // The sender has checked its own copy of the policy, so a rejection means that one of the two copies is out of date.
 // routeRequest then holds the request until this node has loaded the latest policy.
 func (p *pool) routeRequest(ctx actor.Context, message messages.Question, target *messages.Target) {
-	request := envelope{asked: supervision.NameOf(ctx.Sender(), message), isRequest: true, message: message, target: target}
+	request := envelope{asked: supervise.NameOf(ctx.Sender(), message), isRequest: true, message: message, target: target}
 	key, err := messages.PoolKeyOf(target.GetKey())
 	if err != nil {
 		p.ledger.Fail(ctx, request.asked, err)
@@ -126,7 +126,7 @@ func (p *pool) routeNotice(ctx actor.Context, message any, target *messages.Targ
 		return
 	}
 	notice := envelope{
-		asked:   supervision.Asked{Address: ctx.Sender().GetAddress(), Asker: ctx.Sender().GetId()},
+		asked:   supervise.Asked{Address: ctx.Sender().GetAddress(), Asker: ctx.Sender().GetId()},
 		message: message,
 		target:  target,
 	}

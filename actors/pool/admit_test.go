@@ -10,9 +10,9 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/async"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -31,8 +31,8 @@ type laggingPool struct {
 }
 
 func startLaggingPool(t *testing.T, middleware ...actor.ReceiverMiddleware) *laggingPool {
-	system := supervision.NewSystem(zap.NewNop())
-	t.Cleanup(func() { supervision.Shutdown(system) })
+	system := supervise.NewSystem(zap.NewNop())
+	t.Cleanup(func() { supervise.Shutdown(system) })
 	p := &laggingPool{
 		t:       t,
 		root:    system.Root,

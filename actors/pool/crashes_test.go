@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -37,7 +37,7 @@ func TestMachine_ShowsACrashForAMinute(t *testing.T) {
 func TestMachine_ForgetsClosedConnections(t *testing.T) {
 	d := newFixture(t, 3, "a1", "b1", "c1")
 	disconnect := func(tenant, principal string) {
-		d.onDisconnect(supervision.Asked{ID: tenant}, &messages.Disconnect{Tenant: tenant, Principal: principal})
+		d.onDisconnect(supervise.Asked{ID: tenant}, &messages.Disconnect{Tenant: tenant, Principal: principal})
 	}
 	for name := range d.keys {
 		d.route(name, request(name), begin)

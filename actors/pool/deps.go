@@ -6,7 +6,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -33,12 +33,12 @@ type Deps struct {
 	// Delivery is middleware that runs before the actor records a request as pending, so that fault injection can
 	// simulate a lost message. A message that it drops is neither routed nor responded to.
 	Delivery []actor.ReceiverMiddleware
-	// Observe receives the actor's supervision decisions; see [supervision.Watch].
-	Observe func(supervision.Event)
+	// Observe receives the actor's supervision decisions; see [supervise.Watch].
+	Observe func(supervise.Event)
 }
 
-func (d Deps) watch() supervision.Watch {
-	return supervision.Watch{Logger: d.Logger, Observe: d.Observe}
+func (d Deps) watch() supervise.Watch {
+	return supervise.Watch{Logger: d.Logger, Observe: d.Observe}
 }
 
 const defaultMaxConnections = 10_000

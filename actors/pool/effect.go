@@ -1,7 +1,7 @@
 package pool
 
 import (
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 )
 
@@ -21,15 +21,15 @@ type (
 		envelope
 	}
 	reject struct {
-		asked supervision.Asked
+		asked supervise.Asked
 		why   error
 	}
 	respond struct {
-		asked    supervision.Asked
+		asked    supervise.Asked
 		response any
 	}
 	reportQueue struct {
-		asked  supervision.Asked
+		asked  supervise.Asked
 		queued bool
 	}
 )

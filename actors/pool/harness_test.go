@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/actors/catalog"
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/actors/pool"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -174,7 +174,7 @@ func withPool(t *testing.T, change func(*pool.Deps, *connection.Deps, *catalog.D
 	t.Helper()
 	testenv.Bubble(t, func(t *testing.T) {
 		logger := zap.NewNop()
-		h := &harness{system: supervision.NewSystem(logger), server: &server{}}
+		h := &harness{system: supervise.NewSystem(logger), server: &server{}}
 		pools := pool.Deps{Logger: logger}
 		connections := connection.Deps{Dialer: h.server, Logger: logger}
 		catalogs := catalog.Deps{Logger: logger}
@@ -196,7 +196,7 @@ func withPool(t *testing.T, change func(*pool.Deps, *connection.Deps, *catalog.D
 		if open := h.server.open(); open != 0 {
 			t.Errorf("%d sessions are open after the end", open)
 		}
-		supervision.Shutdown(h.system)
+		supervise.Shutdown(h.system)
 	})
 }
 

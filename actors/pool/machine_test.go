@@ -9,8 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -26,11 +26,11 @@ func keyOf(t testing.TB, tenant, server string) messages.PoolKey {
 }
 
 func request(id string) envelope {
-	return envelope{asked: supervision.Asked{Asker: "run", ID: id}, isRequest: true, target: &messages.Target{Server: "crm"}}
+	return envelope{asked: supervise.Asked{Asker: "run", ID: id}, isRequest: true, target: &messages.Target{Server: "crm"}}
 }
 
 func notice() envelope {
-	return envelope{asked: supervision.Asked{Asker: "run"}, target: &messages.Target{Server: "crm"}}
+	return envelope{asked: supervise.Asked{Asker: "run"}, target: &messages.Target{Server: "crm"}}
 }
 
 // describe writes each effect as a short string. names maps connection IDs to names, such as "a".
@@ -225,7 +225,7 @@ func TestDisconnect_RespondsAfterAllConnectionsTerminate(t *testing.T) {
 		d.route(name, request(name), begin)
 	}
 	d.onIdle(d.id("a1"), 1, begin) // one is stopping already
-	asked := func(id string) supervision.Asked { return supervision.Asked{Asker: "cli", ID: id} }
+	asked := func(id string) supervise.Asked { return supervise.Asked{Asker: "cli", ID: id} }
 	expect(t, describe(d.onDisconnect(asked("none"), &messages.Disconnect{Tenant: "z"}), d.names), "answer none: 0")
 	expect(t, describe(d.onDisconnect(asked("one"), &messages.Disconnect{Tenant: "a", Url: "https://host1/"}), d.names))
 	expect(t, describe(d.onDisconnect(asked("all"), &messages.Disconnect{Tenant: "a"}), d.names), "stop a2")
@@ -312,7 +312,7 @@ func TestMachine_LimitsHoldUnderRandomEvents(t *testing.T) {
 			case 4:
 				d.onGaveUp(d.id(name), begin)
 			case 5:
-				take(d.onDisconnect(supervision.Asked{ID: "d"}, &messages.Disconnect{Tenant: name[:1]}))
+				take(d.onDisconnect(supervise.Asked{ID: "d"}, &messages.Disconnect{Tenant: name[:1]}))
 			}
 			running, tenants, waiting := 0, map[string]int{}, map[string]bool{}
 			for _, one := range d.entries {

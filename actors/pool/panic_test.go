@@ -10,11 +10,11 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/catalog"
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/actors/pool"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -7,8 +7,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -44,8 +44,8 @@ func TestRecheck_PermittedAliasGetsNewConnection(t *testing.T) {
 
 // A request from another node reaches the pool without any earlier check on this node.
 func TestPool_ChecksPolicyOfIncomingRequests(t *testing.T) {
-	system := supervision.NewSystem(zap.NewNop())
-	defer supervision.Shutdown(system)
+	system := supervise.NewSystem(zap.NewNop())
+	defer supervise.Shutdown(system)
 	pid := system.Root.Spawn(Props(Deps{Logger: zap.NewNop(), Admit: closeCRM, Connection: func(messages.PoolKey) *actor.Props {
 		t.Error("a connection was created")
 		return actor.PropsFromFunc(func(actor.Context) {})

@@ -13,9 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/actors/catalog"
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/actors/pool"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -32,7 +32,7 @@ func (w wire) Dial(ctx context.Context, target *messages.Target) (connection.Ses
 func withRealConnections(t *testing.T, test func(t *testing.T, h *harness)) {
 	t.Helper()
 	transport := &http.Transport{}
-	h := &harness{system: supervision.NewSystem(zap.NewNop())}
+	h := &harness{system: supervise.NewSystem(zap.NewNop())}
 	h.pool = h.system.Root.Spawn(pool.Props(pool.Deps{Logger: zap.NewNop(), Connection: func(key messages.PoolKey) *actor.Props {
 		return connection.Props(key, connection.Deps{
 			Logger: zap.NewNop(), Dialer: wire{&http.Client{Transport: transport}},
@@ -45,7 +45,7 @@ func withRealConnections(t *testing.T, test func(t *testing.T, h *harness)) {
 	if err := h.system.Root.StopFuture(h.pool).Wait(); err != nil {
 		t.Error(err)
 	}
-	supervision.Shutdown(h.system)
+	supervise.Shutdown(h.system)
 	transport.CloseIdleConnections()
 }
 

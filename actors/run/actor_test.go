@@ -13,16 +13,16 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -110,7 +110,7 @@ func runScenario(t *testing.T, wrap func(journal.Store) journal.Store, panics in
 		t.Fatal(err)
 	}
 	testenv.Bubble(t, func(t *testing.T) {
-		system, a := supervision.NewSystem(zap.NewNop()), &fakeDeps{}
+		system, a := supervise.NewSystem(zap.NewNop()), &fakeDeps{}
 		base := memory.New(0)
 		begun := []journal.Record{{RunID: "run_1", Seq: 1, At: time.Now(), Entry: journal.RunStarted{Spec: "s", Input: "go"}}}
 		if err := base.Append(t.Context(), "run_1", 0, begun); err != nil {
@@ -141,7 +141,7 @@ func runScenario(t *testing.T, wrap func(journal.Store) journal.Store, panics in
 		if err := system.Root.StopFuture(runs).Wait(); err != nil {
 			t.Error(err)
 		}
-		supervision.Shutdown(system)
+		supervise.Shutdown(system)
 		time.Sleep(time.Second)
 	})
 }

@@ -2,8 +2,8 @@ package run
 
 import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/internal/turn/toolcache"
-	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -5,9 +5,9 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/internal/turn/callcheck"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 // maxDeniedArguments is the size in bytes up to which the arguments of a program's refused call are recorded.

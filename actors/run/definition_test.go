@@ -3,7 +3,7 @@ package run
 import (
 	"testing"
 
-	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 )
 
 // A waiting approval has this digest. The expected value comes from 0.9.0, built with Go 1.26.

@@ -5,7 +5,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/core/hostcall"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"

@@ -8,9 +8,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
@@ -48,7 +48,7 @@ func TestWrapUp_ServerHangs(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		store := seeminglyDurable{memory.New(0)}
 		deps := &serverDeps{}
-		system := supervision.NewSystem(zap.NewNop())
+		system := supervise.NewSystem(zap.NewNop())
 		pool := system.Root.Spawn(poolThatHangs())
 		runs := system.Root.Spawn(run.SupervisorProps(run.Deps{
 			Model:          deps,
@@ -79,7 +79,7 @@ func TestWrapUp_ServerHangs(t *testing.T) {
 		for _, one := range []*actor.PID{runs, pool} {
 			_ = system.Root.StopFuture(one).Wait()
 		}
-		supervision.Shutdown(system)
+		supervise.Shutdown(system)
 		time.Sleep(time.Second)
 	})
 }

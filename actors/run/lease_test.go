@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -41,7 +41,7 @@ func startLeasedRun(t *testing.T, changes ...func(*run.Deps)) *leasedRun {
 		t.Fatal(err)
 	}
 	r := &leasedRun{
-		system:   supervision.NewSystem(zap.NewNop()),
+		system:   supervise.NewSystem(zap.NewNop()),
 		store:    memory.New(0),
 		follower: &testFollower{records: map[int64]journal.Record{}},
 		calls:    make(chan *messages.CallTool, 10),
@@ -78,7 +78,7 @@ func startLeasedRun(t *testing.T, changes ...func(*run.Deps)) *leasedRun {
 	runs := r.system.Root.Spawn(run.SupervisorProps(deps))
 	t.Cleanup(func() {
 		_ = r.system.Root.StopFuture(runs).Wait()
-		supervision.Shutdown(r.system)
+		supervise.Shutdown(r.system)
 		time.Sleep(time.Second) // idle worker goroutines exit after a delay
 	})
 	r.actor = r.system.NewLocalPID(runs.GetId() + "/run/run_1")

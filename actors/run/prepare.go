@@ -3,13 +3,13 @@ package run
 import (
 	"context"
 
-	"github.com/psych-systems/psych-go/actors/async"
+	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/turn/callcheck"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 // prepareCall does the slow checks of a call on a worker goroutine. It passes the call through the gate and, unless the

@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -85,7 +85,7 @@ func TestRun_CancelsTheOtherAttemptAtARetriedWrite(t *testing.T) {
 			if err := store.Append(t.Context(), "run_1", 0, started); err != nil {
 				t.Fatal(err)
 			}
-			system := supervision.NewSystem(zap.NewNop())
+			system := supervise.NewSystem(zap.NewNop())
 			holding := &holdingPool{crashes: test.crashes, rejections: test.rejections, received: make(chan string, 10)}
 			pool := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return holding }))
 			deps := &serverDeps{}
@@ -127,7 +127,7 @@ func TestRun_CancelsTheOtherAttemptAtARetriedWrite(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			supervision.Shutdown(system)
+			supervise.Shutdown(system)
 			time.Sleep(time.Second)
 		})
 	}

@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -33,7 +33,7 @@ func TestSupervisor_StartsNoRunWhileItStops(t *testing.T) {
 				next(ctx, envelope)
 			}
 		}
-		system := supervision.NewSystem(zap.NewNop())
+		system := supervise.NewSystem(zap.NewNop())
 		store := memory.New(0)
 		deps := &fakeDeps{}
 		runs := system.Root.Spawn(run.SupervisorProps(run.Deps{
@@ -72,7 +72,7 @@ func TestSupervisor_StartsNoRunWhileItStops(t *testing.T) {
 			t.Errorf("the late Run has ended with %v, after %d records", late.err, len(late.records))
 		}
 		late.mu.Unlock()
-		supervision.Shutdown(system)
+		supervise.Shutdown(system)
 		time.Sleep(time.Second)
 	})
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/core/hostcall"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/storage/runjournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -21,8 +21,8 @@ import (
 func SupervisorProps(deps Deps) *actor.Props {
 	deps.stalled = &hostcall.Stalled{}
 	return actor.PropsFromProducer(func() actor.Actor { return &runs{deps: deps} },
-		actor.WithGuardian(supervision.Guardian(supervision.Runs, deps.watch())),
-		actor.WithReceiverMiddleware(supervision.ConfirmsRestarts, supervision.StopsForGood(), protectFollowers(deps.Logger)),
+		actor.WithGuardian(supervise.Guardian(supervise.Runs, deps.watch())),
+		actor.WithReceiverMiddleware(supervise.ConfirmsRestarts, supervise.StopsForGood(), protectFollowers(deps.Logger)),
 		actor.WithReceiverMiddleware(deps.SupervisorMiddleware...))
 }
 
@@ -50,7 +50,7 @@ func protectFollowers(logger *zap.Logger) actor.ReceiverMiddleware {
 // runs is the supervisor: the actor that starts one child actor for each Run of this process, forwards messages to it,
 // and restarts it after a crash.
 type runs struct {
-	supervision.Restarts
+	supervise.Restarts
 
 	deps    Deps
 	work    *async.Group
@@ -136,7 +136,7 @@ func (r *runs) Receive(ctx actor.Context) {
 
 func (r *runs) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
-	case supervision.RestartDue:
+	case supervise.RestartDue:
 		r.Restart(ctx, message)
 	case closingDone:
 		r.onClosed(message)
@@ -170,7 +170,7 @@ func (r *runs) drive(ctx actor.Context, drive Drive) {
 	entry := &supervisedRun{Drive: drive, follower: follower, sessions: &sessions{}, store: store}
 	pid, err := ctx.SpawnNamed(actor.PropsFromProducer(func() actor.Actor { return newRunActor(&r.deps, &entry.Drive, entry.sessions, store) },
 		actor.WithDispatcher(async.Dispatcher(ctx.ActorSystem())),
-		actor.WithReceiverMiddleware(supervision.ConfirmsRestarts),
+		actor.WithReceiverMiddleware(supervise.ConfirmsRestarts),
 		actor.WithReceiverMiddleware(r.deps.middlewareOf(drive.Scope.Tenant)...)), "run/"+drive.RunID)
 	if err != nil {
 		drive.Follower.Ended(failure.New(failure.KindBusy, fmt.Sprintf("run %s is already executing in this process", drive.RunID), err))

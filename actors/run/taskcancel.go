@@ -6,8 +6,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/base/async"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -38,7 +38,7 @@ func (r *run) cancelTasks(ctx actor.Context, e cancelTasks) {
 					return nil, err
 				}
 				own.add(request.GetTarget())
-				return supervision.Ask(ctx, root, deps.Pool, request)
+				return supervise.Ask(ctx, root, deps.Pool, request)
 			},
 			func(response any, err error) any {
 				if done, ok := response.(*messages.CallDone); ok {

@@ -10,10 +10,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -91,7 +91,7 @@ func TestRun_TimesOutLostResponses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testenv.Bubble(t, func(t *testing.T) {
 				plan, store, deps := faults.New(t, test.fault), memory.New(0), &serverDeps{}
-				system := supervision.NewSystem(zap.NewNop())
+				system := supervise.NewSystem(zap.NewNop())
 				pool := system.Root.Spawn(actor.PropsFromFunc(fakePool))
 				begun := []journal.Record{{RunID: "run_1", Seq: 1, At: time.Now(), Entry: journal.RunStarted{Spec: "s", Input: "go"}}}
 				if err := store.Append(t.Context(), "run_1", 0, begun); err != nil {
@@ -127,7 +127,7 @@ func TestRun_TimesOutLostResponses(t *testing.T) {
 				for _, one := range []*actor.PID{runs, pool} {
 					_ = system.Root.StopFuture(one).Wait()
 				}
-				supervision.Shutdown(system)
+				supervise.Shutdown(system)
 				time.Sleep(time.Second)
 			})
 		})
@@ -141,7 +141,7 @@ func TestRun_RetriesListingThatRouterEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Bubble(t, func(t *testing.T) {
-		store, deps, system := memory.New(0), &serverDeps{}, supervision.NewSystem(zap.NewNop())
+		store, deps, system := memory.New(0), &serverDeps{}, supervise.NewSystem(zap.NewNop())
 		ended := false
 		pool := system.Root.Spawn(actor.PropsFromFunc(func(ctx actor.Context) {
 			listing, isListing := ctx.Message().(*messages.GetCatalogue)
@@ -175,7 +175,7 @@ func TestRun_RetriesListingThatRouterEnded(t *testing.T) {
 		for _, one := range []*actor.PID{runs, pool} {
 			_ = system.Root.StopFuture(one).Wait()
 		}
-		supervision.Shutdown(system)
+		supervise.Shutdown(system)
 		time.Sleep(time.Second)
 	})
 }
@@ -197,7 +197,7 @@ func TestAbandon_StopsTheRunEvenIfAnActorPanicsOnIt(t *testing.T) {
 		for _, what := range []faults.What{faults.PanicBefore, faults.PanicAfter} {
 			testenv.Bubble(t, func(t *testing.T) {
 				fault := faults.Fault{What: what, Where: where, On: "Abandon", When: faults.Nth(1)}
-				plan, store, deps, system := faults.New(t, fault), memory.New(0), &slowDeps{}, supervision.NewSystem(zap.NewNop())
+				plan, store, deps, system := faults.New(t, fault), memory.New(0), &slowDeps{}, supervise.NewSystem(zap.NewNop())
 				pool := system.Root.Spawn(actor.PropsFromFunc(fakePool))
 				begun := []journal.Record{{RunID: "run_1", Seq: 1, At: time.Now(), Entry: journal.RunStarted{Spec: "s", Input: "go"}}}
 				if err := store.Append(t.Context(), "run_1", 0, begun); err != nil {
@@ -222,7 +222,7 @@ func TestAbandon_StopsTheRunEvenIfAnActorPanicsOnIt(t *testing.T) {
 				for _, one := range []*actor.PID{runs, pool} {
 					_ = system.Root.StopFuture(one).Wait()
 				}
-				supervision.Shutdown(system)
+				supervise.Shutdown(system)
 				time.Sleep(time.Second)
 			})
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/offer"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 )
 
 func init() {

@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/elicitation"
 	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/trust"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 type object = map[string]any

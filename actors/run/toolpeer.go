@@ -7,10 +7,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 // A peer is a remote agent. The Run treats it as a server with one tool. A call may pass a context ID to continue an

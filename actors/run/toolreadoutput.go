@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -16,10 +16,10 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
+	"github.com/psych-systems/psych-go/internal/turn/output"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/output"
 )
 
 func init() {

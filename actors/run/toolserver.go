@@ -10,10 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 func init() {

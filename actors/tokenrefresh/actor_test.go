@@ -12,9 +12,9 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/actors/tokenrefresh"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -94,15 +94,15 @@ func (p *parent) Receive(ctx actor.Context) {
 
 func withOwner(t *testing.T, k *keeper, test func(t *testing.T, ask func(*messages.NeedToken) (*messages.TokenReady, error))) {
 	testenv.Bubble(t, func(t *testing.T) {
-		system := supervision.NewSystem(zap.NewNop())
-		defer supervision.Shutdown(system)
+		system := supervise.NewSystem(zap.NewNop())
+		defer supervise.Shutdown(system)
 		connection := &parent{states: make(chan string, 10_000), props: tokenrefresh.Props(tokenrefresh.Deps{
 			Keeper: k, Scopes: func(challenge []string) []string { return challenge }, Server: "crm", Logger: zap.NewNop(),
 			Interactive: k.needsUser, Reachable: k.needsUser,
 		})}
 		self := system.Root.Spawn(actor.PropsFromProducer(func() actor.Actor { return connection }))
 		test(t, func(request *messages.NeedToken) (*messages.TokenReady, error) {
-			answer, err := supervision.Ask(t.Context(), system.Root, self, request)
+			answer, err := supervise.Ask(t.Context(), system.Root, self, request)
 			ready, _ := answer.(*messages.TokenReady)
 			if err == nil {
 				err = ready.GetFailure().Err()

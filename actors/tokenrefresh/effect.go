@@ -3,7 +3,7 @@ package tokenrefresh
 import (
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 )
 
 // effect is an action that the machine asks the actor to perform.
@@ -30,11 +30,11 @@ type (
 		spread  time.Duration
 	}
 	respondReady struct {
-		asked   supervision.Asked
+		asked   supervise.Asked
 		version uint64
 	}
 	respondFailure struct {
-		asked supervision.Asked
+		asked supervise.Asked
 		why   error
 	}
 	// reportFailure passes an error to Deps.OnFailure.

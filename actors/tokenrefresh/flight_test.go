@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/oauth"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 )
 
 // A background refresh fails after the token has expired, and a request then arrives.
@@ -29,12 +29,12 @@ func TestMachine_FailedBackgroundRefreshLeavesNextRequestItsAttempts(t *testing.
 			m.onRefreshDue(1, expiry.Add(-time.Second))
 			wanted := tokenRequest{have: 1}
 			if test.timedOut {
-				m.onNeed(supervision.Asked{ID: "earlier"}, wanted, expiry)
-				m.onOverdue(supervision.Asked{ID: "earlier"})
+				m.onNeed(supervise.Asked{ID: "earlier"}, wanted, expiry)
+				m.onOverdue(supervise.Asked{ID: "earlier"})
 			}
 			m.onFlightDone(2, Token{}, test.err, expiry)
 
-			m.onNeed(supervision.Asked{ID: "next"}, wanted, expiry)
+			m.onNeed(supervise.Asked{ID: "next"}, wanted, expiry)
 			attempts := 0
 			for m.flight != nil {
 				attempts++
@@ -53,7 +53,7 @@ func TestMachine_OnlyFirstRefreshOfOutageOutlastsItsAttempts(t *testing.T) {
 	m := newMachine(rules{server: "crm", used: func(uint64) bool { return true }})
 	m.onStart()
 	m.onFlightDone(1, Token{Version: 1, Expires: now, Renewable: true}, nil, now)
-	refresh := func() { m.onNeed(supervision.Asked{ID: now.String()}, tokenRequest{have: m.token.Version}, now) }
+	refresh := func() { m.onNeed(supervise.Asked{ID: now.String()}, tokenRequest{have: m.token.Version}, now) }
 	attemptsInOutage := func() (attempts int) {
 		for refresh(); m.flight != nil; now = now.Add(time.Second) {
 			attempts++

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/psych-systems/psych-go/oauth"
+	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 )
 
 const (

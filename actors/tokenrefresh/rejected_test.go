@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 )
 
 // Each case lists the results of successive flights, after the server has rejected every token so far.
@@ -42,7 +42,7 @@ func TestMachine_RequestsConsentOnlyIfItsOwnRefreshDoesNotHelp(t *testing.T) {
 		for len(effects) == 1 {
 			switch e := effects[0].(type) {
 			case respondReady:
-				effects = m.onNeed(supervision.Asked{ID: "call"}, tokenRequest{have: e.version, refusal: Refusal{Status: unauthorized}}, now)
+				effects = m.onNeed(supervise.Asked{ID: "call"}, tokenRequest{have: e.version, refusal: Refusal{Status: unauthorized}}, now)
 			case startFlight:
 				if got, effects = append(got, e.flight.kind), nil; len(got) <= len(test.results) {
 					result := test.results[len(got)-1]

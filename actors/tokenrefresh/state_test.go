@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 )
 
 // A transition that is missing from the table is reported once, and must not keep the grant from working.
@@ -27,8 +27,8 @@ func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
 	start := time.Unix(1_000_000, 0)
 	expiry := start.Add(time.Hour)
 	decline := func(m *machine) { m.onFlightDone(m.consent.number, Token{}, errRevoked, expiry) }
-	request := func(m *machine) { m.onNeed(supervision.Asked{ID: "call"}, tokenRequest{have: 1}, expiry) }
-	reload := func(m *machine) { m.onNeed(supervision.Asked{ID: "later"}, tokenRequest{}, m.stored.reloadAt) }
+	request := func(m *machine) { m.onNeed(supervise.Asked{ID: "call"}, tokenRequest{have: 1}, expiry) }
+	reload := func(m *machine) { m.onNeed(supervise.Asked{ID: "later"}, tokenRequest{}, m.stored.reloadAt) }
 	succeed := func(m *machine) { m.onFlightDone(m.flight.number, Token{Version: 2}, nil, expiry) }
 	failWith := func(err error) func(*machine) {
 		return func(m *machine) { m.onFlightDone(m.flight.number, Token{}, err, expiry) }
@@ -48,7 +48,7 @@ func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
 		m.onStart()
 		m.onFlightDone(1, Token{Version: 1, Obtained: start, Expires: expiry, Renewable: true}, nil, start)
 		stepUp := tokenRequest{have: 1, refusal: Refusal{Status: forbidden, Challenge: []string{"write"}}}
-		m.onNeed(supervision.Asked{ID: "step-up"}, stepUp, start)
+		m.onNeed(supervise.Asked{ID: "step-up"}, stepUp, start)
 		var got []State
 		for _, event := range test.events {
 			event(m)

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 )
 
 // World replaces the clock, randomness and the [Keeper] in a simulation. It runs callbacks in order, one at a
@@ -27,12 +27,12 @@ type Virtual struct {
 	machine *machine
 	// requests counts the requests, and callbacks holds those that are pending.
 	requests  int
-	callbacks map[supervision.Asked]func(version uint64, why error)
+	callbacks map[supervise.Asked]func(version uint64, why error)
 }
 
 // NewVirtual returns a Virtual that starts by restoring the stored token.
 func NewVirtual(world World) *Virtual {
-	v := &Virtual{world: world, callbacks: map[supervision.Asked]func(uint64, error){}, machine: newMachine(rules{
+	v := &Virtual{world: world, callbacks: map[supervise.Asked]func(uint64, error){}, machine: newMachine(rules{
 		scopes:   func([]string) []string { return nil },
 		used:     world.Used,
 		accepted: func(uint64) bool { return true },
@@ -45,7 +45,7 @@ func NewVirtual(world World) *Virtual {
 // exactly once.
 func (v *Virtual) Need(have uint64, answer func(version uint64, why error)) {
 	v.requests++
-	asked := supervision.Asked{ID: strconv.Itoa(v.requests)}
+	asked := supervise.Asked{ID: strconv.Itoa(v.requests)}
 	v.callbacks[asked] = answer
 	v.apply(v.machine.onNeed(asked, tokenRequest{have: have}, v.world.Now()))
 }
@@ -71,7 +71,7 @@ func (v *Virtual) apply(effects []effect) {
 	}
 }
 
-func (v *Virtual) respond(asked supervision.Asked, version uint64, why error) {
+func (v *Virtual) respond(asked supervise.Asked, version uint64, why error) {
 	answer := v.callbacks[asked]
 	delete(v.callbacks, asked)
 	answer(version, why)

@@ -22,8 +22,8 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/psych-systems/psych-go/cluster/control"
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

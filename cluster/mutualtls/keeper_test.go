@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 )
 
 var both = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}

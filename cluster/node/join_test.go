@@ -11,13 +11,13 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/cluster"
-	"github.com/psych-systems/psych-go/cluster/link"
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/node"
+	"github.com/psych-systems/psych-go/internal/cluster/link"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -120,4 +120,4 @@ func TestJoin_CleansUpOnFailure(t *testing.T) {
 	}
 }
 
-func actorSystem() *actor.ActorSystem { return supervision.NewSystem(zap.NewNop()) }
+func actorSystem() *actor.ActorSystem { return supervise.NewSystem(zap.NewNop()) }

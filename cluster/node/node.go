@@ -16,12 +16,12 @@ import (
 	"github.com/asynkron/protoactor-go/remote"
 
 	"github.com/psych-systems/psych-go/cluster"
-	"github.com/psych-systems/psych-go/cluster/link"
 	"github.com/psych-systems/psych-go/cluster/membership"
-	"github.com/psych-systems/psych-go/cluster/placement"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/cluster/link"
 	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
+	"github.com/psych-systems/psych-go/internal/cluster/placement"
 	"github.com/psych-systems/psych-go/internal/cluster/rejoin"
 )
 

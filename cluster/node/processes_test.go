@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/cluster/link"
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/cluster/link"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 

@@ -26,14 +26,14 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/psych-systems/psych-go/actors/carrier"
-	"github.com/psych-systems/psych-go/actors/router"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/cluster"
-	"github.com/psych-systems/psych-go/cluster/link"
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/cluster/node"
+	"github.com/psych-systems/psych-go/internal/cluster/carrier"
+	"github.com/psych-systems/psych-go/internal/cluster/link"
+	"github.com/psych-systems/psych-go/internal/cluster/router"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -170,7 +170,7 @@ func (n *peer) join() error {
 		}
 		types = append(types, laterType)
 	}
-	n.system = supervision.NewSystem(logger)
+	n.system = supervise.NewSystem(logger)
 	n.system.EventStream.Subscribe(func(event any) {
 		if _, ok := event.(*remote.EndpointTerminatedEvent); ok {
 			n.lost.Add(1)
@@ -436,7 +436,7 @@ func (n *peer) drain() error {
 		return err
 	}
 	for {
-		open, err := supervision.Ask(ctx, n.system.Root, n.carrier.Load(), carrier.Load{})
+		open, err := supervise.Ask(ctx, n.system.Root, n.carrier.Load(), carrier.Load{})
 		if err != nil || open == 0 {
 			return err
 		}

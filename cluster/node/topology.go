@@ -10,7 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/membership"
-	"github.com/psych-systems/psych-go/cluster/placement"
+	"github.com/psych-systems/psych-go/internal/cluster/placement"
 )
 
 // onMembers passes a new member list to Proto.Actor and to the node's callbacks. A draining member is

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 // refusals is how many messages of an unknown type are sent to the earlier release.

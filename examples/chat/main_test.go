@@ -12,8 +12,8 @@ import (
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/journal/sqlite"
-	"github.com/psych-systems/psych-go/mcptest/browser"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
 )

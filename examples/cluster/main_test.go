@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 func TestNodeCompletesItsRun(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
@@ -20,7 +20,7 @@ import (
 // storeTimeout limits the write of a flow's result, which may happen after its deadline.
 const storeTimeout = 5 * time.Second
 
-// Redirect is a [grant.AuthorizationRedirect] for web applications.
+// Redirect is a [oauthgrant.AuthorizationRedirect] for web applications.
 type Redirect struct {
 	// Store is the token store that all processes share.
 	Store tokenstore.Store
@@ -28,11 +28,11 @@ type Redirect struct {
 	Back string
 }
 
-var _ grant.AuthorizationRedirect = (*Redirect)(nil)
+var _ oauthgrant.AuthorizationRedirect = (*Redirect)(nil)
 
-// Begin implements [grant.AuthorizationRedirect]. It returns failure.AuthorizationRequired
+// Begin implements [oauthgrant.AuthorizationRedirect]. It returns failure.AuthorizationRequired
 // if the user has no open flow or the Spec's redirect URIs exclude the flow's callback URL.
-func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.Redirection, error) {
+func (r *Redirect) Begin(ctx context.Context, about oauthgrant.Authorization) (oauthgrant.Redirection, error) {
 	f := &flow{redirect: r, key: keyOf(about.Scope, about.URL)}
 	err := r.update(ctx, f.key, "", func(found *record) error {
 		f.redirectURI = cmp.Or(found.RedirectURI, r.Back)
@@ -62,10 +62,10 @@ type flow struct {
 	redirectURI string
 }
 
-// RedirectURI implements [grant.Redirection].
+// RedirectURI implements [oauthgrant.Redirection].
 func (f *flow) RedirectURI() string { return f.redirectURI }
 
-// Visit implements [grant.Redirection].
+// Visit implements [oauthgrant.Redirection].
 func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
 	return f.redirect.update(ctx, f.key, f.proof, func(found *record) error {
 		found.Page = authorizationURL
@@ -73,7 +73,7 @@ func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
 	})
 }
 
-// Callback implements [grant.Redirection].
+// Callback implements [oauthgrant.Redirection].
 func (f *flow) Callback(ctx context.Context) (url.Values, error) {
 	found, err := f.await(ctx, func(stored record) bool { return stored.Back != nil || stored.Detached })
 	if err == nil && found.Back == nil {
@@ -99,7 +99,7 @@ func (f *flow) await(ctx context.Context, wanted func(record) bool) (record, err
 	}
 }
 
-// Finish implements [grant.Redirection].
+// Finish implements [oauthgrant.Redirection].
 func (f *flow) Finish(outcome error) {
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()

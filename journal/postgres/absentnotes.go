@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/psych-systems/psych-go/journal/group"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 )
 
 // requireAbsentNotes aborts its transaction if one of the given notes exists. Plain SQL cannot raise an error, so it takes
@@ -17,7 +17,7 @@ const requireAbsentNotes = `SELECT FROM unnest((SELECT $1::text[]), (SELECT $2::
 			AND expires_at > (SELECT $4::bigint)) > 0`
 
 // checkAbsentNotes adds requireAbsentNotes to a commit, if one of its appends needs that.
-func checkAbsentNotes(commit *statements, appends []*group.Append) {
+func checkAbsentNotes(commit *statements, appends []*groupcommit.Append) {
 	var tenants, principals, names []string
 	for _, pending := range appends {
 		for _, note := range pending.AbsentNotes {

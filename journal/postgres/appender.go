@@ -7,18 +7,18 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
-	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 // appender keeps a tenant whose rows are locked out of the commits that the other tenants share. While one of its
 // appends waits for a lock, all of them go through a second queue, which has its own writer.
 type appender struct {
-	shared, isolated *group.Queue
+	shared, isolated *groupcommit.Queue
 	// checkWritten is [writer.checkWritten], with retries.
-	checkWritten func(ctx context.Context, pending *group.Append, at int64) error
+	checkWritten func(ctx context.Context, pending *groupcommit.Append, at int64) error
 
 	mu sync.RWMutex
 	// locked counts each tenant's appends that are waiting for a lock.
@@ -28,7 +28,7 @@ type appender struct {
 // lockedError is the result of an append that found its tenant's rows locked.
 type lockedError struct {
 	// inDoubt is the append, if an earlier attempt got no response and may have written it.
-	inDoubt *group.Append
+	inDoubt *groupcommit.Append
 }
 
 func (*lockedError) Error() string { return connshare.ErrLocked.Error() }
@@ -37,9 +37,9 @@ func (*lockedError) Unwrap() error { return connshare.ErrLocked }
 func newAppender(database *pgdatabase.Database, features *features, compression sqljournal.Compression) *appender {
 	isolated := newWriter(database, features, compression)
 	return &appender{
-		shared:   group.NewQueue(newWriter(database, features, compression).commit),
-		isolated: group.NewQueue(isolated.commit),
-		checkWritten: func(ctx context.Context, pending *group.Append, at int64) error {
+		shared:   groupcommit.NewQueue(newWriter(database, features, compression).commit),
+		isolated: groupcommit.NewQueue(isolated.commit),
+		checkWritten: func(ctx context.Context, pending *groupcommit.Append, at int64) error {
 			var refused error
 			err := database.Patiently(ctx, func(ctx context.Context) (err error) {
 				refused, err = isolated.checkWritten(ctx, pending, at)
@@ -56,7 +56,7 @@ func newAppender(database *pgdatabase.Database, features *features, compression 
 func (a *appender) append(ctx context.Context, runID string, expected int64, records []journal.Record) error {
 	tenant := fair.Tenant(ctx)
 	waiting := false
-	var inDoubt *group.Append
+	var inDoubt *groupcommit.Append
 	err := connshare.RetryLocked(ctx, func() error {
 		err := a.queueOf(tenant).Append(ctx, runID, expected, records)
 		if locked, ok := errors.AsType[*lockedError](err); ok {
@@ -80,7 +80,7 @@ func (a *appender) append(ctx context.Context, runID string, expected int64, rec
 	return err
 }
 
-func (a *appender) queueOf(tenant string) *group.Queue {
+func (a *appender) queueOf(tenant string) *groupcommit.Queue {
 	a.mu.RLock()
 	defer a.mu.RUnlock()
 	if a.locked.Held(tenant) > 0 {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
-	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 // features lets Store embed the optional interfaces without exporting a field.

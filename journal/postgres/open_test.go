@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/journal/storetest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 // The error must explain the problem without revealing the password.

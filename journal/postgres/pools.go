@@ -3,7 +3,7 @@ package postgres
 import (
 	"context"
 
-	"github.com/psych-systems/psych-go/pgdatabase"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 // insertReferences records which documents the new records and documents need.

@@ -7,10 +7,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
 )
 
 // rows holds what one commit writes.
@@ -25,10 +25,10 @@ type rows struct {
 	// checksNotes means that the commit fails if one of the appends' AbsentNotes exists.
 	checksNotes bool
 
-	first     []*group.Append
+	first     []*groupcommit.Append
 	documents []journal.Document
 	digests   []string
-	records   []*group.Append
+	records   []*groupcommit.Append
 	standings map[string]standing
 }
 
@@ -44,7 +44,7 @@ type standing struct {
 	format int
 }
 
-func (r *rows) add(pending *group.Append) {
+func (r *rows) add(pending *groupcommit.Append) {
 	r.records = append(r.records, pending)
 	for _, record := range pending.Records {
 		r.addDocuments(record)
@@ -89,7 +89,7 @@ func (r *rows) addDocuments(record journal.Stored) {
 
 // queue adds the whole transaction to a batch, so that it takes one round trip. Most commits are a single statement.
 func (r *rows) queue(batch *pgx.Batch, derived sqljournal.Derived) {
-	slices.SortStableFunc(r.records, func(a, b *group.Append) int { return cmp.Compare(a.RunID, b.RunID) })
+	slices.SortStableFunc(r.records, func(a, b *groupcommit.Append) int { return cmp.Compare(a.RunID, b.RunID) })
 	// The later statements look up the new Runs and documents, so a statement of their own adds those.
 	var referenced statements
 	if len(r.first) > 0 {
@@ -116,7 +116,7 @@ func (r *rows) queue(batch *pgx.Batch, derived sqljournal.Derived) {
 }
 
 func (r *rows) insertRuns(commit *statements) {
-	slices.SortFunc(r.first, func(a, b *group.Append) int { return cmp.Compare(a.RunID, b.RunID) })
+	slices.SortFunc(r.first, func(a, b *groupcommit.Append) int { return cmp.Compare(a.RunID, b.RunID) })
 	n := len(r.first)
 	tenants := make([]string, n)
 	principals := make([]string, n)
@@ -219,8 +219,8 @@ func standingArguments(standings []standing) []any {
 		statuses[i] = string(standing.Status)
 		reasons[i] = string(standing.Reason)
 		dependencies[i] = string(standing.WaitsFor)
-		expires[i] = group.Nanoseconds(standing.ExpiresAt)
-		retries[i] = group.Nanoseconds(standing.RetryAt)
+		expires[i] = groupcommit.Nanoseconds(standing.ExpiresAt)
+		retries[i] = groupcommit.Nanoseconds(standing.RetryAt)
 		changed[i] = standing.changedAt
 		formats[i] = standing.format
 		if standing.owner != nil {

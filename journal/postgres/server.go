@@ -8,9 +8,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
-	"github.com/psych-systems/psych-go/journal/group"
 )
 
 // ServerID returns a nonzero number that changes when the database server restarts or is replaced. A runtime then checks
@@ -30,7 +30,7 @@ func (s *Store) ServerID(ctx context.Context) (id int64, err error) {
 
 // loadServer queries the server's ID if it is unknown or an append expects another one. It clears the caches, which
 // may describe rows that only the previous server had.
-func (w *writer) loadServer(ctx context.Context, appends []*group.Append) error {
+func (w *writer) loadServer(ctx context.Context, appends []*groupcommit.Append) error {
 	if w.server != 0 && !slices.ContainsFunc(appends, w.isForOtherServer) {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (w *writer) loadServer(ctx context.Context, appends []*group.Append) error 
 	return w.database.Pool().QueryRow(ctx, `SELECT `+pgprimary.ServerID).Scan(&w.server)
 }
 
-func (w *writer) isForOtherServer(pending *group.Append) bool {
+func (w *writer) isForOtherServer(pending *groupcommit.Append) bool {
 	return pending.Server != 0 && pending.Server != w.server
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/journal/group"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 )
 
 const (
@@ -35,7 +35,7 @@ func (w *writer) explainLock(ctx context.Context, err error) error {
 
 // split commits a group that found locked rows, except for the tenants that own them. It halves the tenants
 // repeatedly, so that one locked tenant among 512 costs 18 attempts.
-func (w *writer) split(appends []*group.Append, inDoubt []bool) (refused []error, err error) {
+func (w *writer) split(appends []*groupcommit.Append, inDoubt []bool) (refused []error, err error) {
 	tenants, err := w.byTenant(appends)
 	if err != nil {
 		return nil, journalError(w.database.Told(context.Background(), "written", err))
@@ -61,7 +61,7 @@ func (w *writer) split(appends []*group.Append, inDoubt []bool) (refused []error
 	return refused, nil
 }
 
-func newLockedError(pending *group.Append, inDoubt bool) error {
+func newLockedError(pending *groupcommit.Append, inDoubt bool) error {
 	if inDoubt {
 		return &lockedError{inDoubt: pending}
 	}
@@ -70,8 +70,8 @@ func newLockedError(pending *group.Append, inDoubt bool) error {
 
 // commitPart commits the appends with the given indexes and stores their results in refused, unless it finds locked
 // rows.
-func (w *writer) commitPart(indexes []int, appends []*group.Append, inDoubt []bool, refused []error) (locked bool) {
-	part := make([]*group.Append, len(indexes))
+func (w *writer) commitPart(indexes []int, appends []*groupcommit.Append, inDoubt []bool, refused []error) (locked bool) {
+	part := make([]*groupcommit.Append, len(indexes))
 	doubts := make([]bool, len(indexes))
 	for n, i := range indexes {
 		part[n] = appends[i]
@@ -90,7 +90,7 @@ func (w *writer) commitPart(indexes []int, appends []*group.Append, inDoubt []bo
 
 // byTenant returns the indexes of each tenant's appends, in their order. It asks the database, because not every
 // caller names its tenant.
-func (w *writer) byTenant(appends []*group.Append) ([][]int, error) {
+func (w *writer) byTenant(appends []*groupcommit.Append) ([][]int, error) {
 	ids := make([]string, len(appends))
 	tenantOf := map[string]string{}
 	for i, pending := range appends {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 // Store is a [journal.Store] backed by PostgreSQL.

@@ -11,10 +11,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/journal/storetest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 func open(t testing.TB, url string) *postgres.Store {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/storetest"
-	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 // A runtime polls ServerID, so it follows a switchover even if it writes nothing.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
-	"github.com/psych-systems/psych-go/pgdatabase"
 )
 
 const (
@@ -107,9 +107,9 @@ func newWriter(database *pgdatabase.Database, features *features, compression sq
 	}
 }
 
-// commit is the store's [group.Commit]. An append that the server rejects does not fail the others, and a tenant whose
+// commit is the store's [groupcommit.Commit]. An append that the server rejects does not fail the others, and a tenant whose
 // rows are locked does not delay them.
-func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
+func (w *writer) commit(appends []*groupcommit.Append) (refused []error, err error) {
 	// inDoubt marks the appends that were sent without a response. They may have been written, or may still
 	// be.
 	inDoubt := make([]bool, len(appends))
@@ -121,7 +121,7 @@ func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
 }
 
 // commitUnlessLocked commits a group, or writes nothing and reports that the group needs locked rows.
-func (w *writer) commitUnlessLocked(appends []*group.Append, inDoubt []bool) (refused []error, locked bool, err error) {
+func (w *writer) commitUnlessLocked(appends []*groupcommit.Append, inDoubt []bool) (refused []error, locked bool, err error) {
 	refused, err = w.writeGroup(appends, inDoubt)
 	if errors.Is(err, connshare.ErrLocked) {
 		return nil, true, nil
@@ -148,7 +148,7 @@ func (w *writer) commitUnlessLocked(appends []*group.Append, inDoubt []bool) (re
 }
 
 // writeGroup writes a group atomically, with retries.
-func (w *writer) writeGroup(appends []*group.Append, inDoubt []bool) (refused []error, err error) {
+func (w *writer) writeGroup(appends []*groupcommit.Append, inDoubt []bool) (refused []error, err error) {
 	retries := 0
 	first := true
 	readsNotes := false
@@ -174,7 +174,7 @@ func (w *writer) writeGroup(appends []*group.Append, inDoubt []bool) (refused []
 
 // assumeNew saves the query for the logs of new root Runs, which rarely exist. If one does, the commit fails on its
 // primary key and is retried; [repeats] keeps that rare.
-func (w *writer) assumeNew(appends []*group.Append) {
+func (w *writer) assumeNew(appends []*groupcommit.Append) {
 	for _, pending := range appends {
 		if _, known := w.seqs[pending.RunID]; !known && pending.First != nil && pending.First.Parent == nil {
 			w.seqs[pending.RunID] = 0
@@ -183,7 +183,7 @@ func (w *writer) assumeNew(appends []*group.Append) {
 }
 
 // forget removes from the caches what a failed commit may have made wrong, such as rows that were never written.
-func (w *writer) forget(appends []*group.Append, err error) {
+func (w *writer) forget(appends []*groupcommit.Append, err error) {
 	if !pgdatabase.IsTaken(err) && !hasFoundNote(err) {
 		w.clearCaches()
 		return
@@ -204,7 +204,7 @@ func (w *writer) clearCaches() {
 
 // try makes one attempt to commit a group. Normally the commit itself checks the appends' AbsentNotes, and fails as a whole
 // if one exists. With readsNotes, a query checks them first, and only the affected appends are rejected.
-func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []bool, readsNotes bool) (refused []error, err error) {
+func (w *writer) try(ctx context.Context, appends []*groupcommit.Append, inDoubt []bool, readsNotes bool) (refused []error, err error) {
 	defer func() {
 		if isOtherServer(err) {
 			w.server = 0
@@ -227,7 +227,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 	if err := w.loadSeqs(ctx, appends); err != nil {
 		return nil, err
 	}
-	var withNotes []*group.Append
+	var withNotes []*groupcommit.Append
 	if readsNotes {
 		if withNotes, err = sqljournal.FindNotes(ctx, &session{conn: w.database.Pool()}, appends); err != nil {
 			return nil, err
@@ -296,7 +296,7 @@ func (w *writer) try(ctx context.Context, appends []*group.Append, inDoubt []boo
 }
 
 // loadSeqs queries the last sequence number of each log that is not cached or that appears to conflict.
-func (w *writer) loadSeqs(ctx context.Context, appends []*group.Append) error {
+func (w *writer) loadSeqs(ctx context.Context, appends []*groupcommit.Append) error {
 	at := make(map[string]int64, len(appends))
 	var unknown []string
 	for _, pending := range appends {
@@ -330,7 +330,7 @@ func (w *writer) loadSeqs(ctx context.Context, appends []*group.Append) error {
 
 // checkWritten compares the log with an append whose commit got no response. It returns a conflict if the
 // stored records differ.
-func (w *writer) checkWritten(ctx context.Context, pending *group.Append, at int64) (refused, err error) {
+func (w *writer) checkWritten(ctx context.Context, pending *groupcommit.Append, at int64) (refused, err error) {
 	rows, err := w.database.Pool().Query(ctx, findRecords, pending.RunID, pending.Expected, pending.Last())
 	if err != nil {
 		return nil, err

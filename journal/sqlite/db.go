@@ -8,8 +8,8 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
-	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
 // features lets Store embed the optional interfaces without exporting a field.

@@ -5,8 +5,8 @@ import (
 	"database/sql"
 
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
-	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
 // layouts holds the migration to each schema version from the previous one, starting from an empty file.

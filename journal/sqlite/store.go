@@ -9,11 +9,11 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
-	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
 // queuedWrites limits the writes, other than appends and lease renewals, that queue for the only writing connection.
@@ -25,7 +25,7 @@ type Store struct {
 	*features
 
 	file     *sqlitefile.File
-	appends  *group.Queue
+	appends  *groupcommit.Queue
 	backfill *sqljournal.Backfill
 	watch    *sqljournal.LeaseWatch
 }
@@ -67,7 +67,7 @@ func open(ctx context.Context, path string, oldest int) (*Store, error) {
 		watch:    &sqljournal.LeaseWatch{},
 		features: writer.features,
 		file:     file,
-		appends:  group.NewQueue(writer.commit),
+		appends:  groupcommit.NewQueue(writer.commit),
 		backfill: sqljournal.StartBackfill(ctx, writer.features),
 	}
 	sqljournal.Identify(store.features, store)

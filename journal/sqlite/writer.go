@@ -10,12 +10,12 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
-	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
 // maxCached limits the writer's caches of Runs and documents.
@@ -75,8 +75,8 @@ func newWriter(file *sqlitefile.File, features *features) *writer {
 	}
 }
 
-// commit is the store's [group.Commit].
-func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
+// commit is the store's [groupcommit.Commit].
+func (w *writer) commit(appends []*groupcommit.Append) (refused []error, err error) {
 	refused, err = w.try(appends)
 	if sqlitefile.IsConstraint(err) {
 		// Another process made the cache stale. Retry with an empty cache.
@@ -86,7 +86,7 @@ func (w *writer) commit(appends []*group.Append) (refused []error, err error) {
 }
 
 // try writes a group atomically.
-func (w *writer) try(appends []*group.Append) (refused []error, err error) {
+func (w *writer) try(appends []*groupcommit.Append) (refused []error, err error) {
 	// The context cannot be cancelled, because the driver would otherwise watch it for each statement. Waiting
 	// for another process's lock still times out.
 	ctx := context.Background()
@@ -117,7 +117,7 @@ func (w *writer) try(appends []*group.Append) (refused []error, err error) {
 		if err != nil {
 			return err
 		}
-		accepted := make([]*group.Append, 0, len(appends))
+		accepted := make([]*groupcommit.Append, 0, len(appends))
 		var changes []journal.MemoryChange
 		for i, pending := range appends {
 			refused[i] = w.append(ctx, tx, pending, versions, slices.Contains(withNotes, pending))
@@ -160,7 +160,7 @@ func isConflict(err error) bool {
 
 // append prepares one append, or fails with a conflict and changes nothing. hasNote means that one of its
 // AbsentNotes exists.
-func (w *writer) append(ctx context.Context, tx *session, pending *group.Append, versions memories.Versions, hasNote bool) error {
+func (w *writer) append(ctx context.Context, tx *session, pending *groupcommit.Append, versions memories.Versions, hasNote bool) error {
 	// For a new Run, a conflict must be found before its row is added.
 	if hasNote && pending.First != nil {
 		return storeext.ErrNoteExists
@@ -206,7 +206,7 @@ func (w *writer) addRecord(ctx context.Context, tx *session, run, seq int64, tag
 }
 
 // findOrAddRun returns the Run's row ID and last sequence number. It inserts the Run's row if the Run is new.
-func (w *writer) findOrAddRun(ctx context.Context, tx *session, pending *group.Append) (cachedRun, error) {
+func (w *writer) findOrAddRun(ctx context.Context, tx *session, pending *groupcommit.Append) (cachedRun, error) {
 	seen, found := w.runs[pending.RunID]
 	if found && seen.seq == pending.Expected {
 		return seen, nil
@@ -251,7 +251,7 @@ func (w *writer) addDocuments(ctx context.Context, tx *session, documents []jour
 }
 
 // update writes the Run's scheduling state and totals with at most one statement.
-func (w *writer) update(ctx context.Context, tx *session, pending *group.Append, at cachedRun) (err error) {
+func (w *writer) update(ctx context.Context, tx *session, pending *groupcommit.Append, at cachedRun) (err error) {
 	var totals runindex.Totals
 	totals.Add(pending.Records...)
 	if at.agent {
@@ -281,11 +281,11 @@ const (
 )
 
 // appendStanding appends the arguments of standingValues.
-func appendStanding(values []any, pending *group.Append) []any {
+func appendStanding(values []any, pending *groupcommit.Append) []any {
 	s := pending.Standing
 	return append(values,
-		string(s.Status), string(s.Reason), journalformat.OwnerColumn(s.Status), s.Owner, group.Nanoseconds(s.ExpiresAt),
-		string(s.WaitsFor), group.Nanoseconds(s.RetryAt), pending.ChangedAt(),
+		string(s.Status), string(s.Reason), journalformat.OwnerColumn(s.Status), s.Owner, groupcommit.Nanoseconds(s.ExpiresAt),
+		string(s.WaitsFor), groupcommit.Nanoseconds(s.RetryAt), pending.ChangedAt(),
 	)
 }
 

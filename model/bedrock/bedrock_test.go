@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
 	"github.com/psych-systems/psych-go/internal/llm/cloud"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
 	"github.com/psych-systems/psych-go/secret"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 )
 
 type fault struct {

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	version "github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // executeFailing runs a command that must fail, and checks that its output has each of the wanted texts.

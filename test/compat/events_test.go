@@ -11,13 +11,13 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	version "github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // watch opens a Run's event stream. The result reads up to an event type and returns the text so far.

@@ -15,11 +15,11 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // generateFixture has the release write a grant and a finished, a suspended and a killed Run.

@@ -14,8 +14,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/core/filename"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // omittedNotice is part of the text that replaces a PDF which does not fit the context window.

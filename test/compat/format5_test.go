@@ -10,8 +10,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // deskSpec returns a Spec with each feature of format 5. The keys of its tools' schemas are not in alphabetical order.

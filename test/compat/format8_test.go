@@ -11,7 +11,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 const factoryPolicy = `{"approvals": {"by_other": true}, "rules": [

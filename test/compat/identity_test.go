@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // Each Spec has its own URL and therefore its own connection, so the node of 0.5.0 owns about half of them.

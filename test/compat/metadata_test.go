@@ -8,12 +8,12 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // Each Spec has its own URL and therefore its own connection, so the node of 0.8.0 owns about half of them.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestRollingUpgrade_ReleaseMakesNoCallUnderStoredRules(t *testing.T) {

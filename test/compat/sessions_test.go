@@ -9,10 +9,10 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 // The API does not publish such a Spec while 0.11.0 runs, but a node can have it in a file. Each Spec has its own URL and

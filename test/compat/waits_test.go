@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // The last release records all open waits in each suspension, and this build only some. Each must read and decide the

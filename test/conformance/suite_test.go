@@ -15,7 +15,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
-	"github.com/psych-systems/psych-go/mcptest/npm"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 )
 
 // scenarioTimeout limits one scenario, including the start of Node.js.

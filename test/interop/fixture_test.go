@@ -12,12 +12,12 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // TestMain raises the parallelism, because the scenarios spend most of their time waiting.

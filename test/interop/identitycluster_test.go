@@ -12,14 +12,14 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/cluster/node"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
 )
 

@@ -20,9 +20,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 const (

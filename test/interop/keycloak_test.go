@@ -9,10 +9,10 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
-	"github.com/psych-systems/psych-go/mcptest/browser"
-	"github.com/psych-systems/psych-go/mcptest/npm"
 )
 
 // Users sign in to the console and log in to servers in Chromium, with the real Keycloak and the settings of the guides.

@@ -17,9 +17,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // A mock model's program turns an attached workbook into a chart and a Word report, and the test checks the bars' heights

@@ -19,11 +19,11 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/oidcprovider"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcptest/oidcprovider"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // webUI is Open WebUI in front of runtime serve, with the settings that the guide gives.

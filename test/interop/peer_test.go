@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/everything"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
+	"github.com/psych-systems/psych-go/internal/testutil/typescript"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcptest/everything"
-	"github.com/psych-systems/psych-go/mcptest/npm"
-	"github.com/psych-systems/psych-go/mcptest/typescript"
 	"github.com/psych-systems/psych-go/messages"
 )
 

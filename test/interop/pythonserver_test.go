@@ -11,13 +11,13 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/internal/core/elicitation"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // scriptedAgent runs one call at a time, each in its own durable Run.

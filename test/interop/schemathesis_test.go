@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // Schemathesis generates valid and invalid requests from openapi.yaml. No response may be a 5xx, or differ from the

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // BenchmarkProgram_UnusedSkillFiles reports the cost of a Run whose program is 1+1 with 500 skill files, divided by its cost with

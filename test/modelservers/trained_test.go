@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // These limits apply to each message.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	_ "github.com/psych-systems/psych-go/approval/cel" // the example's configuration has a condition
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 // The guide shows the files of examples/command. They build as a separate module, and print what the guide says.

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 // Readers copy the examples, and no one has a role that the example does not name.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/cluster/placement"
+	"github.com/psych-systems/psych-go/internal/cluster/placement"
 )
 
 // outcome is the result of simulating a plan.

@@ -11,13 +11,13 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/membership"
-	"github.com/psych-systems/psych-go/cluster/placement"
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
+	"github.com/psych-systems/psych-go/internal/cluster/placement"
 	"github.com/psych-systems/psych-go/internal/cluster/rejoin"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 )
 
 // member implements [cluster.Node] with the real leases, fencing and placement. Package cluster/node cannot run in virtual
@@ -123,5 +123,5 @@ func (m *member) Leave(context.Context) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	m.Member.Leave(ctx) // after an error, the lease expires
-	supervision.Shutdown(m.system)
+	supervise.Shutdown(m.system)
 }

@@ -16,12 +16,12 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/actors/router"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/cluster/router"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // node is one process of the cluster, from its start to its exit.

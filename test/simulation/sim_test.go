@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/testutil/findings"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 var (

@@ -10,12 +10,12 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 type store interface {

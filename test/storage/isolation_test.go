@@ -11,11 +11,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/pgdatabase"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 func TestPostgres_IgnoresTheDefaultIsolationLevel(t *testing.T) {

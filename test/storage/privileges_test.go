@@ -11,10 +11,10 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/membership"
 	members "github.com/psych-systems/psych-go/cluster/membership/postgres"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/tokenstore"
 	tokens "github.com/psych-systems/psych-go/tokenstore/postgres"
 )

@@ -10,11 +10,11 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 var modelCall = journal.ModelCallFinished{Turn: 1, Model: "m", Text: "hello"}

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
-	"github.com/psych-systems/psych-go/pgdatabase"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 func TestRuns_NegativeLimitListsAll(t *testing.T) {

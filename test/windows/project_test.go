@@ -13,9 +13,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 var binaries = flag.String("binaries", "", "the directory with runtime.exe and server.exe")

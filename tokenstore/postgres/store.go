@@ -13,8 +13,8 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/sqltokens"
-	"github.com/psych-systems/psych-go/pgdatabase"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
-	"github.com/psych-systems/psych-go/sqlitefile"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 

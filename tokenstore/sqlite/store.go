@@ -8,8 +8,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqltokens"
-	"github.com/psych-systems/psych-go/sqlitefile"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 

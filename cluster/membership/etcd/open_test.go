@@ -14,8 +14,8 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/etcd"
-	"github.com/psych-systems/psych-go/cluster/membership/etcd/etcdtest"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/etcdtest"
 	"github.com/psych-systems/psych-go/secret"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/etcd"
-	"github.com/psych-systems/psych-go/cluster/membership/etcd/etcdtest"
 	"github.com/psych-systems/psych-go/cluster/membership/membershiptest"
+	"github.com/psych-systems/psych-go/internal/testutil/etcdtest"
 )
 
 // start starts a server, and checks for leaked goroutines when the test ends.

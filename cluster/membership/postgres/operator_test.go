@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 )
 
 const waitTimeout = time.Minute

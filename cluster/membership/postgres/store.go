@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
-	"github.com/psych-systems/psych-go/pgdatabase"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 )
 
 // migrations holds the schema changes, in name order.

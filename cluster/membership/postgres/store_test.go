@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/membershiptest"
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 )
 
 // start starts a server, and checks for leaked goroutines when the test ends.

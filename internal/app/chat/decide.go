@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/psych-systems/psych-go/elicitation"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/elicitation"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"

@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/cluster/control"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/cluster/nodecert"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // nodeFlags holds the settings that differ between nodes that share a configuration.

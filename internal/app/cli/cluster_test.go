@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/cluster/control"
-	"github.com/psych-systems/psych-go/cluster/link/linktest"
+	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 

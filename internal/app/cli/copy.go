@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/storage/pgurl"
 	"github.com/psych-systems/psych-go/internal/storage/storecopy"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // progressInterval is the time between two lines about the same phase of a copy.

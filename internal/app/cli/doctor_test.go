@@ -13,9 +13,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 func TestDoctor_LabelsWarnings(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
-	"github.com/psych-systems/psych-go/internal/app/eval"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/spec"

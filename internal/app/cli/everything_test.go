@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/psych-systems/psych-go/mcptest/everything"
+	"github.com/psych-systems/psych-go/internal/testutil/everything"
 )
 
 // everythingVariables starts the reference "everything" server over both transports.

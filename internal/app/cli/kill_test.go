@@ -15,9 +15,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 // killTurns is the number of turns with a call in the killed Run. killRecords is its number of records: the

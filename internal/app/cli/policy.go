@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/internal/app/policyreplay"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/tenant/policyreplay"
 )
 
 func (p *program) policyCommand() *cobra.Command {

@@ -15,11 +15,11 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/api/probetarget"
+	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/report"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 func TestMain(m *testing.M) {

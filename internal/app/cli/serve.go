@@ -7,12 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/console"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/preflight"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/spec"
 )
 

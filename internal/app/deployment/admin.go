@@ -9,8 +9,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"

@@ -9,10 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // partialSuffix is appended to each copy's file name until the whole backup is complete.

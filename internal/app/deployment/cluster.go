@@ -13,9 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/cluster/mutualtls"
 	"github.com/psych-systems/psych-go/cluster/node"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // Members lists the nodes that hold a lease.

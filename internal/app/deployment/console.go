@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"net/http"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/console"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // consolePages returns the console, with single sign-on if the provider has a client ID for it.

@@ -3,11 +3,11 @@ package deployment
 import (
 	"context"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/restore"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/storage/storecopy"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // Copy copies the SQLite journal and token store to PostgreSQL. It sets the paths in options. It then marks the journal,

@@ -12,13 +12,13 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	_ "github.com/psych-systems/psych-go/approval/cel" // evaluates the conditions of rules
-	"github.com/psych-systems/psych-go/config"
+	_ "github.com/psych-systems/psych-go/approval/cel"    // evaluates the conditions of rules
 	_ "github.com/psych-systems/psych-go/document/office" // reads Word, Excel and PowerPoint files
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"

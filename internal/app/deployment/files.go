@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/spec"
 )

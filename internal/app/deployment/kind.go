@@ -5,8 +5,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 	"github.com/psych-systems/psych-go/schemas"
 )

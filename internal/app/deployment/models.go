@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/model/azure"
 	"github.com/psych-systems/psych-go/model/bedrock"
 	"github.com/psych-systems/psych-go/model/scripted"

@@ -11,8 +11,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // loadRoots adds the certificates in egress.ca_file to the system's.

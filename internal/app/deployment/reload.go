@@ -8,10 +8,10 @@ import (
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // needsNoRestart matches the settings that may change while a process serves. Those are the settings that

@@ -9,11 +9,11 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cluster/membership"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/console"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant/browser"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/telemetry"
 	"github.com/psych-systems/psych-go/tokenstore"

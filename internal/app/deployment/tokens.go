@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/core/plaintokens"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/tokenstore"
 	"github.com/psych-systems/psych-go/tokenstore/memory"

@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
-	"github.com/psych-systems/psych-go/internal/app/eval"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/spec"
 )

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // RoleWarnings warns if http.oidc names the claim that holds the roles, but none of the roles. The claim then has no effect.

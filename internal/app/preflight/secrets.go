@@ -4,9 +4,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
 

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/spec"
 )
 

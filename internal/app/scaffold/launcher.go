@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	_ "github.com/psych-systems/psych-go/approval/cel" // the configuration has a rule with a condition
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 func TestProject_UsesResponsesAPIOnlyWithOpenAI(t *testing.T) {

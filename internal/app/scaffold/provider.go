@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // The model IDs of a new project. Take each from its vendor's newest SDK.

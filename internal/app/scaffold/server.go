@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )

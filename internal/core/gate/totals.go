@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/totals"

@@ -13,15 +13,15 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/psych-systems/psych-go/actors/carrier"
-	"github.com/psych-systems/psych-go/actors/router"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/cluster/carrier"
 	"github.com/psych-systems/psych-go/internal/cluster/drain"
+	"github.com/psych-systems/psych-go/internal/cluster/router"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/messages"
@@ -116,7 +116,7 @@ func (c *Node) moved(kind, identity string) {
 }
 
 // Spawn starts the router and the carrier in front of pool, and returns the router.
-func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervision.Event), hooks testhook.Middleware) *actor.PID {
+func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervise.Event), hooks testhook.Middleware) *actor.PID {
 	root := c.system.Root
 	self := c.node.Self()
 	logger := c.logger
@@ -205,7 +205,7 @@ func (c *Node) pollCarrier(ctx context.Context, query, wanted any) error {
 		if carrierPID == nil {
 			return nil // the node has left meanwhile
 		}
-		response, err := supervision.Ask(ctx, c.system.Root, carrierPID, query)
+		response, err := supervise.Ask(ctx, c.system.Root, carrierPID, query)
 		if err != nil || response == wanted {
 			return err
 		}
@@ -228,11 +228,11 @@ func (c *Node) Leave(ctx context.Context) {
 // SpawnRelay starts the actor that connects hub to the hubs of the other nodes. The actor calls poll when a
 // peer starts to watch a Run that hashes to this node, because the Run is probably new and a user is waiting
 // for it.
-func (c *Node) SpawnRelay(hub *live.Hub, poll func(), observe func(supervision.Event)) {
+func (c *Node) SpawnRelay(hub *live.Hub, poll func(), observe func(supervise.Event)) {
 	relay, err := c.system.Root.SpawnNamed(live.RelayProps(live.RelayDeps{
 		Hub:   hub,
 		Peers: c.relayPeers,
-		Watch: supervision.Watch{Logger: c.logger, Observe: observe},
+		Watch: supervise.Watch{Logger: c.logger, Observe: observe},
 		OnPeerWatch: func(id string) {
 			if c.OwnsRun(id) {
 				poll()

@@ -12,11 +12,11 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/carrier"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/cluster/carrier"
+	"github.com/psych-systems/psych-go/internal/cluster/chunks"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/pieces"
 )
 
 // silentActor represents the pool, and the router of another node. The tests send their messages.
@@ -28,7 +28,7 @@ func (silentActor) Stop(*actor.PID)                   {}
 
 // startCarrier returns a node that has only a carrier, and a function that sends it a message from another node.
 func startCarrier(t *testing.T) (node *Node, send func(message any)) {
-	system := supervision.NewSystem(zap.NewNop())
+	system := supervise.NewSystem(zap.NewNop())
 	system.ProcessRegistry.RegisterAddressResolver(func(*actor.PID) (actor.Process, bool) { return silentActor{}, true })
 	carrierPID := system.Root.Spawn(carrier.Props(carrier.Deps{
 		Pool:   actor.NewPID("elsewhere", "pool"),
@@ -40,7 +40,7 @@ func startCarrier(t *testing.T) (node *Node, send func(message any)) {
 	}))
 	t.Cleanup(func() {
 		system.Root.StopFuture(carrierPID).Wait()
-		supervision.Shutdown(system)
+		supervise.Shutdown(system)
 	})
 	node = &Node{system: system}
 	node.carrier.Store(carrierPID)
@@ -65,7 +65,7 @@ func newCall(t *testing.T) *messages.Carry {
 func TestWaitIdle_WaitsUntilResponseIsDelivered(t *testing.T) {
 	settled := &messages.Settled{Ids: []string{callID}}
 	chunkTaken := func(index uint32) any { return &messages.PieceTaken{Whole: callID, Index: index} }
-	const largeResult = 5 * pieces.Size / 2 // three chunks
+	const largeResult = 5 * chunks.Size / 2 // three chunks
 	for _, row := range []struct {
 		name       string
 		resultSize int

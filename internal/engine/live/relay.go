@@ -5,8 +5,8 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/psych-systems/psych-go/actors/async"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/base/async"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -22,15 +22,15 @@ type RelayDeps struct {
 	Peers func() []string
 	// OnPeerWatch is called with a Run's ID when another node starts to request the updates of that Run from this node.
 	OnPeerWatch func(id string)
-	Watch       supervision.Watch
+	Watch       supervise.Watch
 }
 
 // RelayProps returns the props of the relay actor, which exchanges the streamed text and progress of Runs with the
 // other nodes. A client can thus watch a Run on a node that does not execute it.
 func RelayProps(deps RelayDeps) *actor.Props {
 	return actor.PropsFromProducer(func() actor.Actor { return &relay{deps: deps} },
-		actor.WithGuardian(supervision.Guardian(RelayName, deps.Watch)),
-		actor.WithReceiverMiddleware(supervision.ConfirmsRestarts, supervision.StopsForGood()))
+		actor.WithGuardian(supervise.Guardian(RelayName, deps.Watch)),
+		actor.WithReceiverMiddleware(supervise.ConfirmsRestarts, supervise.StopsForGood()))
 }
 
 type relay struct {

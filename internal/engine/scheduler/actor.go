@@ -12,11 +12,11 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/actors/async"
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -28,10 +28,10 @@ import (
 const maxInspections = 4
 
 func (s *Scheduler) props() *actor.Props {
-	watch := supervision.Watch{Logger: s.deps.Logger, Observe: s.deps.Observe}
+	watch := supervise.Watch{Logger: s.deps.Logger, Observe: s.deps.Observe}
 	return actor.PropsFromFunc(s.receive, actor.WithDispatcher(async.Dispatcher(s.deps.Root.ActorSystem())),
-		actor.WithGuardian(supervision.Guardian(supervision.Scheduler, watch)),
-		actor.WithReceiverMiddleware(supervision.ConfirmsRestarts, supervision.StopsForGood(), s.retain),
+		actor.WithGuardian(supervise.Guardian(supervise.Scheduler, watch)),
+		actor.WithReceiverMiddleware(supervise.ConfirmsRestarts, supervise.StopsForGood(), s.retain),
 		actor.WithReceiverMiddleware(s.deps.Middleware...))
 }
 

@@ -6,14 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 // grantCheck compares a connection's grant with the token store, where another process may have changed it. Its methods
-// return the errors of [grant.Keeper.Confirm].
+// return the errors of [oauthgrant.Keeper.Confirm].
 type grantCheck struct {
-	keeper *grant.Keeper
+	keeper *oauthgrant.Keeper
 	// confirmed is shared by all sessions of keeper; see [keyDialer.confirmed].
 	confirmed *atomic.Pointer[time.Time]
 }

@@ -14,14 +14,14 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/tokenrefresh"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
+	"github.com/psych-systems/psych-go/internal/mcp/oauth"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionstore"
 	"github.com/psych-systems/psych-go/internal/net/cookies"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
-	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
@@ -61,9 +61,9 @@ func grantOf(server spec.Server) *messages.Grant {
 
 type grants struct {
 	store         tokenstore.Store
-	registrations *grant.Registrations
-	consents      *grant.Consents
-	redirect      grant.AuthorizationRedirect
+	registrations *oauthgrant.Registrations
+	consents      *oauthgrant.Consents
+	redirect      oauthgrant.AuthorizationRedirect
 	// overrides maps an MCP server's canonical URL to the operator's corrections of its OAuth metadata, such as another
 	// issuer.
 	overrides map[string]oauth.Override
@@ -75,8 +75,8 @@ type grants struct {
 func newGrants(options Options) (*grants, error) {
 	g := &grants{
 		store:         options.TokenStore,
-		registrations: grant.NewRegistrations(options.TokenStore),
-		consents:      grant.NewConsents(options.TokenStore),
+		registrations: oauthgrant.NewRegistrations(options.TokenStore),
+		consents:      oauthgrant.NewConsents(options.TokenStore),
 		redirect:      options.Redirect,
 		overrides:     map[string]oauth.Override{},
 		node:          nodeName(),
@@ -116,7 +116,7 @@ type keyDialer struct {
 	connectTimeout time.Duration
 
 	once   sync.Once
-	keeper *grant.Keeper
+	keeper *oauthgrant.Keeper
 	// confirmed is when the last successful check of the grant against the token store started, or nil.
 	confirmed atomic.Pointer[time.Time]
 }
@@ -124,7 +124,7 @@ type keyDialer struct {
 // keeperFor returns the token manager of the key's OAuth grant. The first call creates it from config and server, and
 // later calls ignore their arguments. That is safe because the connection actor accepts only targets whose grant
 // configuration matches its key.
-func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keeper {
+func (k *keyDialer) keeperFor(config *messages.Grant, server string) *oauthgrant.Keeper {
 	k.once.Do(func() {
 		override, overridden := k.grants.overrides[k.key.URL()]
 		if overridden {
@@ -140,7 +140,7 @@ func (k *keyDialer) keeperFor(config *messages.Grant, server string) *grant.Keep
 				zap.Bool("omit_offline_access", override.OmitOfflineAccess))
 		}
 		access := serverAccess{k.Targets, policy.UseOfTarget(k.key, &messages.Target{Server: server, Grant: config, Http: config.GetHttp()})}
-		k.keeper = grant.NewKeeper(grant.Options{
+		k.keeper = oauthgrant.NewKeeper(oauthgrant.Options{
 			Key:           k.baseKey(config.GetHttp()),
 			Config:        config,
 			Server:        server,
@@ -212,8 +212,8 @@ func (k *keyDialer) accepted(target *messages.Target) func(uint64) {
 	return k.keeperFor(target.GetGrant(), target.GetServer()).Accept
 }
 
-// keeperAdapter adapts a [grant.Keeper] to [tokenrefresh.Keeper].
-type keeperAdapter struct{ *grant.Keeper }
+// keeperAdapter adapts a [oauthgrant.Keeper] to [tokenrefresh.Keeper].
+type keeperAdapter struct{ *oauthgrant.Keeper }
 
 var _ tokenrefresh.Keeper = keeperAdapter{}
 
@@ -225,12 +225,12 @@ func (k keeperAdapter) Restore(ctx context.Context) (tokenrefresh.Token, error) 
 
 // Renew implements [tokenrefresh.Keeper].
 func (k keeperAdapter) Renew(ctx context.Context, have uint64, refusal tokenrefresh.Refusal) (tokenrefresh.Token, error) {
-	token, err := k.Keeper.Renew(ctx, have, grant.Refusal(refusal))
+	token, err := k.Keeper.Renew(ctx, have, oauthgrant.Refusal(refusal))
 	return tokenrefresh.Token(token), err
 }
 
 // Obtain implements [tokenrefresh.Keeper].
 func (k keeperAdapter) Obtain(ctx context.Context, wanted []string, refusal tokenrefresh.Refusal, interactive bool) (tokenrefresh.Token, error) {
-	token, err := k.Keeper.Obtain(ctx, wanted, grant.Refusal(refusal), interactive)
+	token, err := k.Keeper.Obtain(ctx, wanted, oauthgrant.Refusal(refusal), interactive)
 	return tokenrefresh.Token(token), err
 }

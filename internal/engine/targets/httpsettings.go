@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/stable"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
-	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"

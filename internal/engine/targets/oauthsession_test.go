@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/connection"
-	"github.com/psych-systems/psych-go/grant"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -23,7 +23,7 @@ func TestWatch_WaitsForTheGrantOnlyToOpenAStream(t *testing.T) {
 	for _, hasOwnStream := range []bool{false, true} {
 		testenv.Bubble(t, func(t *testing.T) {
 			// The keeper never loads its grant, as if the token store hung.
-			check := grantCheck{keeper: grant.NewKeeper(grant.Options{}), confirmed: &atomic.Pointer[time.Time]{}}
+			check := grantCheck{keeper: oauthgrant.NewKeeper(oauthgrant.Options{}), confirmed: &atomic.Pointer[time.Time]{}}
 			session := oauthSession{Session: openStream{}, grantCheck: check, hasOwnStream: hasOwnStream}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()

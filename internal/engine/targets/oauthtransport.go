@@ -12,8 +12,8 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 	"github.com/psych-systems/psych-go/internal/base/redact"
+	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/oauth"
 )
 
 // oauthTransport applies a server's HTTP settings to OAuth discovery and token requests.

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -19,7 +19,7 @@ import (
 
 // Grants lists the OAuth grants in the token store that belong to a scope. An empty tenant or principal matches all
 // tenants or principals.
-func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]grant.Stored, error) {
+func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]oauthgrant.Stored, error) {
 	store := t.grants.store
 	tenants := []string{scope.Tenant}
 	if scope.Tenant == "" {
@@ -29,9 +29,9 @@ func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]grant.Sto
 		}
 		slices.Sort(tenants)
 	}
-	var grants []grant.Stored
+	var grants []oauthgrant.Stored
 	for _, tenant := range tenants {
-		found, err := grant.List(ctx, store, tokenstore.Owner{Tenant: tenant, Principal: scope.Principal})
+		found, err := oauthgrant.List(ctx, store, tokenstore.Owner{Tenant: tenant, Principal: scope.Principal})
 		if err != nil {
 			return nil, listGrantsError(err)
 		}
@@ -73,8 +73,8 @@ func (t *Targets) reportRevocation(tenant string, err error) {
 
 // forget deletes from the token store the OAuth grants that match the request's tenant, principal and URL. It returns
 // them, so that their tokens can be revoked at the authorization server.
-func (t *Targets) forget(ctx context.Context, store tokenstore.Store, request *messages.Disconnect) ([]grant.Forgotten, error) {
-	forgotten, err := grant.Forget(ctx, store, t.grants.consents, tokenstore.Owner{
+func (t *Targets) forget(ctx context.Context, store tokenstore.Store, request *messages.Disconnect) ([]oauthgrant.Forgotten, error) {
+	forgotten, err := oauthgrant.Forget(ctx, store, t.grants.consents, tokenstore.Owner{
 		Tenant:    request.GetTenant(),
 		Principal: request.GetPrincipal(),
 		URL:       request.GetUrl(),

@@ -7,8 +7,8 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/oauth"
 	"github.com/psych-systems/psych-go/spec"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
-	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -82,9 +82,9 @@ func Get[O any, P pointer[O]](options O) Settings { return *P(&options).ref() }
 func Combine(hooks Hooks, plan *faults.Plan) Settings {
 	m := hooks.settings
 	for kind, own := range map[string]*[]actor.ReceiverMiddleware{
-		"pool":                &m.Pool,
-		"runs":                &m.Runs,
-		supervision.Scheduler: &m.Scheduler,
+		"pool":              &m.Pool,
+		"runs":              &m.Runs,
+		supervise.Scheduler: &m.Scheduler,
 	} {
 		*own = append(slices.Clip(*own), plan.Receive(kind)...)
 	}

@@ -19,7 +19,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/model/endpoint"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/secret"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/smithy-go/eventstream"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/model/endpoint"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 )
 
 // maxFrameBytes limits one frame of an event stream.

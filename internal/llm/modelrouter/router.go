@@ -10,11 +10,11 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/secret"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/psych-systems/psych-go/oauth"
+	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 )
 
 const (

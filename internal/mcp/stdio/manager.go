@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
 	"github.com/psych-systems/psych-go/launcher"

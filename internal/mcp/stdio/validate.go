@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/psych-systems/psych-go/journal/group"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 )
 
-// FindNotes returns the appends for which one of the [group.Append.AbsentNotes] exists.
-func FindNotes(ctx context.Context, q Querier, appends []*group.Append) (found []*group.Append, err error) {
+// FindNotes returns the appends for which one of the [groupcommit.Append.AbsentNotes] exists.
+func FindNotes(ctx context.Context, q Querier, appends []*groupcommit.Append) (found []*groupcommit.Append, err error) {
 	var queries []Query
 	for _, pending := range appends {
 		for _, note := range pending.AbsentNotes {

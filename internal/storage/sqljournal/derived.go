@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
 )
 
 // Tracked is the value that this version writes to the column records.tracked. It shows that the writer has also stored
@@ -42,7 +42,7 @@ type Derived struct {
 
 // Derive returns the [Derived] statements of the accepted appends of a group. changes holds their changes to /memory, in the
 // order in which they were accepted.
-func Derive(s *Store, appends []*group.Append, changes []journal.MemoryChange) Derived {
+func Derive(s *Store, appends []*groupcommit.Append, changes []journal.MemoryChange) Derived {
 	var sequential []Statement
 	var rows detailRows
 	for _, pending := range appends {

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"math"
 
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
 )
 
 // detailRows collects new rows for the tables run_labels and run_endings, so that one statement per table can write
@@ -27,7 +27,7 @@ type ending struct {
 
 // newEnding returns the ending of a Run that finishes in a group of appends. The statement that stores it may not see the
 // group's records, so newEnding counts the responses among those.
-func newEnding(runID, answer string, appends []*group.Append) ending {
+func newEnding(runID, answer string, appends []*groupcommit.Append) ending {
 	e := ending{runID: runID, answer: answer, storedSeq: math.MaxInt64}
 	for _, pending := range appends {
 		if pending.RunID != runID {

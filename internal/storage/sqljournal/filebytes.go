@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/journal/group"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 )
 
 // fileStatements returns the statements that add the size of an append's files to its Run's row in run_file_bytes, from
 // which the file quota is computed.
-func fileStatements(pending *group.Append) []Statement {
+func fileStatements(pending *groupcommit.Append) []Statement {
 	switch added := pending.Files; {
 	case added.Counts:
 		return []Statement{{`INSERT INTO psych_journal.run_file_bytes AS counted (run, run_id, tenant, principal, source, inherited, written)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/memories"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -122,7 +122,7 @@ func (s *Store) DeleteMemory(ctx context.Context, scope messages.Scope, limit in
 // MemoryVersions returns the current version of each file under /memory that one of the appends changes, or "" for a
 // file that does not exist. The writer uses them to detect conflicting changes. If no append changes such a file, it
 // sends no query.
-func MemoryVersions(ctx context.Context, q Querier, appends []*group.Append) (versions memories.Versions, err error) {
+func MemoryVersions(ctx context.Context, q Querier, appends []*groupcommit.Append) (versions memories.Versions, err error) {
 	for _, pending := range appends {
 		for _, change := range pending.Memory {
 			if _, known := versions[change.MemoryKey]; known {

@@ -10,8 +10,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -24,7 +24,7 @@ const addDelivery = `INSERT INTO psych_journal.webhook_outbox (tenant, principal
 // addDeliveries returns the statements that queue webhook deliveries. An append that suspends or finishes a Run gets
 // one delivery for each webhook that its last record names. A suspension gets none if earlier deliveries have already
 // reported all of its waits.
-func addDeliveries(appends []*group.Append) []Statement {
+func addDeliveries(appends []*groupcommit.Append) []Statement {
 	var statements []Statement
 	for _, pending := range appends {
 		if !pending.Rests() {
@@ -53,7 +53,7 @@ func addDeliveries(appends []*group.Append) []Statement {
 
 // webhookEvent returns the webhook event for an append that suspends or finishes a Run. It leaves out the Run's Scope,
 // Spec and gateway flag, which the statement addDelivery copies from the Run's row.
-func webhookEvent(pending *group.Append) journal.WebhookEvent {
+func webhookEvent(pending *groupcommit.Append) journal.WebhookEvent {
 	run := journal.WebhookRun{RunID: pending.RunID, Seq: pending.Last(), Status: pending.Standing.Status}
 	run.ErrorKind = failure.Kind(gjson.GetBytes(pending.Records[len(pending.Records)-1].Body, "error.kind").Str)
 	for _, record := range pending.Records {

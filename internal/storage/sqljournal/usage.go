@@ -12,8 +12,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/journal/group"
 )
 
 var _ journal.UsageLedger = (*Store)(nil)
@@ -44,7 +44,7 @@ const (
 
 // addUsage returns the statements that add the tokens and cost of the appends' model requests to the tables
 // usage_totals and user_usage, or nil if they record no model request.
-func addUsage(s *Store, appends []*group.Append) []Statement {
+func addUsage(s *Store, appends []*groupcommit.Append) []Statement {
 	var rows, userRows [][]any
 	for _, pending := range appends {
 		for _, record := range pending.Records {

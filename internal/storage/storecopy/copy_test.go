@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	journalpostgres "github.com/psych-systems/psych-go/journal/postgres"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 func TestInventory_EveryKindIsCopiedOrExplained(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/liveness"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
-	"github.com/psych-systems/psych-go/sqlitefile"
 )
 
 // The schemas in PostgreSQL. The inventory also qualifies the names of SQLite's tables with them.

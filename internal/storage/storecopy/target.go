@@ -11,10 +11,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/pgurl"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	journalpostgres "github.com/psych-systems/psych-go/journal/postgres"
-	"github.com/psych-systems/psych-go/pgdatabase"
 	tokenpostgres "github.com/psych-systems/psych-go/tokenstore/postgres"
 )
 

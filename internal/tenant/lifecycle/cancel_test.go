@@ -12,13 +12,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 // orderedStore creates unfinished Runs, and fails the test if they are cancelled in an order that lets one proceed.

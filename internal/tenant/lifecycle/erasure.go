@@ -9,11 +9,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -59,7 +59,7 @@ func (m *Manager) checkErasable() error {
 func (m *Manager) revokeGrants(ctx context.Context, scope messages.Scope) error {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
-	if grants, err := grant.List(ctx, m.Tokens, ownerOf(scope)); len(grants) == 0 {
+	if grants, err := oauthgrant.List(ctx, m.Tokens, ownerOf(scope)); len(grants) == 0 {
 		return err
 	}
 	return cmp.Or(pass{Manager: m, Erasure: registry.Erasure{Scope: scope}}.cancelRuns(ctx), m.Disconnect(ctx, scope), ctx.Err())

@@ -12,12 +12,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -119,7 +119,7 @@ func (m *Manager) Export(ctx context.Context, scope messages.Scope, w *Writer, a
 }
 
 func (m *Manager) exportGrants(ctx context.Context, scope messages.Scope, w *Writer) error {
-	grants, err := grant.List(ctx, m.Tokens, ownerOf(scope))
+	grants, err := oauthgrant.List(ctx, m.Tokens, ownerOf(scope))
 	for _, g := range grants {
 		w.Line("grant", object{
 			"id":          g.ID,

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
 // releasedFields lists the fields of release 0.7.0 that are not in addedFields. Never extend it: a new field belongs in addedFields.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
 

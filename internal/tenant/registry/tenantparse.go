@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/psych-systems/psych-go/config"
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
 

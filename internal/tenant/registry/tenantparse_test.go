@@ -9,7 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
 

@@ -12,8 +12,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/mcp/identitytoken"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"

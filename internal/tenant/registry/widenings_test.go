@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/journal"
 )
 

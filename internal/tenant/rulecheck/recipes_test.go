@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/totals"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 )
 
 // Meter measures a database on a server of its own. Only the test's goroutine may use it.

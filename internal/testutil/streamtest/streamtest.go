@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/llm/provider/client"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // Paths describes the two paths of a decoder.

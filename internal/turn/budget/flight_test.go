@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/endpoint"
-	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/spec"
 )
 

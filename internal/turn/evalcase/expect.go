@@ -3,7 +3,7 @@ package evalcase
 import (
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 )
 
 // Expectation is one condition on a trial. A file gives a CEL expression as a string, and the other kind as a mapping.

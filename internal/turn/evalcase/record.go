@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/psych-systems/psych-go/document"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/memories"

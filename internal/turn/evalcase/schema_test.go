@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/app/fileschema"
+	"github.com/psych-systems/psych-go/internal/testutil/fileschema"
 )
 
 func TestSchema_IsCurrent(t *testing.T) {

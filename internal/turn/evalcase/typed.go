@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/psych-systems/psych-go/document"
+	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
+	"github.com/psych-systems/psych-go/internal/turn/output"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/output"
 )
 
 func exchange(id, tool, arguments, result string) []model.Message {

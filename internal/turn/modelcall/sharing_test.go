@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/spec"
 )
 

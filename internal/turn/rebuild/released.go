@@ -12,10 +12,10 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 // The journal stores tools as their servers listed them, but the releases differ in what they then sent. This file

@@ -10,8 +10,8 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/offer"
 )
 
 const (

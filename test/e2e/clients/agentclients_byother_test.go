@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/chat"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestByOther_AppliesToEveryProtocol(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/mcptest/npm"
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 )
 
 // runScript runs a script of testdata/agents/clients with the nodes' URLs and further arguments.

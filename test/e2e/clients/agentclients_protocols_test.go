@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 type object = map[string]any

@@ -13,12 +13,12 @@ import (
 	"testing/fstest"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcptest/browser"
-	"github.com/psych-systems/psych-go/mcptest/npm"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // recentNode returns the path of Node.js 22 or newer, which the clients require.

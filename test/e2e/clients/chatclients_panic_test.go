@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // pollPanicStore panics on the first poll of a sub-agent's progress.

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // photoFormats holds, by route, the formats of a body, of a user's message with a photo, and of a response.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // watchedSearch counts the searches within a conversation.

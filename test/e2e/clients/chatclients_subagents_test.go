@@ -14,12 +14,12 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcptest/npm"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // stepsReport is the model's answer after its last step. A live stream carries the mock's text in deltas of eight characters,

@@ -10,13 +10,13 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // maxSamples limits how often a count is repeated. A first use of a connection or an overloaded machine adds round trips

@@ -16,11 +16,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcptest/npm"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // Each client runs the example of its README, its tests without a server, and then its scenario for functions, in a project

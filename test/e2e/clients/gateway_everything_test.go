@@ -10,9 +10,9 @@ import (
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/mcptest/everything"
+	"github.com/psych-systems/psych-go/internal/testutil/everything"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // everythingArguments has the arguments of the tools that need some. None reaches the network.

@@ -12,10 +12,10 @@ import (
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/api/probetarget"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // onDemandGateway serves the on-demand servers s0, s1 and so on, which have the tools find0, find1 and so on.

@@ -11,10 +11,10 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 const loginNotice = "needs the user's OAuth consent"

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // requireServers makes the Runs wait for the login to each server, without a way to decline it.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // walkStranded exceeds the 30 seconds for which a cancelled Run waits for its sub-agents.

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/grant/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 

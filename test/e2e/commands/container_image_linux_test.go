@@ -11,8 +11,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // This test leaves the image "psych" in the engine's cache, for the tests that run it.

@@ -12,8 +12,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // TestControlPlane shows what Kubernetes admits. It starts etcd, the API server and the controller manager in a network

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcptest/browser"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 var screenshots = flag.String("screenshots", "", "save the steps of the OAuth guide to this absolute `directory`")

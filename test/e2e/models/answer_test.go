@@ -8,10 +8,10 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestRun_KeepsTagsThatTheAuthorRequested(t *testing.T) {

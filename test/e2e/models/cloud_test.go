@@ -12,15 +12,15 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/azure"
 	"github.com/psych-systems/psych-go/model/bedrock"
 	"github.com/psych-systems/psych-go/model/vertex"
 	"github.com/psych-systems/psych-go/secret"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // cloudCase is an endpoint with a cloud identity, and the route on which its requests must arrive.

@@ -12,10 +12,10 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // markedResults returns the IDs of the calls whose result starts with the line "Error:" in a request's body.

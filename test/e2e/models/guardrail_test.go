@@ -13,8 +13,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/model/openai"
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 // guardedRuntime returns a runtime whose model "guarded" responds with intervene to a request that has the word "secret".

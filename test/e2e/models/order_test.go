@@ -16,13 +16,13 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	conversations "github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // writtenSchema and shuffledSchema are equal, and neither is sorted.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // With the queue, most of this batch would be waiting there after two seconds.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // rewording is a program's own port, which does not wrap the errors of the built-in client.

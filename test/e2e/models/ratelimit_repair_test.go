@@ -10,9 +10,9 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/ratelimited"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // rejectMaxTokens rejects a request that has max_tokens, and counts it against the provider's limit.

@@ -14,10 +14,10 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 const knowsWrites = "a request shows or lists each write"

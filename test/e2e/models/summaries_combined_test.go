@@ -8,14 +8,14 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	turnhistory "github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func (c *longChat) changeSpec(change func(*spec.Spec)) {

@@ -9,11 +9,11 @@ import (
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
 )
 
 func TestMock_ReportsOneSystemMessage(t *testing.T) {

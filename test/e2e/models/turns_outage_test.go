@@ -10,12 +10,12 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestModelOutage_EndsOnlyAtDeadline(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // annsHash is the hash of acme/ann under the key of identifying. Providers remember it, so it must not change.

@@ -12,11 +12,11 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 const foreignCall = `{"customer_id":"globex"}`

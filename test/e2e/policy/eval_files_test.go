@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/eval"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // lastResponse follows scripts, and keeps its latest text.

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/eval"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // The two reads have the same arguments, so only the order of the calls decides which recorded result each gets.

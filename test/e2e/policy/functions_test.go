@@ -11,14 +11,14 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/app/eval"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
+	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // The model calls a read-only function, and then a write whose outcome is unknown. Only the write needs approval, its

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // agentOptions returns the options for a journal file, and the entry points that a model can use with them.

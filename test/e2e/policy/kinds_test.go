@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // kindCheck is a check that every tool must pass, unless its fixture has an exemption.

@@ -11,12 +11,12 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // The words that a call can have.

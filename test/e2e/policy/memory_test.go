@@ -19,6 +19,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
@@ -26,9 +28,7 @@ import (
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // openJournal opens a SQLite file or a PostgreSQL URL.

@@ -13,12 +13,12 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // shop has the tools web and pay. Its model makes the call "NAME ARGUMENTS" of its input and repeats the result.

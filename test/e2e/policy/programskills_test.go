@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // copyingSandbox counts the copies of skills that it makes and removes.

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/app/eval"
+	"github.com/psych-systems/psych-go/internal/eval"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 var listContacts, pause = []string{"contacts__all {}"}, []string{"web__slow {}"}

@@ -9,12 +9,12 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/guard"
-	"github.com/psych-systems/psych-go/internal/app/policyreplay"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/tenant/policyreplay"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/turn/loopguard"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func lostRefundOf(amount int) string {
@@ -61,7 +61,7 @@ func TestUnknown_NeedsAnApprovalForEachLostCallOfAClient(t *testing.T) {
 type earlierReleaseStore struct {
 	forgetfulStore
 
-	rules guard.Rules
+	rules loopguard.Rules
 }
 
 func (s earlierReleaseStore) Unwrap() journal.Store { return s.Store }
@@ -86,7 +86,7 @@ func replayUnder(t testing.TB, store journal.Store, rules approval.Rules) policy
 }
 
 func TestPolicyTest_FindsUnknownOutcomesInOlderHistories(t *testing.T) {
-	for _, rules := range []guard.Rules{guard.CountCalls, guard.CountHarm} {
+	for _, rules := range []loopguard.Rules{loopguard.CountCalls, loopguard.CountHarm} {
 		harness.Virtual(t, func(t testing.TB) {
 			s := newTill(t, false)
 			store := harness.NewStore(t)

@@ -8,8 +8,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 var noDropAfterRead = approval.Rules{

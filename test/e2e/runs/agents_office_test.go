@@ -15,12 +15,12 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/document/office"
 	"github.com/psych-systems/psych-go/internal/core/content"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // attachmentQuoter follows a script, and adds the attachments that it has received to its final response.

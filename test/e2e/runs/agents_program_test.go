@@ -10,11 +10,11 @@ import (
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // programmer is a model that runs an input which contains "await" as a program, and responds with its value. It

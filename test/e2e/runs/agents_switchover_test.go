@@ -10,10 +10,10 @@ import (
 	"time"
 
 	members "github.com/psych-systems/psych-go/cluster/membership/postgres"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore"
 	tokens "github.com/psych-systems/psych-go/tokenstore/postgres"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 // Two tabs read a conversation, and then each edits its message. The first has stored its Run and released the lock before the

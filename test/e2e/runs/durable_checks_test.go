@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // fullDiskStore fails lease renewals while full is set. Reads still work.

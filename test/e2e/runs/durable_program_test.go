@@ -12,6 +12,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -21,7 +22,6 @@ import (
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // newSandbox returns a working sandbox. Without one it skips the test, or fails it in CI.

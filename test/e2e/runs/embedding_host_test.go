@@ -23,12 +23,12 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 	"github.com/psych-systems/psych-go/telemetry"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 type hostHandlers = map[string]func(context.Context, *mcp.CallToolRequest) string

@@ -19,10 +19,10 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/telemetry"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func warningLogger() (*zap.Logger, *observer.ObservedLogs) {

@@ -15,6 +15,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/stdiotest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
@@ -23,7 +24,6 @@ import (
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // dpopScopes is the number of Scopes that also use the DPoP server.

@@ -14,12 +14,12 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // chaos is the state of the chaos test: a runtime, a server of each protocol generation, and what

@@ -10,9 +10,9 @@ import (
 
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/testutil/actormessages"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // testedActors are the kinds of actors that the scenarios cover. The scheduler has tests of its own.

@@ -10,11 +10,11 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 

@@ -8,8 +8,8 @@ import (
 	membershipmemory "github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/cluster/node"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 	tokenmemory "github.com/psych-systems/psych-go/tokenstore/memory"
 )
 

@@ -20,6 +20,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
@@ -28,7 +29,6 @@ import (
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 const jobRecords, jobStopsAt = 500, 332

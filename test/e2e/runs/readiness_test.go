@@ -9,11 +9,11 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestPostgres_BusyPoolIsReadyUnlessStalled(t *testing.T) {

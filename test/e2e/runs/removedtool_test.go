@@ -7,7 +7,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 // startOnDesk starts a process, and lets it execute a script for two seconds.

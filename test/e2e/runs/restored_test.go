@@ -11,9 +11,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/restore"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // twinRuntime returns a runtime on a SQLite file, which follows scripts and needs no approvals.

@@ -11,10 +11,10 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // newCountingServer returns a server with a read tool and a write tool, and their call counts.

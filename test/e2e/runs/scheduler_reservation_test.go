@@ -8,8 +8,8 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // firstAppendStore replaces the next append that would create a Run in a reserved slot, which it recognizes by the

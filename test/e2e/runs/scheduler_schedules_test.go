@@ -8,11 +8,11 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/postgres"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func newScheduleRuntime(t *testing.T, store journal.Store) *psych.Runtime {

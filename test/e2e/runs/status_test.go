@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // afterStatus returns the outcome and the number of executions of a write whose first execution is followed by status.

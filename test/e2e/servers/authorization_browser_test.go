@@ -8,9 +8,9 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 

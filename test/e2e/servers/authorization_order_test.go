@@ -12,9 +12,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 

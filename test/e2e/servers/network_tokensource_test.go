@@ -11,11 +11,11 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 type sourceFunc func() (*oauth2.Token, error)

@@ -4,10 +4,10 @@ import (
 	"os"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/mcptest/npm"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestJavaScriptAgent_AsksAndIsCancelled(t *testing.T) {

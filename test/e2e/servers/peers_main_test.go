@@ -8,12 +8,12 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/internal/core/elicitation"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func check(t testing.TB, err error) {

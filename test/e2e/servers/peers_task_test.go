@@ -17,10 +17,10 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // eachBinding runs a test in parallel against an agent for each A2A binding, with a durable runtime.

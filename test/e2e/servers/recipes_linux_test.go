@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/internal/testutil/venv"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/mcptest/npm"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // startRecipe skips the test unless this tier and this machine can run a recipe that needs the programs.

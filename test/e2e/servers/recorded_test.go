@@ -21,11 +21,11 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/openai"
 	"github.com/psych-systems/psych-go/spec"
 )
 

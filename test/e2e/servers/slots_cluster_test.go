@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // with returns the same user, with an agent that has the given [slotServers].

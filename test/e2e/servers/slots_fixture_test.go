@@ -11,15 +11,15 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/launcher"
-	"github.com/psych-systems/psych-go/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // slotLimits holds each tenant's max_processes, and serve.processes.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/spec"
 )
 

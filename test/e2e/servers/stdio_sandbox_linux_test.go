@@ -11,13 +11,13 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/config"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
 	"github.com/psych-systems/psych-go/internal/testutil/stdiotest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/launcher"
-	"github.com/psych-systems/psych-go/mcptest/npm"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // realServer runs the launcher that [realLauncher] returns.

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/stdiotest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/launcher"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestSandbox_ServerGetsSIGTERM(t *testing.T) {

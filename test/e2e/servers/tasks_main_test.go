@@ -13,12 +13,12 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/elicitation"
+	"github.com/psych-systems/psych-go/internal/core/elicitation"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/npm"
+	"github.com/psych-systems/psych-go/internal/testutil/typescript"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/mcptest/npm"
-	"github.com/psych-systems/psych-go/mcptest/typescript"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // sdkServer starts a server behind a load balancer that finds a session only by its cookie.

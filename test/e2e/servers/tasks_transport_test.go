@@ -6,16 +6,16 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/typescript"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/launcher"
-	"github.com/psych-systems/psych-go/mcptest/typescript"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/model/scripted"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // checkLongCalls tests progress, a task and both kinds of elicitation on one transport.

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // outcomesOfCalls runs an agent that calls the server's tool "t" in each of the given number of turns.

@@ -14,11 +14,11 @@ import (
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func pageServer(t testing.TB) *mcptest.Server {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 )
 
 func TestAdministration_TwoProcessesOnSQLite(t *testing.T) {

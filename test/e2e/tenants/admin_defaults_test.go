@@ -7,9 +7,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 func TestLists_RejectAFilterOnAnotherTenant(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // newFullTokenStore returns a store in which the tenant "acme" has room for one more token and one more deletion.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/config"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/tenant/config"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // roles authenticates a token as a user of acme who has the role of that name.

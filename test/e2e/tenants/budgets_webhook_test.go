@@ -21,10 +21,10 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // keys resolves a distinct signing secret for each scope and name.

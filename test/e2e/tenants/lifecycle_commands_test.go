@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 const journalFile, tokenFile = "sqlite:psych.db", "sqlite:tokens.db"

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // mountDisk mounts a small tmpfs at "disk" in a new mount namespace. It returns the prefix of a

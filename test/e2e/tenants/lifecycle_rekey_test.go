@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/mcptest"
-	"github.com/psych-systems/psych-go/pgdatabase/postgrestest"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // useKeys replaces the token keys in the configuration.

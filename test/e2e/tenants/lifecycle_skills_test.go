@@ -9,9 +9,9 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // withSkill returns a Spec whose skill has 10 KB of one letter.

@@ -8,11 +8,11 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/test/internal/harness"
 )
 
 // modelEntryBytes is the size of the entry that cachingModel caches for each Scope.

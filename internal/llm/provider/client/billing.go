@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // billedDecoder copies the usage and the size of one attempt's response to a [provider.Bill] as they arrive.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 func oneHour(o *openai.Options) { o.CacheTTL = time.Hour }

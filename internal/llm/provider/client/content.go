@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // Item is an element of a message's content. Call is set if the type is [model.PartToolCall].

@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // Some endpoints still enforce OpenAI's former limit on a tool's description. They get a truncated description, and the

@@ -12,11 +12,11 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 var longDescription = strings.Repeat("Runs code. ", 100) + "The end."

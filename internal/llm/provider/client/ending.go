@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // StreamError returns the fault for a JSON error that the endpoint has sent inside a response with status 200, such as

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // The rules of each API are private to its package, so this test reads their source.

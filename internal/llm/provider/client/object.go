@@ -7,8 +7,8 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // Object is a JSON object that keeps its members in order and writes [json.RawMessage]

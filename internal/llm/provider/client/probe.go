@@ -6,9 +6,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 // probeTokens is the lowest output limit that the Responses API accepts.

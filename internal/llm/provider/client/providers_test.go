@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 func TestGenerate_EveryProviderAcceptsHistoryFromAnother(t *testing.T) {

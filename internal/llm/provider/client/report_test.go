@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 // inMemory is a transport that responds with a handler, and opens no connection.

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/llm/anthropic"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/anthropic"
-	"github.com/psych-systems/psych-go/model/endpoint"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 // outage records request bodies and responds with 503. It collects garbage first, so that a retry finds a released

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/model/endpoint"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 )
 
 func FuzzWriteString(f *testing.F) {

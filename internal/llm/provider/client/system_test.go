@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 var bothParts = provider.SystemParts{Stable: "stable", Caller: "caller"}

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/endpoint"
 )
 
 func TestToolCache_EncodesOncePerScopeAndDefinition(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 func TestGenerate_RequestsFineGrainedToolStreaming(t *testing.T) {

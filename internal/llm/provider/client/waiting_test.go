@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/model/openai"
 )
 
 // pausesAfter sends events, is silent for pause, and then lets the server send its usual reply.

@@ -1,8 +1,0 @@
-package agui
-
-import "github.com/psych-systems/psych-go/internal/api/chat"
-
-// ReportOutage implements [chat.OutageReporter]. A custom event is not added to the client's messages.
-func (e *encoder) ReportOutage(outage chat.Outage) {
-	e.events.Add(chat.Object{"type": "CUSTOM", "name": "psych.outage", "value": outage})
-}

@@ -1,0 +1,3 @@
+package supervise_test
+
+import _ "github.com/psych-systems/psych-go/internal/testutil/lightweight" // the tests start many actor systems or databases

@@ -1,0 +1,99 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"strings"
+
+	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/mcp/stdio"
+	"github.com/psych-systems/psych-go/launcher"
+)
+
+// readLaunchers validates the launchers and the tenants' permissions to use them, and resolves the launchers'
+// paths.
+func (w written) readLaunchers(file string, found *document.Problems) map[string]launcher.Config {
+	launchers := stdio.Normalize(w.Launchers, filepath.Dir(file))
+	stdio.Validate(launchers, found)
+	w.validateHidden(file, launchers, found)
+	validateLauncherGrants(w.Tenants, launchers, found)
+	return launchers
+}
+
+func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]launcher.Config, found *document.Problems) {
+	for name, tenant := range tenants {
+		path := document.Join("$.tenants", name)
+		validatePatterns(path+".launchers", tenant.Launchers, found)
+		for i, granted := range tenant.Launchers {
+			if _, known := launchers[granted]; !known && !strings.HasSuffix(granted, "*") {
+				found.Add(document.Index(path+".launchers", i), "unknown launcher %.80q; define it under launchers", granted)
+			}
+		}
+		if tenant.MaxProcesses < 0 {
+			found.Add(path+".max_processes", "max_processes must not be negative")
+		}
+	}
+}
+
+// validateHidden rejects launcher mounts that would let a stdio server read a file that holds all tenants'
+// data, such as the secrets file or a SQLite store.
+func (w written) validateHidden(file string, launchers map[string]launcher.Config, found *document.Problems) {
+	private := []string{w.Secrets.File, w.TokenStore.Path}
+	if w.Store == nil {
+		private = append(private, inventory.DefaultStore)
+	} else {
+		private = append(private, w.Store.Path)
+	}
+	if w.Cluster != nil {
+		private = append(private, w.Cluster.TLS.Key)
+	}
+	if w.HTTP != nil {
+		private = append(private, w.HTTP.Tokens, w.HTTP.TLS.Key)
+	}
+	for _, name := range private {
+		if name == "" {
+			continue
+		}
+		if err := stdio.CheckHidden(resolvePath(file, name), launchers); err != nil {
+			found.Add("$.launchers", "%v", err)
+		}
+	}
+}
+
+// launcherValuePath matches the fields in which an optional launcher may refer to an unset variable.
+var launcherValuePath = lazyregexp.New(`^\$\.launchers\b.+(\.command\[\d+\]|\.dir|\.env[.\[].+)$`)
+
+// unsetVariables holds the references to unset variables in launchers. Whether they are errors is known only once the
+// launchers have been decoded.
+type unsetVariables document.Problems
+
+// expand is like [expandEnvironment], but records a launcher's unset variable instead of failing.
+func (u *unsetVariables) expand(path, value string) (string, error) {
+	expanded, err := expandEnvironment(path, value)
+	if errors.Is(err, envref.ErrUnset) && launcherValuePath.MatchString(path) {
+		(*document.Problems)(u).Add(path, "%s: %v", strings.TrimPrefix(path, "$."), err)
+		return "unset", nil
+	}
+	return expanded, err
+}
+
+// disable marks the optional launchers that have an unset variable as unavailable, and reports the others.
+func (u *unsetVariables) disable(launchers map[string]launcher.Config, found *document.Problems) {
+	for _, problem := range *u {
+		optional := false
+		for name, config := range launchers {
+			if config.Optional && strings.HasPrefix(problem.Path, document.Join("$.launchers", name)+".") {
+				config.Unavailable = cmp.Or(config.Unavailable, problem.Sentence)
+				launchers[name] = config
+				optional = true
+			}
+		}
+		if !optional {
+			*found = append(*found, problem)
+		}
+	}
+}
