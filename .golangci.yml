@@ -81,19 +81,19 @@ linters:
     generated: strict
     rules:
       # Tests write files, start servers and talk to them without ceremony.
-      - path: _test\.go$|^mcptest/|^test/|^bench/|/postgrestest/|/etcdtest/|/membershiptest/
+      - path: _test\.go$|^mcptest/|^test/|^cmd/test/|^bench/|^internal/testutil/(browser|everything|harness|inspector|npm|oidcprovider|typescript)/|/postgrestest/|/etcdtest/|/membershiptest/
         linters: [bodyclose, errcheck, errorlint, forbidigo, gosec, noctx, unparam, usestdlibvars]
       # The tests name the files and environments that this helper reads and creates.
       - path: ^internal/testutil/venv/
         text: "G703"
         linters: [gosec]
       # The operator chooses a database's path, also through the environment.
-      - path: ^sqlitefile/
+      - path: ^internal/storage/sqlitefile/
         text: "G703"
         linters: [gosec]
       # A response goes from function to function there, which the linter cannot
       # follow; the tests count what stays open.
-      - path: ^mcpwire/
+      - path: ^internal/mcp/mcpwire/
         linters: [bodyclose]
 
 formatters:

@@ -9,11 +9,10 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/mcp/connhealth"
-	"github.com/psych-systems/psych-go/internal/mcp/oauth"
-	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -230,17 +229,17 @@ func newRequestID() string { return admission.NewRunID() }
 var errNoPool = failure.New(failure.KindSpecInvalid, "the runtime has no connections: Options.MCP is not set", nil)
 
 // AuthorizationRedirect prompts a user to authorize a server; see [MCP.Redirect].
-type AuthorizationRedirect = oauthgrant.AuthorizationRedirect
+type AuthorizationRedirect = grant.AuthorizationRedirect
 
 // Authorization describes the access that a user is prompted to grant.
-type Authorization = oauthgrant.Authorization
+type Authorization = grant.Authorization
 
 // Redirection is one flow of an [AuthorizationRedirect].
-type Redirection = oauthgrant.Redirection
+type Redirection = grant.Redirection
 
 // AuthorizationOverride holds workarounds for a server whose authorization does not follow
 // the specification.
-type AuthorizationOverride = oauth.Override
+type AuthorizationOverride = grant.Override
 
 // Grant is the status of an OAuth grant. It holds no secret.
 type Grant struct {
@@ -273,7 +272,7 @@ func grantOf(status *messages.GrantStatus) *Grant {
 }
 
 // StoredGrant describes an OAuth grant in the token store. It holds no secret.
-type StoredGrant = oauthgrant.Stored
+type StoredGrant = grant.Stored
 
 // Grants lists the OAuth grants in the token store, one per scope and server, whether or
 // not a connection is open. An empty principal matches every principal. An empty tenant

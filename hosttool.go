@@ -17,9 +17,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/base/typeschema"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/hostcall"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/model"
@@ -163,7 +163,7 @@ func CallIDs(ctx context.Context) (runID, callID string) {
 // context it returns nil. A sub-agent has the metadata of its root.
 func RunMetadata(ctx context.Context) map[string]string {
 	info, _ := toolcall.InfoFrom(ctx)
-	return maps.Clone(bodylabel.Without(info.Metadata))
+	return maps.Clone(runmeta.WithoutBody(info.Metadata))
 }
 
 // toolError converts a host tool's error to the failure that the model receives.

@@ -19,7 +19,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
 	"github.com/psych-systems/psych-go/internal/llm/openai"
-	"github.com/psych-systems/psych-go/internal/llm/route"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -146,7 +145,7 @@ func httpModel[P model.Port](e Endpoint, messages bool, newPort func(endpoint.Op
 			Queue:            e.Queue,
 			UserKey:          e.UserKey,
 		}
-		unversioned := route.Trim(&options.BaseURL, messages)
+		unversioned := modelrouter.TrimRoute(&options.BaseURL, messages)
 		if e.Auth != nil {
 			if err := cloud.Attach(e.Auth, &options, messages, out); err != nil {
 				return nil, err
@@ -155,7 +154,7 @@ func httpModel[P model.Port](e Endpoint, messages bool, newPort func(endpoint.Op
 			cloud.AttachKey(&options)
 		}
 		if unversioned {
-			options.Client = route.WithoutVersion(options.Client)
+			options.Client = modelrouter.WithoutVersion(options.Client)
 		}
 		return newPort(options)
 	}

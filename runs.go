@@ -13,9 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
@@ -52,7 +52,7 @@ func (r Runs) List(ctx context.Context, query journal.Query) ([]journal.Summary,
 func (r Runs) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
 	found, err := filtered(ctx, r, filter, func() ([]journal.RunInfo, error) { return r.features.Searcher.Search(ctx, filter) })
 	for i := range found {
-		found[i].Metadata = bodylabel.Without(found[i].Metadata)
+		found[i].Metadata = runmeta.WithoutBody(found[i].Metadata)
 	}
 	return found, err
 }

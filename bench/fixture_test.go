@@ -15,9 +15,9 @@ import (
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/actors/pool"
 	"github.com/psych-systems/psych-go/egress"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
-	"github.com/psych-systems/psych-go/limiter"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -35,7 +35,7 @@ type fixture struct {
 	lists  mcpwire.ToolLists
 	// dials and listings limit concurrent dials and tool list fetches. A nil limiter means no limit.
 	dials, listings connection.Limiter
-	crowd           limiter.Crowd
+	crowd           fair.Crowd
 }
 
 func newFixture(t testing.TB, p peer) *fixture {
@@ -47,8 +47,8 @@ func newFixture(t testing.TB, p peer) *fixture {
 	}
 	h := &fixture{
 		system: supervise.NewSystem(logger), egress: out,
-		dials:    limiter.New(limiter.Dials, limiter.DialsPerServer),
-		listings: limiter.New(limiter.Listings, limiter.ListingsPerServer),
+		dials:    fair.NewLimiter(fair.Dials, fair.DialsPerServer),
+		listings: fair.NewLimiter(fair.Listings, fair.ListingsPerServer),
 	}
 	h.pool = h.system.Root.Spawn(pool.Props(pool.Deps{Logger: logger, MaxConnections: 20_000, Connection: func(key messages.PoolKey) *actor.Props {
 		return connection.Props(key, connection.Deps{

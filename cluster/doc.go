@@ -9,7 +9,7 @@
 //
 // Two nodes may briefly own the same item, because they learn of membership changes at different times. Safety
 // therefore never depends on ownership: the journal rejects writes from a Run's previous owner, the token
-// store does the same for OAuth grants, and a call is sent to one node only (package actors/router).
+// store does the same for OAuth grants, and a call is sent to one node only (package internal/cluster/router).
 //
 // # States
 //

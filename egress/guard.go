@@ -13,7 +13,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 )
@@ -58,12 +57,6 @@ func (g *guard) RoundTrip(request *http.Request) (*http.Response, error) {
 	response.Request = request
 	response.Body = g.limitBody(response)
 	return response, nil
-}
-
-// Post implements the deprecated [http1.Poster] with RoundTrip.
-func (g *guard) Post(ctx context.Context, p *http1.Post) ([]byte, *http.Response, error) { //nolint:staticcheck // released API
-	response, err := g.RoundTrip(p.Request().WithContext(ctx))
-	return nil, response, err
 }
 
 // explainError converts the error of a request to a failure with a readable message. It returns EgressDenied if the

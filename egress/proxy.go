@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/sockerr"
-	"github.com/psych-systems/psych-go/internal/net/proxyenv"
+	"github.com/psych-systems/psych-go/internal/net/httppool"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -133,7 +133,7 @@ func (e *Egress) adviseProxy(ctx context.Context, err error, destination origin)
 		return
 	}
 	e.proxyAdvice.Do(func() {
-		if advice := proxyenv.Advice(); advice != "" {
+		if advice := httppool.ProxyAdvice(); advice != "" {
 			e.options.Logger.Warn("a connection failed. "+advice, zap.Stringer("to", destination), zap.String("reason", sockerr.Reason(err)))
 		}
 	})

@@ -9,7 +9,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/net/dialhook"
 	"github.com/psych-systems/psych-go/internal/net/httppool"
 )
 
@@ -48,7 +47,7 @@ type route struct {
 // the connections present its TLS client certificate.
 func (e *Egress) newRoute(policy checker, id *Identity) *route {
 	dialer := &net.Dialer{Timeout: dialTimeout, Resolver: e.options.Resolver, Control: guardSocket(policy)}
-	dialhook.Adjust(dialer)
+	httppool.AdjustDialer(dialer)
 	dial := dialer.DialContext
 	if custom := e.options.Dial; custom != nil {
 		dial = func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
-	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -31,7 +30,7 @@ func (v *clientRequest) publicName(ctx context.Context, name string, arguments [
 			return name
 		}
 	}
-	var matches []offer.Explained
+	var matches []narrow.Explained
 	for _, tool := range found.Explain() { // an excluded tool counts, so that its page cannot reach another server's tool
 		if tool.Name == name {
 			return name

@@ -142,7 +142,7 @@ func TestDocs_NameTheTestedInspectorVersion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lock, err := os.ReadFile("../mcptest/inspector/package-lock.json")
+	lock, err := os.ReadFile("../internal/testutil/inspector/package-lock.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/api/idempotency"
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/sqlite"
@@ -49,7 +49,7 @@ func (s *interruptedStore) WriteResources(ctx context.Context, record journal.Au
 			s.t.Error(err)
 		}
 	}, changes)
-	return failure.New(s.kind, "the database is unavailable", outage.ErrDatabase)
+	return failure.New(s.kind, "the database is unavailable", connshare.ErrDatabase)
 }
 
 // newInterruptedStore returns a store, and a function that sends a request to its runtime three times with one key. That
@@ -98,7 +98,9 @@ func TestIdempotency_OutageFreesTheKeyOnlyIfNothingWasCommitted(t *testing.T) {
 			how        interruption
 		}{
 			{"unsent", fresh, func(context.Context, func(...journal.Resource), []journal.Resource) {}},
-			{"rolled-back", fresh, func(ctx context.Context, _ func(...journal.Resource), _ []journal.Resource) { outage.Accept(ctx) }},
+			{"rolled-back", fresh, func(ctx context.Context, _ func(...journal.Resource), _ []journal.Resource) {
+				connshare.AcceptWrite(ctx)
+			}},
 			{"rolled-back-and-overtaken", fresh, func(_ context.Context, write func(...journal.Resource), changes []journal.Resource) {
 				other := changes[0]
 				other.Name, other.Data = "other", nil
@@ -106,7 +108,7 @@ func TestIdempotency_OutageFreesTheKeyOnlyIfNothingWasCommitted(t *testing.T) {
 			}},
 			{"committed", executed, commitAll},
 			{"committed-late", executed, func(ctx context.Context, write func(...journal.Resource), changes []journal.Resource) {
-				outage.Accept(ctx)
+				connshare.AcceptWrite(ctx)
 				store.inFlight.Store(new(func() { write(changes...) }))
 			}},
 			{"committed-and-revoked", unknown, func(_ context.Context, write func(...journal.Resource), changes []journal.Resource) {
@@ -164,13 +166,13 @@ func TestIdempotency_TransientErrorAfterACommitKeepsTheKey(t *testing.T) {
 			}
 			execute := func(ctx context.Context) (idempotency.Receipt, error) {
 				if commits {
-					outage.Accept(ctx)
+					connshare.AcceptWrite(ctx)
 				}
 				return idempotency.Receipt{}, failure.New(kind, "the request was interrupted", nil)
 			}
 			digest := func() []byte { return []byte("the request") }
-			_, first := key.Do(outage.WithRequest(t.Context()), digest, execute)
-			_, repeat := key.Do(outage.WithRequest(t.Context()), digest, execute)
+			_, first := key.Do(connshare.WithRequest(t.Context()), digest, execute)
+			_, repeat := key.Do(connshare.WithRequest(t.Context()), digest, execute)
 			if failure.KindOf(first) != kind || failure.KindOf(repeat) != want {
 				t.Errorf("%s, commit %t: the request fails with %q, and its repeat with %q, want %s", kind, commits, first, repeat, want)
 			}

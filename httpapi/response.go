@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -82,7 +82,7 @@ func (a *API) writeError(w http.ResponseWriter, r *http.Request, err error) {
 // It logs only failed authentications, internal errors, and busy errors that have an underlying cause, such as a full
 // disk. It skips the last two if the request has been cancelled.
 func (a *API) prepareError(w http.ResponseWriter, r *http.Request, err error) (status int, shown journal.Error) {
-	if errors.Is(err, outage.ErrDatabase) || errors.Is(err, tokenstore.ErrAway) {
+	if errors.Is(err, connshare.ErrDatabase) || errors.Is(err, tokenstore.ErrAway) {
 		w.Header().Set("Retry-After", "2")
 		if failure.KindOf(err) != failure.KindBusy { // the message may name the database
 			err = failure.New(failure.KindBusy, "the database is unavailable; try again later", err)

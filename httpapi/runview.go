@@ -13,8 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/warning"
@@ -241,7 +241,7 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 		lastMessage:    seen.lastMessage,
 		started:        started,
 	}
-	result.Metadata = bodylabel.Without(started.Metadata)
+	result.Metadata = runmeta.WithoutBody(started.Metadata)
 	result.Draft = started.Draft
 	result.HasUnknownWrite = len(state.UnknownCalls) > 0
 	result.ByOther = len(result.Waits) > 0 && agentrun.EngineOf(a.Runtime).Gate(started.Scope.Tenant).ByOther()

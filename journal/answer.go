@@ -4,7 +4,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/warning"
@@ -17,12 +16,12 @@ func answeredOutcome(call Call) (finished ToolCallFinished, ok bool) {
 	if call.Started == nil || call.Decision == nil || call.Decision.Reason != ReasonInput {
 		return finished, false
 	}
-	kind, isInputTool := inputtool.KindOf(call.Started.Server, call.Started.Name, call.Started.Child)
+	kind, isInputTool := toolkind.InputKindOf(call.Started.Server, call.Started.Name, call.Started.Child)
 	if !isInputTool {
 		return finished, false
 	}
 	decision := *call.Decision
-	content := inputtool.Forms[kind].Content(decision.Answer)
+	content := toolkind.Forms[kind].Content(decision.Answer)
 	switch {
 	case decision.Rule != "":
 		finished = deniedOutcome(decision)

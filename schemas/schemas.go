@@ -2,7 +2,7 @@ package schemas
 
 import _ "embed" // for go:embed
 
-//go:generate env UPDATE_SCHEMAS=1 go test -count=1 -run TestSchema_IsCurrent ../spec ../config ../internal/turn/evalcase
+//go:generate env UPDATE_SCHEMAS=1 go test -count=1 -run TestSchema_IsCurrent ../spec ../internal/tenant/config ../internal/turn/evalcase
 
 // Spec is the JSON Schema of a Spec.
 //

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
@@ -250,9 +251,9 @@ func (m *metrics) obtained(refreshed bool) {
 // supervised counts a supervisor's decision about a failed actor.
 func (m *metrics) supervised(event psych.Supervision) {
 	switch event.Decision {
-	case supervise.Restart, supervise.RestartTop:
+	case supervision.Restart, supervision.RestartTop:
 		m.restarts.WithLabelValues(known(actors, event.Actor), "restart").Inc()
-	case supervise.GiveUp:
+	case supervision.GiveUp:
 		m.restarts.WithLabelValues(known(actors, event.Actor), "give up").Inc()
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/tracecontext"
-	"github.com/psych-systems/psych-go/internal/core/userhash"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -315,7 +315,7 @@ func (t *traces) identify(scope messages.Scope, spans ...*trace.Span) {
 	if t.UserKey == nil {
 		return
 	}
-	user := userhash.Of(*t.UserKey, scope)
+	user := provider.UserHash(*t.UserKey, scope)
 	for _, span := range spans {
 		annotate(span, semconv.UserID(user), attribute.String("psych.tenant", scope.Tenant), attribute.String("langfuse.trace.metadata.tenant", scope.Tenant))
 	}

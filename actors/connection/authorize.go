@@ -10,7 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
-	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -54,7 +54,7 @@ func (c *connection) onTokenObtained(ctx actor.Context, result tokenObtained) {
 
 // onLoginStatus handles news of a login for which no request waits. Closing the connection would cancel that login, so it
 // counts as a request until it ends.
-func (c *connection) onLoginStatus(ctx actor.Context, status webconsent.Status) {
+func (c *connection) onLoginStatus(ctx actor.Context, status oauthgrant.Status) {
 	c.setLoginOpen(status.Open)
 	if !status.Consented {
 		return

@@ -6,6 +6,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -34,7 +35,7 @@ type Deps struct {
 	// simulate a lost message. A message that it drops is neither routed nor responded to.
 	Delivery []actor.ReceiverMiddleware
 	// Observe receives the actor's supervision decisions; see [supervise.Watch].
-	Observe func(supervise.Event)
+	Observe func(supervision.Event)
 }
 
 func (d Deps) watch() supervise.Watch {

@@ -3,12 +3,11 @@ package run
 import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
-	"github.com/psych-systems/psych-go/internal/turn/toolcache"
 	"github.com/psych-systems/psych-go/spec"
 )
 
-func (r *run) toolCache() toolcache.Cache {
-	return toolcache.Cache{Budget: r.deps.Memory, Scope: memory.Scope(r.drive.Scope), Version: r.drive.Version.Hash()}
+func (r *run) toolCache() offer.Cache {
+	return offer.Cache{Budget: r.deps.Memory, Scope: memory.Scope(r.drive.Scope), Version: r.drive.Version.Hash()}
 }
 
 // aliases joins the names of servers for use in a cache key. The key needs them because a Run for a [Client]
@@ -57,12 +56,12 @@ func (r *run) storeOffer() {
 func (t *turnRunner) startFrom(cached *offer.Offer) { t.offer = cached }
 
 // takeNewOffer returns a newly resolved tool set that other Runs can reuse. It returns each one only once.
-func (t *turnRunner) takeNewOffer() (resolved toolcache.Resolved, ok bool) {
+func (t *turnRunner) takeNewOffer() (resolved offer.Resolved, ok bool) {
 	// Client tools belong to this Run alone, so a tool set that includes them is not cached.
 	if t.newOffer == nil || len(t.rules.clientTools) > 0 {
 		return resolved, false
 	}
-	resolved = toolcache.Resolved{Offer: t.newOffer, HostTools: len(t.rules.hosts), ForModel: t.client == nil}
+	resolved = offer.Resolved{Offer: t.newOffer, HostTools: len(t.rules.hosts), ForModel: t.client == nil}
 	for _, server := range t.listings.results {
 		resolved.Lists = append(resolved.Lists, server.snapshot)
 	}

@@ -6,13 +6,12 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 )
 
 func init() {
-	register(toolkind.AskUser, inputTool{Form: inputtool.Forms[toolkind.AskUser], describe: questionForm}.executor())
+	register(toolkind.AskUser, inputTool{Form: toolkind.Forms[toolkind.AskUser], describe: questionForm}.executor())
 }
 
 func questionForm(route offer.Route) (string, object) {

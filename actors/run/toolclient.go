@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
@@ -14,7 +13,7 @@ import (
 )
 
 func init() {
-	e := inputTool{Form: inputtool.Forms[toolkind.Client], describe: clientToolForm}.executor()
+	e := inputTool{Form: toolkind.Forms[toolkind.Client], describe: clientToolForm}.executor()
 	e.resume = resumeClientCall
 	register(toolkind.Client, e)
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/elicitation"
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
@@ -18,7 +18,7 @@ type object = map[string]any
 // of it as if an MCP server had requested input with one form (elicitation). Every API that can answer a server's
 // request can therefore answer such a tool too.
 type inputTool struct {
-	inputtool.Form
+	toolkind.Form
 	// describe returns the message to show for a call, and the JSON Schema of each of the form's fields by name. The
 	// gate has already validated the call's arguments.
 	describe func(route offer.Route) (message string, fields object)
@@ -70,7 +70,7 @@ func answeredOutcome(call journal.Call) (finished journal.ToolCallFinished, ok b
 	if call.Started == nil || call.Decision == nil || call.Decision.Reason != journal.ReasonInput {
 		return finished, false
 	}
-	if _, isInputTool := inputtool.KindOf(call.Started.Server, call.Started.Name, call.Started.Child); !isInputTool {
+	if _, isInputTool := toolkind.InputKindOf(call.Started.Server, call.Started.Name, call.Started.Child); !isInputTool {
 		return finished, false
 	}
 	entries := journal.Settle(&journal.State{Calls: []journal.Call{call}}, journal.RunFinished{})

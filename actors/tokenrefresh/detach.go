@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -18,8 +18,8 @@ type detachedFlows struct {
 	consented bool
 }
 
-func (d *detachedFlows) status() webconsent.Status {
-	return webconsent.Status{Open: len(d.numbers) > 0, Consented: d.consented}
+func (d *detachedFlows) status() oauthgrant.Status {
+	return oauthgrant.Status{Open: len(d.numbers) > 0, Consented: d.consented}
 }
 
 // onDetached handles a consent flow whose user has got the login page from a web application, and may never return. It

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 )
 
 // A step-up is a request for more scopes, made because the server rejected an operation with insufficient_scope (RFC 6750
@@ -57,7 +57,7 @@ func (m *machine) stepUp(waiter waiter, now time.Time) []effect {
 // start, so that a timeout does not delay the recovery further.
 func (m *machine) rememberStepUp(finished *flight, err error, now time.Time) {
 	switch {
-	case finished.step == "", errors.Is(err, webconsent.ErrNotStarted):
+	case finished.step == "", errors.Is(err, oauthgrant.ErrNotStarted):
 	case isTransient(err):
 		m.stepUps[finished.step] = finished.stepStarted
 	default:

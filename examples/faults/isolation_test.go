@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/faults"
-	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 )
@@ -35,7 +35,7 @@ func TestCrashOfOneTenantLeavesTheOtherAlone(t *testing.T) {
 	if missed := options.Faults.Missed(); len(missed) > 0 {
 		t.Fatalf("%v is not among %v", missed, options.Faults.Happened())
 	}
-	for _, want := range []supervise.Decision{supervise.Restart, supervise.Restarted} {
+	for _, want := range []supervision.Decision{supervision.Restart, supervision.Restarted} {
 		if event := <-decisions; event.Decision != want || event.Actor != "tokenrefresh" || event.Scope.Tenant != "acme" {
 			t.Errorf("got %v for %v, want %v for acme", event, event.Scope, want)
 		}

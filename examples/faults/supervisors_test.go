@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/faults"
-	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/model"
@@ -28,7 +28,7 @@ func TestCrashesKeepOutcomesAndTokens(t *testing.T) {
 		panic-before tokenrefresh NeedToken #1
 		panic-before connection CallTool #1`))
 	options.OnSupervision = func(event psych.Supervision) { // must not block
-		if event.Decision == supervise.Restarted {
+		if event.Decision == supervision.Restarted {
 			restarted <- event.Actor
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/grant/browser"
-	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
@@ -24,7 +24,7 @@ const (
 
 var (
 	ann   = messages.Scope{Tenant: "acme", Principal: "ann"}
-	about = oauthgrant.Authorization{Scope: ann, Server: "crm", URL: server}
+	about = grant.Authorization{Scope: ann, Server: "crm", URL: server}
 )
 
 // newRedirects returns the Redirects of two processes that share a store. The process of near serves the
@@ -70,7 +70,7 @@ func TestFlow_WorksAcrossProcesses(t *testing.T) {
 func TestBegin_RequiresOpenFlow(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		redirect, _ := newRedirects(memory.New())
-		refused := func(name string, about oauthgrant.Authorization, says string) {
+		refused := func(name string, about grant.Authorization, says string) {
 			t.Helper()
 			if _, err := redirect.Begin(t.Context(), about); failure.KindOf(err) != failure.KindAuthorizationRequired || !strings.Contains(err.Error(), says) {
 				t.Errorf("%s: %v", name, err)
@@ -83,9 +83,9 @@ func TestBegin_RequiresOpenFlow(t *testing.T) {
 		}
 		refused("no open flow", about, "acme/ann")
 		open()
-		refused("a colleague", oauthgrant.Authorization{Scope: messages.Scope{Tenant: "acme", Principal: "bob"}, URL: server}, "acme/bob")
-		refused("another server", oauthgrant.Authorization{Scope: ann, URL: server + "/other"}, "acme/ann")
-		refused("another address", oauthgrant.Authorization{Scope: ann, URL: server, RedirectURIs: []string{"http://127.0.0.1/callback"}}, "redirect_uris")
+		refused("a colleague", grant.Authorization{Scope: messages.Scope{Tenant: "acme", Principal: "bob"}, URL: server}, "acme/bob")
+		refused("another server", grant.Authorization{Scope: ann, URL: server + "/other"}, "acme/ann")
+		refused("another address", grant.Authorization{Scope: ann, URL: server, RedirectURIs: []string{"http://127.0.0.1/callback"}}, "redirect_uris")
 		flow, err := redirect.Begin(t.Context(), about)
 		if err != nil {
 			t.Fatal(err)

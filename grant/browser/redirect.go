@@ -10,17 +10,17 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
-	"github.com/psych-systems/psych-go/internal/mcp/webconsent"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
 // storeTimeout limits the write of a flow's result, which may happen after its deadline.
 const storeTimeout = 5 * time.Second
 
-// Redirect is a [oauthgrant.AuthorizationRedirect] for web applications.
+// Redirect is a [grant.AuthorizationRedirect] for web applications.
 type Redirect struct {
 	// Store is the token store that all processes share.
 	Store tokenstore.Store
@@ -28,17 +28,17 @@ type Redirect struct {
 	Back string
 }
 
-var _ oauthgrant.AuthorizationRedirect = (*Redirect)(nil)
+var _ grant.AuthorizationRedirect = (*Redirect)(nil)
 
-// Begin implements [oauthgrant.AuthorizationRedirect]. It returns failure.AuthorizationRequired
+// Begin implements [grant.AuthorizationRedirect]. It returns failure.AuthorizationRequired
 // if the user has no open flow or the Spec's redirect URIs exclude the flow's callback URL.
-func (r *Redirect) Begin(ctx context.Context, about oauthgrant.Authorization) (oauthgrant.Redirection, error) {
+func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.Redirection, error) {
 	f := &flow{redirect: r, key: keyOf(about.Scope, about.URL)}
 	err := r.update(ctx, f.key, "", func(found *record) error {
 		f.redirectURI = cmp.Or(found.RedirectURI, r.Back)
 		if len(about.RedirectURIs) > 0 && !slices.Contains(about.RedirectURIs, f.redirectURI) {
 			what := fmt.Sprintf("server %q requires user authorization", about.Server)
-			return modeltext.Failure(failure.KindAuthorizationRequired, what, ", but its redirect_uris do not include "+f.redirectURI, webconsent.ErrNotStarted)
+			return modeltext.Failure(failure.KindAuthorizationRequired, what, ", but its redirect_uris do not include "+f.redirectURI, oauthgrant.ErrNotStarted)
 		}
 		if found.Proof == "" || found.Taken {
 			return errFlowGone
@@ -49,7 +49,7 @@ func (r *Redirect) Begin(ctx context.Context, about oauthgrant.Authorization) (o
 	})
 	if errors.Is(err, errFlowGone) {
 		return nil, failure.New(failure.KindAuthorizationRequired,
-			fmt.Sprintf("server %q requires user authorization: %s can authorize it in the console", about.Server, about.Scope), webconsent.ErrNotStarted)
+			fmt.Sprintf("server %q requires user authorization: %s can authorize it in the console", about.Server, about.Scope), oauthgrant.ErrNotStarted)
 	}
 	return f, err
 }
@@ -62,10 +62,10 @@ type flow struct {
 	redirectURI string
 }
 
-// RedirectURI implements [oauthgrant.Redirection].
+// RedirectURI implements [grant.Redirection].
 func (f *flow) RedirectURI() string { return f.redirectURI }
 
-// Visit implements [oauthgrant.Redirection].
+// Visit implements [grant.Redirection].
 func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
 	return f.redirect.update(ctx, f.key, f.proof, func(found *record) error {
 		found.Page = authorizationURL
@@ -73,11 +73,11 @@ func (f *flow) Visit(ctx context.Context, authorizationURL string) error {
 	})
 }
 
-// Callback implements [oauthgrant.Redirection].
+// Callback implements [grant.Redirection].
 func (f *flow) Callback(ctx context.Context) (url.Values, error) {
 	found, err := f.await(ctx, func(stored record) bool { return stored.Back != nil || stored.Detached })
 	if err == nil && found.Back == nil {
-		webconsent.Detach(ctx)
+		oauthgrant.Detach(ctx)
 		found, err = f.await(ctx, func(stored record) bool { return stored.Back != nil })
 	}
 	if errors.Is(err, errFlowGone) {
@@ -99,7 +99,7 @@ func (f *flow) await(ctx context.Context, wanted func(record) bool) (record, err
 	}
 }
 
-// Finish implements [oauthgrant.Redirection].
+// Finish implements [grant.Redirection].
 func (f *flow) Finish(outcome error) {
 	ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
 	defer cancel()

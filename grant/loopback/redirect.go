@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
-	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 )
 
 const (
@@ -26,21 +26,21 @@ const (
 	closeTimeout = time.Second
 )
 
-// Redirect is a [oauthgrant.AuthorizationRedirect] for a terminal.
+// Redirect is a [grant.AuthorizationRedirect] for a terminal.
 type Redirect struct {
 	// Show displays the confidential authorization URL. It must not block.
-	Show func(about oauthgrant.Authorization, authorizationURL string) error
+	Show func(about grant.Authorization, authorizationURL string) error
 	// Told receives each flow's result, which is nil on success. It is optional.
-	Told func(about oauthgrant.Authorization, outcome error)
+	Told func(about grant.Authorization, outcome error)
 	// Patience is an additional timeout for a flow. 0 means none.
 	Patience time.Duration
 }
 
-var _ oauthgrant.AuthorizationRedirect = (*Redirect)(nil)
+var _ grant.AuthorizationRedirect = (*Redirect)(nil)
 
-// Begin implements [oauthgrant.AuthorizationRedirect]. It returns failure.AuthorizationRequired
+// Begin implements [grant.AuthorizationRedirect]. It returns failure.AuthorizationRequired
 // if the Spec has no loopback redirect URI or listening fails.
-func (r *Redirect) Begin(ctx context.Context, about oauthgrant.Authorization) (oauthgrant.Redirection, error) {
+func (r *Redirect) Begin(ctx context.Context, about grant.Authorization) (grant.Redirection, error) {
 	address, err := addressOf(about)
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (r *Redirect) Begin(ctx context.Context, about oauthgrant.Authorization) (o
 // addressOf returns the URL that a flow listens on: the first of the Spec's redirect URIs that uses plain http
 // and a loopback address, or else the first with the name localhost, which RFC 8252 section 8.3 discourages but some
 // providers require. If the Spec has no redirect URIs, it returns a default URL without a port.
-func addressOf(about oauthgrant.Authorization) (*url.URL, error) {
+func addressOf(about grant.Authorization) (*url.URL, error) {
 	if len(about.RedirectURIs) == 0 {
 		return &url.URL{Scheme: "http", Host: "127.0.0.1", Path: callbackPath}, nil
 	}
@@ -141,7 +141,7 @@ func portOf(listener net.Listener) string { return strconv.Itoa(listener.Addr().
 
 type flow struct {
 	redirect *Redirect
-	about    oauthgrant.Authorization
+	about    grant.Authorization
 	uri      string
 	deadline time.Time
 	// callbacks holds the queries that Callback has not returned yet.
@@ -150,15 +150,15 @@ type flow struct {
 	serving   sync.WaitGroup
 }
 
-// RedirectURI implements [oauthgrant.Redirection].
+// RedirectURI implements [grant.Redirection].
 func (f *flow) RedirectURI() string { return f.uri }
 
-// Visit implements [oauthgrant.Redirection].
+// Visit implements [grant.Redirection].
 func (f *flow) Visit(_ context.Context, authorizationURL string) error {
 	return f.redirect.Show(f.about, authorizationURL)
 }
 
-// Callback implements [oauthgrant.Redirection].
+// Callback implements [grant.Redirection].
 func (f *flow) Callback(ctx context.Context) (url.Values, error) {
 	if !f.deadline.IsZero() {
 		var cancel context.CancelFunc
@@ -173,7 +173,7 @@ func (f *flow) Callback(ctx context.Context) (url.Values, error) {
 	}
 }
 
-// Finish implements [oauthgrant.Redirection].
+// Finish implements [grant.Redirection].
 func (f *flow) Finish(outcome error) {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()

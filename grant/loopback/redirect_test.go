@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/grant/loopback"
-	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -39,14 +39,14 @@ func TestFlow_ReceivesCallbackOnItsOwnPort(t *testing.T) {
 	var shown string
 	var ended []error
 	redirect := &loopback.Redirect{
-		Show: func(_ oauthgrant.Authorization, page string) error { shown = page; return nil },
-		Told: func(_ oauthgrant.Authorization, outcome error) { ended = append(ended, outcome) },
+		Show: func(_ grant.Authorization, page string) error { shown = page; return nil },
+		Told: func(_ grant.Authorization, outcome error) { ended = append(ended, outcome) },
 	}
-	flow, err := redirect.Begin(t.Context(), oauthgrant.Authorization{Server: "crm"})
+	flow, err := redirect.Begin(t.Context(), grant.Authorization{Server: "crm"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	another, err := redirect.Begin(t.Context(), oauthgrant.Authorization{Server: "crm"})
+	another, err := redirect.Begin(t.Context(), grant.Authorization{Server: "crm"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,8 +82,8 @@ func TestFlow_ReceivesCallbackOnItsOwnPort(t *testing.T) {
 }
 
 func TestCallback_TimesOut(t *testing.T) {
-	redirect := &loopback.Redirect{Show: func(oauthgrant.Authorization, string) error { return nil }, Patience: 10 * time.Millisecond}
-	flow, err := redirect.Begin(t.Context(), oauthgrant.Authorization{})
+	redirect := &loopback.Redirect{Show: func(grant.Authorization, string) error { return nil }, Patience: 10 * time.Millisecond}
+	flow, err := redirect.Begin(t.Context(), grant.Authorization{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestCallback_TimesOut(t *testing.T) {
 
 func TestFlow_LimitsPendingCallbacks(t *testing.T) {
 	redirect := &loopback.Redirect{}
-	flow, err := redirect.Begin(t.Context(), oauthgrant.Authorization{})
+	flow, err := redirect.Begin(t.Context(), grant.Authorization{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestBegin_SelectsLoopbackRedirectURI(t *testing.T) {
 		"a port that is taken":     {[]string{"http://" + taken.Addr().String() + "/cb"}, "", "cannot listen"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			flow, err := (&loopback.Redirect{}).Begin(t.Context(), oauthgrant.Authorization{Server: "crm", RedirectURIs: one.addresses})
+			flow, err := (&loopback.Redirect{}).Begin(t.Context(), grant.Authorization{Server: "crm", RedirectURIs: one.addresses})
 			if one.path == "" {
 				if failure.KindOf(err) != failure.KindAuthorizationRequired || !strings.Contains(err.Error(), one.words) {
 					t.Errorf("%v", err)
@@ -165,12 +165,12 @@ func TestBegin_ListensOnBothAddressesOfLocalhost(t *testing.T) {
 	}
 	defer other.Close()
 	_, port, _ := net.SplitHostPort(other.Addr().String())
-	about := oauthgrant.Authorization{RedirectURIs: []string{"http://localhost:" + port}}
+	about := grant.Authorization{RedirectURIs: []string{"http://localhost:" + port}}
 	if _, err := new(loopback.Redirect).Begin(t.Context(), about); err == nil || !strings.Contains(err.Error(), "cannot listen") {
 		t.Fatalf("while another program has the port on ::1: %v", err)
 	}
 
-	flow, err := new(loopback.Redirect).Begin(t.Context(), oauthgrant.Authorization{RedirectURIs: []string{"http://localhost"}})
+	flow, err := new(loopback.Redirect).Begin(t.Context(), grant.Authorization{RedirectURIs: []string{"http://localhost"}})
 	if err != nil {
 		t.Fatal(err)
 	}

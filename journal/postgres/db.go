@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -53,7 +52,7 @@ func (a adapter) WriteBatch(ctx context.Context, queries []sqljournal.Query) err
 			}
 		}
 		s.failed = pool.AcquireFunc(ctx, func(connection *pgxpool.Conn) error {
-			outage.Accept(ctx)
+			connshare.AcceptWrite(ctx)
 			return connection.SendBatch(ctx, batch).Close()
 		})
 		s.returned = connshare.Locked(s.failed)

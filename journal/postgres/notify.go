@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -58,7 +58,7 @@ func (s *Store) listen(ctx context.Context, receive func(payload string)) error 
 		defer cancel()
 		_ = connection.Close(closing)
 	}()
-	ctx, stop := pgprimary.UntilReplaced(ctx, connection)
+	ctx, stop := pgdatabase.UntilReplaced(ctx, connection)
 	defer stop()
 	if err = subscribe(ctx, connection); err == nil {
 		receive("")

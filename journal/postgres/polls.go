@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/poll"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 )
 
@@ -40,7 +40,7 @@ type round struct {
 // Read implements [sqljournal.DB]. If a round fails, each of its polls is repeated alone, so that it gets the usual
 // retries and only its own error.
 func (m *mergedPolls) Read(ctx context.Context, read func(context.Context, sqljournal.Querier) error) error {
-	if poll.Take(ctx) && m.isMerging() && read(ctx, m) == nil {
+	if connshare.TakePoll(ctx) && m.isMerging() && read(ctx, m) == nil {
 		return nil
 	}
 	return m.Shared.Read(ctx, read)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
-	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 )
 
@@ -18,7 +18,7 @@ import (
 func (s *Store) ServerID(ctx context.Context) (id int64, err error) {
 	var standby, readOnly bool
 	err = sqljournal.ForEach(ctx, sqljournal.DBOf(s.features), sqljournal.Into(&id, &standby, &readOnly),
-		`SELECT `+pgprimary.ServerID+`, pg_is_in_recovery(), current_setting('transaction_read_only')::bool`)
+		`SELECT `+pgdatabase.ServerID+`, pg_is_in_recovery(), current_setting('transaction_read_only')::bool`)
 	if err == nil && readOnly { // a switchover may be in progress, which only a new connection shows
 		s.writing.Reconnect(ctx)
 	}
@@ -35,7 +35,7 @@ func (w *writer) loadServer(ctx context.Context, appends []*groupcommit.Append) 
 		return nil
 	}
 	w.clearCaches()
-	return w.database.Pool().QueryRow(ctx, `SELECT `+pgprimary.ServerID).Scan(&w.server)
+	return w.database.Pool().QueryRow(ctx, `SELECT `+pgdatabase.ServerID).Scan(&w.server)
 }
 
 func (w *writer) isForOtherServer(pending *groupcommit.Append) bool {

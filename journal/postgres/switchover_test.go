@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/journal"
@@ -38,7 +38,7 @@ func TestRead_RejectedLoginIsAnOutage(t *testing.T) {
 	store := open(t, "postgres://node:open"+url[strings.LastIndex(url, "@"):])
 	server.Do("postgres", `ALTER ROLE node NOLOGIN`)
 	server.Do("postgres", `SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'node'`)
-	_, err := store.Runs(outage.WithRequest(t.Context()), journal.Query{})
+	_, err := store.Runs(connshare.WithRequest(t.Context()), journal.Query{})
 	if failure.KindOf(err) != failure.KindBusy || !errors.Is(err, pgdatabase.ErrAway) {
 		t.Errorf("a request got %v, want Busy", err)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
-	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -47,7 +46,7 @@ const (
 			FOR KEY SHARE), seq, at, type, body, ` + sqljournal.Tracked + `
 		FROM unnest((SELECT $1::text[]), (SELECT $2::bigint[]), (SELECT $3::bigint[]), (SELECT $4::text[]), (SELECT $5::bytea[]),
 			(SELECT $6::boolean[])) AS added (run_id, seq, at, type, body, continues)
-		WHERE 1 / (` + pgprimary.ServerID + ` = $7)::integer = 1`
+		WHERE 1 / (` + pgdatabase.ServerID + ` = $7)::integer = 1`
 	// setStandings also adds to the totals of its Runs, which addTotals then omits.
 	setStandings = `UPDATE psych_journal.runs SET status = changed.status, reason = changed.reason, expires_at = 0,
 			suspended_until = changed.suspended_until, waits_for = changed.waits_for, retry_at = changed.retry_at,

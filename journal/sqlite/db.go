@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -37,7 +37,7 @@ func (d database) Write(ctx context.Context, write func(context.Context, sqljour
 		s = session{conn: &cachedTx{tx: tx}}
 		s.returned = write(ctx, &s)
 		if s.returned == nil {
-			outage.Accept(ctx)
+			connshare.AcceptWrite(ctx)
 		}
 		return s.returned
 	}))

@@ -109,11 +109,11 @@ func TestBubbles_StartInTestenv(t *testing.T) {
 // Package lightweight turns off fsync in every binary that links it. Among helpers, only the harness may import it, because
 // the benchmarks and the stores' own tests use the other helpers.
 func TestLightweight_StaysOutOfBenchmarksAndTestsOfDurability(t *testing.T) {
-	importsIt := regexp.MustCompile(`"` + regexp.QuoteMeta(module) + `/(internal/testutil/lightweight|test/internal/harness)"`)
-	needsFsync := regexp.MustCompile(`^(bench|sqlitefile|journal|tokenstore|internal/storage|test/(storage|clustertest|memory))/`)
+	importsIt := regexp.MustCompile(`"` + regexp.QuoteMeta(module) + `/(internal/testutil/lightweight|internal/testutil/harness)"`)
+	needsFsync := regexp.MustCompile(`^(bench|journal|tokenstore|internal/storage|test/(storage|clustertest|memory))/`)
 	eachGoFile(t, func(path string, text []byte) {
 		path = filepath.ToSlash(path)
-		isTest := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "test/internal/harness/")
+		isTest := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "internal/testutil/harness/")
 		if importsIt.Match(text) && (!isTest || needsFsync.MatchString(path)) {
 			t.Errorf("%s links package lightweight, which turns off fsync", path)
 		}

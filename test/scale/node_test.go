@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/psych-systems/psych-go/limiter"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 )
 
 // node is one simulated node. Its keys are independent, so each is simulated separately from start to end,
@@ -17,7 +17,7 @@ type node struct {
 	// refreshes and connects count this node's requests per second.
 	refreshes, connects series
 	// crowd counts the node's catalogs.
-	crowd limiter.Crowd
+	crowd fair.Crowd
 }
 
 // arrival is a key from a lost node, with its stored token.

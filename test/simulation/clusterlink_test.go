@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// These times are those of Proto.Actor and gRPC, as package cluster/link configures them.
+// These times are those of Proto.Actor and gRPC, as package internal/cluster/link configures them.
 const (
 	// A link closes if its handshake, or the acknowledgement of its data, takes longer than networkTimeout.
 	networkTimeout = 5 * time.Second

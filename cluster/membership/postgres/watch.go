@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
-	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
+	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 )
 
 // closeTimeout limits closing the LISTEN connection.
@@ -32,7 +32,7 @@ func (s *Store) Watch(ctx context.Context, changed func()) error {
 		defer cancel()
 		_ = connection.Close(ending)
 	}()
-	waiting, cancel := pgprimary.UntilReplaced(ctx, connection)
+	waiting, cancel := pgdatabase.UntilReplaced(ctx, connection)
 	defer cancel()
 	defer context.AfterFunc(s.ended, cancel)()
 	for {

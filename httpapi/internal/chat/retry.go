@@ -9,7 +9,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -41,7 +40,7 @@ func (u *UnsafeRetry) Error() string {
 		"send a new Idempotency-Key header with each call", u.First, effect)
 }
 
-// bodyLabel returns the request's value of [bodylabel.Key], or "" if it needs none. The thread and the metadata
+// bodyLabel returns the request's value of [runmeta.BodyKey], or "" if it needs none. The thread and the metadata
 // may come from headers, so they distinguish two requests with the same body.
 func (a *alignment) bodyLabel() string {
 	if a.BodyDigest == "" || a.Key != "" {
@@ -67,7 +66,7 @@ func (a *alignment) checkRetry(ctx context.Context) error {
 	filter := journal.Filter{
 		Query:    journal.Query{Tenant: a.Caller.Scope.Tenant},
 		Since:    a.Engine.Clock().Add(-window),
-		Metadata: map[string]string{bodylabel.Key: label},
+		Metadata: map[string]string{runmeta.BodyKey: label},
 	}
 	for {
 		page, err := a.Runs().Search(ctx, filter)

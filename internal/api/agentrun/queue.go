@@ -8,8 +8,8 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -57,7 +57,7 @@ func (r Runs) Waiting(ctx context.Context, filter journal.Filter, user messages.
 	}
 	found = found[:min(len(found), limit)]
 	for i := range found {
-		found[i].Metadata = bodylabel.Without(found[i].Metadata)
+		found[i].Metadata = runmeta.WithoutBody(found[i].Metadata)
 	}
 	return found, nil
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -52,7 +52,7 @@ func (r Runs) SearchWithOwnLogins(ctx context.Context, filter journal.Filter, us
 	}
 	found, err := r.features.Internal.SearchWithOwnLogins(ctx, filter, user)
 	for i := range found {
-		found[i].Metadata = bodylabel.Without(found[i].Metadata)
+		found[i].Metadata = runmeta.WithoutBody(found[i].Metadata)
 	}
 	return found, runstore.Failure(err)
 }

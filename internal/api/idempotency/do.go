@@ -13,11 +13,11 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -95,9 +95,9 @@ func (k Key) Do(ctx context.Context, digest func() []byte, execute func(context.
 func (k Key) execute(ctx context.Context, own claim, digest func() []byte, execute func(context.Context) (Receipt, error)) error {
 	limited, cancel := context.WithTimeout(ctx, maxExecution)
 	defer cancel()
-	commits := outage.Accepted(ctx)
+	commits := connshare.AcceptedWrites(ctx)
 	receipt, err := execute(limited)
-	unconfirmed, _ := errors.AsType[*outage.UnconfirmedError](err)
+	unconfirmed, _ := errors.AsType[*connshare.UnconfirmedError](err)
 	ctx = context.WithoutCancel(ctx)
 	switch {
 	case err == nil:
@@ -114,7 +114,7 @@ func (k Key) execute(ctx context.Context, own claim, digest func() []byte, execu
 			Digest:  k.Sealer.SealDigest(digest()),
 			resolve: unconfirmed.Resolve,
 		})
-	case mayFollowEffect(err, outage.Accepted(ctx) > commits):
+	case mayFollowEffect(err, connshare.AcceptedWrites(ctx) > commits):
 		k.settle(ctx, own, &storedReceipt{Unknown: true})
 	default:
 		k.settle(ctx, own, nil)
@@ -139,7 +139,7 @@ func mayFollowEffect(err error, sentCommit bool) bool {
 	case failure.KindBusy, failure.KindCancelled, failure.KindDeadlineExceeded:
 		return sentCommit
 	case failure.KindInternal:
-		return sentCommit || !errors.Is(err, outage.ErrDatabase)
+		return sentCommit || !errors.Is(err, connshare.ErrDatabase)
 	default:
 		return false
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/cluster/nodecert"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
@@ -227,7 +228,7 @@ cluster:
   listen: ":7701"
   advertise: HOST:7701
   tls: {ca: %q, certificate: %q, key: %q}
-`, terminal.Plural(len(nodes), "certificate"), terminal.Printable(dir),
+`, units.Plural(len(nodes), "certificate"), terminal.Printable(dir),
 				filepath.Join(dir, "ca.pem"), filepath.Join(dir, "${NODE}.pem"), filepath.Join(dir, "${NODE}-key.pem"))
 			return err
 		},

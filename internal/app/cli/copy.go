@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/internal/app/deployment"
-	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/storage/pgurl"
 	"github.com/psych-systems/psych-go/internal/storage/storecopy"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
@@ -61,7 +61,7 @@ func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, dest
 		return err
 	}
 	fmt.Fprintf(p.out, "Copied and verified %s and %s, %s in all. Change the configuration to:\n\n",
-		terminal.Plural(int(result.Runs), "Run"), terminal.Plural(int(result.TokenRecords), "token record"), terminal.Plural(int(result.Rows), "row"))
+		units.Plural(int(result.Runs), "Run"), units.Plural(int(result.TokenRecords), "token record"), units.Plural(int(result.Rows), "row"))
 	address := pgurl.WithoutPasswords(target.URL)
 	fmt.Fprintf(p.out, "store: %q\n", address)
 	if d.Config.TokenStore.Kind == config.SQLite {

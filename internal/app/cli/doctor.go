@@ -15,7 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/preflight"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
-	"github.com/psych-systems/psych-go/internal/net/proxyenv"
+	"github.com/psych-systems/psych-go/internal/net/httppool"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -141,7 +141,7 @@ func describeHost(host deployment.Host) (steps []diagnosisStep) {
 }
 
 func describeNetwork(d *deployment.Deployment) []diagnosisStep {
-	advice := proxyenv.Advice()
+	advice := httppool.ProxyAdvice()
 	if advice == "" || d.Config.Proxy != nil {
 		return nil
 	}

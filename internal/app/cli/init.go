@@ -13,7 +13,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
-	"github.com/psych-systems/psych-go/internal/net/proxyenv"
+	"github.com/psych-systems/psych-go/internal/base/units"
+	"github.com/psych-systems/psych-go/internal/net/httppool"
 	"github.com/psych-systems/psych-go/schemas"
 )
 
@@ -71,7 +72,7 @@ func (p *program) initProject(project *scaffold.Project, dir, from, provider str
 	for _, note := range project.Notes {
 		p.note("%s", note)
 	}
-	if advice := proxyenv.Advice(); advice != "" {
+	if advice := httppool.ProxyAdvice(); advice != "" {
 		p.note("%s", advice)
 	}
 	last := len(project.Created) - 1
@@ -81,7 +82,7 @@ func (p *program) initProject(project *scaffold.Project, dir, from, provider str
 	}
 	fmt.Fprintf(p.out, "The agent uses %s through %s%s.\n", terminal.Printable(project.Model), project.Provider.Title, reason)
 	if servers := project.Servers(); len(servers) > 0 {
-		fmt.Fprintf(p.out, "Imported %s: %s.\n", terminal.Plural(len(servers), "server"), strings.Join(servers, ", "))
+		fmt.Fprintf(p.out, "Imported %s: %s.\n", units.Plural(len(servers), "server"), strings.Join(servers, ", "))
 	}
 	if dir == "." {
 		dir = "this directory"

@@ -8,9 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/psych-systems/psych-go/internal/api/probetarget"
+	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/messages"
@@ -106,7 +107,7 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 		if err != nil {
 			return nil, err
 		}
-		found, err := p.probeWith(ctx, rt, scope, probetarget.Of(server))
+		found, err := p.probeWith(ctx, rt, scope, report.ProbeTarget(server))
 		if err != nil {
 			return nil, fmt.Errorf("cannot list the tools of server %q: %w", server.Name, err)
 		}
@@ -119,13 +120,13 @@ func (p *program) printPinChanges(changes []pins.Change, check bool, file string
 	for _, change := range changes {
 		fmt.Fprintf(p.out, "%s\n%s\n", change, change.Diff)
 	}
-	switch count := terminal.Plural(len(changes), "difference"); {
+	switch count := units.Plural(len(changes), "difference"); {
 	case len(changes) == 0:
 		fmt.Fprintf(p.out, "The servers match %s.\n", terminal.Printable(file))
 	case check:
 		return &workError{errors.New("found " + count + " from " + file + "; to accept what the servers list now, run the command without --check")}
 	default:
-		fmt.Fprintf(p.out, "Wrote %s to %s. Send SIGHUP to serving processes to apply the file.\n", terminal.Plural(len(changes), "change"), terminal.Printable(file))
+		fmt.Fprintf(p.out, "Wrote %s to %s. Send SIGHUP to serving processes to apply the file.\n", units.Plural(len(changes), "change"), terminal.Printable(file))
 	}
 	return nil
 }

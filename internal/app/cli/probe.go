@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/api/probetarget"
 	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -105,9 +105,9 @@ func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 		}
 	}
 	if len(found) != 1 {
-		return psych.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, terminal.Plural(len(found), "server")), nil)
+		return psych.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, units.Plural(len(found), "server")), nil)
 	}
-	return probetarget.Of(found[0]), nil
+	return report.ProbeTarget(found[0]), nil
 }
 
 // sameConnection reports whether two servers with one URL differ only in how an agent uses their tools.
@@ -155,7 +155,7 @@ func (p *program) probeWith(ctx context.Context, rt *deployment.Runtime, scope m
 }
 
 func printProbed(out io.Writer, found report.Probe) {
-	fmt.Fprintf(out, "%s speaks %s and lists %s\n", found.Server, terminal.Printable(found.ProtocolVersion), terminal.Plural(found.ToolCount, "tool"))
+	fmt.Fprintf(out, "%s speaks %s and lists %s\n", found.Server, terminal.Printable(found.ProtocolVersion), units.Plural(found.ToolCount, "tool"))
 	if found.Grant != nil {
 		fmt.Fprintln(out, terminal.Printable(found.Grant.String()))
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/internal/app/deployment"
-	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/units"
 )
 
 func (p *program) rekeyCommand() *cobra.Command {
@@ -33,7 +33,7 @@ still needs another key. See docs/guides/authorization.md.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(p.out, "encrypted %s with the current key\n", terminal.Plural(rewritten, "value"))
+			fmt.Fprintf(p.out, "encrypted %s with the current key\n", units.Plural(rewritten, "value"))
 			if counts.Former > 0 {
 				return &workError{errors.New("a process is still writing with a former key; give every process the new token_key, and repeat this command")}
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/storage/restore"
 )
 
@@ -66,7 +67,7 @@ func (p *program) restored(ctx context.Context, d *deployment.Deployment, discar
 	if err := store.Accept(ctx); err != nil {
 		return err
 	}
-	switch count := terminal.Plural(len(items), "item"); {
+	switch count := units.Plural(len(items), "item"); {
 	case len(items) == 0:
 		p.note("the store has no work that could be repeated")
 	case discard:

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/app/deployment"
 	"github.com/psych-systems/psych-go/internal/app/preflight"
 	"github.com/psych-systems/psych-go/internal/app/scaffold"
-	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -108,7 +108,7 @@ func (p *program) serve(ctx context.Context, flags nodeFlags, watch bool) error 
 	specs.OfferTo(rt)
 	p.warn(preflight.RuleWarnings(d.Config, published))
 	if names := specs.Names(); len(names) > 0 {
-		p.note("publishing %s: %s", terminal.Plural(len(names), "Spec"), strings.Join(names, ", "))
+		p.note("publishing %s: %s", units.Plural(len(names), "Spec"), strings.Join(names, ", "))
 	}
 	if d.Config.HTTP != nil {
 		server, err := d.Listen(ctx, rt, specs)

@@ -13,8 +13,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
-	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
@@ -41,7 +41,7 @@ be reached.`,
 				return err
 			}
 			if !explain {
-				found.Tools = slices.DeleteFunc(found.Tools, func(tool offer.Explained) bool { return !tool.Callable })
+				found.Tools = slices.DeleteFunc(found.Tools, func(tool narrow.Explained) bool { return !tool.Callable })
 			}
 			if p.asJSON {
 				return errors.Join(p.printJSON(found), wouldFail)
@@ -88,7 +88,7 @@ func (p *program) tools(ctx context.Context, args []string) (_ psych.Tools, woul
 	}
 	p.notePinChanges(changes)
 	found.Servers = append([]journal.OfferedServer{}, found.Servers...)
-	found.Tools = append([]offer.Explained{}, found.Tools...)
+	found.Tools = append([]narrow.Explained{}, found.Tools...)
 	return found, wouldFail, nil
 }
 
@@ -105,12 +105,12 @@ func (p *program) notePinChanges(changes []psych.PinChange) {
 	}
 }
 
-func unmatchedBindings(code *spec.CodeExecution, tools []offer.Explained) []string {
+func unmatchedBindings(code *spec.CodeExecution, tools []narrow.Explained) []string {
 	if code == nil {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(code.Bindings), func(binding string) bool {
-		return slices.ContainsFunc(tools, func(tool offer.Explained) bool { return tool.Callable && narrow.Of(binding).Permits(tool.Name) })
+		return slices.ContainsFunc(tools, func(tool narrow.Explained) bool { return tool.Callable && narrow.Of(binding).Permits(tool.Name) })
 	})
 }
 
@@ -122,9 +122,9 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 		case !server.Reachable:
 			fmt.Fprintf(out, "%s is unavailable: %s\n", server.Name, terminal.Printable(server.Reason))
 		case server.Deferred:
-			fmt.Fprintf(out, "%s offers %s on demand\n", server.Name, terminal.Plural(server.ToolCount, "tool"))
+			fmt.Fprintf(out, "%s offers %s on demand\n", server.Name, units.Plural(server.ToolCount, "tool"))
 		default:
-			fmt.Fprintf(out, "%s offers %s\n", server.Name, terminal.Plural(server.ToolCount, "tool"))
+			fmt.Fprintf(out, "%s offers %s\n", server.Name, units.Plural(server.ToolCount, "tool"))
 		}
 	}
 	if len(found.Tools) == 0 {
@@ -156,7 +156,7 @@ func printTools(out io.Writer, found psych.Tools, explain bool) {
 }
 
 // visibility returns the SHOWN column: whether and how the model sees a tool.
-func visibility(tool offer.Explained) string {
+func visibility(tool narrow.Explained) string {
 	switch {
 	case !tool.Callable:
 		return "no"

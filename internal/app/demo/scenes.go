@@ -6,8 +6,8 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -126,17 +126,17 @@ func (d *demonstration) restartActor(ctx context.Context) error {
 
 // awaitRestart reports the decisions of the supervisor whose connection actor panics.
 func (d *demonstration) awaitRestart(ctx context.Context) error {
-	isDecision := func(decision supervise.Decision) func(workerEvent) bool {
+	isDecision := func(decision supervision.Decision) func(workerEvent) bool {
 		return func(event workerEvent) bool {
 			return event.Supervision.Actor == "connection" && event.Supervision.Decision == decision
 		}
 	}
-	failure, err := d.worker.await(ctx, isDecision(supervise.Restart))
+	failure, err := d.worker.await(ctx, isDecision(supervision.Restart))
 	if err != nil {
 		return err
 	}
 	d.line("worker", "the actor of acme's connection panics, because the demo injected a fault")
-	if _, err := d.worker.await(ctx, isDecision(supervise.Restarted)); err != nil {
+	if _, err := d.worker.await(ctx, isDecision(supervision.Restarted)); err != nil {
 		return err
 	}
 	d.facts.restarted = time.Now()

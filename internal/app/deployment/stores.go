@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
+	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
@@ -144,7 +144,7 @@ func isEmpty(err error) bool {
 // ReserveSpace sets disk space aside for deletions from the SQLite stores, and returns warnings.
 func (d *Deployment) ReserveSpace() (warnings []string) {
 	for _, path := range d.sqliteFiles() {
-		if err := diskreserve.Create(path); err != nil {
+		if err := sqlitefile.CreateReserve(path); err != nil {
 			warnings = append(warnings, fmt.Sprintf("cannot reserve disk space for %s, so a full disk will also block deletions: %v", path, err))
 		}
 	}

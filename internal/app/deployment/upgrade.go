@@ -12,9 +12,9 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/liveness"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
+	"github.com/psych-systems/psych-go/internal/storage/storecopy"
 )
 
 // FinishUpgrade records in the journal that no process of an older release shares it. Unless force is set, it fails if
@@ -41,7 +41,7 @@ func (d *Deployment) FinishUpgrade(ctx context.Context, force bool, waiting func
 
 func checkNoOlderProcess(ctx context.Context, internal storeext.Internal, waiting func()) error {
 	read := func(ctx context.Context) ([]storeext.Lease, error) { return olderLeases(ctx, internal) }
-	alive, err := liveness.Alive(ctx, read, waiting)
+	alive, err := storecopy.LiveProcesses(ctx, read, waiting)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -15,7 +16,7 @@ import (
 // EarlierWrites formats the conversation's earlier calls of the tools that wait for approval.
 func (s *Transcript) EarlierWrites(briefing approval.Briefing) (lines []string) {
 	for _, write := range briefing.EarlierWrites {
-		text := fmt.Sprintf("%s of %s (%s)", Plural(write.Times, "call"), write.Tool, write.Outcome)
+		text := fmt.Sprintf("%s of %s (%s)", units.Plural(write.Times, "call"), write.Tool, write.Outcome)
 		if write.Via != "" {
 			text += " through " + write.Via
 		}
@@ -47,7 +48,7 @@ func (s *Transcript) Cautions(briefing approval.Briefing, waits ...journal.Suspe
 		if slices.ContainsFunc(waits, func(wait journal.Suspended) bool { return wait.Unknown != nil && wait.Unknown.Name == write.Tool }) {
 			continue
 		}
-		text := fmt.Sprintf("%s of %s got no response, and may have taken effect", Plural(write.Times, "earlier call"), write.Tool)
+		text := fmt.Sprintf("%s of %s got no response, and may have taken effect", units.Plural(write.Times, "earlier call"), write.Tool)
 		words := strings.Fields(visible.Line(text))
 		if write.Arguments != "" {
 			words = append(words, visible.Arguments([]byte(write.Arguments)))
@@ -85,14 +86,14 @@ func describeRepeat(writes []approval.EarlierWrite, wait journal.Suspended) stri
 		}
 	}
 	slices.Sort(outcomes)
-	sent := fmt.Sprintf("sent %s (%s)", Plural(same, "time"), strings.Join(slices.Compact(outcomes), ", "))
+	sent := fmt.Sprintf("sent %s (%s)", units.Plural(same, "time"), strings.Join(slices.Compact(outcomes), ", "))
 	switch {
 	case isApproximate:
 		return fmt.Sprintf("call %s may already have been %s; long texts were compared only by their start and length", wait.CallID, sent)
 	case same > 0:
 		return fmt.Sprintf("call %s was already %s with the same arguments", wait.CallID, sent)
 	case uncompared > 0:
-		return fmt.Sprintf("call %s may be a repeat, because %s could not be compared", wait.CallID, Plural(uncompared, "earlier call"))
+		return fmt.Sprintf("call %s may be a repeat, because %s could not be compared", wait.CallID, units.Plural(uncompared, "earlier call"))
 	default:
 		return ""
 	}
@@ -110,7 +111,7 @@ func describeLater(message approval.LaterMessage) string {
 		text += ", and the chat client added " + quoteProse(message.Input[:message.TypedFrom])
 	}
 	if message.AttachmentCount > 0 {
-		text += ", with " + Plural(message.AttachmentCount, "attachment")
+		text += ", with " + units.Plural(message.AttachmentCount, "attachment")
 	}
 	if message.Truncated {
 		text += fmt.Sprintf(" (shortened; record %d of %s has the rest)", message.Seq, message.RunID)

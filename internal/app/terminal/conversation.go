@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -26,7 +27,7 @@ func (s *Transcript) startContext(entry journal.RunStarted) (lines []string) {
 	add(entry.Delegate != "", "caller", "the delegate "+entry.Delegate)
 	add(entry.Queued, "queued", "until "+entry.Follows+" has finished")
 	add(entry.Interrupts != "", "cancels", entry.Interrupts)
-	add(entry.Imported > 0, "history", Plural(entry.Imported, "message")+" imported")
+	add(entry.Imported > 0, "history", units.Plural(entry.Imported, "message")+" imported")
 	if entry.Instructions != "" {
 		lines = append(lines, s.prose(s.paint.dim, "added", "instructions: "+truncate.Fit(Printable(entry.Instructions), maxReason))...)
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/journal"
@@ -13,7 +14,7 @@ import (
 // noteChanges records a call's changes to /files, without their contents.
 func (s *Transcript) noteChanges(changes []journal.File) {
 	for _, file := range changes {
-		s.produced[file.Path] = fmt.Sprintf("%s, %s", file.MediaType, Plural(file.Size, "byte"))
+		s.produced[file.Path] = fmt.Sprintf("%s, %s", file.MediaType, units.Plural(file.Size, "byte"))
 		if file.Deleted || filename.RootOf(file.Path) != filename.Files {
 			delete(s.produced, file.Path)
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -37,5 +38,5 @@ func coverer(cover *journal.Cover) string {
 }
 
 func describeSeries(series journal.Series) string {
-	return fmt.Sprintf("%s of %s until %s", Plural(series.Calls-series.Used, "more call"), series.Name, series.ExpiresAt.Local().Format(time.DateTime))
+	return fmt.Sprintf("%s of %s until %s", units.Plural(series.Calls-series.Used, "more call"), series.Name, series.ExpiresAt.Local().Format(time.DateTime))
 }

@@ -4,7 +4,6 @@
 package terminal
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 	"unicode"
@@ -90,14 +89,6 @@ func wrap(words []string, width int) []string {
 		}
 	}
 	return append(lines, current)
-}
-
-// Plural formats a count with a noun that has a regular plural.
-func Plural(count int, noun string) string {
-	if count == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", count, noun)
 }
 
 // fitColumns returns the length in bytes of the longest prefix of a line that fits a number of columns. It assumes two

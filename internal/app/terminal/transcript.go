@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/truncate"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/warning"
@@ -188,7 +189,7 @@ func (s *Transcript) files(parts []model.Part) []string {
 	var lines []string
 	for _, part := range parts {
 		if part.Type == model.PartImage || part.Type == model.PartFile {
-			text := fmt.Sprintf("%s %s, %s", part.Name, part.MediaType, Plural(len(part.Data), "byte"))
+			text := fmt.Sprintf("%s %s, %s", part.Name, part.MediaType, units.Plural(len(part.Data), "byte"))
 			lines = append(lines, s.label(s.paint.dim, string(part.Type))+s.short(text))
 		}
 	}
@@ -205,7 +206,7 @@ func (s *Transcript) compaction(entry journal.ContextCompacted) []string {
 		text += ", rejected messages shortened"
 	}
 	if entry.Summarized > 0 {
-		text += ", " + Plural(entry.Summarized, "message") + " summarized"
+		text += ", " + units.Plural(entry.Summarized, "message") + " summarized"
 	}
 	return s.labelled(s.paint.warning, "context", text+usageSuffix(entry.Usage))
 }
@@ -261,7 +262,7 @@ func (s *Transcript) turn(entry journal.TurnStarted) []string {
 	for i, tool := range entry.Tools {
 		names[i] = tool.Name
 	}
-	text := Plural(len(names), "tool")
+	text := units.Plural(len(names), "tool")
 	var servers []string
 	for _, server := range entry.Servers {
 		switch {
@@ -406,7 +407,7 @@ func (s *Transcript) program(entry journal.ToolCallStarted) []string {
 	code := strings.Split(strings.Trim(input.Code, "\n"), "\n")
 	text := code[0]
 	if more := len(code) - 1; more > 0 {
-		text = truncate.Fit(Printable(text), s.textWidth()-lineCountWidth) + " " + s.paint.dim("and "+Plural(more, "more line"))
+		text = truncate.Fit(Printable(text), s.textWidth()-lineCountWidth) + " " + s.paint.dim("and "+units.Plural(more, "more line"))
 		return []string{s.label(s.paint.Head, "program") + text}
 	}
 	return []string{s.label(s.paint.Head, "program") + s.short(text)}
@@ -418,7 +419,7 @@ func (s *Transcript) end(at time.Time, entry journal.RunFinished) []string {
 		colour = s.paint.Good
 	}
 	lines := s.labelled(colour, "end", fmt.Sprintf("%s after %s, %s and %s", entry.State,
-		Plural(s.turns, "turn"), Plural(s.calls, "call"), elapsed(at.Sub(s.startedAt).Milliseconds()))+usageSuffix(s.usage))
+		units.Plural(s.turns, "turn"), units.Plural(s.calls, "call"), elapsed(at.Sub(s.startedAt).Milliseconds()))+usageSuffix(s.usage))
 	if s.Whole {
 		lines = append(lines, s.outcome(entry)...)
 	}

@@ -1,6 +1,5 @@
-// Package async (plumbing) runs an actor's blocking work on other goroutines, with concurrency limits and deadlines,
-// and delivers each result as exactly one message. Embedders do not need this package: use psych.New, which starts
-// every actor.
+// Package async runs an actor's blocking work on other goroutines, with concurrency limits and deadlines, and delivers
+// each result as exactly one message.
 //
 // A [Group] belongs to one instance of an actor. [Go] starts a job with a timeout, and sends its result, or
 // its panic as an error, to the actor in a [Done]. The actor unwraps that with [Group.Take]. A restarted actor

@@ -1,5 +1,4 @@
-// Package document (plumbing) decodes user-written YAML and JSON files into Go values. Embedders do not need this
-// package: use package spec or package config to read their files.
+// Package document decodes user-written YAML and JSON files into Go values.
 //
 // [Decode] reads YAML 1.2 in UTF-8, or in UTF-16 with a byte order mark, including anchors, aliases and merge keys. It
 // rejects unknown fields, duplicate keys, values of the wrong type and a second document.

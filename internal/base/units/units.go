@@ -1,7 +1,8 @@
-// Package units parses the durations and sizes that users write.
+// Package units parses the durations and sizes that users write, and formats counts for them.
 package units
 
 import (
+	"fmt"
 	"math/big"
 	"regexp"
 	"strings"
@@ -81,4 +82,12 @@ func scale(decimal string, unit int64) (int64, bool) {
 	value.Mul(value, big.NewRat(unit, 1))
 	product := new(big.Int).Quo(value.Num(), value.Denom())
 	return product.Int64(), product.IsInt64()
+}
+
+// Plural formats a count with a noun that has a regular plural.
+func Plural(count int, noun string) string {
+	if count == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", count, noun)
 }

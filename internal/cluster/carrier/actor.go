@@ -10,7 +10,6 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/cluster/chunks"
-	"github.com/psych-systems/psych-go/internal/cluster/drain"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -99,7 +98,7 @@ func (c *carrier) Receive(ctx actor.Context) {
 		ctx.Send(c.deps.Pool, &messages.Retire{Id: message.Digest})
 	case Load:
 		ctx.Respond(c.machine.load())
-	case drain.IsDelivered:
+	case IsDelivered:
 		ctx.Respond(c.machine.isDelivered(c.deps.Clock()) && !c.isSendingChunks(c.deps.Clock()))
 	case *async.Done:
 		if own, current := c.work.Take(message); current {

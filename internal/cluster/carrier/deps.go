@@ -6,8 +6,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/supervise"
 )
 
 // Name is the actor name of each node's carrier.
@@ -35,7 +35,7 @@ type Deps struct {
 	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
 	// Observe receives the supervision decisions about the actor; see [supervise.Watch].
-	Observe func(supervise.Event)
+	Observe func(supervision.Event)
 	// Memory is charged for a result until its Run has recorded it. It may be nil.
 	Memory *memory.Budget
 }

@@ -1,5 +1,5 @@
-// Package carrier (plumbing) executes other nodes' requests on local connections. Each request runs at most once, and
-// its sender can query the outcome. Embedders do not need this package: use psych.Options.Cluster.
+// Package carrier executes other nodes' requests on local connections. Each request runs at most once, and its sender can
+// query the outcome.
 //
 // Each cluster node has one carrier. It accepts requests from the routers of all nodes, passes them to the
 // local pool, and stores each response until the router acknowledges it.

@@ -1,5 +1,4 @@
-// Package chunks (plumbing) splits large messages between nodes into chunks, and limits the data queued for a slow
-// peer. Embedders do not need this package: use psych.Options.Cluster.
+// Package chunks splits large messages between nodes into chunks, and limits the data queued for a slow peer.
 //
 // Proto.Actor's remoting has no backpressure: messages to a stalled peer stay in the sender's memory. So a
 // large message is sent in chunks (messages.Piece) with a sliding window: each acknowledged chunk lets the

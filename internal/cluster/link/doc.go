@@ -1,5 +1,5 @@
-// Package link (plumbing) secures the transport between nodes. It accepts only valid messages from nodes of the same
-// cluster; anything else closes the sender's stream. Embedders do not need this package: use package cluster/mutualtls.
+// Package link secures the transport between nodes. It accepts only valid messages from nodes of the same cluster;
+// anything else closes the sender's stream.
 //
 // [Configure] sets up Proto.Actor's remote package with mutual TLS 1.3 (package mutualtls), size limits, and
 // an interceptor at each end of a stream that validates every message first. Proto.Actor itself trusts its

@@ -1,5 +1,5 @@
-// Package placement (plumbing) assigns identities to nodes. Nodes with the same member list agree on each owner, and a
-// membership change moves as few identities as possible. Embedders do not need this package: use psych.Options.Cluster.
+// Package placement assigns identities to nodes. Nodes with the same member list agree on each owner, and a membership
+// change moves as few identities as possible.
 //
 // It uses rendezvous hashing: each member has a score for an identity, and the member with the highest score
 // owns it. The scores must equal Proto.Actor's, because Proto.Actor stops a virtual actor that it would have

@@ -7,8 +7,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -64,7 +64,7 @@ type Deps struct {
 	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
 	// Observe receives the supervision decisions about the actor; see [supervise.Watch].
-	Observe func(supervise.Event)
+	Observe func(supervision.Event)
 	// Memory lets a Run delay the acknowledgement of a large result. It may be nil.
 	Memory *memory.Budget
 }

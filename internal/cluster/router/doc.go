@@ -1,5 +1,5 @@
-// Package router (plumbing) forwards each request to the node that owns its connection, and delivers exactly one reply
-// within a time limit. Embedders do not need this package: use psych.Options.Cluster.
+// Package router forwards each request to the node that owns its connection, and delivers exactly one reply within a time
+// limit.
 //
 // Each cluster node has one router, to which callers send the requests that a single process would send to its
 // pool. A request for a local connection is forwarded to the pool. Any other is sent to the carrier on the

@@ -7,7 +7,7 @@ import (
 	"github.com/asynkron/protoactor-go/extensions"
 )
 
-// ConfirmsRestarts is receiver middleware that delays the [Restarted] event until the actor's new instance starts.
+// ConfirmsRestarts is receiver middleware that delays the [supervision.Restarted] event until the actor's new instance starts.
 // Proto.Actor restarts an actor asynchronously and does not notify its supervisor. So without this middleware, or in a
 // system that is not from [NewSystem], the event is sent as soon as the restart has been requested.
 //

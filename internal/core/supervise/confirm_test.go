@@ -9,6 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -67,8 +68,8 @@ func TestRestarted_WaitsUntilChildrenHaveStopped(t *testing.T) {
 			system := NewSystem(zap.NewNop())
 			defer Shutdown(system)
 			var restarted atomic.Int32
-			watch := Watch{Logger: zap.NewNop(), Observe: func(event Event) {
-				if event.Decision == Restarted {
+			watch := Watch{Logger: zap.NewNop(), Observe: func(event supervision.Event) {
+				if event.Decision == supervision.Restarted {
 					restarted.Add(1)
 				}
 			}}

@@ -1,5 +1,5 @@
-// Package supervise (plumbing) restarts failed actors with backoff, stops those that keep failing, and ensures that
-// every pending request gets a reply. Embedders do not need this package: use psych.Options.OnSupervision.
+// Package supervise restarts failed actors with backoff, stops those that keep failing, and ensures that every pending
+// request gets a reply.
 //
 // An actor with children embeds [Restarts], which restarts a failed child after an exponential backoff with
 // jitter, and stops it after too many failures in a minute. An actor that serves requests uses [Answering],

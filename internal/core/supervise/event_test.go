@@ -1,6 +1,10 @@
 package supervise
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/psych-systems/psych-go/actors/supervision"
+)
 
 func TestParseName(t *testing.T) {
 	for name, want := range map[string][2]string{
@@ -18,10 +22,10 @@ func TestParseName(t *testing.T) {
 }
 
 func TestEvent_String(t *testing.T) {
-	for want, event := range map[string]Event{
-		"connection ab12: restart after failure 2": {Actor: "connection", ID: "ab12", Decision: Restart, Failures: 2},
-		"pool: restart top after failure 1":        {Actor: "pool", Decision: RestartTop, Failures: 1},
-		"run run_x: restarted":                     {Actor: "run", ID: "run_x", Decision: Restarted},
+	for want, event := range map[string]supervision.Event{
+		"connection ab12: restart after failure 2": {Actor: "connection", ID: "ab12", Decision: supervision.Restart, Failures: 2},
+		"pool: restart top after failure 1":        {Actor: "pool", Decision: supervision.RestartTop, Failures: 1},
+		"run run_x: restarted":                     {Actor: "run", ID: "run_x", Decision: supervision.Restarted},
 	} {
 		if event.String() != want {
 			t.Errorf("got %q, want %q", event, want)

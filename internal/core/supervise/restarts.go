@@ -8,6 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 )
 
@@ -56,21 +57,21 @@ func (r *Restarts) Stop(ctx actor.Context, child *actor.PID) {
 // Ended forgets a stopped child. Call it on the child's Terminated message.
 func (r *Restarts) Ended(child *actor.PID) { delete(r.stopping, child) }
 
-// ReportIfUnexpected reports [Stopped] for a terminated child, unless the supervisor stopped it. Call it before
+// ReportIfUnexpected reports [supervision.Stopped] for a terminated child, unless the supervisor stopped it. Call it before
 // [Restarts.Ended], and not while the supervisor itself is stopping, which terminates all its children.
 func (r *Restarts) ReportIfUnexpected(child *actor.PID) {
 	if _, expected := r.stopping[child]; expected {
 		return
 	}
-	event, fields := r.describe(child, Stopped)
+	event, fields := r.describe(child, supervision.Stopped)
 	r.watch.Logger.Warn("actor stopped unexpectedly", fields...)
 	r.watch.notify(event)
 }
 
 // describe returns the event for a decision about a child, and the fields that identify the child in the log.
-func (r *Restarts) describe(child *actor.PID, decision Decision) (Event, []zap.Field) {
+func (r *Restarts) describe(child *actor.PID, decision supervision.Decision) (supervision.Event, []zap.Field) {
 	kind, id := parseName(child.GetId())
-	event := Event{Actor: kind, ID: id, Decision: decision}
+	event := supervision.Event{Actor: kind, ID: id, Decision: decision}
 	var fields []zap.Field
 	if r.watch.Describe != nil {
 		event.Scope, fields = r.watch.Describe(child)
@@ -81,7 +82,7 @@ func (r *Restarts) describe(child *actor.PID, decision Decision) (Event, []zap.F
 // HandleFailure implements [actor.SupervisorStrategy].
 func (r *Restarts) HandleFailure(_ *actor.ActorSystem, supervisor actor.Supervisor, child *actor.PID, stats *actor.RestartStatistics, reason, _ any) {
 	failures := recordFailure(stats)
-	event, failed := r.describe(child, Restart)
+	event, failed := r.describe(child, supervision.Restart)
 	event.Failures = failures
 	event.Reason = fmt.Sprint(reason)
 	failed = append(failed, zap.Int("failures", failures), zap.String("reason", event.Reason))
@@ -90,7 +91,7 @@ func (r *Restarts) HandleFailure(_ *actor.ActorSystem, supervisor actor.Supervis
 		r.stopping[child] = struct{}{}
 		supervisor.StopChildren(child)
 		r.gaveUp(child, reason)
-		event.Decision = GiveUp
+		event.Decision = supervision.GiveUp
 		r.watch.notify(event)
 		return
 	}
@@ -117,7 +118,7 @@ func (r *Restarts) Restart(ctx actor.Context, due RestartDue) {
 	}
 	for _, child := range ctx.Children() {
 		if child == due.Child {
-			event, _ := r.describe(child, Restarted)
+			event, _ := r.describe(child, supervision.Restarted)
 			watch := r.watch // the report runs on the child's goroutine, which must not read r
 			restartChild(ctx.ActorSystem(), ctx.(actor.Supervisor), child, func() { watch.notify(event) })
 			return
@@ -169,9 +170,9 @@ func (g *guardian) HandleFailure(system *actor.ActorSystem, supervisor actor.Sup
 	wait := restartBackoff.Wait(failures)
 	g.watch.Logger.Error("top-level actor failed and will be restarted", zap.String("actor", child.GetId()),
 		zap.Duration("after", wait), zap.String("reason", fmt.Sprint(reason)))
-	g.watch.notify(Event{
+	g.watch.notify(supervision.Event{
 		Actor:    g.kind,
-		Decision: RestartTop,
+		Decision: supervision.RestartTop,
 		Failures: failures,
 		Wait:     wait,
 		Reason:   fmt.Sprint(reason),
@@ -180,7 +181,7 @@ func (g *guardian) HandleFailure(system *actor.ActorSystem, supervisor actor.Sup
 		if _, there := system.ProcessRegistry.GetLocal(child.GetId()); !there {
 			return
 		}
-		restartChild(system, supervisor, child, func() { g.watch.notify(Event{Actor: g.kind, Decision: Restarted}) })
+		restartChild(system, supervisor, child, func() { g.watch.notify(supervision.Event{Actor: g.kind, Decision: supervision.Restarted}) })
 	})
 }
 

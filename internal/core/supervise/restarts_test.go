@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 	"pgregory.net/rapid"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -33,7 +34,7 @@ type log struct {
 	started []time.Time
 	gaveUp  int
 	ended   int
-	events  []supervise.Event
+	events  []supervision.Event
 }
 
 func (l *log) note(change func()) {
@@ -43,7 +44,7 @@ func (l *log) note(change func()) {
 }
 
 // observe records an event and then panics, which must be harmless.
-func (l *log) observe(event supervise.Event) {
+func (l *log) observe(event supervision.Event) {
 	l.note(func() { l.events = append(l.events, event) })
 	panic("in the observer")
 }
@@ -133,15 +134,15 @@ func TestRestarts_BacksOffThenStopsFailingChild(t *testing.T) {
 		seen.expect(t, tolerated+1, 1, 1)
 		seen.note(func() {
 			for i, event := range seen.events {
-				failures, want := i/2+1, supervise.Restart
+				failures, want := i/2+1, supervision.Restart
 				switch {
 				case i == 2*tolerated:
-					want = supervise.GiveUp
+					want = supervision.GiveUp
 				case i%2 == 1:
-					failures, want = 0, supervise.Restarted
+					failures, want = 0, supervision.Restarted
 				}
-				if event.Decision != want || event.Failures != failures || (event.Wait > 0) != (want == supervise.Restart) ||
-					(event.Reason == "boom") == (want == supervise.Restarted) {
+				if event.Decision != want || event.Failures != failures || (event.Wait > 0) != (want == supervision.Restart) ||
+					(event.Reason == "boom") == (want == supervision.Restarted) {
 					t.Errorf("event %d is %+v", i, event)
 				}
 			}
@@ -178,7 +179,7 @@ func TestRestarts_NoRestartAfterSupervisorStops(t *testing.T) {
 		time.Sleep(time.Minute)
 		seen.expect(t, 1, 0, 1)
 		seen.note(func() {
-			if len(seen.events) != 1 || seen.events[0].Decision != supervise.Restart {
+			if len(seen.events) != 1 || seen.events[0].Decision != supervision.Restart {
 				t.Errorf("events = %+v, want one restart that is scheduled and never performed", seen.events)
 			}
 		})

@@ -1,7 +1,6 @@
 package trust
 
 import (
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -13,6 +12,6 @@ func AnswerHasQuote(run *journal.State, callID string, outcome journal.Outcome) 
 	if outcome != journal.OutcomeOK || call == nil || call.Started == nil || call.Decision == nil {
 		return false
 	}
-	kind, _ := inputtool.KindOf(call.Started.Server, call.Started.Name, call.Started.Child)
+	kind, _ := toolkind.InputKindOf(call.Started.Server, call.Started.Name, call.Started.Child)
 	return kind == toolkind.AskUser && !call.Decision.Typed && !Relayed(run.Started)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/stable"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/requestkey"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -34,7 +34,7 @@ func (c *Checked) matchesInAnyVersion(stored *journal.RunStarted) bool {
 	samePlace := stored.Scope == c.Scope && stored.Follows == c.Follows && stored.Retries == c.retry.runID
 	sameMessage := requestkey.SameText(stored.Input, c.Input) && SameAttachments(stored.Attachments, c.Attachments)
 	sameContext := requestkey.SameText(stored.Instructions, c.Instructions) && stored.Imported == len(c.Imported)
-	sameMetadata := maps.Equal(bodylabel.Without(stored.Metadata), bodylabel.Without(c.Metadata))
+	sameMetadata := maps.Equal(runmeta.WithoutBody(stored.Metadata), runmeta.WithoutBody(c.Metadata))
 	sameOptions := sameMetadata && c.SameOptions(stored.OptionsDigest)
 	return sameAgent && samePlace && sameMessage && sameContext && sameOptions
 }

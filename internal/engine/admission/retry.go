@@ -8,9 +8,9 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -70,7 +70,7 @@ func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request
 		r.retry.inherited.timeZone = earlierRetry.TimeZone
 	}
 	if r.Metadata == nil {
-		r.Metadata = bodylabel.Without(original.Metadata)
+		r.Metadata = runmeta.WithoutBody(original.Metadata)
 	}
 	if earlierRetry != nil || r.Version.Hash() == "" {
 		r.Version, err = runlog.Version("the Spec of run "+id, original)

@@ -13,13 +13,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/cluster/carrier"
-	"github.com/psych-systems/psych-go/internal/cluster/drain"
 	"github.com/psych-systems/psych-go/internal/cluster/router"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/engine/live"
@@ -116,7 +116,7 @@ func (c *Node) moved(kind, identity string) {
 }
 
 // Spawn starts the router and the carrier in front of pool, and returns the router.
-func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervise.Event), hooks testhook.Middleware) *actor.PID {
+func (c *Node) Spawn(pool *actor.PID, budget *memory.Budget, observe func(supervision.Event), hooks testhook.Middleware) *actor.PID {
 	root := c.system.Root
 	self := c.node.Self()
 	logger := c.logger
@@ -195,7 +195,7 @@ func (c *Node) awaitDelivery(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 	}
-	_ = c.pollCarrier(ctx, drain.IsDelivered{}, true)
+	_ = c.pollCarrier(ctx, carrier.IsDelivered{}, true)
 }
 
 // pollCarrier sends a query to the carrier until it gets the wanted response.
@@ -228,7 +228,7 @@ func (c *Node) Leave(ctx context.Context) {
 // SpawnRelay starts the actor that connects hub to the hubs of the other nodes. The actor calls poll when a
 // peer starts to watch a Run that hashes to this node, because the Run is probably new and a user is waiting
 // for it.
-func (c *Node) SpawnRelay(hub *live.Hub, poll func(), observe func(supervise.Event)) {
+func (c *Node) SpawnRelay(hub *live.Hub, poll func(), observe func(supervision.Event)) {
 	relay, err := c.system.Root.SpawnNamed(live.RelayProps(live.RelayDeps{
 		Hub:   hub,
 		Peers: c.relayPeers,

@@ -12,11 +12,11 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/run"
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -55,7 +55,7 @@ type Deps struct {
 	// Placement decides which node of a cluster should claim a Run. It is zero outside a cluster.
 	Placement  Placement
 	Logger     *zap.Logger
-	Observe    func(supervise.Event)
+	Observe    func(supervision.Event)
 	Middleware []actor.ReceiverMiddleware
 }
 

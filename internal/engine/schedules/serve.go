@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/panics"
-	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 )
 
 const (
@@ -39,13 +39,13 @@ func (s *Service) Serve(ctx context.Context) {
 	var busy sync.Map // the tenants that have a worker
 	var workers sync.WaitGroup
 	defer workers.Wait()
-	for healthy := true; ctx.Err() == nil; _ = poll.Sleep(ctx, s.PollInterval) {
+	for healthy := true; ctx.Err() == nil; _ = connshare.SleepUntilPoll(ctx, s.PollInterval) {
 		if s.Refusal() != nil {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, storeTimeout)
 		tenants, err := panics.Call(s.Logger, func() ([]string, error) {
-			return s.Schedules.DueTenants(poll.Mark(limited), time.Now())
+			return s.Schedules.DueTenants(connshare.MarkPoll(limited), time.Now())
 		})
 		cancel()
 		if err != nil && healthy && ctx.Err() == nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/tokenrefresh"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
@@ -63,10 +64,10 @@ type grants struct {
 	store         tokenstore.Store
 	registrations *oauthgrant.Registrations
 	consents      *oauthgrant.Consents
-	redirect      oauthgrant.AuthorizationRedirect
+	redirect      grant.AuthorizationRedirect
 	// overrides maps an MCP server's canonical URL to the operator's corrections of its OAuth metadata, such as another
 	// issuer.
-	overrides map[string]oauth.Override
+	overrides map[string]grant.Override
 	// node is this process's host name and process ID. It identifies the process in the token store while it owns a
 	// grant.
 	node string
@@ -78,7 +79,7 @@ func newGrants(options Options) (*grants, error) {
 		registrations: oauthgrant.NewRegistrations(options.TokenStore),
 		consents:      oauthgrant.NewConsents(options.TokenStore),
 		redirect:      options.Redirect,
-		overrides:     map[string]oauth.Override{},
+		overrides:     map[string]grant.Override{},
 		node:          nodeName(),
 	}
 	for url, override := range options.Overrides {
@@ -86,7 +87,7 @@ func newGrants(options Options) (*grants, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := override.Validate(); err != nil {
+		if err := oauth.ValidateOverride(override); err != nil {
 			return nil, failure.New(failure.KindSpecInvalid, "invalid authorization override: "+err.Error(), err)
 		}
 		g.overrides[canonical] = override

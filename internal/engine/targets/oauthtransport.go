@@ -10,9 +10,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 	"github.com/psych-systems/psych-go/internal/base/redact"
-	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -31,7 +31,7 @@ type oauthTransport struct {
 
 // grantClient returns the HTTP client for a grant's OAuth discovery and token requests. If the server has custom HTTP
 // settings, the client applies them as [oauthTransport] describes.
-func (k *keyDialer) grantClient(access serverAccess, config *messages.Grant, override oauth.Override) *http.Client {
+func (k *keyDialer) grantClient(access serverAccess, config *messages.Grant, override grant.Override) *http.Client {
 	if config.GetHttp() == nil {
 		return access.oauthClient()
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -19,7 +20,7 @@ import (
 
 // Grants lists the OAuth grants in the token store that belong to a scope. An empty tenant or principal matches all
 // tenants or principals.
-func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]oauthgrant.Stored, error) {
+func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]grant.Stored, error) {
 	store := t.grants.store
 	tenants := []string{scope.Tenant}
 	if scope.Tenant == "" {
@@ -29,7 +30,7 @@ func (t *Targets) Grants(ctx context.Context, scope messages.Scope) ([]oauthgran
 		}
 		slices.Sort(tenants)
 	}
-	var grants []oauthgrant.Stored
+	var grants []grant.Stored
 	for _, tenant := range tenants {
 		found, err := oauthgrant.List(ctx, store, tokenstore.Owner{Tenant: tenant, Principal: scope.Principal})
 		if err != nil {

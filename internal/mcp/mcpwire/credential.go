@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/redact"
 	"github.com/psych-systems/psych-go/secret"
@@ -47,7 +46,7 @@ var bearer = &Headers{TokenHeader: fieldAuthorization, TokenScheme: "Bearer"}
 
 // appendCredentials appends the header that carries the exchange's token, and the headers in [Headers.Extra], to
 // fields. It fails if a secret contains a character that a header cannot carry.
-func (x *httpExchange) appendCredentials(fields []http1.Field) ([]http1.Field, error) {
+func (x *httpExchange) appendCredentials(fields []headerField) ([]headerField, error) {
 	headers := cmp.Or(x.headers, bearer)
 	if x.token != "" {
 		if !fitsField(x.token) {
@@ -57,13 +56,13 @@ func (x *httpExchange) appendCredentials(fields []http1.Field) ([]http1.Field, e
 		if headers.TokenScheme != "" {
 			value = headers.TokenScheme + " " + value
 		}
-		fields = append(fields, http1.Field{Name: headers.TokenHeader, Value: value})
+		fields = append(fields, headerField{Name: headers.TokenHeader, Value: value})
 	}
 	for _, extra := range headers.Extra {
 		if !extra.Literal && !fitsField(extra.Value.Reveal()) {
 			return nil, x.invalidCredential(extra.Name)
 		}
-		fields = append(fields, http1.Field{Name: extra.Name, Value: extra.Value.Reveal()})
+		fields = append(fields, headerField{Name: extra.Name, Value: extra.Value.Reveal()})
 	}
 	return fields, nil
 }

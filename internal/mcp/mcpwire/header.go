@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/psych-systems/psych-go/egress/http1"
 )
 
 // Canonical header names, and media types (MCP 2026-07-28, Streamable HTTP, "Request Metadata"; 2025-11-25,
@@ -53,51 +51,53 @@ func isSupportedVersion(version string) bool {
 	return slices.Contains([]string{version20260728, version20251125, version20250618, version20250326, version20241105}, version)
 }
 
+type headerField struct{ Name, Value string }
+
 // header holds a request's header fields in two parts. common holds those that many requests share, and must not be
 // modified. own holds those of this request alone.
-type header struct{ common, own []http1.Field }
+type header struct{ common, own []headerField }
 
 var (
-	jsonHeader = []http1.Field{{Name: fieldContentType, Value: mediaJSON}, {Name: fieldAccept, Value: mediaJSON + ", " + mediaEventStream}}
+	jsonHeader = []headerField{{Name: fieldContentType, Value: mediaJSON}, {Name: fieldAccept, Value: mediaJSON + ", " + mediaEventStream}}
 	// callHeader holds the header fields that are the same for every tool call in revision 2026-07-28.
-	callHeader = append(slices.Clip(jsonHeader), http1.Field{Name: fieldVersion, Value: version20260728}, http1.Field{Name: fieldMethod, Value: methodCallTool})
+	callHeader = append(slices.Clip(jsonHeader), headerField{Name: fieldVersion, Value: version20260728}, headerField{Name: fieldMethod, Value: methodCallTool})
 )
 
 func (a *negotiated) postHeader(m *Message) header {
 	if (a == nil && m.Version < version20260728) || (a != nil && !a.modern) {
 		return header{jsonHeader, a.sessionFields(m.Version)}
 	}
-	h := header{common: callHeader, own: make([]http1.Field, 0, 2+len(m.Headers))}
+	h := header{common: callHeader, own: make([]headerField, 0, 2+len(m.Headers))}
 	if a == nil || a.version != version20260728 || m.Method != methodCallTool {
-		h = header{jsonHeader, append(a.sessionFields(m.Version), http1.Field{Name: fieldMethod, Value: m.Method})}
+		h = header{jsonHeader, append(a.sessionFields(m.Version), headerField{Name: fieldMethod, Value: m.Method})}
 	}
 	if m.Name != "" {
-		h.own = append(h.own, http1.Field{Name: fieldName, Value: encodeField(m.Name)})
+		h.own = append(h.own, headerField{Name: fieldName, Value: encodeField(m.Name)})
 	}
 	h.own = append(h.own, m.Headers...)
 	return h
 }
 
 func (a *negotiated) streamHeader(lastEventID string) header {
-	own := append(a.sessionFields(""), http1.Field{Name: fieldAccept, Value: mediaEventStream})
+	own := append(a.sessionFields(""), headerField{Name: fieldAccept, Value: mediaEventStream})
 	if lastEventID != "" {
-		own = append(own, http1.Field{Name: fieldLastEventID, Value: lastEventID})
+		own = append(own, headerField{Name: fieldLastEventID, Value: lastEventID})
 	}
 	return header{own: own}
 }
 
 // sessionFields returns the protocol version and session ID header fields. The version argument is used only
 // if the receiver is nil, that is, during negotiation.
-func (a *negotiated) sessionFields(version string) []http1.Field {
-	var fields []http1.Field
+func (a *negotiated) sessionFields(version string) []headerField {
+	var fields []headerField
 	if a != nil {
 		version = a.version
 	}
 	if version != "" {
-		fields = append(fields, http1.Field{Name: fieldVersion, Value: version})
+		fields = append(fields, headerField{Name: fieldVersion, Value: version})
 	}
 	if a != nil && a.session != "" {
-		fields = append(fields, http1.Field{Name: fieldSession, Value: a.session})
+		fields = append(fields, headerField{Name: fieldSession, Value: a.session})
 	}
 	return fields
 }

@@ -13,7 +13,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/bounded"
 	"github.com/psych-systems/psych-go/internal/base/memory"
@@ -288,7 +287,7 @@ func (x *httpExchange) request(method string, target *url.URL, header header, bo
 	request.Method = method
 	request.URL = target
 	request.Host = target.Host
-	fields := append(append(make([]http1.Field, 0, 16), header.common...), header.own...) // usually on the stack
+	fields := append(append(make([]headerField, 0, 16), header.common...), header.own...) // usually on the stack
 	request.Header = make(http.Header, len(fields))
 	values := make([]string, len(fields))
 	for i, field := range fields {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
@@ -21,7 +20,7 @@ type Message struct {
 	Name string
 	// Headers are the Mcp-Param headers of a tool call, which repeat some of its arguments (2026-07-28); see
 	// [paramTable].
-	Headers []http1.Field
+	Headers []headerField
 	// Credential is the name of the credential to send, or "".
 	Credential string
 	// Version is the value of the MCP-Protocol-Version header for a message that is sent during negotiation, or "" to

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
@@ -53,17 +52,17 @@ func (t *paramTable) hasEtag(etag string) bool {
 }
 
 // headers returns the Mcp-Param headers for arguments, which must be a valid JSON object.
-func (t *paramTable) headers(tool string, arguments []byte) []http1.Field {
+func (t *paramTable) headers(tool string, arguments []byte) []headerField {
 	t.mu.RLock()
 	bindings := t.tools[tool]
 	t.mu.RUnlock()
 	if len(bindings) == 0 {
 		return nil
 	}
-	headers := make([]http1.Field, 0, len(bindings))
+	headers := make([]headerField, 0, len(bindings))
 	for _, b := range bindings {
 		if value, ok := fieldValue(valueAt(arguments, b.path)); ok {
-			headers = append(headers, http1.Field{Name: b.field, Value: encodeField(value)})
+			headers = append(headers, headerField{Name: b.field, Value: encodeField(value)})
 		}
 	}
 	return headers

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/psych-systems/psych-go/egress/http1"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
@@ -31,7 +30,7 @@ type peer struct {
 	answered taskTable
 }
 
-var peerHeader = []http1.Field{{Name: fieldAccept, Value: mediaJSON + ", application/a2a+json"}}
+var peerHeader = []headerField{{Name: fieldAccept, Value: mediaJSON + ", application/a2a+json"}}
 
 // connectPeer reads an agent's card and returns a session with the agent.
 func connectPeer(ctx context.Context, o Options, target *url.URL, credential string) (*Session, error) {
@@ -283,12 +282,12 @@ func (x *peerExchange) sendAndRead(exchange *httpExchange, request a2abridge.Req
 }
 
 func (x *peerExchange) header(hasBody bool) header {
-	h := header{common: peerHeader, own: []http1.Field{{Name: "A2a-Version", Value: x.endpoint.Version()}}}
+	h := header{common: peerHeader, own: []headerField{{Name: "A2a-Version", Value: x.endpoint.Version()}}}
 	if hasBody {
-		h.own = append(h.own, http1.Field{Name: fieldContentType, Value: mediaJSON})
+		h.own = append(h.own, headerField{Name: fieldContentType, Value: mediaJSON})
 	}
 	call := x.message.Call.call
-	for _, field := range []http1.Field{{Name: "Traceparent", Value: call.GetTraceParent()}, {Name: "Tracestate", Value: call.GetTraceState()}} {
+	for _, field := range []headerField{{Name: "Traceparent", Value: call.GetTraceParent()}, {Name: "Tracestate", Value: call.GetTraceState()}} {
 		if field.Value != "" && fitsField(field.Value) {
 			h.own = append(h.own, field)
 		}

@@ -37,13 +37,13 @@ func NewState() string {
 
 // AuthorizationURL returns the URL of the consent page (RFC 6749 section 4.1.1). The
 // endpoint must use https or loopback, and the server must advertise PKCE with S256 unless
-// [Override.AssumeS256] is set.
+// [grant.Override.AssumeS256] is set.
 func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string, error) {
 	const what = "the authorization server's authorization_endpoint"
-	if err := c.Override.Validate(); err != nil {
+	if err := ValidateOverride(c.Override); err != nil {
 		return "", unusable("%v", err)
 	}
-	server = c.Override.apply(server)
+	server = applyOverride(c.Override, server)
 	if server.AuthorizationEndpoint == "" {
 		return "", unauthorized("the authorization server %s has no authorization_endpoint", identifier(server.Issuer)).withAdvice(setInConfiguration("one"))
 	}
@@ -94,7 +94,7 @@ func (c *Client) AuthorizationURL(server Server, r AuthorizationRequest) (string
 	if c.DPoP != nil {
 		query.Set("dpop_jkt", c.DPoP.Thumbprint())
 	}
-	for name, value := range c.Override.parameters() {
+	for name, value := range extraParameters(c.Override) {
 		query.Del(name)
 		if value != "" {
 			query.Set(name, value)

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
@@ -39,7 +40,7 @@ type Client struct {
 	// Logger logs each response. It may be nil.
 	Logger *zap.Logger
 	// Override holds the operator's settings for this server.
-	Override Override
+	Override grant.Override
 	// DPoP, if not nil, binds tokens to its key. An unbound token is then an error.
 	DPoP Prover
 }

@@ -88,7 +88,7 @@ func (c *Client) configuredServer(ctx context.Context, challenge Challenge, acce
 	if sameOriginURL(c.Override.TokenEndpoint, c.Resource) {
 		server.RegistrationEndpoint = originOnly(c.Resource) + "/register" // the default of 2025-03-26
 	}
-	return c.Override.apply(server), resource
+	return applyOverride(c.Override, server), resource
 }
 
 // likelyIssuers returns at least one possible issuer of the configured endpoints, best first.
@@ -130,7 +130,7 @@ func (c *Client) LegacyServer(ctx context.Context, accept string) (_ Server, err
 		return Server{}, unusable("the MCP server publishes no OAuth metadata that confirms the Spec's issuer %s", identifier(accept)).
 			withAdvice(setInConfiguration("the issuer or the endpoints"))
 	}
-	return c.Override.apply(Server{
+	return applyOverride(c.Override, Server{
 		Issuer:                cmp.Or(c.Override.Issuer, origin),
 		AuthorizationEndpoint: origin + "/authorize",
 		TokenEndpoint:         origin + "/token",

@@ -1,6 +1,5 @@
-// Package oauth (plumbing) implements the client steps of OAuth 2.1 for MCP revisions 2025-03-26 to 2026-07-28. It
-// validates every response and keeps no state between steps. Embedders do not need this package: use a server's OAuth
-// settings in package spec, and psych.MCP.Redirect.
+// Package oauth implements the client steps of OAuth 2.1 for MCP revisions 2025-03-26 to 2026-07-28. It validates every
+// response and keeps no state between steps.
 //
 //   - Challenges and discovery (RFC 9728, RFC 8414): [TokenChallenge], [Client.Discover]
 //   - Clients (RFC 7591): [Client.Register], [AuthMethod]

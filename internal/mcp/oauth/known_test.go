@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/grant"
 )
 
 func TestRegister_AssumesRequestedMethodIfResponseNamesNone(t *testing.T) {
@@ -34,7 +36,7 @@ func TestRegister_AssumesRequestedMethodIfResponseNamesNone(t *testing.T) {
 }
 
 func TestAuthorizationURL_KeepsTheEndpointsPrompt(t *testing.T) {
-	client := Client{Resource: "https://mcp.example", Override: Override{AssumeS256: true}}
+	client := Client{Resource: "https://mcp.example", Override: grant.Override{AssumeS256: true}}
 	request := AuthorizationRequest{ClientID: "c", RedirectURI: "https://app.example", State: "s", Verifier: "v", Scopes: []string{"offline_access"}}
 	for own, want := range map[string]string{"": "consent", "login": "login consent", "none": "consent", "consent": "consent"} {
 		page, err := client.AuthorizationURL(Server{AuthorizationEndpoint: "https://as.example/authorize?prompt=" + own}, request)

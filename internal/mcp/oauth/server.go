@@ -172,7 +172,7 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 		ClientIDMetadataDocuments: document.flag("client_id_metadata_document_supported"),
 		IssInResponse:             document.flag("authorization_response_iss_parameter_supported"),
 	}
-	server = c.Override.apply(server)
+	server = applyOverride(c.Override, server)
 	if server.TokenEndpoint == "" {
 		return Server{}, unusable("the authorization server's metadata at %s names no token_endpoint", displayRawURL(where)).
 			withAdvice(setInConfiguration("token_endpoint"))
@@ -193,7 +193,7 @@ func (c *Client) readServer(document members, where, issuer, accept string) (Ser
 	return server, nil
 }
 
-// setInConfiguration returns the advice for an error that a field of [Override] can fix.
+// setInConfiguration returns the advice for an error that a field of [grant.Override] can fix.
 func setInConfiguration(field string) string {
 	return "; set " + field + " under authorization in the configuration"
 }

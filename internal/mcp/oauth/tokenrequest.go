@@ -34,7 +34,7 @@ type Prover interface {
 // token requests a token of any grant type.
 func (c *Client) token(ctx context.Context, server Server, client Identity, scopes []string, resource string, form url.Values) (_ Token, err error) {
 	defer c.maskKeys(&err)
-	server = c.Override.apply(server)
+	server = applyOverride(c.Override, server)
 	if _, err := c.parseEndpoint(tokenEndpoint, server.TokenEndpoint); err != nil {
 		return Token{}, err
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -56,7 +57,7 @@ func (k *Keeper) assertion(ctx context.Context, r *record) (secret.Text, error) 
 		Resource: issuer,
 		Timeout:  k.Timeout,
 		Logger:   k.Logger,
-		Override: oauth.Override{Resource: k.Override.Resource},
+		Override: grant.Override{Resource: k.Override.Resource},
 	}
 	provider, err := oauthClient.DiscoverServer(ctx, issuer, "")
 	if err != nil {

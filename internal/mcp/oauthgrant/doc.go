@@ -1,12 +1,11 @@
-// Package oauthgrant (plumbing) obtains, stores and refreshes OAuth grants. A token is stored before it is used, and is used
-// only under the pool key that it was obtained for. A pool key ([messages.PoolKey]) identifies a connection by tenant,
-// principal, server and credential. Embedders do not need this package: use psych.Runtime.Grants, and package
-// grant/browser or package grant/loopback for consent.
+// Package oauthgrant obtains, stores and refreshes OAuth grants. A token is stored before it is used, and is used only
+// under the pool key that it was obtained for. A pool key ([messages.PoolKey]) identifies a connection by tenant,
+// principal, server and credential.
 //
 // A [Keeper] manages the grant of one pool key. The actor in actors/tokenrefresh decides
 // when to call it. [Registrations] stores dynamically registered clients, and [Consents]
 // tracks each grant's latest consent. Programs that embed the runtime need only
-// [AuthorizationRedirect].
+// [grant.AuthorizationRedirect].
 //
 // # Ownership
 //

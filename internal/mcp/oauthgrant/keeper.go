@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -34,9 +35,9 @@ type Options struct {
 	Registrations *Registrations
 	Consents      *Consents
 	// Redirect requests user consent. If it is nil, no consent is requested.
-	Redirect AuthorizationRedirect
+	Redirect grant.AuthorizationRedirect
 	// Override holds the operator's settings for the server.
-	Override oauth.Override
+	Override grant.Override
 	// Enter is called, if set, before each token exchange so that shutdown can wait for it. An
 	// error prevents the exchange.
 	Enter func() (leave func(), err error)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/mcp/oauth"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -17,10 +17,12 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore/memory"
 )
 
-// willingUser consents to every login. It is its own [Redirection].
+// willingUser consents to every login. It is its own [grant.Redirection].
 type willingUser struct{ page string }
 
-func (u *willingUser) Begin(context.Context, Authorization) (Redirection, error) { return u, nil }
+func (u *willingUser) Begin(context.Context, grant.Authorization) (grant.Redirection, error) {
+	return u, nil
+}
 
 func (*willingUser) RedirectURI() string { return "http://127.0.0.1:7777/callback" }
 
@@ -131,7 +133,7 @@ func TestLogin_OmitOfflineAccess(t *testing.T) {
 			options, user := loginOptions(t, memory.New(), func(metadata map[string]any) {
 				metadata["scopes_supported"] = []string{offlineAccess, "read"}
 			})
-			options.Override = oauth.Override{OmitOfflineAccess: test.omit}
+			options.Override = grant.Override{OmitOfflineAccess: test.omit}
 			options.Config.Scopes = test.inSpec
 			refusal := Refusal{Status: http.StatusUnauthorized, Challenge: []string{test.challenge}}
 			if _, err := NewKeeper(options).Obtain(t.Context(), nil, refusal, true); !errors.Is(err, messages.ErrStaleKey) {
@@ -153,7 +155,7 @@ var errAbsentUser = failure.New(failure.KindAuthorizationRequired, "the user is 
 // absentUser starts no login.
 type absentUser struct{}
 
-func (absentUser) Begin(context.Context, Authorization) (Redirection, error) {
+func (absentUser) Begin(context.Context, grant.Authorization) (grant.Redirection, error) {
 	return nil, errAbsentUser
 }
 

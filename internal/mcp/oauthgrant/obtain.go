@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/mcp/dpop"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
@@ -250,7 +251,7 @@ func (k *Keeper) requestConsent(ctx context.Context, server oauth.Server, resour
 		scopes = union(scopes, []string{offlineAccess})
 	}
 	until, _ := ctx.Deadline()
-	redirection, err := k.Redirect.Begin(ctx, Authorization{
+	redirection, err := k.Redirect.Begin(ctx, grant.Authorization{
 		Scope:        k.Key.Scope(),
 		Server:       k.Server,
 		URL:          k.Key.URL(),
@@ -320,7 +321,7 @@ type flow struct {
 }
 
 // consent shows the authorization URL to the user and waits for the authorization code.
-func (k *Keeper) consent(ctx context.Context, redirection Redirection, server oauth.Server, client oauth.Identity, f flow, resource string, scopes []string) (string, error) {
+func (k *Keeper) consent(ctx context.Context, redirection grant.Redirection, server oauth.Server, client oauth.Identity, f flow, resource string, scopes []string) (string, error) {
 	page, err := k.boundTo(f.proofKey).AuthorizationURL(server, oauth.AuthorizationRequest{
 		ClientID:    client.ID,
 		RedirectURI: f.redirectURI,

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -59,8 +60,8 @@ func (s *ownIssuerSite) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// Begin implements [AuthorizationRedirect].
-func (s *ownIssuerSite) Begin(_ context.Context, about Authorization) (Redirection, error) {
+// Begin implements [grant.AuthorizationRedirect].
+func (s *ownIssuerSite) Begin(_ context.Context, about grant.Authorization) (grant.Redirection, error) {
 	s.loginAt = about.Issuer
 	return nil, errors.New("the user is absent")
 }

@@ -6,36 +6,21 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// Stored describes a scope's grant for a server in the token store. It holds no secret.
-type Stored struct {
-	// ID is also the ID of the connection that uses the grant.
-	ID    string
-	Scope messages.Scope
-	// URL is the server's canonical URL. For an unreadable grant it may be a digest.
-	URL string
-	// Unreadable reports that the grant cannot be decrypted. The fields below are then zero.
-	Unreadable bool
-	Issuer     string
-	Scopes     []string
-	// ObtainedAt is when the access token was issued. ValidUntil is its expiry, if known.
-	ObtainedAt, ValidUntil time.Time
-}
-
 // List returns the newest grant for each principal and server that owner matches, sorted by
 // principal and URL.
-func List(ctx context.Context, store tokenstore.Store, owner tokenstore.Owner) ([]Stored, error) {
+func List(ctx context.Context, store tokenstore.Store, owner tokenstore.Owner) ([]grant.Stored, error) {
 	keys, err := store.List(ctx, owner)
 	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(keys, func(a, b tokenstore.Key) int { return cmp.Compare(a.Name, b.Name) })
-	newest := map[tokenstore.Owner]Stored{}
+	newest := map[tokenstore.Owner]grant.Stored{}
 	for _, key := range keys {
 		if !isGrant(key) {
 			continue
@@ -52,15 +37,15 @@ func List(ctx context.Context, store tokenstore.Store, owner tokenstore.Owner) (
 			newest[key.Owner] = stored
 		}
 	}
-	return slices.SortedFunc(maps.Values(newest), func(a, b Stored) int {
+	return slices.SortedFunc(maps.Values(newest), func(a, b grant.Stored) int {
 		return cmp.Or(cmp.Compare(a.Scope.Principal, b.Scope.Principal), cmp.Compare(a.URL, b.URL))
 	}), nil
 }
 
-func describe(key tokenstore.Key, value tokenstore.Record) Stored {
+func describe(key tokenstore.Key, value tokenstore.Record) grant.Stored {
 	id, _, _ := strings.Cut(strings.TrimPrefix(key.Name, grantPrefix), "/")
 	r, err := decode(value)
-	stored := Stored{
+	stored := grant.Stored{
 		ID:         id,
 		Scope:      messages.Scope{Tenant: key.Tenant, Principal: key.Principal},
 		URL:        key.URL,

@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
-
-	"github.com/psych-systems/psych-go/internal/base/outage"
 )
 
 // policy is how one kind of caller waits for the database.
@@ -52,9 +50,9 @@ func policyOf(ctx context.Context) policy {
 		p = c.policy
 	}
 	switch {
-	case outage.FailsFast(ctx):
+	case FailsFast(ctx):
 		p.timeout = shortWait
-	case outage.Accepted(ctx) > 0:
+	case AcceptedWrites(ctx) > 0:
 		p.timeout = longWait
 	}
 	return p

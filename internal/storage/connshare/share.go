@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/outage"
 )
 
 const interruptInterval = 250 * time.Millisecond
@@ -107,7 +106,7 @@ func (s *Share) acquire(ctx context.Context, hold *fair.Hold, timeout time.Durat
 
 // outageCheck returns a function that fails if a wait should end early because the database is down, and how often to call it.
 func (s *Share) outageCheck(ctx context.Context) (interval time.Duration, check func() error) {
-	if s.Interrupt != nil && outage.FailsFast(ctx) {
+	if s.Interrupt != nil && FailsFast(ctx) {
 		return interruptInterval, func() error { return s.Interrupt(ctx) }
 	}
 	succeeded := s.succeeded.Load()

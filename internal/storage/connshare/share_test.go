@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -19,13 +18,13 @@ type caller func(context.Context) context.Context
 func otherCall(ctx context.Context) context.Context { return ctx }
 
 func acceptedRequest(ctx context.Context) context.Context {
-	ctx = outage.WithRequest(ctx)
-	outage.Accept(ctx)
+	ctx = WithRequest(ctx)
+	AcceptWrite(ctx)
 	return ctx
 }
 
 func newRequestsWatcher(ctx context.Context) context.Context {
-	return ForWatcher(outage.WithRequest(ctx))
+	return ForWatcher(WithRequest(ctx))
 }
 
 func startedStream(ctx context.Context) context.Context { return ForWatcher(acceptedRequest(ctx)) }
@@ -75,7 +74,7 @@ func TestShare_LongWaitLastsWhileTheDatabaseWorks(t *testing.T) {
 		"a stream in a very long queue":      {startedStream, 50, 0, ErrTimeout, 5 * time.Minute},
 		"a stream during an outage":          {startedStream, 0, 20, ErrTimeout, 30 * time.Second},
 		"a stream that an outage interrupts": {startedStream, 1, 20, ErrTimeout, time.Minute},
-		"a new request":                      {outage.WithRequest, 20, 0, ErrTimeout, 30 * time.Second},
+		"a new request":                      {WithRequest, 20, 0, ErrTimeout, 30 * time.Second},
 		"the watcher of a new request":       {newRequestsWatcher, 20, 0, ErrTimeout, 30 * time.Second},
 		"another call":                       {otherCall, 20, 0, ErrTimeout, 30 * time.Second},
 	} {

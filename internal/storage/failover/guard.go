@@ -23,9 +23,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/panics"
-	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -260,7 +260,7 @@ func (g *Guard) watch(ctx context.Context) {
 			return
 		case <-g.wake:
 			g.runCheck(ctx)
-		case <-time.After(poll.Next(pollInterval)):
+		case <-time.After(connshare.NextPoll(pollInterval)):
 			g.poll(ctx)
 		}
 	}
@@ -271,7 +271,7 @@ func (g *Guard) watch(ctx context.Context) {
 func (g *Guard) poll(ctx context.Context) {
 	start := time.Now()
 	current, err := panics.Call(g.options.Logger, func() (int64, error) {
-		return g.servers.ServerID(poll.Mark(ctx))
+		return g.servers.ServerID(connshare.MarkPoll(ctx))
 	})
 	if err != nil {
 		return // the lease's renewal logs the outage

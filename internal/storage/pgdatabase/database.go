@@ -21,9 +21,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 	"github.com/psych-systems/psych-go/internal/storage/pgurl"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 )
@@ -61,7 +59,7 @@ type Database struct {
 	// pooled is set once a connection has gone through a pooler.
 	pooled       *atomic.Bool
 	availability *availability
-	primary      *pgprimary.Pools
+	primary      *Pools
 	share        *connshare.Share
 	// version is the number of applied migrations, and newest that of the known ones.
 	version, newest int
@@ -90,7 +88,7 @@ type Options struct {
 }
 
 // ErrAway is wrapped by errors from [Database.Told] if the server is unavailable. A later retry may succeed.
-var ErrAway error = outage.ErrDatabase
+var ErrAway error = connshare.ErrDatabase
 
 // ErrClosed is returned after [Database.End] or [Database.Close].
 var ErrClosed = errors.New("the database is closed")
@@ -108,7 +106,7 @@ func Open(ctx context.Context, address string, options Options) (*Database, erro
 		options:      options,
 		pooled:       new(atomic.Bool),
 		availability: &availability{},
-		primary:      &pgprimary.Pools{},
+		primary:      &Pools{},
 	}
 	settings, err := d.parse(address)
 	if err != nil {
@@ -237,7 +235,7 @@ func (d *Database) Do(ctx context.Context, verb string, attempt func(context.Con
 		return ErrClosed
 	}
 	onPool := func(ctx context.Context) error { return attempt(ctx, d.pool) }
-	if outage.FailsFast(ctx) {
+	if connshare.FailsFast(ctx) {
 		return d.doPromptly(ctx, verb, onPool)
 	}
 	return d.Told(ctx, verb, d.Patiently(ctx, onPool))
@@ -256,7 +254,7 @@ func (d *Database) Write(ctx context.Context, change func(context.Context, pgx.T
 		if err := change(ctx, tx); err != nil {
 			return err
 		}
-		outage.Accept(ctx)
+		connshare.AcceptWrite(ctx)
 		return tx.Commit(ctx)
 	})
 }
@@ -352,7 +350,7 @@ func IsAway(err error) bool {
 		return true
 	}
 	for _, cause := range []error{
-		pgconn.ErrConnClosed, io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, pgprimary.ErrNotPrimary,
+		pgconn.ErrConnClosed, io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, ErrNotPrimary,
 	} {
 		if errors.Is(err, cause) {
 			return true

@@ -12,7 +12,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 )
 
 const (
@@ -180,7 +180,7 @@ func (d *Database) doPromptly(ctx context.Context, verb string, attempt func(con
 // Submit calls write, which passes a change to another goroutine and waits for the result. Such a change cannot be
 // withdrawn, so during an outage Submit rejects a new HTTP request with [failure.Busy] instead of calling write.
 func (d *Database) Submit(ctx context.Context, write func() error) error {
-	for a := d.availability; (a.failing.Load() || a.silence() > probeInterval) && outage.FailsFast(ctx); {
+	for a := d.availability; (a.failing.Load() || a.silence() > probeInterval) && connshare.FailsFast(ctx); {
 		err := d.probe()
 		if err == nil {
 			break
@@ -192,6 +192,6 @@ func (d *Database) Submit(ctx context.Context, write func() error) error {
 			return err
 		}
 	}
-	outage.Accept(ctx)
+	connshare.AcceptWrite(ctx)
 	return write()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/testutil/hostedproxy"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
@@ -39,7 +39,7 @@ func TestProxy_InternalErrorIsAnOutage(t *testing.T) {
 			defer db.Close()
 			proxy.Fail(test.severity, test.message)
 
-			err = db.Do(outage.WithRequest(t.Context()), "read", selectOne)
+			err = db.Do(connshare.WithRequest(t.Context()), "read", selectOne)
 			if failure.KindOf(err) != failure.KindBusy || !errors.Is(err, pgdatabase.ErrAway) {
 				t.Errorf("a new request got %v, want a busy error", err)
 			}

@@ -6,7 +6,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 )
 
@@ -31,7 +30,7 @@ func (d *Database) InTurn(ctx context.Context, tenant string, use func() error) 
 func (d *Database) newShare() *connshare.Share {
 	share := connshare.New(d.Size())
 	share.Interrupt = func(ctx context.Context) error {
-		if outage.FailsFast(ctx) { // the calls ahead of it may wait out the outage
+		if connshare.FailsFast(ctx) { // the calls ahead of it may wait out the outage
 			return d.checkOutage()
 		}
 		return nil

@@ -12,8 +12,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
-
-	"github.com/psych-systems/psych-go/internal/storage/pgprimary"
 )
 
 const (
@@ -72,7 +70,7 @@ func (d *Database) configurePool(config *pgxpool.Config, address string) {
 	config.AfterConnect = func(ctx context.Context, connection *pgx.Conn) error {
 		var pid, server int64
 		var readOnly bool
-		const describe = `SELECT pg_backend_pid(), ` + pgprimary.ServerID + `, current_setting('transaction_read_only')::bool`
+		const describe = `SELECT pg_backend_pid(), ` + ServerID + `, current_setting('transaction_read_only')::bool`
 		if err := connection.QueryRow(ctx, describe, pgx.QueryExecModeExec).Scan(&pid, &server, &readOnly); err != nil {
 			return err
 		}
@@ -91,7 +89,7 @@ func (d *Database) configurePool(config *pgxpool.Config, address string) {
 		return nil
 	}
 	config.PrepareConn = func(_ context.Context, connection *pgx.Conn) (bool, error) {
-		return connection.PgConn().CustomData()[discardKey] == nil && pgprimary.ServerOf(connection).Err() == nil, nil
+		return connection.PgConn().CustomData()[discardKey] == nil && ServerOf(connection).Err() == nil, nil
 	}
 }
 

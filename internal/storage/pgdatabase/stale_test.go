@@ -13,7 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
@@ -47,7 +47,7 @@ func TestDo_SurvivesStaleConnections(t *testing.T) {
 			connection.Release()
 		}
 		attempts := 0
-		err := database.Do(outage.WithRequest(t.Context()), "read", func(ctx context.Context, pool *pgxpool.Pool) error {
+		err := database.Do(connshare.WithRequest(t.Context()), "read", func(ctx context.Context, pool *pgxpool.Pool) error {
 			attempts++
 			return pool.Ping(ctx)
 		})
@@ -58,7 +58,7 @@ func TestDo_SurvivesStaleConnections(t *testing.T) {
 
 	t.Run("silent for longer than a request retries", func(t *testing.T) {
 		attempts := 0
-		err := database.Do(outage.WithRequest(t.Context()), "read", func(ctx context.Context, pool *pgxpool.Pool) error {
+		err := database.Do(connshare.WithRequest(t.Context()), "read", func(ctx context.Context, pool *pgxpool.Pool) error {
 			attempts++
 			if attempts > 1 {
 				return pool.Ping(ctx)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/core/inputtool"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -82,7 +81,7 @@ func (d Delegation) relayAnswersAndCancel(child *journal.State, now time.Time) (
 func isAnswer(decision journal.Resumed) bool { return answerOf(decision).Exists() }
 
 func answerOf(decision journal.Resumed) gjson.Result {
-	form := inputtool.Forms[toolkind.AskUser]
+	form := toolkind.Forms[toolkind.AskUser]
 	return form.Content(decision.Answer).Get(form.Required)
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
-	"github.com/psych-systems/psych-go/internal/storage/synchook"
 )
 
 const (
@@ -106,7 +105,7 @@ func connect(path string, options Options) (*File, error) {
 			"journal_mode(WAL)",
 			// The log would otherwise keep the size, and the content, of its largest transaction.
 			"journal_size_limit(67108864)",
-			synchook.Pragma,
+			sqliteconn.SyncPragma,
 			// On systems where fsync leaves data in the disk's cache, these flush it.
 			"fullfsync(1)", "checkpoint_fullfsync(1)",
 		},

@@ -8,8 +8,6 @@ import (
 
 	driver "modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
-
-	"github.com/psych-systems/psych-go/internal/storage/diskreserve"
 )
 
 // maxPages is SQLite's default and largest max_page_count.
@@ -33,7 +31,7 @@ func (f *File) writeWithReserve(ctx context.Context, change func(context.Context
 	case !isFull(err):
 		return err
 	}
-	loan, ok := diskreserve.Borrow(f.path)
+	loan, ok := BorrowReserve(f.path)
 	if !ok {
 		return full
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
@@ -56,7 +56,7 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 	ctx = forTenant(ctx, filter.Tenant)
 	byID := filter.RunID != "" || filter.Conversation != ""
 	needsDetails := filter.Tool != "" || filter.Text != ""
-	hasChatLabel := filter.Metadata[runindex.ThreadLabel] != "" || filter.Metadata[bodylabel.Key] != ""
+	hasChatLabel := filter.Metadata[runindex.ThreadLabel] != "" || filter.Metadata[runmeta.BodyKey] != ""
 	byChatLabel := hasChatLabel && !mayScan(filter) // each chat message makes such a search
 	if (byID || byChatLabel) && !needsDetails {
 		if found, complete, err := s.searchIfIndexed(ctx, filter); complete || err != nil {

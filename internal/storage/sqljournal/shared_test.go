@@ -11,7 +11,6 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -77,7 +76,7 @@ func TestShared_WaitEndsWhenInterrupted(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		down, reads := errors.New("the database is down"), connshare.New(1)
 		reads.Interrupt = func(context.Context) error { return down }
-		err := reads.Do(t.Context(), "first", func() error { return reads.Do(outage.WithRequest(t.Context()), "second", nil) })
+		err := reads.Do(t.Context(), "first", func() error { return reads.Do(connshare.WithRequest(t.Context()), "second", nil) })
 		if !errors.Is(err, down) {
 			t.Errorf("got %v, want %v", err, down)
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/outage"
+	"github.com/psych-systems/psych-go/internal/storage/connshare"
 )
 
 // Handler attaches a watch to each request, for [Authority.Admit] to start, unless an outer Handler has
@@ -23,7 +23,7 @@ func Handler(next http.Handler) http.Handler {
 			return
 		}
 		w := &watch{}
-		ctx := fair.WithNamer(context.WithValue(outage.WithRequest(r.Context()), watchKey{}, w), w)
+		ctx := fair.WithNamer(context.WithValue(connshare.WithRequest(r.Context()), watchKey{}, w), w)
 		w.detached, w.cancelDetached = context.WithCancelCause(context.WithoutCancel(ctx))
 		ctx, w.cancelRequest = context.WithCancelCause(ctx)
 		defer w.end(nil)
@@ -82,7 +82,7 @@ func (r *response) start() error {
 		r.ResponseWriter.WriteHeader(r.status)
 	}
 	if !r.started {
-		outage.Accept(r.watch.detached)
+		connshare.AcceptWrite(r.watch.detached)
 	}
 	r.started = true
 	return nil

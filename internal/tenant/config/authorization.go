@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
@@ -44,7 +45,7 @@ func validateAuthorization(servers map[string]Authorization, found *document.Pro
 			found.Add(path, "%.200q and %.200q are the same server", other, server)
 		}
 		named[canonical] = server
-		if err := oauth.Override(override).Validate(); err != nil {
+		if err := oauth.ValidateOverride(grant.Override(override)); err != nil {
 			found.Add(path, "%v", err)
 		}
 		issuer, err := url.Parse(override.Issuer)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSchema_IsCurrent(t *testing.T) {
-	fileschema.File{Title: "Psych configuration", Root: reflect.TypeFor[written](), Sources: []string{"../launcher", "../model", "../journal", "../approval"}, Expands: true, Extra: map[string]fileschema.Keywords{
+	fileschema.File{Title: "Psych configuration", Root: reflect.TypeFor[written](), Sources: []string{"../../../launcher", "../../../model", "../../../journal", "../../../approval"}, Expands: true, Extra: map[string]fileschema.Keywords{
 		"written.Store": {"examples": []string{"memory", "sqlite:psych.db", "postgres://USER@HOST/DATABASE"}},
 		"Model.API":     {"examples": []string{APIOpenAI, APIOpenAIResponses, APIAnthropic, APIScripted}},
 		"Rule":          {"required": []string{"name", "then"}},
@@ -23,5 +23,5 @@ func TestSchema_IsCurrent(t *testing.T) {
 		"HTTP":          {"required": []string{"listen"}},
 		"OIDC":          {"required": []string{"issuer", "audiences"}},
 		"Cluster":       {"required": []string{"listen", "tls"}},
-	}}.Verify(t, "../schemas/config.schema.json")
+	}}.Verify(t, "../../../schemas/config.schema.json")
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/app/terminal"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -131,7 +131,7 @@ func (r *Report) Lines() (lines []string) {
 		for _, verdict := range slices.Sorted(maps.Keys(group.Was)) {
 			was = append(was, fmt.Sprintf("%d %s -> %s", group.Was[verdict], verdict, group.Verdict))
 		}
-		add("%s: %s (%s)", group.Rule, terminal.Plural(group.Count, "call"), strings.Join(was, ", "))
+		add("%s: %s (%s)", group.Rule, units.Plural(group.Count, "call"), strings.Join(was, ", "))
 		for _, example := range group.Examples {
 			add("  %s  %s  %s call %s  %s", example.At.Local().Format(time.DateTime), example.Scope, example.RunID, example.CallID, example.details())
 			add("    %s %s", example.Tool, example.Arguments)
@@ -142,7 +142,7 @@ func (r *Report) Lines() (lines []string) {
 		add("")
 	}
 	add("Checked %s since %s: %d would be decided differently. %d could not be checked.",
-		terminal.Plural(r.Checked, "call"), r.Since.Local().Format(time.DateTime), r.Changed, r.Unchecked)
+		units.Plural(r.Checked, "call"), r.Since.Local().Format(time.DateTime), r.Changed, r.Unchecked)
 	for _, reason := range slices.Sorted(maps.Keys(r.UncheckedBecause)) {
 		add("  %d not checked: %s", r.UncheckedBecause[reason], skipDescriptions[reason])
 	}
@@ -156,7 +156,7 @@ func (r *Report) Lines() (lines []string) {
 		add("  %d checked with labels that may be incomplete: an earlier Run of the conversation is missing, or they came from memory", r.LabelsIncomplete)
 	}
 	if r.UnreadableRuns > 0 {
-		add("  %s could not be read: corrupt, or written by a newer release", terminal.Plural(r.UnreadableRuns, "Run"))
+		add("  %s could not be read: corrupt, or written by a newer release", units.Plural(r.UnreadableRuns, "Run"))
 	}
 	return lines
 }

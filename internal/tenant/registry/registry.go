@@ -15,9 +15,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/outage"
 	"github.com/psych-systems/psych-go/internal/base/panics"
-	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
@@ -114,8 +112,8 @@ func (r *Registry) Start() {
 func (r *Registry) Close() { r.stop() }
 
 func (r *Registry) poll(ctx context.Context) {
-	for failing := false; poll.Sleep(ctx, pollInterval) == nil; {
-		err := r.Sync(poll.Mark(ctx))
+	for failing := false; connshare.SleepUntilPoll(ctx, pollInterval) == nil; {
+		err := r.Sync(connshare.MarkPoll(ctx))
 		if err != nil && !failing && ctx.Err() == nil && r.revision.Load() > 0 {
 			r.logger.Warn("cannot refresh the stored tenant policies; new requests are rejected until the store responds", zap.Error(errors.Unwrap(err)))
 		}
@@ -156,7 +154,7 @@ func (r *Registry) syncAfter(ctx context.Context, arrival int64) error {
 		return nil
 	}
 	// All tenants' requests wait for this, so it must neither wait out an outage nor queue behind the caller's reads.
-	return unavailable(r.load(outage.WithRequest(fair.WithTenant(ctx, ""))))
+	return unavailable(r.load(connshare.WithRequest(fair.WithTenant(ctx, ""))))
 }
 
 // unavailable returns the error for a failed sync. Its message omits the text of the cause, which may describe
@@ -294,15 +292,15 @@ func (r *Registry) write(ctx context.Context, audit *journal.AuditRecord, plan f
 			resources[i].Revision = revision + 1 + int64(i)
 			resources[i].At = audit.At
 		}
-		before := outage.Accepted(ctx)
+		before := connshare.AcceptedWrites(ctx)
 		switch err := r.store.WriteResources(ctx, *audit, resources...); {
 		case err == nil:
 			_ = r.Sync(ctx) // the write is committed, and polling loads it if this fails
 			return Decode(resources[0]), nil
 		case errors.Is(err, journal.ErrStaleRevision):
-		case outage.Accepted(ctx) > before:
+		case connshare.AcceptedWrites(ctx) > before:
 			resolve := func(ctx context.Context) (bool, bool, error) { return r.outcomeOf(ctx, *audit, resources[0]) }
-			return nil, &outage.UnconfirmedError{Cause: err, Before: before, Resolve: resolve}
+			return nil, &connshare.UnconfirmedError{Cause: err, Before: before, Resolve: resolve}
 		default:
 			return nil, err
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/panics"
-	"github.com/psych-systems/psych-go/internal/base/poll"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
@@ -80,7 +79,7 @@ func (d *Dispatcher) Run(ctx context.Context) {
 		healthy = err == nil
 		// A large backlog slows the query, which must not monopolize the store.
 		_ = backoff.Sleep(ctx, min(4*time.Since(started), storeTimeout))
-		_ = poll.Sleep(ctx, pollInterval)
+		_ = connshare.SleepUntilPoll(ctx, pollInterval)
 	}
 	defer time.AfterFunc(shutdownGrace, stopWrites).Stop()
 	d.running.Wait()
@@ -90,7 +89,7 @@ func (d *Dispatcher) poll(ctx, writes context.Context) (err error) {
 	defer panics.Recover(d.Logger, &err)
 	limited, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	queues, err := d.Outbox.DueWebhooks(poll.Mark(limited), time.Now())
+	queues, err := d.Outbox.DueWebhooks(connshare.MarkPoll(limited), time.Now())
 	for queue, due := range queues {
 		if !due.After(d.claimCutoff(queue)) {
 			d.addWorker(ctx, writes, queue)

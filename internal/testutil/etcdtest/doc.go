@@ -1,5 +1,4 @@
-// Package etcdtest (plumbing) runs a private etcd server on loopback. The server stops when the test finishes or its
-// process dies. Embedders do not need this package: use package cluster/membership/memory in tests.
+// Package etcdtest runs a private etcd server on loopback. The server stops when the test finishes or its process dies.
 //
 // [Start] runs the installed etcd on a temporary directory. [Server.Crash] and [Server.Resume] simulate an
 // outage.

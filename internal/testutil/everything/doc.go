@@ -1,4 +1,3 @@
-// Package everything (plumbing) runs the official @modelcontextprotocol/server-everything on loopback for a test. It is
-// pinned by package-lock.json and implements revisions before 2026-07-28. Embedders do not need this package: use
-// package mcptest or package psychtest.
+// Package everything runs the official @modelcontextprotocol/server-everything on loopback for a test. It is pinned by
+// package-lock.json and implements revisions before 2026-07-28.
 package everything

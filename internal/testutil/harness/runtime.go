@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
-	"github.com/psych-systems/psych-go/internal/net/dialhook"
+	"github.com/psych-systems/psych-go/internal/net/httppool"
 	_ "github.com/psych-systems/psych-go/internal/testutil/lightweight" // tests start many runtimes
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -23,7 +23,7 @@ import (
 )
 
 // Tests name internal addresses, which must stay unreachable even if egress fails to block them.
-func init() { dialhook.Adjust = nettest.Confine }
+func init() { httppool.AdjustDialer = nettest.Confine }
 
 // Eras holds server options for each protocol generation.
 var Eras = map[string][]mcptest.Option{

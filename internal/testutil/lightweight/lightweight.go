@@ -12,7 +12,7 @@ import (
 
 	cmap "github.com/orcaman/concurrent-map"
 
-	"github.com/psych-systems/psych-go/internal/storage/synchook"
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
 // Both settings are plain variables. They change before any test runs, so no goroutine reads them yet.
@@ -23,7 +23,7 @@ func init() {
 	}
 	// Proto.Actor's registry has 1,024 maps in each actor system, and by default each of them has 32 shards.
 	cmap.SHARD_COUNT = 1
-	synchook.Pragma = "synchronous(OFF)"
+	sqliteconn.SyncPragma = "synchronous(OFF)"
 }
 
 // hasFlag searches the command line, whose flags are not parsed yet.

@@ -9,14 +9,14 @@ import (
 
 	cmap "github.com/orcaman/concurrent-map"
 
-	"github.com/psych-systems/psych-go/internal/storage/synchook"
+	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
 // reportVariable makes the test print its settings and return.
 const reportVariable = "PSYCH_REPORT_SETTINGS"
 
 func TestSettings_ApplyOnlyToTheTestsOwnProcess(t *testing.T) {
-	own := fmt.Sprint(cmap.SHARD_COUNT, " ", synchook.Pragma)
+	own := fmt.Sprint(cmap.SHARD_COUNT, " ", sqliteconn.SyncPragma)
 	if os.Getenv(reportVariable) != "" {
 		fmt.Println(own)
 		return

@@ -1,5 +1,4 @@
-// Package linktest (plumbing) creates certificate authorities and node certificates for tests. Embedders do not need
-// this package: use package cluster/mutualtls with your own certificates.
+// Package linktest creates certificate authorities and node certificates for tests.
 //
 // [NewCA] creates an authority, and [CA.Files] writes the files that one node needs. Use [Certificate] for
 // invalid certificates: expired, with the wrong usage or for another host. The system's certificates are not

@@ -1,5 +1,4 @@
-// Package npm (plumbing) installs and runs pinned npm packages for tests. Embedders do not need this package: use
-// package mcptest or package psychtest.
+// Package npm installs and runs pinned npm packages for tests.
 //
 // [Install] installs what a package-lock.json pins into the user's cache
 // directory, once per version of the lock file. [Scripts] copies scripts there. [Serve]

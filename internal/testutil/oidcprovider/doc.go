@@ -1,4 +1,3 @@
-// Package oidcprovider (plumbing) runs the certified authorization server oidc-provider for a test. It issues JWTs for
-// the requested resource, rotates refresh tokens, and keeps grants across restarts. Embedders do not need this package:
-// use package mcptest or package psychtest.
+// Package oidcprovider runs the certified authorization server oidc-provider for a test. It issues JWTs for the requested
+// resource, rotates refresh tokens, and keeps grants across restarts.
 package oidcprovider

@@ -1,5 +1,5 @@
-// Package postgrestest (plumbing) runs a private PostgreSQL server on loopback. The server stops when the test finishes
-// or its process dies. Embedders do not need this package: use package journal/sqlite or package psychtest in tests.
+// Package postgrestest runs a private PostgreSQL server on loopback. The server stops when the test finishes or its
+// process dies.
 //
 // [Start] runs the installed PostgreSQL on a temporary directory, with durable writes. [Server.Database]
 // creates an empty database, and [Server.Crash] and [Server.Resume] simulate an outage.

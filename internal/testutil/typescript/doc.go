@@ -1,6 +1,6 @@
-// Package typescript (plumbing) runs MCP servers on loopback that are built with the official TypeScript SDKs: version
-// 1 (@modelcontextprotocol/sdk) and version 2 (@modelcontextprotocol/server and /node). Both are pinned by
-// package-lock.json. Embedders do not need this package: use package mcptest or package psychtest.
+// Package typescript runs MCP servers on loopback that are built with the official TypeScript SDKs: version 1
+// (@modelcontextprotocol/sdk) and version 2 (@modelcontextprotocol/server and /node). Both are pinned by
+// package-lock.json.
 //
 // # Tools
 //

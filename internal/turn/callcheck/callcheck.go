@@ -19,7 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runjournal"
-	"github.com/psych-systems/psych-go/internal/turn/toolcache"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -95,7 +95,7 @@ type Checker struct {
 	// ReadsLostWrites makes Decide read the note of a lost write, instead of only assuming that there is none.
 	ReadsLostWrites bool
 
-	Schemas toolcache.Cache
+	Schemas offer.Cache
 	Memory  *memory.Budget
 	Clock   func() time.Time
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/visible"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/trust"
@@ -183,7 +183,7 @@ func (r *recorder) setTask(log *journal.State) {
 	history := log.Conversation
 	r.Tenant = started.Scope.Tenant
 	r.Principal = started.Scope.Principal
-	r.Metadata = bodylabel.Without(started.Metadata)
+	r.Metadata = runmeta.WithoutBody(started.Metadata)
 	r.Input = started.Input
 	r.Attachments = caseParts(started.Attachments)
 	r.Retry = started.Retries != ""

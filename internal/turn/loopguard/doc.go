@@ -1,5 +1,4 @@
-// Package loopguard (plumbing) detects Runs that make no progress, and warns the model before failing them. Embedders do
-// not need this package: use psych.User.Admit. The guards apply to every Run.
+// Package loopguard detects Runs that make no progress, and warns the model before failing them.
 //
 // A [Ledger] folds over a Run's finished calls, turn by turn, in request order. It has no clock
 // and does no I/O, so a recovered Run reaches the same decisions. A Run records its notes to the

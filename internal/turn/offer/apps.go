@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/narrow"
 )
 
 // The page of an MCP App may have tools of its own, whose _meta.ui.visibility is ["app"]. A client that shows pages is
@@ -26,11 +27,11 @@ func (s Server) allTools() []*messages.Tool {
 
 // AppTools returns the names and classes of all the tools that only pages may call, whether or not this offer has them.
 // A rule may name such a tool, although [Offer.Explain] does not list it for a model.
-func (o *Offer) AppTools() (rows []Explained) {
+func (o *Offer) AppTools() (rows []narrow.Explained) {
 	for _, server := range o.servers {
 		for _, listed := range server.Snapshot.GetAppTools() {
 			tool := toolOf(server, listed)
-			rows = append(rows, Explained{Name: tool.Public, Server: tool.Server, Tool: tool.Name, Class: string(tool.Class)})
+			rows = append(rows, narrow.Explained{Name: tool.Public, Server: tool.Server, Tool: tool.Name, Class: string(tool.Class)})
 		}
 	}
 	return rows

@@ -63,18 +63,18 @@ func (o *Offer) unboundIn(server Server) (unbound map[string]string) {
 // addHost appends a tool of no server to tools, unless it is withheld because it lacks a bound argument.
 func (o *Offer) addHost(tools []Tool, host Tool) []Tool {
 	if _, why := o.boundNames(host); why != "" {
-		o.unboundHosts = append(o.unboundHosts, Explained{Name: host.Public, Class: string(host.Class), ExcludedBy: narrow.PlaneBind, Why: why})
+		o.unboundHosts = append(o.unboundHosts, narrow.Explained{Name: host.Public, Class: string(host.Class), ExcludedBy: narrow.PlaneBind, Why: why})
 		return tools
 	}
 	return append(tools, o.hideBound(host))
 }
 
 // Unbound returns the rows of [Offer.Explain] for the tools that are withheld because they lack a bound argument.
-func (o *Offer) Unbound() []Explained {
+func (o *Offer) Unbound() []narrow.Explained {
 	if o.bound == nil {
 		return nil
 	}
-	return slices.DeleteFunc(o.Explain(), func(row Explained) bool { return row.ExcludedBy != narrow.PlaneBind })
+	return slices.DeleteFunc(o.Explain(), func(row narrow.Explained) bool { return row.ExcludedBy != narrow.PlaneBind })
 }
 
 // BoundArguments returns the sorted names of the bound arguments of each callable tool that has any, by public name.

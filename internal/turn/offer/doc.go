@@ -1,6 +1,5 @@
-// Package offer (plumbing) computes the set of tools available in one turn of a Run, called an offer. One computation
-// decides what the model sees, what it may call, and what operators are shown. Embedders do not need this package: use
-// psych.Runtime.Tools.
+// Package offer computes the set of tools available in one turn of a Run, called an offer. One computation decides what
+// the model sees, what it may call, and what operators are shown.
 //
 // [Resolve] filters and names the servers' tools for one turn, decides which servers are deferred (their tools
 // are disclosed only on demand), and describes the servers to the model. [Offer.Route] checks access again for

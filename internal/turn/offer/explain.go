@@ -8,28 +8,13 @@ import (
 	"github.com/psych-systems/psych-go/narrow"
 )
 
-// Explained is one row of [Offer.Explain]: a tool, whether it is callable, and if not, why.
-type Explained struct {
-	Name     string `json:"name"`
-	Server   string `json:"server"`
-	Tool     string `json:"tool"`
-	Class    string `json:"class"`
-	Deferred bool   `json:"deferred"`
-	Callable bool   `json:"callable"`
-	// ExcludedBy is the access layer that removed the tool; empty if it is callable.
-	ExcludedBy narrow.Plane `json:"excluded_by"`
-	// Why describes how the tool differs from its pin, the reviewed copy of its definition, or says that it has none.
-	// For [narrow.PlaneBind], it names the argument that the tool lacks. It is empty for the other planes.
-	Why string `json:"why,omitempty"`
-}
-
 // Explain lists the callable tools in the order that the model sees them, then the excluded tools, each with
 // the access layer that removed it. For an unreachable server, it lists only the tools that the Spec names
 // without a wildcard.
-func (o *Offer) Explain() []Explained {
-	var callable, excluded []Explained
+func (o *Offer) Explain() []narrow.Explained {
+	var callable, excluded []narrow.Explained
 	for _, tool := range o.callable() {
-		row := Explained{
+		row := narrow.Explained{
 			Name:     tool.Public,
 			Server:   tool.Server,
 			Class:    string(tool.Class),
@@ -42,7 +27,7 @@ func (o *Offer) Explain() []Explained {
 		callable = append(callable, row)
 	}
 	if o.code != nil {
-		callable = append(callable, Explained{Name: runCode.Public, Class: string(runCode.Class), Callable: true})
+		callable = append(callable, narrow.Explained{Name: runCode.Public, Class: string(runCode.Class), Callable: true})
 	}
 	for _, server := range o.servers {
 		excluded = append(excluded, explainExcluded(server)...)
@@ -50,11 +35,11 @@ func (o *Offer) Explain() []Explained {
 	return slices.Concat(callable, excluded, o.unboundHosts)
 }
 
-func explainExcluded(server Server) []Explained {
-	var rows []Explained
+func explainExcluded(server Server) []narrow.Explained {
+	var rows []narrow.Explained
 	add := func(name, class string) {
 		if ok, plane := narrow.Callable(name, server.planes()); !ok {
-			row := Explained{
+			row := narrow.Explained{
 				Name:       narrow.PublicName(server.Alias, name),
 				Server:     server.Alias,
 				Tool:       name,

@@ -197,7 +197,7 @@ type Offer struct {
 	appTools []Tool
 	// bound holds the bindings for which the offer was resolved, and unboundHosts the tools of no server that they withhold.
 	bound        Bindings
-	unboundHosts []Explained
+	unboundHosts []narrow.Explained
 	// documents caches the encoded tool definitions. The offers that [Offer.WithPrograms] and [Offer.WithOutputs]
 	// derive from this one share it.
 	documents *documentCache

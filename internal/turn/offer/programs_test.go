@@ -24,7 +24,7 @@ func offered(t *testing.T, code *spec.CodeExecution) *offer.Offer {
 }
 
 func TestWithPrograms_OffersRunCodeIfEnabled(t *testing.T) {
-	if without := offered(t, nil); slices.ContainsFunc(without.Explain(), func(one offer.Explained) bool { return one.Name == "run_code" }) {
+	if without := offered(t, nil); slices.ContainsFunc(without.Explain(), func(one narrow.Explained) bool { return one.Name == "run_code" }) {
 		t.Error("run_code is offered without code_execution")
 	} else if _, err := without.Route("run_code", `{"code":""}`, all); failure.KindOf(err) != failure.KindUnknownTool {
 		t.Error(err)

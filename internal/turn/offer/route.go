@@ -196,7 +196,7 @@ func (o *Offer) unknownTool(name string, by caller) error {
 			return unavailable(server)
 		}
 	}
-	if slices.ContainsFunc(o.unboundHosts, func(host Explained) bool { return host.Name == name }) {
+	if slices.ContainsFunc(o.unboundHosts, func(host narrow.Explained) bool { return host.Name == name }) {
 		return denied(name, narrow.PlaneBind)
 	}
 	return o.noTool("", name, by)

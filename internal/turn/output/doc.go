@@ -1,6 +1,5 @@
-// Package output (plumbing) truncates large tool results. The model sees the start and the end, with a note on what was
-// omitted, and can read the rest on demand. Embedders do not need this package: use psych.Runs.Records to read whole
-// results.
+// Package output truncates large tool results. The model sees the start and the end, with a note on what was omitted, and
+// can read the rest on demand.
 //
 // [Show] truncates a result and names the handle for read_tool_output. [Read] implements that tool: it returns
 // a byte range, or the lines that match a pattern. Offsets count bytes of the recorded result, in which

@@ -9,12 +9,13 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/httpapi/internal/chat"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
 const completed = journal.Status(journal.StateCompleted)
+
+const droppedNotice = "Neither the agent nor an approver got your last message, because the Run was waiting. It changes nothing about the pending request."
 
 // chatUI sends whole histories, as Open WebUI and LibreChat do.
 type chatUI struct {
@@ -172,7 +173,7 @@ func TestNotice_ContinuesConversationWithoutThread(t *testing.T) {
 	for first, want := range map[string]string{"drop": "drop|null|dropped|I read: dropped|history", "delegate": "|history"} {
 		waiting := ui.post(first)
 		for _, text := range []string{"approve", "cancel"} {
-			if got := ui.post(first, waiting.body+"\n", text); got.run != waiting.run || got.body != chat.DroppedMessage+"\n\n"+waiting.body {
+			if got := ui.post(first, waiting.body+"\n", text); got.run != waiting.run || got.body != droppedNotice+"\n\n"+waiting.body {
 				t.Errorf("%q got %+v, want the notice of %s", text, got, waiting.run)
 			}
 		}
@@ -200,7 +201,7 @@ func TestNotice_SaysThatAMessageWasDropped(t *testing.T) {
 	ui := chatUI{f, "ann", "support", nil}
 	question := ui.post("ask")
 	waiting := ui.post("ask", question.body, "drop") // the model then calls that tool
-	dropped := chat.DroppedMessage + "\n\n" + waiting.body
+	dropped := droppedNotice + "\n\n" + waiting.body
 	equal(t, "a repeated answer", ui.post("ask", question.body, "drop").body, waiting.body)
 	equal(t, "a late answer", ui.post("ask", question.body, "blue").body, dropped)
 	equal(t, "no message", ui.post("ask", question.body, "drop", waiting.body).body, waiting.body)

@@ -17,8 +17,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/httpapi"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -53,7 +53,7 @@ func (f *retryFixture) Append(ctx context.Context, id string, expected int64, re
 }
 
 func (f *retryFixture) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {
-	if filter.Metadata[bodylabel.Key] != "" {
+	if filter.Metadata[runmeta.BodyKey] != "" {
 		f.searches.Add(1)
 	}
 	return f.Searcher.Search(ctx, filter)
@@ -64,7 +64,7 @@ func newRetryFixture(t testing.TB, source string, changes ...func(*psych.Options
 	store := harness.NewStore(t)
 	f := &retryFixture{Store: store, Searcher: store.(journal.Searcher), t: t}
 	pay := psych.NewTool("pay", "Pays.", func(ctx context.Context, _ psych.Scope, _ struct{}) (string, error) {
-		equal(t, "the label that a tool sees", psych.RunMetadata(ctx)[bodylabel.Key], "")
+		equal(t, "the label that a tool sees", psych.RunMetadata(ctx)[runmeta.BodyKey], "")
 		return "paid", nil
 	})
 	wait := psych.NewTool("wait", "Waits.", func(ctx context.Context, _ psych.Scope, _ struct{}) (string, error) {
@@ -342,7 +342,7 @@ func TestSDKRetry_LeavesAllMetadataEntriesToTheCaller(t *testing.T) {
 		done := f.attempt(time.Minute, "", onlyWaits, "Psych-Metadata", full)
 		recorded, err := evalcase.Export(t.Context(), f.Store, done.run)
 		check(t, err)
-		equal(t, "the label is in a recorded case", strings.Contains(string(recorded), bodylabel.Key), false)
+		equal(t, "the label is in a recorded case", strings.Contains(string(recorded), runmeta.BodyKey), false)
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/bodylabel"
+	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -53,12 +53,12 @@ func (l *walkLog) checkNotRepeated(aborted string, retried tick) {
 	defer l.lock()()
 	for _, call := range l.calls {
 		first := call.run.root
-		label := first.start.Metadata[bodylabel.Key]
+		label := first.start.Metadata[runmeta.BodyKey]
 		if first.id != aborted || label == "" || call.received > retried {
 			continue
 		}
 		for _, run := range l.runs {
-			if run.root != first && run.start.Metadata[bodylabel.Key] == label {
+			if run.root != first && run.start.Metadata[runmeta.BodyKey] == label {
 				l.fail("an SDK's retry started a second Run after %s", call)
 			}
 		}
@@ -70,7 +70,7 @@ func (l *walkLog) checkNotRepeated(aborted string, retried tick) {
 func (l *walkLog) withoutKeptAttempt(messages []string, id string) []string {
 	var attempts []*walkRun
 	for _, run := range l.runs {
-		if run.root == run && run.start.Metadata[bodylabel.Key] != "" && messageID(run.start.Input) == id {
+		if run.root == run && run.start.Metadata[runmeta.BodyKey] != "" && messageID(run.start.Input) == id {
 			attempts = append(attempts, run)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
@@ -47,14 +48,14 @@ func TestFaultsDoc_ExamplesAreCurrent(t *testing.T) {
 // Run's end, and the supervisors' decisions. The plan is disabled if the supervisor gives up.
 type decisionRow struct {
 	actor, plan, call, run string
-	decisions              []supervise.Decision
+	decisions              []supervision.Decision
 }
 
 func tableOfDecisions() []decisionRow {
-	restarts := []supervise.Decision{supervise.Restart, supervise.Restarted}
-	restartsTop := []supervise.Decision{supervise.RestartTop, supervise.Restarted}
-	givesUp := append(slices.Repeat(restarts, 8), supervise.GiveUp)
-	stops := []supervise.Decision{supervise.Stopped}
+	restarts := []supervision.Decision{supervision.Restart, supervision.Restarted}
+	restartsTop := []supervision.Decision{supervision.RestartTop, supervision.Restarted}
+	givesUp := append(slices.Repeat(restarts, 8), supervision.GiveUp)
+	stops := []supervision.Decision{supervision.Stopped}
 	return []decisionRow{
 		{"connection", "panic-before connection CallTool #1", "error", "completed", restarts},
 		{"connection", "panic-after connection CallTool #1", "unknown", "completed", restarts},
@@ -72,18 +73,18 @@ func tableOfDecisions() []decisionRow {
 	}
 }
 
-// decisionsInSource returns every declared supervise.Decision.
-func decisionsInSource(t *testing.T) []supervise.Decision {
+// decisionsInSource returns every declared supervision.Decision.
+func decisionsInSource(t *testing.T) []supervision.Decision {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), testenv.Path("actors/supervision/event.go"), nil, parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var found []supervise.Decision
+	var found []supervision.Decision
 	ast.Inspect(parsed, func(node ast.Node) bool {
 		if one, ok := node.(*ast.ValueSpec); ok && actormessages.TypeName(one.Type) == "Decision" {
 			text, _ := strconv.Unquote(one.Values[0].(*ast.BasicLit).Value)
-			found = append(found, supervise.Decision(text))
+			found = append(found, supervision.Decision(text))
 		}
 		return true
 	})
@@ -94,7 +95,7 @@ func decisionsInSource(t *testing.T) []supervise.Decision {
 func TestFaultsDoc_SupervisionTableIsAccurate(t *testing.T) {
 	t.Parallel()
 	rows := tableOfDecisions()
-	actors, decisions := map[string]bool{}, map[supervise.Decision]bool{}
+	actors, decisions := map[string]bool{}, map[supervision.Decision]bool{}
 	for _, row := range rows {
 		actors[row.actor] = true
 		for _, one := range row.decisions {
@@ -138,11 +139,11 @@ func (row decisionRow) check(t testing.TB) {
 	// A fault in the Runs' supervisor does not pause the Run, which could finish before the fault has stopped it.
 	holdsModel := strings.Fields(row.plan)[1] == supervise.Runs
 	onEvent := func(event psych.Supervision) {
-		if event.Decision == supervise.GiveUp {
+		if event.Decision == supervision.GiveUp {
 			plan.Hold()
 		}
 		events <- event
-		if holdsModel && (event.Decision == supervise.Restarted || event.Decision == supervise.Stopped) {
+		if holdsModel && (event.Decision == supervision.Restarted || event.Decision == supervision.Stopped) {
 			close(runStopped)
 		}
 	}
@@ -177,7 +178,7 @@ func (row decisionRow) check(t testing.TB) {
 		t.Errorf("the call ended %s, and the run %s (%v, %+v)", outcome, ended, err, end.Error)
 	}
 	owner := harness.Acme
-	if row.decisions[0] == supervise.RestartTop {
+	if row.decisions[0] == supervision.RestartTop {
 		owner = psych.Scope{}
 	}
 	for i, want := range row.decisions {
@@ -186,8 +187,8 @@ func (row decisionRow) check(t testing.TB) {
 			if event.Scope != owner {
 				t.Errorf("decision %d has the scope %q, want %q", i, event.Scope, owner)
 			}
-			backsOff := want == supervise.Restart || want == supervise.RestartTop
-			countsFailures := backsOff || want == supervise.GiveUp
+			backsOff := want == supervision.Restart || want == supervision.RestartTop
+			countsFailures := backsOff || want == supervision.GiveUp
 			if event.Actor != row.actor || event.Decision != want || backsOff != (event.Wait > 0) ||
 				countsFailures != (event.Failures > 0) || backsOff && !strings.Contains(event.Reason, row.plan) {
 				t.Errorf("decision %d is %+v", i, event)

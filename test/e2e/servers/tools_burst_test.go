@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
-	"github.com/psych-systems/psych-go/limiter"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -40,7 +40,7 @@ func (c *concurrency) respondAfter(delay time.Duration) mcptest.Behaviour {
 	}).Then(mcptest.Ordinary())
 }
 
-// Work that takes longer than [limiter.Patience] gives up its slot. On the real clock, a busy machine could therefore
+// Work that takes longer than [fair.LimiterPatience] gives up its slot. On the real clock, a busy machine could therefore
 // exceed the limits.
 func TestConnect_LimitsConcurrencyPerServer(t *testing.T) {
 	t.Parallel()
@@ -52,7 +52,7 @@ func TestConnect_LimitsConcurrencyPerServer(t *testing.T) {
 		runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
 		version := harness.Agent(t, nil, spec.Server{Name: "s", URL: server.URL()})
 
-		const keys = 2 * limiter.DialsPerServer
+		const keys = 2 * fair.DialsPerServer
 		var tenants sync.WaitGroup
 		for i := range keys {
 			tenants.Go(func() {
@@ -63,7 +63,7 @@ func TestConnect_LimitsConcurrencyPerServer(t *testing.T) {
 		}
 		tenants.Wait()
 
-		if dials.highest() != limiter.DialsPerServer || listings.highest() != limiter.ListingsPerServer {
+		if dials.highest() != fair.DialsPerServer || listings.highest() != fair.ListingsPerServer {
 			t.Errorf("the server had up to %d discovery requests and %d listings at a time", dials.highest(), listings.highest())
 		}
 		if sent := len(server.Requests("server/discover")); sent != keys {

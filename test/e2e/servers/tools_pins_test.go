@@ -15,7 +15,6 @@ import (
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
-	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/narrow"
@@ -100,7 +99,7 @@ func TestPins_WithholdChangesFromEveryEntryPoint(t *testing.T) {
 				t.Errorf("logs %v, counts %+v", logs.All(), runtime.ToolChanges())
 			}
 			tools, err := runtime.Tools(t.Context(), harness.Acme, version)
-			want := offer.Explained{Name: "s__b", Server: "s", Tool: "b", Class: "read-only", ExcludedBy: narrow.PlanePins, Why: "changed since it was pinned: description"}
+			want := narrow.Explained{Name: "s__b", Server: "s", Tool: "b", Class: "read-only", ExcludedBy: narrow.PlanePins, Why: "changed since it was pinned: description"}
 			if err != nil || !slices.Contains(tools.Tools, want) {
 				t.Errorf("explained as %+v, error %v", tools.Tools, err)
 			}

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
-	"github.com/psych-systems/psych-go/internal/core/userhash"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/messages"
@@ -24,7 +23,7 @@ func (s *session) userHash(p plan) string {
 	if p.quirks.Has(noUser) {
 		return ""
 	}
-	return userhash.Of(s.userKey, messages.Scope{Tenant: s.request.Tenant, Principal: s.request.Principal})
+	return provider.UserHash(s.userKey, messages.Scope{Tenant: s.request.Tenant, Principal: s.request.Principal})
 }
 
 // withUser adds the user's hash to a request body. field is an [API.UserField].
