@@ -15,8 +15,8 @@ import (
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/console"
-	"github.com/psych-systems/psych-go/internal/app/deployment"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
 	"github.com/psych-systems/psych-go/internal/testutil/oidcprovider"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"

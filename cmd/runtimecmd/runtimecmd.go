@@ -14,8 +14,8 @@ package runtimecmd
 import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/app/cli"
-	"github.com/psych-systems/psych-go/internal/app/deployment"
+	"github.com/psych-systems/psych-go/cmd/internal/cli"
+	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 )
 
 // Options holds what a program adds to the command. With the zero value, the program is the runtime command.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/app/scaffold"
+	"github.com/psych-systems/psych-go/cmd/internal/scaffold"
 )
 
 // Vendors retire their models, and a reader who copies an example would then get an error. When the default model
@@ -13,7 +13,7 @@ import (
 func TestDocs_NameCurrentModels(t *testing.T) {
 	const smallModel = "gpt-6-luna"
 	files := pages(t)
-	for _, pattern := range []string{"examples/*/agent.yaml", "examples/*/main.go", "console/pages/agent/build.js", "spec/model.go", "internal/app/cli/eval.go"} {
+	for _, pattern := range []string{"examples/*/agent.yaml", "examples/*/main.go", "console/pages/agent/build.js", "spec/model.go", "cmd/internal/cli/eval.go"} {
 		paths, err := filepath.Glob(pattern)
 		if err != nil || len(paths) == 0 {
 			t.Fatalf("%s matches no file: %v", pattern, err)

@@ -10,8 +10,8 @@ import (
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
+	"github.com/psych-systems/psych-go/cmd/internal/chat"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/app/chat"
 )
 
 // decideOverHTTP makes a decision as the colleague boss.

@@ -1,0 +1,196 @@
+package chat
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/psych-systems/psych-go/cmd/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/elicitation"
+	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/journal"
+)
+
+// ErrNotAuthorized is wrapped by the error for a server that the user does not authorize.
+var ErrNotAuthorized = errors.New("requires authorization")
+
+// Decider prompts a user for the decisions that a suspended Run needs, including those of its sub-agents.
+type Decider struct {
+	Recorder agentrun.Recorder
+	RunID    string
+	// Seq is the last record of the suspended Run. A decision applies to no later request.
+	Seq int64
+	// Ask shows a label and returns the user's line.
+	Ask    func(ctx context.Context, label string) (string, error)
+	Screen Screen
+	// CanAuthorize means that resuming the Run prompts the user to authorize a server.
+	CanAuthorize bool
+	// LogIn is required if CanAuthorize is set.
+	LogIn LogIn
+}
+
+// Decide prompts for one decision and records it. The caller resumes the Run after its last wait.
+func (d *Decider) Decide(ctx context.Context, wait journal.Suspended) (err error) {
+	switch {
+	case wait.Deniable:
+		err = d.connect(ctx, wait)
+	case wait.Reason == journal.ReasonApproval:
+		err = d.approve(ctx, wait)
+	case wait.Reason == journal.ReasonInput:
+		err = d.answer(ctx, wait)
+	default:
+		err = d.authorize(ctx, wait)
+	}
+	if agentrun.IsDecided(err) {
+		d.Screen.note(err.Error())
+		return nil
+	}
+	return err
+}
+
+func (d *Decider) record(ctx context.Context, wait journal.Suspended, made agentrun.Decision) error {
+	made.CallID = wait.CallID
+	made.Seen = d.Seq
+	return d.Recorder.Record(ctx, d.RunID, made)
+}
+
+func (d *Decider) ask(ctx context.Context, label string) (string, error) {
+	line, err := d.Ask(ctx, label)
+	return strings.TrimSpace(line), err
+}
+
+// forAgent names the sub-agent that waits, if any, at the end of a label.
+func forAgent(wait journal.Suspended) string {
+	if wait.Origin.Agent == "" {
+		return ""
+	}
+	return " for " + visible.Line(wait.Origin.Agent)
+}
+
+// authorize offers to repeat an authorization that has failed or timed out. Consent is not recorded.
+func (d *Decider) authorize(ctx context.Context, wait journal.Suspended) error {
+	if d.CanAuthorize {
+		line, err := d.ask(ctx, "Try again to authorize "+visible.Line(wait.Server)+forAgent(wait)+"? [y/N] ")
+		if err != nil || slices.Contains([]string{"y", "yes"}, strings.ToLower(line)) {
+			return err
+		}
+	}
+	return fmt.Errorf("server %q %w%s: %s", wait.Server, ErrNotAuthorized, forAgent(wait), wait.Because)
+}
+
+func (d *Decider) approve(ctx context.Context, wait journal.Suspended) error {
+	briefing, err := agentrun.NewBriefer(d.Recorder.Store).BriefRun(ctx, d.RunID)
+	if err != nil {
+		return err
+	}
+	// The waiting call has just been printed. The arguments of earlier calls are omitted, because they would stand between
+	// it and the prompt.
+	view := d.Screen.newView()
+	view.print(view.transcript.Cautions(briefing, wait))
+	for {
+		line, err := d.ask(ctx, "Approve "+visible.Line(wait.Name)+forAgent(wait)+"? [y/N] (e to edit) ")
+		if err != nil {
+			return err
+		}
+		word, rest, _ := strings.Cut(line, " ")
+		switch strings.TrimRight(strings.ToLower(word), ",.:") {
+		case "y", "yes":
+			if rest != "" { // "yes, but only half" is not an approval of this call
+				break
+			}
+			if err := d.record(ctx, wait, agentrun.Decision{Action: waitkind.Approve}); !errors.Is(err, runstore.ErrOwnApproval) {
+				return err
+			}
+			d.Screen.note(runstore.ErrOwnApproval.Error() + "; type y again once they have, or n to deny")
+			continue
+		case "e", "edit":
+			if decided, err := d.approveEdited(ctx, wait, rest); decided {
+				return err
+			}
+			continue
+		case "", "n", "no":
+			return d.record(ctx, wait, agentrun.Decision{Action: waitkind.Deny, Why: rest})
+		}
+		d.Screen.note("type y to approve, e to edit the arguments, or n and an optional reason to deny")
+	}
+}
+
+// approveEdited approves a call with other arguments, and prompts for them if they are empty. It returns false if
+// the user must be asked again, because the arguments are missing or invalid.
+func (d *Decider) approveEdited(ctx context.Context, wait journal.Suspended, arguments string) (decided bool, err error) {
+	if arguments == "" {
+		if arguments, err = d.ask(ctx, "Approve with these arguments instead (JSON; empty to go back): "); arguments == "" || err != nil {
+			return err != nil, err
+		}
+	}
+	err = d.record(ctx, wait, agentrun.Decision{Action: waitkind.Approve, Arguments: json.RawMessage(arguments)})
+	if runstore.IsInvalidEdit(err) || errors.Is(err, runstore.ErrOwnApproval) {
+		d.Screen.note(visible.Line(err.Error()))
+		return false, nil
+	}
+	return true, err
+}
+
+func (d *Decider) answer(ctx context.Context, wait journal.Suspended) error {
+	requests, err := elicitation.Parse(wait.Input.Requests)
+	if err != nil {
+		return err
+	}
+	label := "Answer as JSON, or n to decline: "
+	declines := []string{"", "n", "no"}
+	encode := func(line string) ([]byte, error) { return []byte(line), nil }
+	if terminal.IsQuestion(wait, requests) { // "no" may be the answer
+		label = "Answer (empty to decline): "
+		declines = []string{""}
+		if len(requests[0].Fields[0].Examples) > 0 {
+			label = "Answer with a number or your own words (empty to decline): "
+		}
+		encode = func(line string) ([]byte, error) { return answerQuestion(requests[0], line) }
+	}
+	for {
+		line, err := d.ask(ctx, label)
+		if err != nil {
+			return err
+		}
+		if slices.Contains(declines, strings.ToLower(line)) {
+			return d.record(ctx, wait, agentrun.Decision{Action: waitkind.Decline})
+		}
+		answer, err := encode(line)
+		if err == nil {
+			err = elicitation.Check(requests, answer)
+		}
+		if err == nil {
+			return d.record(ctx, wait, agentrun.Decision{Action: waitkind.Answer, Answer: answer})
+		}
+		d.Screen.note(err.Error())
+	}
+}
+
+// answerQuestion encodes a line as the answer to ask_user. A line that selects no option is the answer itself.
+func answerQuestion(request elicitation.Request, line string) ([]byte, error) {
+	field := request.Fields[0]
+	options := terminal.Options(field)
+	if index := optionIndex(options, line); index >= 0 {
+		line = options[index]
+	}
+	return json.Marshal(map[string]any{request.Key: map[string]any{"action": "accept", "content": map[string]string{field.Name: line}}})
+}
+
+// optionIndex returns the option that a line selects, or -1. An option's text takes precedence over the numbering,
+// because options may be numbers themselves.
+func optionIndex(options []string, line string) int {
+	if i := slices.Index(options, line); i >= 0 {
+		return i
+	}
+	if n, err := strconv.Atoi(line); err == nil && n >= 1 && n <= len(options) {
+		return n - 1
+	}
+	return slices.IndexFunc(options, func(option string) bool { return strings.EqualFold(option, line) })
+}

@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/psych-systems/psych-go/cmd/internal/deployment"
+)
+
+func (p *program) migrateCommand() *cobra.Command {
+	var finish, force bool
+	cmd := &cobra.Command{
+		Use:   "migrate",
+		Short: "Create or upgrade the tables of the stores",
+		Long: `Create or upgrade the tables of the journal, the token store and cluster membership.
+It changes nothing if they are up to date, and needs no model key or token key.
+
+A migration cannot be undone, so back up first. Processes of the previous release keep
+running, but cannot start again. See docs/guides/upgrading.md.
+
+Commands that execute Runs, such as serve and run, also migrate. On PostgreSQL, no other
+command does.
+
+Use --finish after an upgrade. It fails while an older process is alive, and waits up to
+15 seconds for the lease of one that was killed. It changes only a PostgreSQL store that
+release 0.5.0 or an earlier one created: processes that start afterwards compress records
+and histories.`,
+		Example: "  runtime migrate --config runtime.yaml",
+		Args:    cobra.NoArgs,
+		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
+			if force && !finish {
+				return usageError("--force applies only to --finish", nil)
+			}
+			switch from, to, err := d.Migrate(ctx); {
+			case err != nil:
+				return err
+			case from == 0:
+				fmt.Fprintf(p.out, "created the journal with schema %d\n", to)
+			case from == to:
+				fmt.Fprintf(p.out, "the journal already has schema %d\n", to)
+			default:
+				fmt.Fprintf(p.out, "migrated the journal from schema %d to %d\n", from, to)
+			}
+			if !finish {
+				return nil
+			}
+			waiting := func() { p.note("waiting for the lease of a stopped process to expire") }
+			switch changed, err := d.FinishUpgrade(ctx, force, waiting); {
+			case err != nil:
+				return err
+			case changed:
+				fmt.Fprintln(p.out, "finished the upgrade; it takes effect in each process when that restarts")
+			default:
+				fmt.Fprintln(p.out, "finished the upgrade; there was nothing to change")
+			}
+			return nil
+		}),
+	}
+	cmd.Flags().BoolVar(&finish, "finish", false, "declare that no process of an older release uses the stores")
+	cmd.Flags().BoolVar(&force, "force", false, "with --finish, do not check for processes of an older release")
+	return p.configurable(cmd)
+}
