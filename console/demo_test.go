@@ -2,13 +2,11 @@ package console_test
 
 import (
 	"flag"
+	"regexp"
 	"testing"
 
-	"go.uber.org/zap"
-
-	"github.com/psych-systems/psych-go/cmd/internal/demo"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
-	"github.com/psych-systems/psych-go/secret"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 )
 
 var screenshots = flag.String("screenshots", "", "save every page in every layout to this absolute `directory`")
@@ -18,23 +16,15 @@ var images = flag.String("images", "", "save the manual's screenshots to this ab
 // startDemo serves "runtime demo --console" until the test ends.
 func startDemo(t *testing.T) (url, token string) {
 	t.Helper()
-	ready, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
-		err := demo.Console(t.Context(), demo.ConsoleOptions{Logger: zap.NewNop(), Ready: func(address string, key secret.Text) {
-			url, token = address, key.Reveal()
-			close(ready)
-		}})
-		if err != nil {
-			t.Error(err)
+	announcement := regexp.MustCompile(`Console: (\S+)\nToken: +(\S+)\n`)
+	harness.StartCommand(t, func(output string) bool {
+		match := announcement.FindStringSubmatch(output)
+		if match != nil {
+			url = match[1]
+			token = match[2]
 		}
-	}()
-	t.Cleanup(func() { <-stopped })
-	select {
-	case <-ready:
-	case <-stopped:
-		t.FailNow()
-	}
+		return match != nil
+	}, "demo", "--console")
 	return url, token
 }
 

@@ -12,12 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/zap"
-
-	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/console"
 	drive "github.com/psych-systems/psych-go/internal/testutil/browser"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/oidcprovider"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
@@ -35,35 +32,14 @@ func serveWithSSO(t *testing.T, address, oidc string) {
 	testfail.On(t, os.Mkdir(filepath.Join(directory, "greet"), 0o700))
 	for name, text := range map[string]string{
 		"runtime.yaml": fmt.Sprintf("store: sqlite:runs.db\nspecs: sales.yaml\negress: {allow_http: true, allow_cidrs: [127.0.0.1/32]}\n"+
-			"http: {listen: %q, public_url: %q, oidc: %s}\n", address, "http://"+address, oidc),
+			"model: {base_url: %q}\nhttp: {listen: %q, public_url: %q, oidc: %s}\n", harness.ServeModel(t, &fixture{}), address, "http://"+address, oidc),
 		"sales.yaml": fmt.Sprintf("name: sales\nmodel: gpt-5\nskills: [greet]\n"+
 			"mcp_servers: [{name: crm, url: %q, oauth: {grant: authorization_code}}]\n", crm.URL()),
 		"greet/SKILL.md": "---\nname: greet\ndescription: Greets a customer.\n---\nSay hello.\n",
 	} {
 		testfail.On(t, os.WriteFile(filepath.Join(directory, name), []byte(text), 0o600))
 	}
-	deployed, err := deployment.Load(filepath.Join(directory, "runtime.yaml"))
-	testfail.On(t, err)
-	options := deployment.StartOptions{Model: psych.UseModel(&fixture{}), Logger: zap.NewNop()}
-	options.Telemetry, err = deployed.Telemetry(options.Logger)
-	testfail.On(t, err)
-	options.Records, err = deployed.DurableRecords(t.Context())
-	testfail.On(t, err)
-	runtime, err := deployed.Start(t.Context(), options)
-	testfail.On(t, err)
-	t.Cleanup(func() { runtime.Shutdown() })
-	specs, err := deployed.LoadSpecs(runtime.Register)
-	testfail.On(t, err)
-	server, err := deployed.Listen(t.Context(), runtime, specs)
-	testfail.On(t, err)
-	served := make(chan error, 1)
-	go func() { served <- runtime.Serve(t.Context()) }()
-	t.Cleanup(func() {
-		if err := <-served; err != nil {
-			t.Error(err)
-		}
-		server.Close(t.Context())
-	})
+	harness.Serve(t, filepath.Join(directory, "runtime.yaml"), address)
 }
 
 func TestSSO_SignsInRenewsAndSignsOut(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -14,9 +15,9 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/cmd/internal/preflight"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
@@ -112,13 +113,11 @@ func TestIdentity_CheckSaysWhatToSet(t *testing.T) {
 		"identity_issuer: https://a.example\nsecrets: {file: secrets.yaml, token_key: old}":    "",
 	} {
 		d.write("runtime.yaml", configuration)
-		var conflicts []string
-		for _, result := range preflight.Check(t.Context(), []string{d.path("support.yaml")}, preflight.Options{Config: d.path("runtime.yaml")}).Results {
-			must(t, result.Err)
-			conflicts = append(conflicts, result.Conflicts...)
-		}
-		if got := strings.Join(conflicts, "\n"); !strings.Contains(got, want) || (want == "") != (got == "") {
-			t.Errorf("%s: got %q, want %q", configuration, got, want)
+		check := exec.CommandContext(t.Context(), testenv.RuntimeBinary(t), "check", d.path("support.yaml"), "--config", d.path("runtime.yaml"))
+		got, err := check.CombinedOutput()
+		hasConflict := check.ProcessState.ExitCode() == 1
+		if !strings.Contains(string(got), want) || (want == "") != (err == nil) || (want != "") != hasConflict {
+			t.Errorf("%s: got %q and %v, want %q", configuration, got, err, want)
 		}
 	}
 

@@ -1,7 +1,6 @@
 package interop_test
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -12,14 +11,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/tidwall/gjson"
-	"go.uber.org/zap"
 
-	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
@@ -87,10 +82,17 @@ func pythonShop(t *testing.T, issuer string) string {
 type shopDeployment struct {
 	t                  *testing.T
 	directory, address string
+	modelURL           string
 }
 
 func newShopDeployment(t *testing.T) *shopDeployment {
-	d := &shopDeployment{t: t, directory: t.TempDir(), address: testenv.ReservePort(t, "127.0.0.1").String()}
+	testenv.Heavy(t, "runs the command")
+	d := &shopDeployment{
+		t:         t,
+		directory: t.TempDir(),
+		address:   testenv.ReservePort(t, "127.0.0.1").String(),
+		modelURL:  harness.ServeModel(t, harness.ScriptFollower{}),
+	}
 	roles := map[messages.Scope]string{
 		{Tenant: "acme", Principal: "admin"}:    "admin",
 		{Tenant: "ops", Principal: "root"}:      "admin, operator",
@@ -121,43 +123,20 @@ func (d *shopDeployment) configure(keys string) {
 	d.write("runtime.yaml", fmt.Sprintf(`
 store: sqlite:psych.db
 specs: support.yaml
+model: {base_url: %q}
 secrets: {file: secrets.yaml, %s}
 egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
 http: {listen: %q, public_url: %q, tokens: tokens.yaml, rate: 10000, burst: 10000}
-`, keys, d.address, d.origin()))
+`, d.modelURL, keys, d.address, d.origin()))
 }
 
 func shopSpec(name, url string) string {
 	return fmt.Sprintf(`{"name":%q,"model":"m","mcp_servers":[{"name":"shop","url":%q,"identity":true}]}`, name, url)
 }
 
-// serve does what "runtime serve" does, until stop is called or the test ends.
+// serve runs "runtime serve" until stop is called or the test ends.
 func (d *shopDeployment) serve() (stop func()) {
-	t := d.t
-	loaded, err := deployment.Load(d.path("runtime.yaml"))
-	must(t, err)
-	options := deployment.StartOptions{Logger: zap.NewNop(), Model: psych.UseModel(harness.ScriptFollower{})}
-	options.Records, err = loaded.DurableRecords(t.Context())
-	must(t, err)
-	options.Telemetry, err = loaded.Telemetry(options.Logger)
-	must(t, err)
-	runtime, err := loaded.Start(t.Context(), options)
-	must(t, err)
-	specs, err := loaded.LoadSpecs(runtime.Register)
-	must(t, err)
-	server, err := loaded.Listen(t.Context(), runtime, specs)
-	must(t, err)
-	ctx, cancel := context.WithCancel(t.Context())
-	var serving sync.WaitGroup
-	serving.Go(func() { runtime.Serve(ctx) })
-	stop = sync.OnceFunc(func() {
-		cancel()
-		serving.Wait()
-		server.Close(ctx)
-		runtime.Shutdown()
-	})
-	t.Cleanup(stop)
-	return stop
+	return harness.Serve(d.t, d.path("runtime.yaml"), d.address)
 }
 
 // request sends "METHOD PATH", and reports a status other than want. It may be called from any goroutine.

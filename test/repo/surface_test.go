@@ -20,7 +20,7 @@ import (
 func publicPackages(t *testing.T) []listed {
 	return slices.DeleteFunc(packages(t), func(p listed) bool {
 		parts := strings.Split(p.name(), "/")
-		return p.name() == "cmd/runtime" || slices.Contains([]string{"examples", "test", "tools"}, parts[0]) || slices.Contains(parts, "internal")
+		return p.name() == "cmd/runtime" || strings.HasPrefix(p.name(), "cmd/test/") || slices.Contains([]string{"examples", "test", "tools"}, parts[0]) || slices.Contains(parts, "internal")
 	})
 }
 

@@ -1,14 +1,10 @@
 package clients_test
 
 import (
-	"context"
 	"errors"
-	"strings"
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/cmd/internal/chat"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -33,25 +29,6 @@ func TestByOther_AppliesToEveryProtocol(t *testing.T) {
 			}
 		})
 	}
-	t.Run("terminal", func(t *testing.T) {
-		e := f.open(t, agentProtocols["HTTP API"], waitkind.Approval)
-		shown, err := f.runtime.Wait(t.Context(), e.run)
-		check(t, err)
-		var notes strings.Builder
-		lines := []string{"y", `e {"amount":1}`, "n"}
-		decider := chat.Decider{
-			Recorder: agentrun.NewRecorder(agentrun.EngineOf(f.runtime), "ann"), RunID: e.run, Seq: shown.Seq,
-			Screen: chat.Screen{Notes: &notes, Width: func() int { return 400 }},
-			Ask: func(context.Context, string) (line string, _ error) {
-				line, lines = lines[0], lines[1:]
-				return line, nil
-			},
-		}
-		check(t, decider.Decide(t.Context(), shown.Waits[0]))
-		if got := e.decision(); got.Approved || strings.Count(notes.String(), "someone other than") != 2 {
-			t.Errorf("the decision is %+v, after the notes %s", got, notes.String())
-		}
-	})
 	t.Run("Go", func(t *testing.T) {
 		e := f.open(t, agentProtocols["HTTP API"], waitkind.Approval)
 		for _, runs := range []psych.Runs{f.runtime.Runs(), psych.NewRuns(f.runtime.Runs().Store())} {

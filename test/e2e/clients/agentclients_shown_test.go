@@ -1,16 +1,13 @@
 package clients_test
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"testing"
 
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
-	"github.com/psych-systems/psych-go/cmd/internal/chat"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 )
 
@@ -121,24 +118,4 @@ func TestDecision_StreamStartsAtTheDecision(t *testing.T) {
 			t.Errorf("the stream starts with %s", first.Raw)
 		}
 	}
-}
-
-func TestPrompt_LateApprovalDoesNotReachNextCall(t *testing.T) {
-	f := newProtocolFixture(t)
-	runtime := f.nodes[0].runtime
-	run := f.send("ann", http.MethodPost, f.nodes[0].url+"/v1/runs", `{"spec":"support","input":"write twice","wait":true}`).Get("run_id").Str
-	shown, err := runtime.Wait(t.Context(), run)
-	check(t, err)
-	var notes strings.Builder
-	decider := chat.Decider{
-		Recorder: agentrun.NewRecorder(agentrun.EngineOf(runtime), "ann"), RunID: run, Seq: shown.Seq, Screen: chat.Screen{Notes: &notes, Width: func() int { return 200 }},
-		Ask: func(context.Context, string) (string, error) {
-			f.decideOverHTTP(run, "deny", `{"wait":true}`)
-			return "y", nil
-		},
-	}
-	check(t, decider.Decide(t.Context(), shown.Waits[0]))
-	contains(t, notes.String(), "earlier turn")
-	equal(t, "status", string(f.runs()[0].Status), "suspended")
-	equal(t, "writes", f.ledger.Writes.Load(), 0)
 }

@@ -1,4 +1,4 @@
-package runs_test
+package deployment_test
 
 import (
 	"os"
@@ -9,6 +9,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/spec"
@@ -18,12 +19,15 @@ import (
 func startWithTimeouts(t testing.TB, timeouts string, server spec.Server) (*psych.Runtime, *psych.Run) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "config.yaml")
-	check(t, os.WriteFile(path, []byte("timeouts: {"+timeouts+"}"), 0o600))
+	testfail.On(t, os.WriteFile(path, []byte("timeouts: {"+timeouts+"}"), 0o600))
 	loaded, err := deployment.Load(path)
-	check(t, err)
-	runtime := newSchedulerRuntime(t, writesOnce, loaded.Options())
-	run, err := runtime.Start(t.Context(), acme, agent(t, server), "go")
-	check(t, err)
+	testfail.On(t, err)
+	options := loaded.Options()
+	options.Model = psych.UseModel(harness.ScriptFollower{})
+	options.Approvals = harness.NoApprovals
+	runtime := harness.Start(t, options)
+	run, err := runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil, server), harness.Steps("crm__write {}"))
+	testfail.On(t, err)
 	return runtime, run
 }
 
@@ -34,12 +38,33 @@ func slowServer(t testing.TB, method string, delay time.Duration) spec.Server {
 	return spec.Server{Name: "crm", URL: server.URL()}
 }
 
+// outcomes waits for a Run, and returns its state and the outcomes of its calls.
+func outcomes(t testing.TB, run *psych.Run) (state journal.RunState, calls []journal.Outcome) {
+	t.Helper()
+	result, _ := run.Wait(t.Context()) // the state tells whether it failed
+	for record := range run.Records() {
+		if call, ok := record.Entry.(journal.ToolCallFinished); ok {
+			calls = append(calls, call.Outcome)
+		}
+	}
+	return result.State, calls
+}
+
+func wantWritten(t testing.TB, run *psych.Run) {
+	t.Helper()
+	if state, calls := outcomes(t, run); state != journal.StateCompleted || len(calls) != 1 || calls[0] != journal.OutcomeOK {
+		t.Errorf("the Run is %s with the calls %v, want one that succeeded", state, calls)
+	}
+}
+
 func TestTimeouts_ShortConnectTimeoutFailsRun(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		for _, method := range []string{"initialize", "tools/list"} {
 			_, run := startWithTimeouts(t, "connect: 500ms", slowServer(t, method, 20*time.Second))
-			wantState(t, run, journal.StateFailed)
+			if state, _ := outcomes(t, run); state != journal.StateFailed {
+				t.Errorf("the Run is %s, want it to fail", state)
+			}
 		}
 	})
 }
@@ -48,8 +73,6 @@ func TestTimeouts_LongConnectTimeoutAllowsSlowServer(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		_, run := startWithTimeouts(t, "connect: 3m", slowServer(t, "initialize", 66*time.Second))
-		_, err := run.Wait(t.Context()) // outlasts the timeout of wantWritten
-		check(t, err)
 		wantWritten(t, run)
 	})
 }
@@ -58,7 +81,7 @@ func TestTimeouts_CallTimeoutEndsSlowCall(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
 		_, run := startWithTimeouts(t, "call: 2s", slowServer(t, "tools/call", 20*time.Second))
-		if calls := entries[journal.ToolCallFinished](run); len(calls) != 1 || calls[0].Outcome == journal.OutcomeOK {
+		if _, calls := outcomes(t, run); len(calls) != 1 || calls[0] == journal.OutcomeOK {
 			t.Errorf("calls = %+v, want one that timed out", calls)
 		}
 	})
@@ -77,7 +100,7 @@ func TestTimeouts_SpecOverridesCallTimeout(t *testing.T) {
 func TestTimeouts_IdleTimeoutClosesConnection(t *testing.T) {
 	t.Parallel()
 	harness.Virtual(t, func(t testing.TB) {
-		runtime, run := startWithTimeouts(t, "idle: 1s", newServer(t, func() {}))
+		runtime, run := startWithTimeouts(t, "idle: 1s", slowServer(t, "tools/call", 0))
 		wantWritten(t, run)
 		harness.WaitUntil(t, "the connection closes", func() bool {
 			open, err := runtime.Connections(t.Context(), "")
