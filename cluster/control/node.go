@@ -54,7 +54,7 @@ type Member struct {
 	Name string `json:"name"`
 	// ID identifies the process; it changes when the node restarts.
 	ID string `json:"id"`
-	// Release is the node's release, such as "0.6.0". It is "" for 0.5.0 and earlier ones, and in their responses.
+	// Release is the node's release, such as "0.16.0".
 	Release string `json:"release,omitempty"`
 	// Address is what its peers dial, HOST:PORT.
 	Address string `json:"address"`

@@ -8,8 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
+	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -37,7 +41,16 @@ var _ journal.Store = (*Store)(nil)
 
 // Open opens the journal as [pgdatabase.Open] does. The database user needs permission to
 // create the schema psych_journal, or tables in it if it exists.
-func Open(ctx context.Context, url string) (*Store, error) { return open(ctx, url, 0) }
+//
+// Open migrates a journal that has an older schema. It fails with failure.Busy instead while a process that is older than
+// the previous release uses that journal.
+func Open(ctx context.Context, url string) (store *Store, err error) {
+	err = processes.RetryUntilExpired(ctx, func() (err error) {
+		store, err = open(ctx, url, 0)
+		return err
+	})
+	return store, err
+}
 
 // OpenExisting is like [Open], but never creates or migrates the tables, so that older releases can still start on the
 // journal. It is for programs that read Runs and record decisions, and do not execute Runs. It accepts the schemas since
@@ -48,10 +61,11 @@ func OpenExisting(ctx context.Context, url string) (*Store, error) {
 
 func open(ctx context.Context, url string, oldest int) (*Store, error) {
 	database, err := pgdatabase.Open(ctx, url, pgdatabase.Options{
-		What:       "the journal",
-		Schema:     "psych_journal",
-		Migrations: migrations{migrationFiles},
-		Oldest:     oldest,
+		What:          "the journal",
+		Schema:        "psych_journal",
+		Migrations:    migrations{migrationFiles},
+		Oldest:        oldest,
+		BeforeUpgrade: checkLeases,
 	})
 	if err != nil {
 		return nil, err
@@ -77,6 +91,19 @@ func open(ctx context.Context, url string, oldest int) (*Store, error) {
 	store.open.Context, store.open.end = context.WithCancel(context.WithoutCancel(ctx))
 	sqljournal.Identify(store.features, store)
 	return store, nil
+}
+
+// checkLeases fails if a process that is too old to share the journal holds a lease.
+func checkLeases(ctx context.Context, tx pgx.Tx) error {
+	rows, err := tx.Query(ctx, sqljournal.SelectLeases(sqljournal.Postgres))
+	if err != nil {
+		return err
+	}
+	leases, err := pgx.CollectRows(rows, pgx.RowToStructByPos[storeext.Lease])
+	if err != nil {
+		return err
+	}
+	return processes.CheckLeases(leases)
 }
 
 // journalError converts the database's ErrClosed to [journal.ErrClosed].

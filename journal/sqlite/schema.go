@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
@@ -83,6 +85,11 @@ func migrate(ctx context.Context, tx *sql.Tx, oldest int) (version int, err erro
 	case oldest > 0:
 		return version, nil
 	}
+	if version > 0 && version < len(layouts) {
+		if err := checkLeases(ctx, tx); err != nil {
+			return 0, err
+		}
+	}
 	for _, layout := range layouts[version:] {
 		if _, err := tx.ExecContext(ctx, layout); err != nil {
 			return 0, err
@@ -90,4 +97,25 @@ func migrate(ctx context.Context, tx *sql.Tx, oldest int) (version int, err erro
 	}
 	_, err = tx.ExecContext(ctx, `UPDATE journal_schema SET version = ?`, len(layouts))
 	return len(layouts), err
+}
+
+// checkLeases fails if a process that is too old to share the journal holds a lease.
+func checkLeases(ctx context.Context, tx *sql.Tx) error {
+	rows, err := tx.QueryContext(ctx, sqljournal.SelectLeases(sqljournal.SQLite))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = rows.Close() }()
+	var leases []storeext.Lease
+	for rows.Next() {
+		lease, err := sqljournal.ScanLease(rows)
+		if err != nil {
+			return err
+		}
+		leases = append(leases, lease)
+	}
+	if err := rows.Err(); err != nil {
+		return err
+	}
+	return processes.CheckLeases(leases)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
+	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
@@ -35,7 +36,16 @@ var _ journal.Store = (*Store)(nil)
 // Open opens or creates a journal file in an existing directory. The file and SQLite's
 // auxiliary files are readable only by their owner. Open fails with failure.SpecInvalid
 // for a directory, a symbolic link, or a file that is not a journal of a known layout.
-func Open(ctx context.Context, path string) (*Store, error) { return open(ctx, path, 0) }
+//
+// Open migrates a journal that has an older schema. It fails with failure.Busy instead while a process that is older than
+// the previous release uses that journal.
+func Open(ctx context.Context, path string) (store *Store, err error) {
+	err = processes.RetryUntilExpired(ctx, func() (err error) {
+		store, err = open(ctx, path, 0)
+		return err
+	})
+	return store, err
+}
 
 // OpenExisting is like [Open], but never creates or migrates the tables, so that older releases can still start on the
 // journal. It is for programs that read Runs and record decisions, and do not execute Runs. It accepts the schemas since

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/user"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -54,7 +55,7 @@ func (p *program) adminAction(use, short string, do func(context.Context, admin.
 		if configOrDefault(p.config) == "" {
 			return usageError("--config is missing: give the configuration file", nil)
 		}
-		return p.withAdmin(cmd.Context(), func(_ *deployment.Runtime, client admin.Client) error {
+		return p.withAdmin(cmd, func(_ *deployment.Runtime, client admin.Client) error {
 			return do(cmd.Context(), client.As(commandCaller()), args)
 		})
 	}})
@@ -104,13 +105,17 @@ func printPages[T any](p *program, list func(admin.Page) ([]T, string, error)) e
 	}
 }
 
+// readingCommands names the subcommands of admin, memory and schedules that change nothing.
+var readingCommands = []string{"audit", "export", "get", "list", "versions"}
+
 // withAdmin calls do with a runtime that administers the configured stores.
-func (p *program) withAdmin(ctx context.Context, do func(*deployment.Runtime, admin.Client) error) error {
+func (p *program) withAdmin(cmd *cobra.Command, do func(*deployment.Runtime, admin.Client) error) error {
 	d, options, err := p.load()
 	if err != nil {
 		return err
 	}
-	rt, client, err := d.Admin(ctx, options.Logger)
+	onlyReads := slices.Contains(readingCommands, cmd.Name())
+	rt, client, err := d.Admin(cmd.Context(), options.Logger, onlyReads)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
-	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/cluster/nodecert"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
@@ -150,7 +149,7 @@ func printNodes(out io.Writer, nodes []control.Member) error {
 			runs = "-"
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", terminal.Printable(node.Name), node.Epoch, node.State, terminal.Printable(node.Address),
-			connections, runs, node.Joined.UTC().Format(time.RFC3339), terminal.Printable(cmp.Or(node.Release, release.Untagged)))
+			connections, runs, node.Joined.UTC().Format(time.RFC3339), terminal.Printable(cmp.Or(node.Release, "-")))
 	}
 	if slices.ContainsFunc(nodes, func(node control.Member) bool { return len(node.Owned) > 0 }) {
 		fmt.Fprintln(table, "\nOWNER\tEPOCH\tKIND\tDIGEST\tSINCE\tABOUT")

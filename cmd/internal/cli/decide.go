@@ -51,7 +51,7 @@ func (p *program) decide(ctx context.Context, d decision, typedID, confirmation 
 	if d.by == "" {
 		return usageError("--by is missing: give your name, which is recorded with the decision", nil)
 	}
-	return p.withRun(ctx, typedID, func(runs psych.Runs, id string) error {
+	return p.changeRun(ctx, typedID, func(runs psych.Runs, id string) error {
 		if err := decide(runs, id); err != nil {
 			if runstore.IsInvalidEdit(err) {
 				return usageError(visible.Line(err.Error()), nil)
@@ -128,7 +128,7 @@ func (p *program) endSeriesCommand() *cobra.Command {
 		Short: "End the approvals that cover further calls in a Run's conversation",
 		Args:  exactlyOne("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return p.withRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
+			return p.changeRun(cmd.Context(), args[0], func(runs psych.Runs, id string) error {
 				if err := runs.EndSeries(cmd.Context(), id); err != nil {
 					return &workError{err}
 				}

@@ -95,7 +95,7 @@ func openAdmin(t *testing.T, file string) *deployment.Runtime {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runtime, _, err := d.Admin(t.Context(), zap.NewNop())
+	runtime, _, err := d.Admin(t.Context(), zap.NewNop(), false)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -82,7 +82,7 @@ func (p *program) memoryAction(use, short string, do func(ctx context.Context, m
 		if err != nil {
 			return err
 		}
-		return p.withAdmin(cmd.Context(), func(rt *deployment.Runtime, _ admin.Client) error {
+		return p.withAdmin(cmd, func(rt *deployment.Runtime, _ admin.Client) error {
 			args = append(args, "", "")
 			return do(cmd.Context(), rt.AgentMemory(scope, args[0]), strings.TrimPrefix(args[1], "/memory/"))
 		})

@@ -18,7 +18,8 @@ func (p *program) migrateCommand() *cobra.Command {
 It changes nothing if they are up to date, and needs no model key or token key.
 
 A migration cannot be undone, so back up first. Processes of the previous release keep
-running, but cannot start again. See docs/guides/upgrading.md.
+running, but cannot start again. The command fails while an even older process is alive.
+See docs/guides/upgrading.md.
 
 Commands that execute Runs, such as serve and run, also migrate. On PostgreSQL, no other
 command does.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -33,6 +34,17 @@ func (p *program) withRun(ctx context.Context, typed string, do func(runs psych.
 	return p.withRuns(ctx, func(runs psych.Runs) error {
 		id, err := completeRunID(ctx, runs, typed, visibleRuns{})
 		if err != nil {
+			return err
+		}
+		return do(runs, id)
+	})
+}
+
+// changeRun is like [program.withRun] for a command that appends to the Run. It fails beside a process that is too old to
+// share the store, because that process could not read the new record.
+func (p *program) changeRun(ctx context.Context, typed string, do func(runs psych.Runs, id string) error) error {
+	return p.withRun(ctx, typed, func(runs psych.Runs, id string) error {
+		if err := processes.CheckReleases(ctx, runs.Store()); err != nil {
 			return err
 		}
 		return do(runs, id)

@@ -125,7 +125,7 @@ func (p *program) scheduleAction(use, short string, do scheduleFunc) *cobra.Comm
 		if err != nil {
 			return err
 		}
-		return p.withAdmin(cmd.Context(), func(rt *deployment.Runtime, _ admin.Client) error {
+		return p.withAdmin(cmd, func(rt *deployment.Runtime, _ admin.Client) error {
 			return p.printResult(do(cmd.Context(), rt.Schedules(scope), args))
 		})
 	}})

@@ -16,13 +16,20 @@ import (
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
-// Admin starts a runtime for administration, which needs no model keys, and returns its client.
-func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger) (*Runtime, admin.Client, error) {
+// Admin starts a runtime for administration, which needs no model keys, and returns its client. Unless
+// onlyReads is set, it fails beside a process that is too old to share the store.
+func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger, onlyReads bool) (*Runtime, admin.Client, error) {
 	open := d.DurableRecords
 	if d.Config.Store.Kind == config.Postgres {
 		open = d.SharedRecords
 	}
-	records, err := open(ctx)
+	var records journal.Store
+	var err error
+	if onlyReads {
+		records, err = open(ctx)
+	} else {
+		records, err = openForWriting(ctx, open)
+	}
 	if err != nil {
 		return nil, admin.Client{}, err
 	}
@@ -30,7 +37,7 @@ func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger) (*Runtime, a
 	for name := range d.Config.Models {
 		names[name] = psych.UseModel(nil)
 	}
-	runtime, err := d.Start(ctx, StartOptions{Records: records, Logger: logger, Models: names})
+	runtime, err := d.Start(ctx, StartOptions{Records: records, Logger: logger, Models: names, onlyReads: onlyReads})
 	if err != nil {
 		return nil, admin.Client{}, err
 	}

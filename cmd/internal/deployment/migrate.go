@@ -20,7 +20,7 @@ func (d *Deployment) Migrate(ctx context.Context) (from, to int, err error) {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, 0, err
 	}
-	if to, err = schemaOf(d.DurableRecords(ctx)); err != nil {
+	if to, err = schemaOf(openForWriting(ctx, d.DurableRecords)); err != nil {
 		return 0, 0, err
 	}
 	if store := d.TokenStore(); store.Kind != config.Memory {

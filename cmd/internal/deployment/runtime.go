@@ -67,6 +67,9 @@ type StartOptions struct {
 	WithoutPins bool
 	// DrainTime is [psych.Options.DrainTime].
 	DrainTime time.Duration
+
+	// onlyReads marks an administrative command that changes nothing.
+	onlyReads bool
 }
 
 func (o StartOptions) hasModels() bool { return o.Model != nil || len(o.Models) > 0 }
@@ -120,7 +123,7 @@ func (d *Deployment) Start(ctx context.Context, with StartOptions) (_ *Runtime, 
 		options = with.Telemetry.Around(options)
 		made.records = options.Store
 	}
-	diagnostic := !with.hasModels()
+	diagnostic := !with.hasModels() || with.onlyReads
 	options = testhook.With(options, testhook.Settings{OnlyInspects: diagnostic})
 	if made.releaseStored, err = d.UseStored(ctx, &options, diagnostic); err != nil {
 		return nil, errors.Join(err, tokens.Close(), made.records.Close())

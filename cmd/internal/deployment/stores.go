@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
@@ -133,6 +134,18 @@ func (d *Deployment) SharedRecords(ctx context.Context) (journal.Store, error) {
 		}
 	}
 	return d.KnownRecords(ctx)
+}
+
+// openForWriting opens a journal with open. It fails if a process uses the journal that is too old to share it.
+func openForWriting(ctx context.Context, open func(context.Context) (journal.Store, error)) (journal.Store, error) {
+	store, err := open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := processes.CheckReleases(ctx, store); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	return store, nil
 }
 
 // isEmpty reports whether [Deployment.UnmigratedRecords] failed because the journal has no tables.

@@ -4,17 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
-	"github.com/psych-systems/psych-go/internal/storage/storecopy"
 )
 
 // FinishUpgrade records in the journal that no process of an older release shares it. Unless force is set, it fails if
@@ -41,12 +39,12 @@ func (d *Deployment) FinishUpgrade(ctx context.Context, force bool, waiting func
 
 func checkNoOlderProcess(ctx context.Context, internal storeext.Internal, waiting func()) error {
 	read := func(ctx context.Context) ([]storeext.Lease, error) { return olderLeases(ctx, internal) }
-	alive, err := storecopy.LiveProcesses(ctx, read, waiting)
+	alive, err := processes.Live(ctx, read, waiting)
 	if err != nil {
 		return err
 	}
 	if len(alive) > 0 {
-		return failure.New(failure.KindBusy, "cannot finish the upgrade: "+describeOlder(alive)+", and could no longer read every Run. "+
+		return failure.New(failure.KindBusy, "cannot finish the upgrade: "+processes.DescribeOlder(alive)+", and could no longer read every Run. "+
 			"Stop the older processes and run the command again, or pass --force", nil)
 	}
 	return nil
@@ -64,7 +62,7 @@ func (r *Runtime) UpgradeWarnings(ctx context.Context) []string {
 	case err != nil:
 		return []string{"cannot check for processes of an older release: " + err.Error()}
 	case len(older) > 0:
-		return []string{describeOlder(older) + ". An older process does not apply this configuration to the Runs that it admits, " +
+		return []string{processes.DescribeOlder(older) + ". An older process does not apply this configuration to the Runs that it admits, " +
 			"including those of schedules, so new rules, totals and budgets hold only once every older process has stopped"}
 	default:
 		return nil
@@ -75,20 +73,6 @@ func (r *Runtime) UpgradeWarnings(ctx context.Context) []string {
 func olderLeases(ctx context.Context, store storeext.Internal) ([]storeext.Lease, error) {
 	leases, err := store.Leases(ctx)
 	return slices.DeleteFunc(leases, func(lease storeext.Lease) bool { return !release.IsOlder(lease.Owner) }), err
-}
-
-// describeOlder returns a text such as "2 processes of an older release (0.6.0) still use the store".
-func describeOlder(leases []storeext.Lease) string {
-	var releases []string
-	for _, lease := range leases {
-		releases = append(releases, cmp.Or(release.Of(lease.Owner), release.Untagged))
-	}
-	slices.Sort(releases)
-	list := strings.Join(slices.Compact(releases), ", ")
-	if len(leases) == 1 {
-		return fmt.Sprintf("1 process of an older release (%s) still uses the store", list)
-	}
-	return fmt.Sprintf("%d processes of an older release (%s) still use the store", len(leases), list)
 }
 
 // DescribeUpgrade returns a warning that names the next step of an unfinished upgrade. It returns "" if there is none, or
@@ -114,7 +98,7 @@ func (d *Deployment) DescribeUpgrade(ctx context.Context) string {
 	case err != nil:
 		return "warning: cannot check for an unfinished upgrade: " + err.Error()
 	case len(older) > 0:
-		return "warning: the upgrade is unfinished: " + describeOlder(older) + "; replace the older processes, and then run: runtime migrate --finish"
+		return "warning: the upgrade is unfinished: " + processes.DescribeOlder(older) + "; replace the older processes, and then run: runtime migrate --finish"
 	case !finished:
 		return "warning: the upgrade is unfinished, but no older process is running; unless you may roll back, run: runtime migrate --finish"
 	default:

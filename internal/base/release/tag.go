@@ -1,7 +1,6 @@
 package release
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strconv"
@@ -9,21 +8,12 @@ import (
 
 // Tag marks a name as that of a process of this release. A process appends it to the names by which others know it: the
 // owner of its lease, and its member ID in a cluster. Every store and every release passes those names on unchanged.
-// Releases up to 0.5.0 append no tag.
 const Tag = "_v" + sourceVersion
 
-// Untagged describes the release of a process whose name has no tag.
-const Untagged = "0.5.0 or earlier"
+// Previous is the only older release whose processes may share a store with this one's.
+const Previous = "0.16.0"
 
 var tagPattern = regexp.MustCompile(`_v((\d+)\.(\d+)\.(\d+)(\+dev)?)`)
-
-// releasedAs names the releases whose commit still has a development version in its source.
-var releasedAs = map[string]string{
-	"0.5.0+dev": "0.6.0",
-	"0.6.0+dev": "0.7.0",
-	"0.7.0+dev": "0.8.0",
-	"0.8.0+dev": "0.9.0",
-}
 
 // Of returns the release in a name, or "" if the name has no tag.
 func Of(name string) string {
@@ -31,16 +21,14 @@ func Of(name string) string {
 	if match == nil {
 		return ""
 	}
-	return cmp.Or(releasedAs[match[1]], match[1])
+	return match[1]
 }
 
 // IsOlder reports whether a name belongs to a process of an older release than the current one.
 func IsOlder(name string) bool { return slices.Compare(rank(name), rank(Tag)) < 0 }
 
 // Precedes reports whether a name belongs to a process of an older release than version, such as "0.7.0".
-func Precedes(name, version string) bool {
-	return slices.Compare(rank("_v"+Of(name)), rank("_v"+version)) < 0
-}
+func Precedes(name, version string) bool { return slices.Compare(rank(name), rank("_v"+version)) < 0 }
 
 // rank returns the numbers by which a name's release is ordered, or nil if the name has no tag. A development version
 // comes after the release that it names.

@@ -2,6 +2,7 @@ package release
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -21,17 +22,25 @@ func TestOf_ReadsTheTag(t *testing.T) {
 	}{
 		{"owner_v2abc_s", "", true},
 		{"m1.k12.p2", "", true},
-		{"owner_abc_v0.5.0_s", "0.5.0", true},
-		{"owner_abc_v0.5.0+dev_s", "0.6.0", true},
-		{"owner_abc_v0.6.0+dev_s", "0.7.0", true},
-		{"owner_abc_v0.7.0+dev_s", "0.8.0", true},
-		{"owner_abc_v0.8.0+dev_s", "0.9.0", true},
-		{"owner_abc" + Tag + "_s", sourceVersion, false},
-		{"m1" + Tag + ".k12.p2", sourceVersion, false},
+		{"owner_abc_v0.8.0+dev_s", "0.8.0+dev", true},
+		{"m1_v0.16.0.k12.p2", "0.16.0", true},
+		{"owner_abc" + Tag, sourceVersion, false},
+		{"m1" + Tag + ".k12", sourceVersion, false},
 		{"owner_abc_v99.0.0_s", "99.0.0", false},
 	} {
 		if got, older := Of(test.name), IsOlder(test.name); got != test.release || older != test.older {
 			t.Errorf("%s: release = %q, older = %t", test.name, got, older)
 		}
+	}
+}
+
+func TestPrevious_IsTheReleaseBeforeTheSource(t *testing.T) {
+	source := rank(Tag)
+	minor := source[1]
+	if !strings.HasSuffix(sourceVersion, "+dev") {
+		minor--
+	}
+	if want := []int{source[0], minor, 0}; !slices.Equal(rank("_v"+Previous), want) {
+		t.Errorf("the source is %s, so Previous must be %v; also empty the lists of additions, and update journalformat", sourceVersion, want)
 	}
 }

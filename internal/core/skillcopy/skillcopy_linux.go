@@ -6,19 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/psych-systems/psych-go/sandbox"
 )
 
-const (
-	prefix = "psych-copy-"
-	// unlockedPrefix is that of releases up to 0.4.0, whose copies last for one program of at most an hour.
-	unlockedPrefix = "psych-skills-"
-	maxUnlockedAge = 2 * time.Hour
-)
+const prefix = "psych-copy-"
 
 // Create makes an empty directory for a copy, and returns it open. The directory counts as abandoned once the result is
 // closed or the process exits.
@@ -50,17 +44,13 @@ func lock(path string, how int) (*os.File, error) {
 func RemoveAbandoned() (failed error) {
 	entries, _ := os.ReadDir(os.TempDir()) // without that directory there are no copies
 	for _, entry := range entries {
-		locked := strings.HasPrefix(entry.Name(), prefix)
-		path := filepath.Join(os.TempDir(), entry.Name())
-		if !locked && !strings.HasPrefix(entry.Name(), unlockedPrefix) {
+		if !strings.HasPrefix(entry.Name(), prefix) {
 			continue
 		}
+		path := filepath.Join(os.TempDir(), entry.Name())
 		// A copy gets its first file only after it is locked.
 		about, err := os.Lstat(filepath.Join(path, sandbox.SkillsDir))
 		if err != nil || !ownedByUs(about) {
-			continue
-		}
-		if !locked && time.Since(about.ModTime()) < maxUnlockedAge {
 			continue
 		}
 		if dir, err := lock(path, unix.LOCK_EX|unix.LOCK_NB); err == nil {

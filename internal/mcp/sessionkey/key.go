@@ -18,10 +18,6 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// OwnerSuffix ends the lease owner name of each process. Releases 0.3.0 to 0.6.0 take a process without it for one of
-// 0.2.0, and then store the key unsealed. This release does not read it.
-const OwnerSuffix = "_s"
-
 const purpose = "psych-go gateway session key 1"
 
 var unsealedNote = inventory.SessionKey.Name()

@@ -82,6 +82,9 @@ type Options struct {
 	Migrations fs.FS
 	// Oldest, if positive, prevents migrations. Open then fails unless at least that many have been applied.
 	Oldest int
+	// BeforeUpgrade, if not nil, is called in the transaction that is about to migrate existing tables. If it fails,
+	// nothing is migrated.
+	BeforeUpgrade func(context.Context, pgx.Tx) error
 	// Known, if not nil, selects the errors that are returned to the caller unchanged instead of being
 	// converted.
 	Known func(error) bool

@@ -89,6 +89,11 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn, wait *
 		case version == len(files), d.options.Oldest > 0:
 			return nil
 		}
+		if version > 0 && d.options.BeforeUpgrade != nil {
+			if err := d.options.BeforeUpgrade(ctx, tx); err != nil {
+				return err
+			}
+		}
 		// Use a short lock timeout, because while a migration waits for a lock, the statements of running
 		// processes queue behind it.
 		if _, err := tx.Exec(ctx, `SET LOCAL lock_timeout = '1s'`); err != nil {

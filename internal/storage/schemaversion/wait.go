@@ -17,6 +17,13 @@ func OnWait(ctx context.Context, report func(message string)) context.Context {
 	return context.WithValue(ctx, reportKey{}, report)
 }
 
+// Report passes a message about a wait to the context's function from [OnWait], if it has one.
+func Report(ctx context.Context, message string) {
+	if report, ok := ctx.Value(reportKey{}).(func(string)); ok {
+		report(message)
+	}
+}
+
 // Wait reports at most once that opening a store waits for another process.
 type Wait struct {
 	// Store names the store, as in "the journal".
@@ -36,8 +43,6 @@ func (w *Wait) Blocked(ctx context.Context) bool {
 		return w.reported
 	}
 	w.reported = true
-	if report, ok := ctx.Value(reportKey{}).(func(string)); ok {
-		report("waiting for another process that has locked " + w.Store + ", probably to migrate it")
-	}
+	Report(ctx, "waiting for another process that has locked "+w.Store+", probably to migrate it")
 	return true
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/schemaversion"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/storage/sqlitefile"
@@ -58,7 +59,7 @@ func openSource(ctx context.Context, options Options) (_ *source, err error) {
 			return nil, err
 		}
 	}
-	alive, err := LiveProcesses(ctx, s.leases, func() { options.Note("waiting for the lease of a stopped process to expire") })
+	alive, err := processes.Live(ctx, s.leases, func() { options.Note("waiting for the lease of a stopped process to expire") })
 	if err != nil {
 		return nil, err
 	}

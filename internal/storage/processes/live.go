@@ -1,4 +1,4 @@
-package storecopy
+package processes
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 )
 
-// This file tells the processes that are using a journal from those that were killed and left a lease behind.
-
 const (
 	pollInterval = 100 * time.Millisecond
 	// maxWait exceeds the default length of a lease, which is 10 seconds.
@@ -19,10 +17,10 @@ const (
 	noticeAfter = 2 * time.Second
 )
 
-// LiveProcesses returns the leases that read returns, unless all of their owners are dead. It returns as soon as one lease is
+// Live returns the leases that read returns, unless all of their owners are dead. It returns as soon as one lease is
 // renewed. Otherwise it waits for the leases to expire, and calls waiting once if that takes a while. A lease that
 // outlasts the wait counts as alive, because its process may only be paused.
-func LiveProcesses(ctx context.Context, read func(context.Context) ([]storeext.Lease, error), waiting func()) ([]storeext.Lease, error) {
+func Live(ctx context.Context, read func(context.Context) ([]storeext.Lease, error), waiting func()) ([]storeext.Lease, error) {
 	start := time.Now()
 	first, err := read(ctx)
 	if err != nil {

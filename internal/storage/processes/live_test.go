@@ -1,4 +1,4 @@
-package storecopy
+package processes
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-func TestAlive_WaitsOnlyForLeasesThatAreNotRenewed(t *testing.T) {
+func TestLive_WaitsOnlyForLeasesThatAreNotRenewed(t *testing.T) {
 	for name, test := range map[string]struct {
 		renews           bool
 		expires, returns time.Duration
@@ -33,7 +33,7 @@ func TestAlive_WaitsOnlyForLeasesThatAreNotRenewed(t *testing.T) {
 				}
 			}
 			notices := 0
-			owners, err := LiveProcesses(t.Context(), read, func() { notices++ })
+			owners, err := Live(t.Context(), read, func() { notices++ })
 			if err != nil || len(owners) != test.alive || time.Since(start) != test.returns || notices != test.notices {
 				t.Errorf("%s: got %v, %v after %v and %d notices", name, owners, err, time.Since(start), notices)
 			}
