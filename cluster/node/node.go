@@ -18,9 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/cluster/link"
-	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
 	"github.com/psych-systems/psych-go/internal/cluster/placement"
 	"github.com/psych-systems/psych-go/internal/cluster/rejoin"
 )
@@ -220,7 +218,7 @@ func (p provider) StartMember(_ *protoactor.Cluster) error {
 	// The member ID must differ from the actor system's ID. Once a member has left, Proto.Actor blocks its ID
 	// permanently and rejects links from a system with that ID.
 	return n.member.Join(n.joining, membership.Member{
-		ID:      peerprotocol.MemberID(peerprotocol.WithKey("m"+n.system.ID+release.Tag, n.options.KeyFingerprint)),
+		ID:      rejoin.MemberID("m"+n.system.ID, n.options.KeyFingerprint),
 		Node:    n.options.Node,
 		Address: n.system.Address(),
 		Control: n.options.Control,

@@ -13,8 +13,6 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster"
 	"github.com/psych-systems/psych-go/cluster/membership"
-	"github.com/psych-systems/psych-go/internal/base/release"
-	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
 	"github.com/psych-systems/psych-go/internal/cluster/placement"
 	"github.com/psych-systems/psych-go/internal/cluster/rejoin"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
@@ -53,7 +51,7 @@ func (n *node) join(ctx context.Context, system *actor.ActorSystem, options clus
 		n.member = m
 		n.cluster.listening[n.address()] = n
 	})
-	id := peerprotocol.MemberID("m" + system.ID + release.Tag)
+	id := rejoin.MemberID("m"+system.ID, "")
 	if err := m.Join(ctx, membership.Member{ID: id, Node: options.Node, Address: n.address()}); err != nil {
 		m.Leave(ctx)
 		return nil, err

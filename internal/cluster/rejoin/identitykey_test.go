@@ -10,7 +10,6 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
-	"github.com/psych-systems/psych-go/internal/cluster/peerprotocol"
 	"github.com/psych-systems/psych-go/internal/cluster/rejoin"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
@@ -23,11 +22,7 @@ func (unlisted) Members(context.Context) ([]membership.Member, error) { return n
 func joinWithKey(t *testing.T, leases membership.Leases, name, key string) (*rejoin.Member, error) {
 	member := rejoin.New(rejoin.Options{Leases: leases, Lease: 9 * time.Second, Changed: func([]membership.Member) {}, Logger: zap.NewNop()})
 	t.Cleanup(member.Stop)
-	id := peerprotocol.MemberID(peerprotocol.WithKey(name, key))
-	if _, revision, _ := strings.Cut(id, ".p"); revision != "2" { // as 0.6.0 reads it
-		t.Errorf("the key hides the revision of %s", id)
-	}
-	return member, member.Join(t.Context(), membership.Member{ID: id, Node: name})
+	return member, member.Join(t.Context(), membership.Member{ID: rejoin.MemberID(name, key), Node: name})
 }
 
 func TestJoin_ComparesIdentityKeys(t *testing.T) {
@@ -36,6 +31,7 @@ func TestJoin_ComparesIdentityKeys(t *testing.T) {
 		concurrent, killed, reject bool
 	}{
 		"same key":                {first: "a1", second: "a1"},
+		"same key, on 0.16.0":     {first: "a1.p2", second: "a1"},
 		"other key":               {first: "a1", second: "b2", reject: true},
 		"other key, concurrently": {first: "a1", second: "b2", concurrent: true, reject: true},
 		"other key, after a kill": {first: "a1", second: "b2", killed: true},

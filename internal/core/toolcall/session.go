@@ -23,9 +23,9 @@ func ClientSession(spec, id string) string {
 // [ClientSession] or [ConversationSession.Name].
 func OutlivesRuns(name string) bool { return strings.HasPrefix(name, prefix) }
 
-// conversationPrefix starts the name of a conversation's session. A node of release 0.11.0 may own the connection. It
-// would take any other name for a Run's ID, find no such Run, and close the session within seconds. So the name is that
-// of a client's session, which such a node keeps until it is idle. No real client has it, because a Spec's name is not empty.
+// conversationPrefix starts the name of a conversation's session. The name has the form of a client's session, which is
+// kept until it is idle. No real client has it, because a Spec's name is not empty. Nodes send it to each other, so it
+// must not change.
 const conversationPrefix = prefix + "/"
 
 // ConversationSession identifies a session on a server that has "session: conversation".

@@ -13,9 +13,7 @@ import (
 // requests carry a signed identity token. The token's claims come from the other parts of the pool key, so this one
 // value serves all users. Neither a new token nor a new signing key changes the pool key.
 //
-// The target of such a server names no secret. A node of an earlier release cannot sign tokens, but it rejects a target
-// that has a credential identity and no secret, as [Targets.authorize] does. So that node never sends the request
-// without the token.
+// The target of such a server names no secret. Nodes send this value to each other, so it must not change.
 const signedIdentity = "psych-signed-identity:1"
 
 // identityAdvice explains a 401 from a server that gets identity tokens. The server verifies them with the runtime's public
