@@ -9,7 +9,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
 	"github.com/psych-systems/psych-go/internal/storage/pgdatabase"
-	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -34,10 +33,10 @@ type lockedError struct {
 func (*lockedError) Error() string { return connshare.ErrLocked.Error() }
 func (*lockedError) Unwrap() error { return connshare.ErrLocked }
 
-func newAppender(database *pgdatabase.Database, features *features, compression sqljournal.Compression) *appender {
-	isolated := newWriter(database, features, compression)
+func newAppender(database *pgdatabase.Database, features *features) *appender {
+	isolated := newWriter(database, features)
 	return &appender{
-		shared:   groupcommit.NewQueue(newWriter(database, features, compression).commit),
+		shared:   groupcommit.NewQueue(newWriter(database, features).commit),
 		isolated: groupcommit.NewQueue(isolated.commit),
 		checkWritten: func(ctx context.Context, pending *groupcommit.Append, at int64) error {
 			var refused error

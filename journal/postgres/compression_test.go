@@ -6,13 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/model"
 )
 
-func TestAppend_CompressesInNewJournal(t *testing.T) {
+func TestAppend_CompressesRecords(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	store, text := open(t, url), strings.Repeat("The order has shipped. ", 2000)
@@ -24,7 +23,7 @@ func TestAppend_CompressesInNewJournal(t *testing.T) {
 	if err := store.Append(t.Context(), "run", 0, storetest.Numbered("run", 0, entries...)); err != nil {
 		t.Fatal(err)
 	}
-	if n := server.Count(databaseOf(url), `SELECT count(*) FROM psych_journal.records WHERE type LIKE '%@5' AND length(body) < 1000`); n != 41 {
+	if n := server.Count(databaseOf(url), `SELECT count(*) FROM psych_journal.records WHERE get_byte(body, 0) = 120 AND length(body) < 1000`); n != 41 {
 		t.Errorf("%d of 41 long records are compressed", n)
 	}
 	records, err := store.Read(t.Context(), "run", 0)
@@ -52,7 +51,7 @@ func followUp(n int) journal.RunStarted {
 	return entry
 }
 
-func TestAppend_CompressesHistoriesOnlyWithTheirOwnMarker(t *testing.T) {
+func TestAppend_CompressesHistories(t *testing.T) {
 	server := start(t)
 	url := server.Database()
 	// write stores a Run with a history through a new store, reads it back, and returns how many messages are compressed.
@@ -69,21 +68,11 @@ func TestAppend_CompressesHistoriesOnlyWithTheirOwnMarker(t *testing.T) {
 		}
 		return server.Count(databaseOf(url), `SELECT count(*) FROM psych_journal.documents WHERE get_byte(body, 0) = 120`)
 	}
-	if n := write("new", 2); n != 2 {
-		t.Errorf("a new journal compressed %d of 2 messages", n)
-	}
-	server.Do(databaseOf(url), `COMMENT ON COLUMN psych_journal.documents.body IS NULL`) // as release 0.5.0 leaves it
-	if n := write("upgrading", 4) - 2; n != 0 {
-		t.Errorf("%d messages were compressed during the upgrade", n)
-	}
-	if err := storeext.Resolve(open(t, url)).Internal.FinishUpgrade(t.Context()); err != nil {
-		t.Fatal(err)
+	if n := write("short", 2); n != 2 {
+		t.Errorf("%d of 2 messages were compressed", n)
 	}
 	// The history exceeds both a page and the 1 MiB that one record compresses.
-	if n := write("finished", 40) - 2; n != 23 {
-		t.Errorf("%d messages were compressed after the upgrade, want 23", n)
-	}
-	if n := server.Count(databaseOf(url), `SELECT count(*) FROM psych_journal.records WHERE type = 'run_started@6'`); n != 2 {
-		t.Errorf("%d Runs have format 6, want the first and the last", n)
+	if n := write("long", 40) - 2; n != 23 {
+		t.Errorf("%d messages of a long history were compressed, want 23", n)
 	}
 }

@@ -123,20 +123,7 @@ func (w *lossyProxy) forward(client net.Conn) {
 
 // A commit whose response was lost is detected. It is neither repeated nor reported as a conflict.
 func TestAppend_DetectsCommitWithLostResponse(t *testing.T) {
-	server := start(t)
-	t.Run("compressed", func(t *testing.T) { testLostResponse(t, server.Database()) })
-	t.Run("padded", func(t *testing.T) { // as in an upgraded journal
-		url := server.Database()
-		open(t, url)
-		server.Do(databaseOf(url), `COMMENT ON COLUMN psych_journal.records.body IS NULL`)
-		testLostResponse(t, url)
-		if n := server.Count(databaseOf(url), `SELECT count(*) FROM psych_journal.records WHERE length(body) = 2000`); n == 0 {
-			t.Error("no record is padded")
-		}
-	})
-}
-
-func testLostResponse(t *testing.T, url string) {
+	url := start(t).Database()
 	address, err := neturl.Parse(url)
 	if err != nil {
 		t.Fatal(err)

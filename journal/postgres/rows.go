@@ -15,9 +15,8 @@ import (
 
 // rows holds what one commit writes.
 type rows struct {
-	compression sqljournal.Compression
-	compressor  *journalformat.Compressor
-	known       map[documentKey]struct{}
+	compressor *journalformat.Compressor
+	known      map[documentKey]struct{}
 	// offers is the writer's cache of that name, which is cleared if the commit fails.
 	offers map[string]string
 	// server is the ID of the only server on which the commit may succeed.
@@ -82,9 +81,7 @@ func (r *rows) addDocuments(record journal.Stored) {
 			r.documents = append(r.documents, document)
 		}
 	}
-	if r.compression.Histories {
-		r.compressor.CompressHistory(record, r.documents[start:])
-	}
+	r.compressor.CompressHistory(record, r.documents[start:])
 }
 
 // queue adds the whole transaction to a batch, so that it takes one round trip. Most commits are a single statement.
@@ -177,19 +174,9 @@ func (r *rows) insertRecords(commit *statements) {
 			continues = append(continues, row.Expected > 0 && (len(ids) == 0 || ids[len(ids)-1] != row.RunID))
 			ids = append(ids, row.RunID)
 			seqs = append(seqs, row.Expected+int64(i)+1)
-			tag := row.Types[i]
-			body := record.Body
-			if r.compression.Histories {
-				tag = journalformat.TagHistory(tag, record)
-			}
-			if r.compression.Records {
-				tag, body = r.compressor.Compress(tag, body)
-			} else {
-				body = padded(body)
-			}
 			ats = append(ats, record.At)
-			types = append(types, tag)
-			bodies = append(bodies, body)
+			types = append(types, row.Types[i])
+			bodies = append(bodies, r.compressor.Compress(record.Body))
 		}
 	}
 	commit.add(addRecords, ids, seqs, ats, types, bodies, continues, r.server)

@@ -79,12 +79,7 @@ func open(ctx context.Context, url string, oldest int) (*Store, error) {
 		Reads:  database.InTurn,
 		Writes: store.writing.InTurn,
 	}}, database.SchemaVersion())
-	compression, err := sqljournal.CompressionOf(ctx, store.features)
-	if err != nil {
-		store.pools.close()
-		return nil, err
-	}
-	store.appends = newAppender(store.appending, store.features, compression)
+	store.appends = newAppender(store.appending, store.features)
 	store.repeats = &repeats{latest: map[string]time.Time{}}
 	store.backfill = sqljournal.StartBackfill(ctx, store.features)
 	store.open = new(openness)

@@ -66,11 +66,9 @@ const findRecords = `SELECT split_part(type, '@', 1), at, body FROM psych_journa
 
 // writer commits groups of appends, one at a time.
 type writer struct {
-	database *pgdatabase.Database
-	features *features
-	// compression excludes what an older process that may share the store could not read.
-	compression sqljournal.Compression
-	compressor  journalformat.Compressor
+	database   *pgdatabase.Database
+	features   *features
+	compressor journalformat.Compressor
 	// server is the ID of the server that the caches describe, or 0 if it is unknown.
 	server int64
 
@@ -95,14 +93,13 @@ func keyOf(digest string) documentKey {
 	return documentKey{maphash.String(documentSeeds[0], digest), maphash.String(documentSeeds[1], digest)}
 }
 
-func newWriter(database *pgdatabase.Database, features *features, compression sqljournal.Compression) *writer {
+func newWriter(database *pgdatabase.Database, features *features) *writer {
 	return &writer{
-		database:    database,
-		features:    features,
-		compression: compression,
-		seqs:        map[string]int64{},
-		documents:   map[documentKey]struct{}{},
-		offers:      map[string]string{},
+		database:  database,
+		features:  features,
+		seqs:      map[string]int64{},
+		documents: map[documentKey]struct{}{},
+		offers:    map[string]string{},
 	}
 }
 
@@ -260,7 +257,6 @@ func (w *writer) try(ctx context.Context, appends []*groupcommit.Append, inDoubt
 		return refused, nil
 	}
 	rows := &rows{
-		compression: w.compression,
 		compressor:  &w.compressor,
 		known:       w.documents,
 		offers:      w.offers,
@@ -341,7 +337,7 @@ func (w *writer) checkWritten(ctx context.Context, pending *groupcommit.Append, 
 		return nil, err
 	}
 	same := slices.EqualFunc(stored, pending.Records, func(a, b journal.Stored) bool {
-		return a.Type == b.Type && a.At == b.At && bytes.Equal(bytes.TrimRight(journalformat.Expand(a.Body), " "), b.Body)
+		return a.Type == b.Type && a.At == b.At && bytes.Equal(journalformat.Expand(a.Body), b.Body)
 	})
 	if !same {
 		return pending.Conflict(at), nil

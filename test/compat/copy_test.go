@@ -132,7 +132,7 @@ func testFinish(t *testing.T, r release, name string) {
 			return string(output)
 		}
 		older := "1 process of an older release (" + name + ") still uses the store"
-		executeFailing(t, current.directory, binary, "migrate --finish", older, "--force")
+		executeFailing(t, current.directory, binary, "migrate --finish", older, "stop the older processes")
 		if got := doctor(); !strings.Contains(got, older) {
 			t.Errorf("while the release runs, doctor printed: %s", got)
 		}

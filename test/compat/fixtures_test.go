@@ -240,10 +240,9 @@ func testSpecs(t *testing.T, r release) {
 		t.Fatal("no Specs found")
 	}
 	for _, file := range files {
-		format, wantTag := 1, "run_started"
-		if _, err := fmt.Sscanf(filepath.Base(file), "format%d", &format); err == nil {
-			wantTag += fmt.Sprint("@", format)
-		}
+		format := 1
+		_, _ = fmt.Sscanf(filepath.Base(file), "format%d", &format) // any other name leaves the default
+		wantTag := fmt.Sprint("run_started@", max(format, journalformat.Previous))
 		if format > r.format {
 			continue
 		}

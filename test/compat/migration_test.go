@@ -97,7 +97,7 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 	}
 }
 
-// readAndDecide checks the commands on a release's store, which that release must still be able to use.
+// readAndDecide checks the commands on a release's store, which the previous release must still be able to use.
 func readAndDecide(t *testing.T, db *database, r release, run func(...string) string) {
 	db.extendNotes(r, db.age())
 	moveToPresent(db, r)
@@ -119,7 +119,7 @@ func readAndDecide(t *testing.T, db *database, r release, run func(...string) st
 			t.Errorf("run %s is %s, want %s", waiting[i], got, want)
 		}
 	}
-	if got := column[int](db, `SELECT max(format) FROM runs`)[0]; got > r.format {
-		t.Errorf("a Run has format %d, so the store's release could neither claim nor delete it", got)
+	if got := column[int](db, `SELECT max(format) FROM runs`)[0]; got > lastRelease.format {
+		t.Errorf("a Run has format %d, so the previous release could neither claim nor delete it", got)
 	}
 }

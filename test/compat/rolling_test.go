@@ -196,7 +196,7 @@ func TestStore_LeavesFutureFormatsAlone(t *testing.T) {
 		appendNow(t, store, "expired", 0, started, journal.Suspended{ExpiresAt: time.Now()})
 		appendNow(t, store, "decided", 0, started, journal.Suspended{})
 		db.exec(`UPDATE runs SET format = $1`, future)
-		db.exec(`UPDATE records SET type = $1 WHERE type = 'run_continued'`, fmt.Sprint("invented@", future))
+		db.exec(`UPDATE records SET type = $1 WHERE type LIKE 'run_continued%'`, fmt.Sprint("invented@", future))
 		appendNow(t, store, "decided", 2, journal.Resumed{})
 		appendNow(t, store, "own", 0, started)
 

@@ -24,10 +24,9 @@ See docs/guides/upgrading.md.
 Commands that execute Runs, such as serve and run, also migrate. On PostgreSQL, no other
 command does.
 
-Use --finish after an upgrade. It fails while an older process is alive, and waits up to
-15 seconds for the lease of one that was killed. It changes only a PostgreSQL store that
-release 0.5.0 or an earlier one created: processes that start afterwards compress records
-and histories.`,
+Use --finish after an upgrade, before you use new features. It changes nothing, but fails
+while an older process is alive. It waits up to 15 seconds for the lease of one that was
+killed.`,
 		Example: "  runtime migrate --config runtime.yaml",
 		Args:    cobra.NoArgs,
 		RunE: onDeployment(p.deployment, func(ctx context.Context, d *deployment.Deployment, _ []string) error {
@@ -47,19 +46,19 @@ and histories.`,
 			if !finish {
 				return nil
 			}
-			waiting := func() { p.note("waiting for the lease of a stopped process to expire") }
-			switch changed, err := d.FinishUpgrade(ctx, force, waiting); {
-			case err != nil:
-				return err
-			case changed:
-				fmt.Fprintln(p.out, "finished the upgrade; it takes effect in each process when that restarts")
-			default:
-				fmt.Fprintln(p.out, "finished the upgrade; there was nothing to change")
+			if force {
+				fmt.Fprintln(p.out, "finished the upgrade without checking for older processes")
+				return nil
 			}
+			waiting := func() { p.note("waiting for the lease of a stopped process to expire") }
+			if err := d.CheckUpgradeFinished(ctx, waiting); err != nil {
+				return err
+			}
+			fmt.Fprintln(p.out, "finished the upgrade; no process of an older release uses the store")
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVar(&finish, "finish", false, "declare that no process of an older release uses the stores")
+	cmd.Flags().BoolVar(&finish, "finish", false, "check that no process of an older release uses the stores")
 	cmd.Flags().BoolVar(&force, "force", false, "with --finish, do not check for processes of an older release")
 	return p.configurable(cmd)
 }

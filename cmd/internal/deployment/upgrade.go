@@ -1,7 +1,6 @@
 package deployment
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -15,37 +14,23 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 )
 
-// FinishUpgrade records in the journal that no process of an older release shares it. Unless force is set, it fails if
-// such a process is alive. It calls waiting if it has to wait for the lease of one that was killed. changed is false if the
-// journal needed no change.
-func (d *Deployment) FinishUpgrade(ctx context.Context, force bool, waiting func()) (changed bool, err error) {
+// CheckUpgradeFinished fails if a process of an older release is alive. It calls waiting if it has to wait for the lease of
+// one that was killed.
+func (d *Deployment) CheckUpgradeFinished(ctx context.Context, waiting func()) (err error) {
 	store, err := d.DurableRecords(ctx)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	internal := storeext.Resolve(store).Internal
-	if !force {
-		if err := checkNoOlderProcess(ctx, internal, waiting); err != nil {
-			return false, err
-		}
-	}
-	finished, err := internal.UpgradeFinished(ctx)
-	if err != nil || finished {
-		return false, err
-	}
-	return true, internal.FinishUpgrade(ctx)
-}
-
-func checkNoOlderProcess(ctx context.Context, internal storeext.Internal, waiting func()) error {
+	internal := storeext.InternalOf(store)
 	read := func(ctx context.Context) ([]storeext.Lease, error) { return olderLeases(ctx, internal) }
 	alive, err := processes.Live(ctx, read, waiting)
 	if err != nil {
 		return err
 	}
 	if len(alive) > 0 {
-		return failure.New(failure.KindBusy, "cannot finish the upgrade: "+processes.DescribeOlder(alive)+", and could no longer read every Run. "+
-			"Stop the older processes and run the command again, or pass --force", nil)
+		return failure.New(failure.KindBusy, "cannot finish the upgrade: "+processes.DescribeOlder(alive)+
+			"; stop the older processes and run the command again", nil)
 	}
 	return nil
 }
@@ -92,15 +77,12 @@ func (d *Deployment) DescribeUpgrade(ctx context.Context) string {
 	if stored, newest := internal.SchemaVersion(), sqljournal.NewestSchema(); stored < newest {
 		return "warning: " + (&schemaversion.TooOld{Stored: stored, Current: newest}).Error()
 	}
-	older, leasesErr := olderLeases(ctx, internal)
-	finished, finishedErr := internal.UpgradeFinished(ctx)
-	switch err := cmp.Or(leasesErr, finishedErr); {
+	older, err := olderLeases(ctx, internal)
+	switch {
 	case err != nil:
 		return "warning: cannot check for an unfinished upgrade: " + err.Error()
 	case len(older) > 0:
 		return "warning: the upgrade is unfinished: " + processes.DescribeOlder(older) + "; replace the older processes, and then run: runtime migrate --finish"
-	case !finished:
-		return "warning: the upgrade is unfinished, but no older process is running; unless you may roll back, run: runtime migrate --finish"
 	default:
 		return ""
 	}

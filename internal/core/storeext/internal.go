@@ -27,11 +27,6 @@ type Internal interface {
 	SchemaVersion() int
 	// Path returns the name of a SQLite store's file, and "" for any other store.
 	Path(ctx context.Context) (string, error)
-	// FinishUpgrade records that no process of an older release shares the store. Processes that open it afterwards
-	// write in ways that such a process cannot read.
-	FinishUpgrade(ctx context.Context) error
-	// UpgradeFinished reports whether FinishUpgrade would change nothing.
-	UpgradeFinished(ctx context.Context) (bool, error)
 	// Leases returns the unexpired leases of a SQL store's processes.
 	Leases(ctx context.Context) ([]Lease, error)
 	// Links maps the IDs of at most limit of a conversation's newest Runs to the Run that each follows or retries. It
@@ -77,12 +72,6 @@ func (NoInternal) SchemaVersion() int { return 0 }
 
 // Path returns "".
 func (NoInternal) Path(context.Context) (string, error) { return "", nil }
-
-// FinishUpgrade does nothing.
-func (NoInternal) FinishUpgrade(context.Context) error { return nil }
-
-// UpgradeFinished returns true.
-func (NoInternal) UpgradeFinished(context.Context) (bool, error) { return true, nil }
 
 // Leases fails.
 func (NoInternal) Leases(context.Context) ([]Lease, error) { return nil, errors.ErrUnsupported }

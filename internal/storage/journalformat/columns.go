@@ -1,16 +1,15 @@
 package journalformat
 
 import (
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/psych-systems/psych-go/journal"
 )
 
-// Format 1 predates the format column of the runs table, so its Orphans query cannot
-// filter on it. Newer versions therefore set the two columns that the query does read:
-// owner to a placeholder whose lease never expires, and expires_at to 0. The real values
-// are in executor and suspended_until.
+// placeholder is the value of the column runs.owner for every unfinished Run. Its lease never expires, and the Run's
+// expires_at is 0. The real values are in the columns executor and suspended_until, except in a row that release 0.1.0
+// has written. The previous release and the schema's indexes rely on this layout.
 const placeholder = "newer-version"
 
 // SQL expressions for a Run's real owner and expiry, whichever version wrote the row. The
@@ -32,14 +31,9 @@ func OwnerColumn(status journal.Status) string {
 // [Tag] for its records. An append that finishes the Run needs only the format of those records. For example, a Run of
 // the previous release that this version has only cancelled can still be deleted by that release.
 func Column(status journal.Status, tags []string) int {
-	if !status.Ended() {
+	isCurrent := func(tag string) bool { return strings.HasSuffix(tag, currentSuffix) }
+	if !status.Ended() || slices.ContainsFunc(tags, isCurrent) {
 		return Current
 	}
-	format := 1
-	for _, tag := range tags {
-		_, number, _ := strings.Cut(tag, "@")
-		tagged, _ := strconv.Atoi(number) // format 1 has no number
-		format = max(format, tagged)
-	}
-	return format
+	return Previous
 }

@@ -24,31 +24,29 @@ func zlibOf(t *testing.T, body []byte) []byte {
 	return compressed.Bytes()
 }
 
-func TestCompress_TagsOnlyWhatItCompresses(t *testing.T) {
+func TestCompress_ChangesOnlyBodiesThatAreWorthIt(t *testing.T) {
 	noise := make([]byte, 2000)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise[1:])
 	var compressor journalformat.Compressor
 	for name, test := range map[string]struct {
-		tag, want string
-		body      []byte
+		body       []byte
+		compressed bool
 	}{
-		"small":          {"resumed", "resumed", bodyOf(511)},
-		"smallest":       {"resumed", "resumed@5", bodyOf(512)},
-		"largest":        {"resumed@3", "resumed@5", bodyOf(journalformat.MaxCompressed)},
-		"large":          {"resumed@3", "resumed@3", bodyOf(journalformat.MaxCompressed + 1)},
-		"incompressible": {"resumed", "resumed", noise},
-		"later format":   {"resumed@6", "resumed@6", bodyOf(1000)},
+		"small":          {bodyOf(511), false},
+		"smallest":       {bodyOf(512), true},
+		"largest":        {bodyOf(journalformat.MaxCompressed), true},
+		"large":          {bodyOf(journalformat.MaxCompressed + 1), false},
+		"incompressible": {noise, false},
 	} {
-		tag, stored := compressor.Compress(test.tag, test.body)
-		compressed := test.want == "resumed@5" || test.want == "resumed@6"
-		if tag != test.want || len(stored) < len(test.body) != compressed || !bytes.Equal(journalformat.Expand(stored), test.body) {
-			t.Errorf("%s: got %s with %d of %d bytes, want %s", name, tag, len(stored), len(test.body), test.want)
+		stored := compressor.Compress(test.body)
+		if len(stored) < len(test.body) != test.compressed || !bytes.Equal(journalformat.Expand(stored), test.body) {
+			t.Errorf("%s: got %d of %d bytes", name, len(stored), len(test.body))
 		}
 	}
 }
 
 func TestExpand_LeavesDamagedBodiesToTheDecoder(t *testing.T) {
-	_, whole := new(journalformat.Compressor).Compress("resumed", bodyOf(1000))
+	whole := new(journalformat.Compressor).Compress(bodyOf(1000))
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)-1]++
 	oversized := zlibOf(t, bodyOf(journalformat.MaxCompressed+1))
@@ -66,7 +64,7 @@ func TestExpand_LeavesDamagedBodiesToTheDecoder(t *testing.T) {
 func TestExpand_ReadsStoredBody(t *testing.T) {
 	stored, _ := hex.DecodeString("787d611ca0bf02452938941247c1281805c31328d502020000ffffe6057a4c")
 	if got := journalformat.Expand(stored); !bytes.Equal(got, bodyOf(1000)) {
-		_, now := new(journalformat.Compressor).Compress("resumed", bodyOf(1000))
+		now := new(journalformat.Compressor).Compress(bodyOf(1000))
 		t.Errorf("Expand = %q; this build writes %x", got, now)
 	}
 }

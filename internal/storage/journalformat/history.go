@@ -10,14 +10,10 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 )
 
-const (
-	// compressedHistoryFormat is the oldest format that reads a compressed message of a history.
-	compressedHistoryFormat = 6
-	// maxHistoryBytes limits how much of one record's history is compressed. A process that takes over a long
-	// conversation sends all of its messages again, although the database has all but the newest. Compressing those would
-	// delay the commit that all tenants share.
-	maxHistoryBytes = 1 << 20
-)
+// maxHistoryBytes limits how much of one record's history is compressed. A process that takes over a long conversation
+// sends all of its messages again, although the database has all but the newest. Compressing those would delay the
+// commit that all tenants share.
+const maxHistoryBytes = 1 << 20
 
 // lastMessage returns the digest of the last message of a record's history, or "" if the record has no history.
 func lastMessage(record journal.Stored) string {
@@ -25,15 +21,6 @@ func lastMessage(record journal.Stored) string {
 		return ""
 	}
 	return gjson.GetBytes(record.Body, "last_message").Str
-}
-
-// TagHistory returns the tag of a record in a store that compresses histories. The tag argument is a result of [Tag].
-// Even if none of the record's own messages is compressed, an earlier record may have stored one of them compressed.
-func TagHistory(tag string, record journal.Stored) string {
-	if lastMessage(record) == "" {
-		return tag
-	}
-	return raise(tag, compressedHistoryFormat)
 }
 
 // CompressHistory replaces the bodies of those documents that are messages of a record's history by their compressed
@@ -51,7 +38,7 @@ func (c *Compressor) CompressHistory(record journal.Stored, documents []journal.
 		}
 		next = gjson.GetBytes(document.Body, "previous").Str
 		total += len(document.Body)
-		documents[i].Body, _ = c.deflate(document.Body)
+		documents[i].Body = c.Compress(document.Body)
 	}
 }
 

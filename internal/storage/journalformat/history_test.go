@@ -43,7 +43,7 @@ func TestCompressHistory_ChangesOnlyMessages(t *testing.T) {
 }
 
 func TestExpandDocument_KeepsFileThatLooksCompressed(t *testing.T) {
-	_, file := new(journalformat.Compressor).Compress("resumed", bodyOf(1000))
+	file := new(journalformat.Compressor).Compress(bodyOf(1000))
 	for _, digest := range []string{fmt.Sprintf("%x", sha256.Sum256(file)), fmt.Sprintf("part-%x", sha256.Sum256(bodyOf(1000)))} {
 		if got := journalformat.ExpandDocument(digest, file); !bytes.Equal(got, file) {
 			t.Errorf("document %s was expanded", digest)

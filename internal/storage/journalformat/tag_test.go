@@ -16,7 +16,7 @@ type inventedEntry struct{}
 
 func (inventedEntry) Type() journal.Type { return "invented" }
 
-func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
+func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 	parts := []model.Part{{Type: model.PartText, Text: "text"}}
 	compaction := journal.Compaction{Summarized: 1, Summary: "s", Old: journal.Truncation{Bytes: 1}, Recent: journal.Truncation{Bytes: 1}}
 	shortened := journal.Compaction{Shortened: `{"1":0}`}
@@ -30,7 +30,7 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 	excerpts := []model.Message{{Role: model.RoleTool, Text: large}}
 	withSpec := func(definition string) journal.Entry { return journal.RunStarted{Definition: []byte(definition)} }
 	for tag, entries := range map[string][]journal.Entry{
-		"": {
+		"@16": {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
 			withSpec(`{"mcp_servers":[{"name":"conversation","session":"shared"},{"session":"run"}]}`),
 			journal.RunStarted{Unknown: []journal.UnknownWrite{{Name: "n"}}}, journal.Suspended{Unknown: &journal.UnknownWrite{Name: "n"}},
@@ -45,8 +45,6 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ModelCallFinished{WarningDetails: warnings, FailedAttempts: []journal.FailedAttempt{{}}, Sent: &model.Sent{}, Simplified: true, Unpriced: true},
 			journal.TurnStarted{}, journal.ModelCallFinished{Model: "m"}, journal.ToolCallStarted{Arguments: []byte(`{"parts":1}`)},
 			journal.ToolCallFinished{}, journal.Suspended{}, journal.Resumed{}, journal.CancelRequested{}, journal.RunContinued{}, journal.RunFinished{},
-		},
-		"@2": {
 			journal.RunStarted{Compaction: journal.Compaction{Blocked: `{"1":0}`}}, journal.ContextCompacted{Compaction: journal.Compaction{Blocked: `{"1":0}`}},
 			withSpec(`{"output_schema":{}}`), withSpec(`{"model":{"temperature":0}}`), withSpec(`{"mcp_servers":[{},{"timeout":"1s"}]}`),
 			journal.RunStarted{Attachments: parts}, journal.RunStarted{Retries: "run"}, journal.RunStarted{History: []model.Message{{Text: "hello"}}},
@@ -62,8 +60,6 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ContextCompacted{Compaction: compaction, Usage: model.Usage{Input: new(int64(1))}, Endpoint: "e", Model: "m", Cost: 1, UsageEstimated: true},
 			journal.RetryScheduled{Name: "n", Owner: "o", Unsent: []string{"a"}}, journal.TaskStarted{TaskID: "t"},
 			journal.ModelCallDiscarded{Endpoint: "e", Cost: 1, UsageEstimated: true},
-		},
-		"@3": {
 			withSpec(`{"ask_user":true,"client_tools":true,"accept_instructions":true,"accept_history":true}`),
 			withSpec(`{"peers":[{"name":"p","url":"u","oauth":{"issuer":"i"}}]}`),
 			withSpec(`{"agents":[{"name":"a","description":"d","allow":["x"],"spec":{"agents":[{"spec":{"model":{"top_p":1}}}]}}]}`),
@@ -80,8 +76,6 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ChildFinished{CallID: "c", Child: "r", Cost: 1, Labels: labels, Writes: []string{"w"}, Calls: []model.Write{{Tool: "w"}}},
 			journal.MessageReceived{Input: "i", Attachments: parts, Key: "k", Delegate: "d"},
 			journal.RunFinished{Error: &journal.Error{Kind: failure.KindRecoveryFailed}},
-		},
-		"@4": {
 			journal.ContextCompacted{Compaction: kept}, journal.RunStarted{Compaction: kept}, journal.HistoryJoined{Compaction: kept},
 			withSpec(`{"description":"d","context":["time"],"time_zone":"UTC","files":true,"file_tools":["read_file"],"memory":{"name":"m"}}`),
 			withSpec(`{"skills":[{"name":"s","description":"d","digest":"x"}],"mcp_servers":[{"resources":true}],"memory":true}`),
@@ -92,12 +86,8 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			journal.ToolCallFinished{Memory: &journal.MemoryChange{MemoryFile: journal.MemoryFile{Version: "v", Labels: labels, RunID: "r"}, Replaces: "u"}},
 			journal.Suspended{AgentCallID: "c"}, journal.Suspended{Name: "run_code"}, journal.ChildChanged{Withdrawn: "c"},
 			journal.Resumed{Context: &journal.ClientContext{Instructions: "i", Tools: []journal.ClientTool{{Name: "n"}}}},
-		},
-		"@5": {
 			journal.ContextCompacted{Compaction: shortened}, journal.RunStarted{Compaction: shortened}, journal.HistoryJoined{Compaction: shortened},
 			journal.TurnStarted{Notes: map[string]string{"c": "note"}}, withSpec(`{"mcp_servers":[{"legacy_protocol":true}]}`),
-		},
-		"@6": {
 			journal.RunStarted{ClientTools: []journal.ClientTool{{Claimable: true}}}, journal.RunStarted{ClientTools: []journal.ClientTool{{ReadOnly: true}}},
 			journal.CallClaimed{}, journal.Resumed{Claimant: "p"}, journal.Resumed{Unknown: true},
 			journal.ContextCompacted{Compaction: journal.Compaction{WriteBytes: 1}}, journal.RunStarted{Compaction: journal.Compaction{CountedWrites: 1}},
@@ -107,35 +97,25 @@ func TestTag_UsesOldestFormatThatReadsTheRecord(t *testing.T) {
 			withSpec(`{"mcp_servers":[{"identity":true,"apps":true}]}`), withSpec(`{"agents":[{"spec":{"mcp_servers":[{"identity":true}]}}]}`),
 			journal.RunStarted{TypedFrom: 1}, journal.MessageReceived{TypedFrom: 1},
 			journal.ToolCallFinished{Login: &journal.Login{Challenge: []string{"c"}, Status: 401, TokenVersion: 1}},
-		},
-		"@7": {
 			journal.RunStarted{Requires: "conditions limits"}, journal.RunStarted{Requires: "limits"},
 			journal.ModelCallFinished{PerUser: true}, journal.ModelCallDiscarded{PerUser: true}, journal.ContextCompacted{PerUser: true},
 			journal.RunStarted{ClientTools: []journal.ClientTool{{Claimable: true, DelegateOnly: true}}},
 			withSpec(`{"limits":{"wrap_up":true}}`),
-		},
-		"@8": {journal.RunStarted{Requires: "by_other"}, journal.RunStarted{Requires: "conditions limits by_other"}},
-		"@9": {
+			journal.RunStarted{Requires: "by_other"}, journal.RunStarted{Requires: "conditions limits by_other"},
 			withSpec(`{"mcp_servers":[{"send_metadata":["page"]}]}`),
 			journal.Suspended{Metadata: map[string]string{"page": "7"}},
-		},
-		"@11": {
 			withSpec(`{"mcp_servers":[{"on_demand":true,"session":"run"}]}`), withSpec(`{"mcp_servers":[{"description":"conversation"}]}`),
 			journal.Suspended{Deniable: true}, journal.RunStarted{Parent: &journal.Parent{Declined: []string{"s"}}},
-		},
-		"@12": {
 			journal.RunFinished{State: journal.StateFailed, Output: `{}`},
 			withSpec(`{"call_order":"none"}`), withSpec(`{"mcp_servers":[{"session":"conversation"}]}`),
 			withSpec(`{"agents":[{"spec":{"mcp_servers":[{"session":"shared"},{"session":"conversation"}]}}]}`),
 			journal.RunStarted{Sessions: map[string]string{"s": "1"}}, journal.HistoryJoined{Sessions: map[string]string{"s": "1"}},
-		},
-		"@13": {
 			journal.ToolCallStarted{Replay: 1}, withSpec(`{"mcp_servers":[{"send_files":true}]}`),
 			journal.ToolCallStarted{SentFiles: []journal.File{{Path: "/files/a"}}}, journal.ToolCallFinished{SentFiles: []journal.File{{Size: 1}}},
 			journal.Suspended{SentFiles: []journal.File{{Digest: "d"}}}, journal.Resumed{SentFiles: []journal.File{{Attached: true}}},
+			journal.ToolCallStarted{Replay: 2},
+			journal.ToolCallStarted{Replay: 3},
 		},
-		"@14": {journal.ToolCallStarted{Replay: 2}},
-		"@15": {journal.ToolCallStarted{Replay: 3}},
 		"@17": {
 			journal.ToolCallStarted{Replay: 4},
 			journal.RunStarted{Requires: "conditions limits invented"},
@@ -184,16 +164,41 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 	}
 }
 
+func TestUntag_ReadsTheTagsOfEveryRelease(t *testing.T) {
+	for _, stored := range []journal.Type{"resumed", "resumed@2", "resumed@15", "resumed@16", "resumed@17"} {
+		rows := []journal.StoredAt{{Stored: journal.Stored{Type: stored}}}
+		if err := journalformat.Untag("run", rows); err != nil || rows[0].Type != journal.TypeResumed {
+			t.Errorf("Untag(%q) = %q, %v", stored, rows[0].Type, err)
+		}
+	}
+}
+
+func TestColumn_LeavesAFinishedRunToThePreviousRelease(t *testing.T) {
+	for _, test := range []struct {
+		status journal.Status
+		tags   []string
+		want   int
+	}{
+		{journal.StatusRunning, []string{"run_continued@16"}, 17},
+		{journal.Status(journal.StateAborted), []string{"cancel_requested@16", "run_finished@16"}, 16},
+		{journal.Status(journal.StateAborted), []string{"tool_call_finished@17", "run_finished@16"}, 17},
+	} {
+		if got := journalformat.Column(test.status, test.tags); got != test.want {
+			t.Errorf("Column(%s, %q) = %d, want %d", test.status, test.tags, got, test.want)
+		}
+	}
+}
+
 func TestTag_DoesNotScanRawResult(t *testing.T) {
 	const unterminated = `{"text`
 	got := journalformat.Tag(journal.ToolCallFinished{Raw: []byte(unterminated)}, []byte(`{"call_id":"a","raw":`+unterminated+"}"))
-	if got != "tool_call_finished@2" {
-		t.Errorf("Tag = %q, want format 2", got)
+	if got != "tool_call_finished@16" {
+		t.Errorf("Tag = %q, want format 16", got)
 	}
 }
 
 // Tag reads only a record's top-level keys, because nested values may be large or in documents.
-// A new nested field therefore needs a rule in formatOf or a new top-level key, unless older formats
+// A new nested field therefore needs a rule in previousReleaseReads or a new top-level key, unless that release
 // can ignore it. For example, a history with Message.Full sets the key "excerpts", and one with
 // Message.Skill the key "skills". OfferedServer.Needs occurs only in a Run whose Spec has on_demand, which tags its first record.
 // RequestedCall.Queued is only for display.

@@ -32,11 +32,3 @@ func ScanLease(row Row) (lease storeext.Lease, err error) {
 func (s internal) Leases(ctx context.Context) ([]storeext.Lease, error) {
 	return Select(ctx, s.db, ScanLease, SelectLeases(s.db.Dialect()))
 }
-
-func (s internal) UpgradeFinished(ctx context.Context) (bool, error) {
-	if s.db.Dialect() != Postgres {
-		return true, nil
-	}
-	compression, err := CompressionOf(ctx, s.Store)
-	return compression.Records && compression.Histories, err
-}

@@ -50,9 +50,9 @@ func TestDefinitions_FurtherRunAddsOnlyDigests(t *testing.T) {
 	if second := query(documents); first < len(longDescription) || first > 2*len(longDescription) || second != first {
 		t.Errorf("the documents have %d bytes after one Run and %d after two", first, second)
 	}
-	// The type has no format tag, so older versions read the record.
-	if n := query(`SELECT count(*) FROM records WHERE type = 'turn_started' AND length(body) < 100`); n != 4 {
-		t.Errorf("%d of 4 turns are small and in format 1", n)
+	// The tag shows that the previous release reads the record.
+	if n := query(`SELECT count(*) FROM records WHERE type = 'turn_started@16' AND length(body) < 100`); n != 4 {
+		t.Errorf("%d of 4 turns are small and in format 16", n)
 	}
 }
 
