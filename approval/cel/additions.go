@@ -1,6 +1,7 @@
 package cel
 
 import (
+	"slices"
 	"strings"
 
 	"cel.dev/cel-go/common/ast"
@@ -10,15 +11,10 @@ import (
 
 func init() { gate.ExpressionAdditions = additionsIn }
 
-// additions maps each variable and function that was added after release 0.5.0 to the first release that has it. For an
-// unreleased one, that is the development version in which it was added.
-var additions = map[string]string{
-	"unknown":      "0.7.0",
-	"sum()":        "0.8.0",
-	"unknown_args": "0.16.0+dev",
-}
+// additions lists the variables and functions that the previous release lacks. A function's name ends in "()".
+var additions = []string{"unknown_args"}
 
-func additionsIn(expression string) (map[string]string, error) {
+func additionsIn(expression string) ([]string, error) {
 	env, err := environment()
 	if err != nil {
 		return nil, err
@@ -27,7 +23,7 @@ func additionsIn(expression string) (map[string]string, error) {
 	if issues.Err() != nil {
 		return nil, issues.Err()
 	}
-	found := map[string]string{}
+	var found []string
 	for _, e := range ast.MatchDescendants(ast.NavigateAST(checked.NativeRep()), ast.AllMatcher()) {
 		var name string
 		switch {
@@ -36,8 +32,8 @@ func additionsIn(expression string) (map[string]string, error) {
 		case e.Kind() == ast.IdentKind && !isLoopVariable(e):
 			name = strings.TrimPrefix(e.AsIdent(), ".")
 		}
-		if release, isAddition := additions[name]; isAddition {
-			found[name] = release
+		if slices.Contains(additions, name) {
+			found = append(found, name)
 		}
 	}
 	return found, nil

@@ -10,9 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/release"
-	"github.com/psych-systems/psych-go/internal/core/fileref"
-	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
@@ -328,11 +325,6 @@ func (m *machine) send(request *request, peer *peer, now time.Time) []effect {
 			Content: &messages.Carry_ReleaseSession{ReleaseSession: proto.CloneOf(request.message.(*messages.ReleaseSession))},
 		}}}
 	}
-	if field := unsupportedField(request, peer); field != "" {
-		return m.fail(request, failure.New(failure.KindSpecInvalid, fmt.Sprintf(
-			"the call was not sent: node %s owns the connection to %q, and its release does not support %s; upgrade that node",
-			peer.Node, serverOf(request), field), nil))
-	}
 	if !peer.open.Fits(request.tenant(), 1, m.deps.MaxOpen) || !peer.bytes.Fits(request.tenant(), request.size, m.deps.MaxBytes) {
 		return m.fail(request, failure.New(failure.KindBusy, fmt.Sprintf("too many requests to node %s are in flight", peer.Node), nil))
 	}
@@ -342,18 +334,6 @@ func (m *machine) send(request *request, peer *peer, now time.Time) []effect {
 	peer.open.Add(request.tenant(), 1)
 	peer.bytes.Add(request.tenant(), request.size)
 	return []effect{sendRequest{peer.Peer, m.carryOf(request, now)}}
-}
-
-// unsupportedField returns the Spec field that a request uses and that a node's release would ignore, or "".
-func unsupportedField(request *request, peer *peer) string {
-	switch call, _ := request.message.(*messages.CallTool); {
-	case len(call.GetMetadata()) > 0 && release.Precedes(peer.ID, runmeta.SendSince):
-		return "send_metadata"
-	case len(call.GetFiles()) > 0 && release.Precedes(peer.ID, fileref.Since):
-		return "send_files"
-	default:
-		return ""
-	}
 }
 
 // carryOf builds the Carry for a request. It sends the deadline as a duration, because clocks may differ.

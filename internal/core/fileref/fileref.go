@@ -14,9 +14,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filename"
 )
 
-// Since is the first version whose nodes replace references. An older node would send them as text.
-const Since = "0.13.0"
-
 // The forms in which a server can receive a file. Each is the prefix of a reference.
 const (
 	Base64  = "base64:"

@@ -24,10 +24,6 @@ const (
 // A2AContext is the key under which the A2A server stores a task's context ID.
 const A2AContext = "a2a_context"
 
-// SendSince is the first version whose processes understand a server's send_metadata. An older process cannot parse a
-// Spec with that field. If an older node owns the connection, it sends the call without the values.
-const SendSince = "0.9.0"
-
 // IsInternal reports whether the runtime sets a key for its own use.
 func IsInternal(key string) bool { return strings.HasPrefix(key, "psych.") || key == A2AContext }
 
