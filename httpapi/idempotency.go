@@ -111,7 +111,6 @@ func (r response) receipt() idempotency.Receipt {
 		Status:   r.status,
 		Location: r.location,
 		ETag:     r.etag,
-		Owner:    r.owner,
 		Withheld: r.withheld,
 	}
 	if r.withheld != "" {

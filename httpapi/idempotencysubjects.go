@@ -1,17 +1,11 @@
 package httpapi
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/http"
 	"slices"
-	"strings"
 
-	"go.uber.org/zap"
-
-	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/api/idempotency"
-	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/schedule"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -122,35 +116,4 @@ func specSubject(a *API, r request, first *idempotency.Receipt) (any, error) {
 
 func erasureSubject(_ *API, r request, _ *idempotency.Receipt) (any, error) {
 	return map[string]messages.Scope{"scope": r.secretScope()}, nil
-}
-
-// deletingOldResponses makes a DELETE operation also delete the responses that releases up to 0.5.0 have stored about
-// the deleted resource. An operator's request may concern any tenant.
-func deletingOldResponses(pattern string, do operation) operation {
-	if !strings.HasPrefix(pattern, "DELETE ") {
-		return do
-	}
-	return func(a *API, r request) (response, error) {
-		result, err := do(a, r)
-		if err != nil {
-			return result, err
-		}
-		tenant := r.caller.Scope.Tenant
-		if r.caller.Is(access.Operator) {
-			tenant = ""
-		}
-		if err := a.service(r).Features().DeleteOldResponses(r.Context(), tenant, r.namesResourceOf); err != nil {
-			a.Logger.Warn("cannot delete the responses that an earlier release has stored; they expire within a day", zap.Error(err))
-		}
-		return result, nil
-	}
-}
-
-// namesResourceOf reports whether the request's path names the resource that a response describes.
-func (r request) namesResourceOf(body []byte) bool {
-	if path := r.PathValue("path"); path != "" {
-		return strings.HasSuffix(rawjson.Text(body, "path"), path)
-	}
-	id := cmp.Or(rawjson.Text(body, "id"), rawjson.Text(body, "name"), rawjson.Text(body, "run_id"))
-	return id != "" && slices.Contains(strings.Split(r.URL.Path, "/"), id)
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"regexp"
 	"testing"
-	"time"
 
 	"github.com/tidwall/gjson"
 )
@@ -84,29 +83,18 @@ func TestIdempotency_RepeatAfterAChangeSucceeds(t *testing.T) {
 	}
 }
 
-// Release 0.5.0 stored a receipt without a body, and the whole body in another note. This release writes that note too
-// while such a process holds a lease.
-func TestIdempotency_DeletesTheResponsesOfAnEarlierRelease(t *testing.T) {
+// Release 0.5.0 stored receipts with neither a body nor an outline.
+func TestIdempotency_ReceiptWithoutAResponseStillPreventsARepeat(t *testing.T) {
 	t.Parallel()
 	const route, body = "POST /v1/runs/{run}/feedback", `{"score":-1,"comment":"confidential"}`
 	n := newTwoNodes(t)
 	n.start("hello")
-	_, err := n.db.ExecContext(t.Context(), `INSERT INTO owners (owner, until) VALUES ('owner_untagged', $1)`, time.Now().Add(time.Hour).UnixMilli())
-	n.check(err)
-	first := n.send(0, "cho", route, body, "Idempotency-Key", "k")
-	_, err = n.db.ExecContext(t.Context(),
+	n.send(0, "cho", route, body, "Idempotency-Key", "k")
+	_, err := n.db.ExecContext(t.Context(),
 		`UPDATE notes SET value = CAST(json_remove(CAST(value AS TEXT), '$.outline') AS BLOB) WHERE name LIKE 'requests/%/%'`)
 	n.check(err)
-	n.must("PUT /v1/memory/support/a.md", "unrelated")
-	n.must("DELETE /v1/memory/support/a.md", "")
-	if again := n.send(1, "cho", route, body, "Idempotency-Key", "k"); again.status != http.StatusOK || again.Raw != first.Raw {
+	again := n.send(1, "cho", route, body, "Idempotency-Key", "k")
+	if again.status != http.StatusConflict || again.Get("error.code").Str != "already_executed" {
 		t.Errorf("the repeat got %d %s", again.status, again.Raw)
-	}
-	if got := n.send(0, "demoted", "DELETE /v1/conversations/{run}", ""); got.status != http.StatusOK {
-		t.Fatal(got.Raw)
-	}
-	late := n.send(1, "cho", route, body, "Idempotency-Key", "k")
-	if count := n.countNotes(`instr(value, 'confidential')`); count > 0 || late.Get("error.code").Str != "already_executed" {
-		t.Errorf("%d notes have the comment, and the late repeat got %s", count, late.Raw)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/tokenstore"
 )
 
@@ -29,8 +28,6 @@ type response struct {
 	// stream, if set, writes the whole response, and the other fields are ignored.
 	stream func(http.ResponseWriter)
 
-	// owner must be set if the body has the data of a Scope other than the caller's; see [idempotency.Receipt].
-	owner messages.Scope
 	// withheld must be set if the body has a secret. If the request has an idempotency key, a repeat then gets an error
 	// with this message; see [once].
 	withheld string

@@ -91,7 +91,7 @@ func (a *API) listSchedules(r request) (response, error) {
 func scheduleRoute(do func(psych.Schedules, context.Context, string) (journal.Schedule, error)) operation {
 	return func(a *API, r request) (response, error) {
 		result, err := do(a.schedules(r), r.Context(), r.PathValue("schedule"))
-		return response{body: result, owner: result.Scope}, err
+		return response{body: result}, err
 	}
 }
 

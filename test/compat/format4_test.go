@@ -146,7 +146,7 @@ func TestRollingUpgrade_ReleaseReadsAndDecidesRunsOfItsFormat(t *testing.T) {
 			if r.format >= 5 {
 				desk := storeDesk(current, binary, peers)
 				old.as(desk.Token).awaitAccess("specs/stored")
-				useDesk(old, db, desk, peers)
+				useDesk(old, db, r, desk, peers)
 			}
 			if r.format >= 6 {
 				counter := storeCounter(current, binary, peers)

@@ -93,12 +93,11 @@ func (p *process) approveOnce(id string) {
 }
 
 // rateOnce rates a Run with a long comment, always with the same idempotency key, and returns the response.
-func (p *process) rateOnce(id string) string {
+func (p *process) rateOnce(id string) (string, error) {
 	p.t.Helper()
 	body := fmt.Sprintf(`{"score": 1, "comment": %q}`, strings.Repeat("Well done. ", 180))
 	_, response, err := p.exchange("POST", "/v1/runs/"+id+"/feedback", body, "Idempotency-Key", "rating")
-	check(p.t, err)
-	return response
+	return response, err
 }
 
 // lastRequest returns the body of the latest request to the model.
@@ -142,7 +141,9 @@ func storeDesk(p *process, binary string, peers *peers) (kept desk) {
 	user.await(kept.Approved, "suspended")
 	user.approveOnce(kept.Approved)
 	user.completes(kept.Approved, "refund done")
-	kept.Rating = user.rateOnce(kept.Approved)
+	rating, rateErr := user.rateOnce(kept.Approved)
+	check(user.t, rateErr)
+	kept.Rating = rating
 	kept.Client = user.consent("linked")
 	return kept
 }
@@ -195,15 +196,20 @@ func (kept *desk) storeDrafts(operator *process, peers *peers) {
 	harness.WaitUntil(operator.t, "the first attempt to deliver the webhook", func() bool { return peers.event.Load() != nil })
 }
 
-// useDesk has a process read and continue everything that storeDesk stored.
-func useDesk(p *process, db *database, kept desk, peers *peers) {
+// useDesk has a process read and continue everything that storeDesk stored with the release r.
+func useDesk(p *process, db *database, r release, kept desk, peers *peers) {
 	user, operator := p.as(kept.Token), p.as(kept.Operator)
 	kept.useModelState(user, peers)
 	kept.useTrust(user)
 
 	user.approveOnce(kept.Approved) // without the receipt, a finished Run could not be approved
-	if got := user.rateOnce(kept.Approved); got != kept.Rating {
-		p.t.Errorf("a repeated request got %s, want the first response %s", got, kept.Rating)
+	rating, err := user.rateOnce(kept.Approved)
+	if r == fifthRelease { // its receipts have no outline from which to restore a response
+		if gjson.Get(rating, "error.code").Str != "already_executed" {
+			p.t.Errorf("a repeated request got %s, want the code already_executed", rating)
+		}
+	} else if err != nil || rating != kept.Rating {
+		p.t.Errorf("a repeated request got %s, want the first response %s", rating, kept.Rating)
 	}
 	// The users of a tenant share its OAuth client.
 	if got := operator.consent("linked"); got != kept.Client {
@@ -284,9 +290,8 @@ func checkDesk(current *process, db *database, r release, peers *peers) {
 	t := current.t
 	var kept desk
 	check(t, json.Unmarshal([]byte(readFile(t, db.fixture(r, "desk.json"))), &kept))
-	useDesk(current, db, kept, peers)
+	useDesk(current, db, r, kept, peers)
 
-	// This is not a part of useDesk, because 0.5.0 itself shows every Run's schemas sorted.
 	shown := current.as(kept.Token).get("runs/" + kept.Graded + "/turns/1/request")
 	got, want := shown.Get("tools.#.input_schema|@ugly").Raw, gjson.GetBytes(kept.Sent, "tools.#.function.parameters|@ugly").Raw
 	if got != want {

@@ -25,7 +25,6 @@ func (s Service) Key(operation, value string) idempotency.Key {
 	return idempotency.Key{
 		Notes:     s.Features().Notes,
 		Sealer:    s.Engine.Secrets.(idempotency.Sealer),
-		Leases:    s.Features().Internal.Leases,
 		Caller:    s.Caller,
 		Operation: operation,
 		Value:     value,

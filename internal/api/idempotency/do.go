@@ -1,7 +1,6 @@
 package idempotency
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -14,12 +13,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/panics"
-	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
-	"github.com/psych-systems/psych-go/messages"
 )
 
 const (
@@ -41,9 +37,6 @@ type Receipt struct {
 	Body     json.RawMessage `json:"body,omitempty"`
 	// Outline replaces Body in a stored receipt if the body has content; see [Key.Restore].
 	Outline []member `json:"outline,omitempty"`
-	// Owner is the Scope of the note that holds Body for release 0.5.0, so that its erasure deletes that note. The
-	// default is the caller's.
-	Owner messages.Scope `json:"owner,omitzero"`
 	// Withheld, if set, is the error message that repeats get instead, because the response must not be stored.
 	Withheld string `json:"withheld,omitempty"`
 }
@@ -61,8 +54,6 @@ type storedReceipt struct {
 	Digest []byte `json:"digest"`
 	// Unknown means that the request failed, but may have taken effect.
 	Unknown bool `json:"unknown,omitempty"`
-	// oldResponse, if not nil, is the whole body, which is stored in a note of its own for release 0.5.0.
-	oldResponse []byte
 	// resolve, if not nil, determines whether that request took effect.
 	resolve func(context.Context) (committed, known bool, err error)
 }
@@ -101,13 +92,7 @@ func (k Key) execute(ctx context.Context, own claim, digest func() []byte, execu
 	ctx = context.WithoutCancel(ctx)
 	switch {
 	case err == nil:
-		stored := &storedReceipt{Receipt: k.withoutContent(receipt), Digest: k.Sealer.SealDigest(digest())}
-		if stored.Outline != nil && k.hasOldPeer(ctx) {
-			stored.oldResponse = receipt.Body
-		} else {
-			stored.Owner = messages.Scope{}
-		}
-		k.settle(ctx, own, stored)
+		k.settle(ctx, own, &storedReceipt{Receipt: k.withoutContent(receipt), Digest: k.Sealer.SealDigest(digest())})
 	case unconfirmed != nil && unconfirmed.Before == commits: // the request's only commit
 		k.settle(ctx, own, &storedReceipt{
 			Receipt: Receipt{Withheld: NotStored},
@@ -120,16 +105,6 @@ func (k Key) execute(ctx context.Context, own claim, digest func() []byte, execu
 		k.settle(ctx, own, nil)
 	}
 	return err
-}
-
-// hasOldPeer reports whether a process of release 0.5.0 shares the store, as it does during a rolling upgrade. Such a
-// process cannot restore an outline, so it needs the whole response in case a repeat reaches it. A deletion removes that
-// copy as it does the ones that 0.5.0 has written; see [storeext.Features.DeleteOldResponses].
-func (k Key) hasOldPeer(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, runstore.Timeout)
-	defer cancel()
-	leases, _ := k.Leases(ctx) // without the copy, that process reports only that the request was executed
-	return slices.ContainsFunc(leases, func(lease storeext.Lease) bool { return release.Of(lease.Owner) == "" })
 }
 
 // mayFollowEffect reports whether a failed request may have taken effect. For example, an outage is a refusal if it precedes
@@ -174,11 +149,6 @@ func (k Key) trySettle(ctx context.Context, own claim, receipt *storedReceipt) (
 	if receipt == nil {
 		return k.Notes.DeleteNote(ctx, k.Caller.Scope, name)
 	}
-	if receipt.oldResponse != nil {
-		owner := cmp.Or(receipt.Owner, k.Caller.Scope)
-		// If the quota is full, a repeat at the old process learns only that the request was executed.
-		_ = k.Notes.PutNote(ctx, owner, k.name(inventory.RequestResult, own.Nonce), receipt.oldResponse, inventory.RequestResult.Lifetime)
-	}
 	return k.write(ctx, k.name(inventory.RequestKey, own.Nonce), receipt)
 }
 
@@ -202,12 +172,9 @@ func (k Key) replay(ctx context.Context, first claim, digest func() []byte) (*Re
 	}
 	receipt := &stored.Receipt
 	if receipt.Body == nil && receipt.Outline == nil && receipt.Withheld == "" {
-		receipt.Body, err = k.Notes.Note(ctx, cmp.Or(stored.Owner, k.Caller.Scope), k.name(inventory.RequestResult, first.Nonce))
-		if receipt.Body == nil {
-			receipt.Withheld = NotStored
-		}
+		receipt.Withheld = NotStored
 	}
-	return receipt, runstore.Failure(err)
+	return receipt, nil
 }
 
 // NotStored is the usual value of [Receipt.Withheld].

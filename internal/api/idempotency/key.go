@@ -3,8 +3,7 @@
 // The first request writes a note that cannot be overwritten, and every repeat reads it. [Key.Do] suits any operation.
 // [Agree] suits one that detects its own repeats once all requests use the same parameters, and also survives a crash.
 //
-// These notes hold no content of a request or its response, so a deletion has no copy to find. The exception is a
-// rolling upgrade from release 0.5.0, whose processes need the whole response.
+// These notes hold no content of a request or its response, so a deletion has no copy to find.
 package idempotency
 
 import (
@@ -35,8 +34,6 @@ type Sealer interface {
 type Key struct {
 	Notes  *storeext.Notes
 	Sealer Sealer
-	// Leases returns the leases of the processes that share the store.
-	Leases func(context.Context) ([]storeext.Lease, error)
 	Caller access.Caller
 	// Operation is the request's method and path, such as "POST /v1/runs/run_4kq/approve".
 	Operation, Value string

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -50,9 +49,6 @@ type Internal interface {
 	ClearLog(ctx context.Context) error
 	// ReplaceNote stores a note, even if its name has one. Callers use [Notes.ReplaceNote].
 	ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error
-	// NotesOfKind returns the Scopes and names of a tenant's notes of a kind that expires. An empty tenant selects all
-	// tenants.
-	NotesOfKind(ctx context.Context, tenant string, kind *inventory.Note) ([]journal.Note, error)
 	// AgreeOnNote stores a note unless its name has one, and returns the stored value. Callers use [Notes.AgreeOnNote].
 	AgreeOnNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) ([]byte, error)
 }
@@ -112,11 +108,6 @@ func (NoInternal) ClearLog(context.Context) error { return nil }
 // ReplaceNote fails.
 func (NoInternal) ReplaceNote(context.Context, messages.Scope, string, []byte, time.Duration) error {
 	return errNoNotes
-}
-
-// NotesOfKind returns none.
-func (NoInternal) NotesOfKind(context.Context, string, *inventory.Note) ([]journal.Note, error) {
-	return nil, nil
 }
 
 // AgreeOnNote fails.

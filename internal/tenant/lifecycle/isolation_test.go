@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -167,24 +166,6 @@ func TestIsolation_DropTitlesSparesOtherTenants(t *testing.T) {
 	for _, scope := range neighbours {
 		if title, err := features.Notes.Note(ctx, scope, name); err != nil || (title == nil) != (scope.Tenant == "acme") {
 			t.Errorf("%s has the title %q: %v", scope, title, err)
-		}
-	}
-}
-
-func TestIsolation_ErasureDeletesOnlyResponsesAboutItsUser(t *testing.T) {
-	ctx := t.Context()
-	features := storeext.Resolve(openSQLite(t))
-	reviewer := messages.Scope{Tenant: "acme", Principal: "cho"}
-	for _, about := range neighbours {
-		response := fmt.Appendf(nil, `{"scope":{"tenant":%q,"principal":%q}}`, about.Tenant, about.Principal)
-		testfail.On(t, features.Notes.PutNote(ctx, reviewer, inventory.RequestResult.Name(about.String()), response, time.Hour))
-	}
-	p := pass{Manager: &Manager{Features: features}, Erasure: registry.Erasure{Scope: neighbours[0]}}
-	testfail.On(t, p.deleteNotes(ctx))
-	for _, about := range neighbours {
-		response, err := features.Notes.Note(ctx, reviewer, inventory.RequestResult.Name(about.String()))
-		if err != nil || (response == nil) != (about == p.Scope) {
-			t.Errorf("the response about %s is %q: %v", about, response, err)
 		}
 	}
 }

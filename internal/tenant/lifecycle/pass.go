@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -211,16 +210,6 @@ func (p pass) deleteUsage(ctx context.Context) error {
 
 func (p pass) deleteNotes(ctx context.Context) error {
 	if err := p.releaseDrafts(ctx); err != nil {
-		return err
-	}
-	// A response that is stored for another user, such as a reviewer, may describe this user's data.
-	// The sweep of expired notes has an empty Scope, and deletes only the responses about deleted Runs.
-	isErased := func(response []byte) bool {
-		tenant := rawjson.Text(response, "scope", "tenant")
-		principal := rawjson.Text(response, "scope", "principal")
-		return tenant != "" && tenant == p.Scope.Tenant && principal == p.Scope.Principal
-	}
-	if err := p.Features.DeleteOldResponses(ctx, p.Scope.Tenant, isErased); err != nil {
 		return err
 	}
 	return p.repeat(ctx, func() (int64, error) { return p.Features.Notes.DeleteNotes(ctx, p.Scope, rowBatch) })
