@@ -97,27 +97,7 @@ func killAfterFirstRows(target *database, command *exec.Cmd) {
 
 func TestRollingUpgrade_FinishesOnlyWithoutOlderProcesses(t *testing.T) {
 	t.Parallel()
-	for r, name := range map[release]string{
-		fifthRelease:      "0.5.0 or earlier",
-		sixthRelease:      "0.6.0",
-		seventhRelease:    "0.7.0",
-		eighthRelease:     "0.8.0",
-		ninthRelease:      "0.9.0",
-		tenthRelease:      "0.10.0",
-		eleventhRelease:   "0.11.0",
-		twelfthRelease:    "0.12.0",
-		thirteenthRelease: "0.13.0",
-		fourteenthRelease: "0.14.0",
-		fifteenthRelease:  "0.15.0",
-		sixteenthRelease:  "0.16.0",
-	} {
-		t.Run(r.commit, func(t *testing.T) { testFinish(t, r, name) })
-	}
-}
-
-// testFinish finishes an upgrade from a release, which the commands report under the given name.
-func testFinish(t *testing.T, r release, name string) {
-	released, binary := r.binary(t), testenv.RuntimeBinary(t)
+	released, binary := lastRelease.binary(t), testenv.RuntimeBinary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
 		old := serve(t, released, db, peers)
@@ -131,7 +111,7 @@ func testFinish(t *testing.T, r release, name string) {
 			output, _ := command.Output() // it fails on a machine without the sandbox
 			return string(output)
 		}
-		older := "1 process of an older release (" + name + ") still uses the store"
+		older := "1 process of an older release (" + version.Previous + ") still uses the store"
 		executeFailing(t, current.directory, binary, "migrate --finish", older, "stop the older processes")
 		if got := doctor(); !strings.Contains(got, older) {
 			t.Errorf("while the release runs, doctor printed: %s", got)
@@ -149,10 +129,6 @@ func testFinish(t *testing.T, r release, name string) {
 			db.exec(`UPDATE owners SET until = CAST(unixepoch('subsec') * 1000 AS INTEGER) + 1000 WHERE ` + isOlder)
 		} else {
 			db.exec(`DELETE FROM owners WHERE ` + isOlder)
-			// A store that 0.6.0 or a later release has created compresses everything already, so there is nothing left to finish.
-			if got := doctor(); r == fifthRelease && !strings.Contains(got, "no older process is running") {
-				t.Errorf("after the release has stopped, doctor printed: %s", got)
-			}
 		}
 		execute(t, current.directory, binary, "migrate", "--finish")
 		if got := doctor(); strings.Contains(got, "upgrade") || !strings.Contains(got, "\n") {

@@ -72,6 +72,12 @@ func (d *database) exec(statement string, arguments ...any) {
 	check(d.t, err)
 }
 
+// endLeases ends the leases of killed processes, for which a test would otherwise wait ten seconds.
+func (d *database) endLeases() {
+	d.t.Helper()
+	d.exec(`DELETE FROM owners WHERE owner <> 'newer-version'`)
+}
+
 // column returns the values of a query's only column.
 func column[T any](d *database, query string) (values []T) {
 	d.t.Helper()

@@ -15,6 +15,7 @@ func TestRollingUpgrade_SearchesAndDeletesReleasedRuns(t *testing.T) {
 	eachRelease(t, testSearchAndDelete)
 }
 
+// testSearchAndDelete deletes the Runs that a release has stored. Only the previous release keeps running meanwhile.
 func testSearchAndDelete(t *testing.T, r release) {
 	released := r.binary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
@@ -32,6 +33,10 @@ func testSearchAndDelete(t *testing.T, r release) {
 			return ids
 		}
 		beforeMigration := converse()
+		if r != lastRelease {
+			old.kill()
+			db.endLeases()
+		}
 		store := db.open()
 		searchAndDelete := func(ids []string) {
 			found, err := store.(journal.Searcher).Conversations(t.Context(), journal.Filter{Text: "LOOKUP"})
@@ -59,6 +64,9 @@ func testSearchAndDelete(t *testing.T, r release) {
 			}
 		}
 		searchAndDelete(beforeMigration)
+		if r != lastRelease {
+			return
+		}
 		// The released binary still has the digests of the deleted documents in its cache.
 		searchAndDelete(converse())
 

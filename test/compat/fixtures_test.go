@@ -129,7 +129,7 @@ func moveToPresent(db *database, r release) {
 	if r.format >= 7 {
 		moveTotalsToPresent(db, age)
 	}
-	db.exec(`DELETE FROM owners WHERE owner <> 'newer-version'`)
+	db.endLeases()
 }
 
 func TestFixtures_ReleasedRunsContinue(t *testing.T) {

@@ -121,38 +121,31 @@ func checkStudio(current *process, db *database, r release, peers *peers) {
 	execute(t, current.directory, testenv.RuntimeBinary(t), "eval", "studio.yaml", "studio-case.yaml")
 }
 
-// While releases are mixed, a request may reach either. This build must therefore keep writing each released feature
-// in the format that introduced it.
+// While releases are mixed, a request may reach either. This build must therefore write each released feature in the
+// previous release's format.
 func TestRollingUpgrade_ReleaseReadsAndDecidesRunsOfItsFormat(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, r release) {
-		if r.format < 3 {
-			return
-		}
-		released, binary := r.binary(t), testenv.RuntimeBinary(t)
-		eachDatabase(t, func(t *testing.T, db *database) {
-			peers := startPeers(t, "127.0.0.1:0", "access-token")
-			db.tokenKey = r.tokenKey()
-			old := serve(t, released, db, peers, r.settings()...)
-			current := serve(t, binary, db, peers, r.settings()...)
-			team := storeTeam(current, binary, peers)
-			old.as(team.Token).awaitAccess("specs/stored")
-			useTeam(old, team)
-			if r.format >= 4 {
-				studio := storeStudio(current, binary, peers)
-				old.as(studio.Token).awaitAccess("specs/stored")
-				useStudio(old, studio)
-			}
-			if r.format >= 5 {
-				desk := storeDesk(current, binary, peers)
-				old.as(desk.Token).awaitAccess("specs/stored")
-				useDesk(old, db, r, desk, peers)
-			}
-			if r.format >= 6 {
-				counter := storeCounter(current, binary, peers)
-				old.as(counter.Token).awaitAccess("specs/notes")
-				useCounter(old, counter, peers)
-			}
-		})
+	released, binary := lastRelease.binary(t), testenv.RuntimeBinary(t)
+	eachDatabase(t, func(t *testing.T, db *database) {
+		peers := startPeers(t, "127.0.0.1:0", "access-token")
+		db.tokenKey = lastRelease.tokenKey()
+		old := serve(t, released, db, peers, lastRelease.settings()...)
+		current := serve(t, binary, db, peers, lastRelease.settings()...)
+
+		team := storeTeam(current, binary, peers)
+		old.as(team.Token).awaitAccess("specs/stored")
+		useTeam(old, team)
+
+		studio := storeStudio(current, binary, peers)
+		old.as(studio.Token).awaitAccess("specs/stored")
+		useStudio(old, studio)
+
+		desk := storeDesk(current, binary, peers)
+		old.as(desk.Token).awaitAccess("specs/stored")
+		useDesk(old, db, lastRelease, desk, peers)
+
+		counter := storeCounter(current, binary, peers)
+		old.as(counter.Token).awaitAccess("specs/notes")
+		useCounter(old, counter, peers)
 	})
 }

@@ -3,22 +3,21 @@ package compat_test
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/tidwall/gjson"
+
 	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
-	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// Each Spec has its own URL and therefore its own connection, so the node of 0.5.0 owns about half of them.
+// Each Spec has its own URL and therefore its own connection, so the node of the previous release owns about half of them.
 func TestIdentity_IsNeverOmittedByAnOlderNode(t *testing.T) {
 	t.Parallel()
 	const specs = 30
-	released := fifthRelease.binary(t)
+	released := lastRelease.binary(t)
 	binary := testenv.RuntimeBinary(t)
 	db := &database{url: postgrestest.Start(t).Database(), tokenKey: signingKey}
 	ca := linktest.NewCA(t)
@@ -29,7 +28,7 @@ func TestIdentity_IsNeverOmittedByAnOlderNode(t *testing.T) {
 		return configure(t, db, peers, fmt.Sprintf("cluster: {node: %s, listen: %q, lease: 1m, tls: {ca: %q, certificate: %q, key: %q}}",
 			name, testenv.ReservePort(t, host), authority, certificate, key))
 	}
-	old := serveIn(t, released, configureNode("old", "127.0.0.25"))
+	serveIn(t, released, configureNode("old", "127.0.0.25"))
 	directory := configureNode("new", "127.0.0.26")
 	for i := range specs {
 		writeFile(t, filepath.Join(directory, "specs", fmt.Sprintf("s%d.yaml", i)),
@@ -41,21 +40,15 @@ func TestIdentity_IsNeverOmittedByAnOlderNode(t *testing.T) {
 	for i := range specs {
 		ids = append(ids, current.post("runs", fmt.Sprintf(`{"spec": "s%d", "input": "lookup"}`, i)).Get("run_id").Str)
 	}
-	completed := 0
 	for _, id := range ids {
-		harness.WaitUntil(t, id+" to finish", func() bool { return journal.Status(current.get("runs/" + id).Get("status").Str).Ended() })
-		run := current.get("runs/" + id)
-		if run.Get("text").Str == "lookup done" {
-			completed++
-		} else if !strings.Contains(run.Get("error.message").Str, "the credential was rotated") {
-			t.Errorf("got %s", run)
-		}
-		if _, err := old.request("POST", "runs/"+id+"/follow-up", `{"input": "lookup"}`); err == nil {
-			t.Errorf("the release continued %s", id)
-		}
+		current.completes(id, "lookup done")
 	}
-	if completed == 0 || completed == specs {
-		t.Errorf("%d of %d Runs completed, so one node owned every connection", completed, specs)
+	calledBy := map[string]int{}
+	for _, request := range shop.Requests("tools/call") {
+		calledBy[gjson.GetBytes(request.Params, `_meta.io\.modelcontextprotocol/clientInfo.version`).Str]++
+	}
+	if len(calledBy) != 2 {
+		t.Errorf("the calls were made by %v, want both releases", calledBy)
 	}
 	for _, request := range shop.Requests("") {
 		if request.Token() == "" {

@@ -31,6 +31,7 @@ func TestRequest_ShowsToolsAsEachReleaseSentThem(t *testing.T) {
 				id := old.start("lookup")
 				old.await(id, "completed")
 				old.kill()
+				db.endLeases()
 				var sent, shown []string
 				for _, tool := range peers.model.Requests()[0].Tools {
 					sent = append(sent, fmt.Sprintf("%s %s", tool.Name, tool.Parameters))
@@ -66,6 +67,7 @@ func testTruncationMark(t *testing.T, released string) {
 		id := old.start("large")
 		old.await(id, "completed")
 		old.kill()
+		db.endLeases()
 		messages := peers.model.Requests()[1].Messages
 		sent := messages[len(messages)-1].Content
 

@@ -32,31 +32,28 @@ type release struct {
 	commit string
 	// format is the newest record format that it reads.
 	format int
-	// rejection is the HTTP status with which the release rejects a request for a Run in a newer record
-	// format.
-	rejection int
 	// address is where the model and the MCP server of the release's fixtures listen. It cannot change,
 	// because the stored Specs and encrypted grants depend on it. The port is below the ephemeral range.
 	address string
 }
 
 var (
-	firstRelease      = release{"a953923", 1, http.StatusInternalServerError, "127.0.0.1:23923"}
-	secondRelease     = release{"193c643", 2, http.StatusServiceUnavailable, "127.0.0.1:23643"}
-	thirdRelease      = release{"f066085e", 3, http.StatusServiceUnavailable, "127.0.0.1:23085"}
-	fourthRelease     = release{"5ce99fbd", 4, http.StatusServiceUnavailable, "127.0.0.1:23599"}
-	fifthRelease      = release{"f6f57809", 5, http.StatusServiceUnavailable, "127.0.0.1:23578"}
-	sixthRelease      = release{"0d03c707", 6, http.StatusServiceUnavailable, "127.0.0.1:23707"}
-	seventhRelease    = release{"afeed101", 7, http.StatusServiceUnavailable, "127.0.0.1:23101"}
-	eighthRelease     = release{"19cf74f0", 8, http.StatusServiceUnavailable, "127.0.0.1:23974"}
-	ninthRelease      = release{"bc486e96", 9, http.StatusServiceUnavailable, "127.0.0.1:23486"}
-	tenthRelease      = release{"778700f2", 10, http.StatusServiceUnavailable, "127.0.0.1:23778"}
-	eleventhRelease   = release{"2dcf42c6", 11, http.StatusServiceUnavailable, "127.0.0.1:23426"}
-	twelfthRelease    = release{"d1ac78ab", 12, http.StatusServiceUnavailable, "127.0.0.1:23178"}
-	thirteenthRelease = release{"2258bcce", 13, http.StatusServiceUnavailable, "127.0.0.1:23258"}
-	fourteenthRelease = release{"ffdc1bb9", 14, http.StatusServiceUnavailable, "127.0.0.1:23419"}
-	fifteenthRelease  = release{"53302bd1", 15, http.StatusServiceUnavailable, "127.0.0.1:23302"}
-	sixteenthRelease  = release{testenv.LastRelease, 16, http.StatusServiceUnavailable, "127.0.0.1:23932"}
+	firstRelease      = release{"a953923", 1, "127.0.0.1:23923"}
+	secondRelease     = release{"193c643", 2, "127.0.0.1:23643"}
+	thirdRelease      = release{"f066085e", 3, "127.0.0.1:23085"}
+	fourthRelease     = release{"5ce99fbd", 4, "127.0.0.1:23599"}
+	fifthRelease      = release{"f6f57809", 5, "127.0.0.1:23578"}
+	sixthRelease      = release{"0d03c707", 6, "127.0.0.1:23707"}
+	seventhRelease    = release{"afeed101", 7, "127.0.0.1:23101"}
+	eighthRelease     = release{"19cf74f0", 8, "127.0.0.1:23974"}
+	ninthRelease      = release{"bc486e96", 9, "127.0.0.1:23486"}
+	tenthRelease      = release{"778700f2", 10, "127.0.0.1:23778"}
+	eleventhRelease   = release{"2dcf42c6", 11, "127.0.0.1:23426"}
+	twelfthRelease    = release{"d1ac78ab", 12, "127.0.0.1:23178"}
+	thirteenthRelease = release{"2258bcce", 13, "127.0.0.1:23258"}
+	fourteenthRelease = release{"ffdc1bb9", 14, "127.0.0.1:23419"}
+	fifteenthRelease  = release{"53302bd1", 15, "127.0.0.1:23302"}
+	sixteenthRelease  = release{testenv.LastRelease, 16, "127.0.0.1:23932"}
 	lastRelease       = sixteenthRelease
 )
 

@@ -3,7 +3,6 @@ package compat_test
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -30,63 +29,23 @@ func runStarted(t *testing.T, definition string) journal.RunStarted {
 }
 
 // newerRuns returns the records of Runs in each state in which a process can claim the Run or start a
-// follow-up. The Runs named tagged_* have content that the release does not understand.
-func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry {
+// follow-up. The Runs named tagged_* have content that the previous release does not understand.
+func newerRuns(t *testing.T, peers *peers) map[string][]journal.Entry {
 	plain := runStarted(t, peers.spec())
-	tuned := runStarted(t, strings.Replace(peers.spec(), "model: m", "model: m, temperature: 0.5", 1))
-	turn, done := journal.TurnStarted{Turn: 1}, journal.RunFinished{State: journal.StateCompleted}
-	call := journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "a", Name: "shop__refund", Arguments: "{}"}}}
-	kind, demanding := failure.KindRecoveryFailed, plain
-	if r.format >= 3 {
-		kind = "Invented"
-	}
+	demanding := plain
 	demanding.Requires = "invented"
+	turn := journal.TurnStarted{Turn: 1}
+	call := journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "a", Name: "shop__refund", Arguments: "{}"}}}
+	done := journal.RunFinished{State: journal.StateCompleted}
+	stopped := journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled}, IncompleteText: "Once upon"}
 	runs := map[string][]journal.Entry{
 		"dead_owner":      {plain, journal.RunContinued{Owner: "dead"}},
+		"takeover":        {plain, journal.RunContinued{Owner: "dead"}, journal.TakeoverStarted{Owner: "also dead", Attempt: 1}},
 		"expired":         {plain, turn, call, journal.Suspended{Reason: journal.ReasonApproval, CallID: "a", ExpiresAt: time.Now()}},
-		"tagged_kind":     {plain, journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: kind}}},
+		"stopped":         {plain, turn, journal.CancelRequested{}, stopped},
+		"tagged_kind":     {plain, journal.RunFinished{State: journal.StateFailed, Error: &journal.Error{Kind: "Invented"}}},
 		"tagged_requires": {demanding, turn, journal.ModelCallFinished{Turn: 1, Text: "hello"}, done},
 	}
-	takenOver := []journal.Entry{plain, journal.RunContinued{Owner: "dead"}, journal.TakeoverStarted{Owner: "also dead", Attempt: 1}}
-	if r.format < 3 {
-		runs["tagged_takeover"] = takenOver
-	} else {
-		runs["takeover"] = takenOver
-	}
-	if r.format < 2 {
-		runs["tagged_type"] = []journal.Entry{plain, journal.RetryScheduled{Dependency: journal.DependencyModel, Attempt: 1, RetryAt: time.Now()}}
-		runs["tagged_field"] = []journal.Entry{plain, turn, journal.ModelCallFinished{Turn: 1, Text: "a picture", Parts: image}, done}
-		runs["tagged_spec"] = []journal.Entry{tuned}
-		runs["tagged_spec_finished"] = []journal.Entry{tuned, turn, journal.ModelCallFinished{Turn: 1, Text: "hello"}, done}
-	}
-	if r == sixthRelease {
-		limited := plain
-		limited.Requires = "limits"
-		runs["tagged_limits"] = []journal.Entry{limited}
-		inheriting := plain
-		inheriting.Unknown = []journal.UnknownWrite{{Name: "shop__refund"}}
-		runs["inherits_unknown"] = []journal.Entry{inheriting}
-	}
-	if r.format >= 7 {
-		stopped := journal.RunFinished{State: journal.StateAborted, Error: &journal.Error{Kind: failure.KindCancelled}, IncompleteText: "Once upon"}
-		runs["stopped"] = []journal.Entry{plain, turn, journal.CancelRequested{}, stopped}
-	}
-	if r.format >= 9 {
-		stop := &journal.Error{Kind: failure.KindModelError, Message: "stopped", ProviderStop: true}
-		runs["halted"] = []journal.Entry{plain, turn, journal.RunFinished{State: journal.StateFailed, Error: stop}}
-	}
-	addSpec := func(name string, format int, definition string) {
-		if r.format < format {
-			name = "tagged_" + name
-		}
-		runs[name] = []journal.Entry{runStarted(t, definition)}
-	}
-	addSpec("on_demand", 11, strings.Replace(peers.spec(), "name: shop,", "name: shop, on_demand: true,", 1))
-	addSpec("call_order", 12, peers.spec()+"call_order: strict\n")
-	addSpec("session", 12, strings.Replace(peers.spec(), "name: shop,", "name: shop, session: conversation,", 1))
-	helper := fmt.Sprintf(`{model: m, mcp_servers: [{name: tickets, url: "%s/tickets", session: conversation}]}`, peers.origin)
-	addSpec("agent_session", 12, peers.spec()+"agents: [{name: helper, description: Helps., spec: "+helper+"}]\n")
-	addSpec("send_files", 13, strings.Replace(peers.spec(), "name: shop,", "name: shop, send_files: true,", 1)+"files: true\n")
 	for i := range 8 {
 		runs[fmt.Sprint("admitted", i)] = []journal.Entry{plain}
 	}
@@ -95,11 +54,7 @@ func newerRuns(t *testing.T, peers *peers, r release) map[string][]journal.Entry
 
 func TestRollingUpgrade_ReleaseLeavesNewerRunsAlone(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, testRollingUpgrade)
-}
-
-func testRollingUpgrade(t *testing.T, r release) {
-	released, binary := r.binary(t), testenv.RuntimeBinary(t)
+	released, binary := lastRelease.binary(t), testenv.RuntimeBinary(t)
 	eachDatabase(t, func(t *testing.T, db *database) {
 		peers := startPeers(t, "127.0.0.1:0", "access-token")
 		old := serve(t, released, db, peers)
@@ -108,7 +63,7 @@ func testRollingUpgrade(t *testing.T, r release) {
 		old.await(suspended, "suspended")
 		harness.WaitUntil(t, "the slow calls", func() bool { return peers.slow.Load() == 2 })
 
-		store, newer := db.open(), newerRuns(t, peers, r)
+		store, newer := db.open(), newerRuns(t, peers)
 		length := func(id string) int {
 			records, err := store.Read(t.Context(), id, 0)
 			check(t, err)
@@ -134,8 +89,8 @@ func testRollingUpgrade(t *testing.T, r release) {
 		for id, entries := range newer {
 			if strings.HasPrefix(id, "tagged_") {
 				for action, body := range map[string]string{"cancel": "{}", "follow-up": `{"input": "lookup"}`} {
-					if _, err := old.request("POST", "runs/"+id+"/"+action, body); !r.rejected(err) {
-						t.Errorf("%s of %s on the release = %v, want status %d", action, id, err, r.rejection)
+					if _, err := old.request("POST", "runs/"+id+"/"+action, body); !isUnavailable(err) {
+						t.Errorf("%s of %s on the release = %v, want status 503", action, id, err)
 					}
 				}
 			}
@@ -144,26 +99,16 @@ func testRollingUpgrade(t *testing.T, r release) {
 			}
 		}
 
-		if newer["stopped"] != nil { // the release can continue after a stopped response, even if it ignores the text
-			old.completes(old.followUp("stopped", "lookup"), "lookup done")
-			delete(newer, "stopped")
-		}
+		old.completes(old.followUp("stopped", "lookup"), "lookup done")
+		delete(newer, "stopped")
 
 		current := serve(t, binary, db, peers)
-		if newer["halted"] != nil { // 0.9.0 ignores the mark of a provider's stop
-			old.has("runs/halted", "error.kind", "ModelError")
-			current.has("runs/halted", "error.provider_stop", "true")
-			delete(newer, "halted")
-		}
 		current.await("expired", "abandoned")
 		current.await("tagged_kind", "failed")
 		delete(newer, "expired")
 		delete(newer, "tagged_kind")
 		for id := range newer {
 			current.await(id, "completed")
-		}
-		if r == sixthRelease { // every Run records its unknown outcomes, even if no rule reads them
-			old.await("inherits_unknown", "completed")
 		}
 		// The released binary can still show and approve a Run of this build that uses no new feature.
 		plain := current.start("refund")
@@ -177,14 +122,15 @@ func testRollingUpgrade(t *testing.T, r release) {
 		large := current.start("large")
 		current.await(large, "completed")
 		records, err := old.request("GET", "runs/"+large+"/records", "")
-		if got := records.Get(`records.#(type=="tool_call_finished").result`).Str; !r.rejected(err) && got != largeResult {
+		if got := records.Get(`records.#(type=="tool_call_finished").result`).Str; err != nil || got != largeResult {
 			t.Errorf("the release read %d bytes of a result of %d: %v", len(got), len(largeResult), err)
 		}
 	})
 }
 
-func (r release) rejected(err error) bool {
-	return err != nil && strings.Contains(err.Error(), fmt.Sprintf(": %d %s:", r.rejection, http.StatusText(r.rejection)))
+// isUnavailable reports whether a request got status 503, with which a release rejects a Run in a newer record format.
+func isUnavailable(err error) bool {
+	return err != nil && strings.Contains(err.Error(), ": 503 Service Unavailable:")
 }
 
 func TestStore_LeavesFutureFormatsAlone(t *testing.T) {

@@ -15,12 +15,11 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// The API does not publish such a Spec while 0.11.0 runs, but a node can have it in a file. Each Spec has its own URL and
-// therefore its own connection, so the node of 0.11.0 owns about half of them.
+// Each Spec has its own URL and therefore its own connection, so the node of the previous release owns about half of them.
 func TestConversationSession_IsKeptByAnOlderNode(t *testing.T) {
 	t.Parallel()
 	const specs = 24
-	released := eleventhRelease.binary(t)
+	released := lastRelease.binary(t)
 	binary := testenv.RuntimeBinary(t)
 	db := &database{url: postgrestest.Start(t).Database(), tokenKey: signingKey}
 	ca := linktest.NewCA(t)

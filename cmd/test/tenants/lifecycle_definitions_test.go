@@ -34,29 +34,3 @@ func TestRetention_DeletesToolDefinitionsWithTheirLastRun(t *testing.T) {
 		t.Errorf("%s documents remain, want %s; the request was %s and is %s", left, ofAcme, before, after)
 	}
 }
-
-func TestRetention_OlderReleaseKeepsToolDefinitions(t *testing.T) {
-	t.Parallel()
-	released, s := testenv.ReleasedBinary(t, "193c643"), newSite(t)
-	s.configure(journalFile, tokenFile, "retention: {runs: 1s}")
-	old := &lifecycleNode{site: s, host: newHost()}
-	old.process = s.command("HOST=" + old.host + " exec " + released + " serve --config runtime.yaml")
-	check(t, old.process.Start())
-	t.Cleanup(old.kill)
-	old.ready() // it cannot start after the migration
-
-	s.configure(journalFile, tokenFile, "")
-	n := s.serve(newHost(), "").ready()
-	acme := n.onboard("acme", "{}")
-	request := "GET /v1/runs/" + n.complete(acme, "1") + "/turns/2/request"
-	before := n.want(200, "root", request, "")
-	n.kill()
-
-	own := old.ready().want(202, acme, "POST /v1/runs", `{"spec":"agent","input":"2"}`).Get("run_id").Str
-	old.eventually(404, acme, "GET /v1/runs/"+own) // a sweep has run
-	old.kill()
-
-	if after := s.serve(newHost(), "").ready().want(200, "root", request, ""); after.Raw != before.Raw || after.Get("missing").Exists() {
-		t.Errorf("the request was %s and is %s", before.Raw, after.Raw)
-	}
-}

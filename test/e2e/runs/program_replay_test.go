@@ -1,7 +1,6 @@
 package runs_test
 
 import (
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -145,7 +144,7 @@ await crm__check(id=0)`)
 }
 
 // A held call's argument may depend on pandas' options, which differ between releases. So a replay keeps the options of the
-// release that started the program, and a release with other options must leave a newer program alone.
+// release that started the program.
 func TestProgram_ReplaysAcrossAnUpgrade(t *testing.T) {
 	t.Parallel()
 	for commit, options := range map[string]string{
@@ -184,13 +183,6 @@ await crm__credit(id=0, configured=list(pandas.options))
 		_ = cmd.Run() // a suspended Run has its own exit status
 		store, id := runOfCommand(t, cmd)
 		testfail.On(t, psych.NewRuns(store).Approve(t.Context(), id, "", "ann"))
-		if want != releasedOptions {
-			resume := exec.CommandContext(t.Context(), released, "runs", "resume", id, "--config", "runtime.yaml")
-			resume.Dir = cmd.Dir
-			if output, err := resume.CombinedOutput(); err == nil || !strings.Contains(string(output), "format 1") {
-				t.Errorf("the older release has resumed the Run: %s", output)
-			}
-		}
 		resumeAndWait(t, newJobRuntime(t, store, harness.ScriptFollower{}, box), id)
 		if result := outcomesOf(t, store, id)["job"].Result; !strings.HasPrefix(result, `{"value":"`+want+`"`) {
 			t.Errorf("the program of %s has the result %s", binary, result)
