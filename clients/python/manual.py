@@ -149,7 +149,7 @@ def refund_turns(order: int, cents: int) -> list[dict[str, Any]]:
 
 def serves_the_backend() -> None:
     """The browser leaves immediately. The backend approves the first refund, and an approver the second."""
-    Path("backend.py").write_text(example("guides/webhooks.md", "FastAPI"))
+    Path("backend.py").write_text(example("../examples/fastapi/README.md", "FastAPI"))
     turns = [*refund_turns(7, 500), *refund_turns(8, 90000), {"expect": "ann", "text": "Done."}]
     listener = socket.create_server(("127.0.0.1", 0))
     url = f"http://127.0.0.1:{listener.getsockname()[1]}"

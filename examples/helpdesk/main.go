@@ -1,4 +1,4 @@
-// Command helpdesk is the ticket server of the application that docs/guides/helpdesk.md builds. It serves tickets over
+// Command helpdesk is the ticket server of the application that README.md builds. It serves tickets over
 // MCP at /mcp, and a scripted model at /v1 so that the application runs without an API key.
 //
 // The agent itself is the YAML and Markdown files in this directory. To run it from here:

@@ -42,7 +42,7 @@ api "$CHO" "runs/$RUN/approve" -d '{"arguments": {"ticket": 104, "amount": 100},
 runtime eval "$EXAMPLE/agent.yaml" "$EXAMPLE/cases"
 `
 
-// The test runs the commands of docs/guides/helpdesk.md on free ports, and compares their output with the guide's.
+// The test runs the commands of examples/helpdesk/README.md on free ports, and compares their output with the guide's.
 func TestHelpdeskGuide(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "curl")
@@ -52,7 +52,7 @@ func TestHelpdeskGuide(t *testing.T) {
 	local := strings.NewReplacer("127.0.0.1:7071", desk, "127.0.0.1:8080", api, "Europe/Berlin", now.Location().String(),
 		"https://api.openai.com/v1", provider.URL(), "$(mktemp -d)", fmt.Sprintf("%q", dir))
 
-	steps := guideStep.FindAllStringSubmatch(harness.ReadFile(t, "docs/guides/helpdesk.md"), -1)
+	steps := guideStep.FindAllStringSubmatch(harness.ReadFile(t, "examples/helpdesk/README.md"), -1)
 	script := withRuntime(t) + fmt.Sprintf("set -uo pipefail\ntrap 'kill $(jobs -p); wait' EXIT\nexport OPENAI_API_KEY=sk-test EXAMPLE=%q\n", testenv.Path("examples/helpdesk"))
 	for i, step := range steps {
 		script += fmt.Sprintf("{\n%s} > %q\n", step[1], filepath.Join(dir, fmt.Sprint("output", i)))

@@ -152,7 +152,8 @@ var (
 // manualRecipes returns each configuration with rules that the manual shows.
 func manualRecipes(t *testing.T) (texts []string) {
 	pages, _ := filepath.Glob("../../../docs/*/*.md")
-	for _, page := range append(pages, "../../../README.md") {
+	applications, _ := filepath.Glob("../../../examples/*/README.md")
+	for _, page := range slices.Concat(pages, applications, []string{"../../../README.md"}) {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -58,7 +58,8 @@ func TestSchemas_AgreeWithParsers(t *testing.T) {
 	p.run(0, "init")
 	examples := []string{p.read("agent.yaml"), p.read("runtime.yaml"), "x-a: 1\ncatalogue: {max_response_bytes: 16MiB, budget_chars: '${N:-1}'}"}
 	pages, _ := filepath.Glob(testenv.Path("docs", "*", "*.md"))
-	for _, page := range pages {
+	applications, _ := filepath.Glob(testenv.Path("examples", "*", "README.md"))
+	for _, page := range append(pages, applications...) {
 		text, err := os.ReadFile(page)
 		check(t, err)
 		for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(text, -1) {

@@ -59,14 +59,14 @@ func runRecipe(t *testing.T, script, guide string, variables ...string) {
 func TestRecipe_CodingAgent(t *testing.T) {
 	startRecipe(t, "bwrap", "git", "node")
 	shell := npm.Install(t, "shell-server", os.DirFS("testdata/shell"))
-	runRecipe(t, "coding.py", "docs/guides/coding-agent.md", "SHELL_SERVER="+shell)
+	runRecipe(t, "coding.py", "examples/coding-agent/README.md", "SHELL_SERVER="+shell)
 }
 
 func TestRecipe_BrowserAgent(t *testing.T) {
 	startRecipe(t, "bwrap", "node", "/usr/lib/chromium/chromium")
 	browser := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
 	files := npm.Install(t, "stdio-servers", os.DirFS("testdata/servers"))
-	runRecipe(t, "browser.py", "docs/guides/browser-agent.md", "BROWSER_SERVER="+browser, "FILE_SERVER="+files)
+	runRecipe(t, "browser.py", "examples/browser-agent/README.md", "BROWSER_SERVER="+browser, "FILE_SERVER="+files)
 }
 
 func TestRecipe_MailAssistant(t *testing.T) {
@@ -76,27 +76,27 @@ func TestRecipe_MailAssistant(t *testing.T) {
 	browser := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
 	_, port, err := net.SplitHostPort(testenv.LoopbackAddress(t))
 	testfail.On(t, err)
-	runRecipe(t, "mailassistant.py", "docs/guides/mail-assistant.md",
+	runRecipe(t, "mailassistant.py", "examples/mail-assistant/README.md",
 		"MAIL_SERVER="+string(server), "NODE_PATH="+filepath.Join(browser, "node_modules"), "IMAP_PORT="+port)
 }
 
 func TestRecipe_Alerts(t *testing.T) {
 	startRecipe(t)
-	runRecipe(t, "alerts.py", "docs/guides/alerts.md")
+	runRecipe(t, "alerts.py", "examples/alerts/README.md")
 }
 
 func TestRecipe_Monitor(t *testing.T) {
 	startRecipe(t)
-	runRecipe(t, "monitor.py", "docs/guides/schedules.md")
+	runRecipe(t, "monitor.py", "examples/monitor/README.md")
 }
 
 func TestRecipe_GroupChat(t *testing.T) {
 	startRecipe(t)
-	runRecipe(t, "groupchat.py", "docs/guides/group-chat.md")
+	runRecipe(t, "groupchat.py", "examples/group-chat/README.md")
 }
 
 func TestRecipe_CustomerServers(t *testing.T) {
 	startRecipe(t)
 	_, server := harness.Protected(t, mcptest.Authority{}, mcptest.Protection{})
-	runRecipe(t, "customers.py", "docs/guides/customer-servers.md", "OAUTH_SERVER="+server.URL())
+	runRecipe(t, "customers.py", "examples/customer-servers/README.md", "OAUTH_SERVER="+server.URL())
 }

@@ -21,14 +21,14 @@ import (
 	"github.com/psych-systems/psych-go/launcher"
 )
 
-// browserLauncher returns the launcher of the Playwright server from docs/guides/browser-agent.md.
+// browserLauncher returns the launcher of the Playwright server from examples/browser-agent/README.md.
 func browserLauncher(t *testing.T) launcher.Config {
 	testenv.Program(t, "bwrap")
 	testenv.Program(t, "/usr/lib/chromium/chromium")
 	dir := t.TempDir()
 	installed := npm.Install(t, "playwright-server", os.DirFS("testdata/playwright"))
 	testfail.On(t, os.Symlink(installed, filepath.Join(dir, "servers")))
-	example := harness.Fenced(harness.ReadFile(t, "docs/guides/browser-agent.md"), "yaml")[0]
+	example := harness.Fenced(harness.ReadFile(t, "examples/browser-agent/README.md"), "yaml")[0]
 	parsed, err := config.Parse(filepath.Join(dir, "runtime.yaml"), []byte(example))
 	testfail.On(t, err)
 	server := parsed.Launchers["browser"]

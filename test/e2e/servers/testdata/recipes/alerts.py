@@ -1,4 +1,4 @@
-"""Tests docs/guides/alerts.md with Alertmanager's payloads and the runtime's webhooks."""
+"""Tests examples/alerts/README.md with Alertmanager's payloads and the runtime's webhooks."""
 
 import base64
 import contextlib

@@ -1,4 +1,4 @@
-"""Tests docs/guides/browser-agent.md with Playwright, Chromium and the filesystem server."""
+"""Tests examples/browser-agent/README.md with Playwright, Chromium and the filesystem server."""
 
 import os
 from concurrent.futures import ThreadPoolExecutor

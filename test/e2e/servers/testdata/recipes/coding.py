@@ -1,4 +1,4 @@
-"""Tests docs/guides/coding-agent.md with the real shell server."""
+"""Tests examples/coding-agent/README.md with the real shell server."""
 
 import errno
 import os

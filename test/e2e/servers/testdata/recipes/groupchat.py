@@ -1,4 +1,4 @@
-"""Tests docs/guides/group-chat.md."""
+"""Tests examples/group-chat/README.md."""
 
 import uuid
 from typing import Any

@@ -1,4 +1,4 @@
-"""Tests docs/guides/mail-assistant.md with Dovecot, mcp-email-server, and the console in Chromium."""
+"""Tests examples/mail-assistant/README.md with Dovecot, mcp-email-server, and the console in Chromium."""
 
 import json
 import os

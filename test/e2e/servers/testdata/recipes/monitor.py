@@ -1,4 +1,4 @@
-"""Tests the monitor of docs/guides/schedules.md."""
+"""Tests examples/monitor/README.md."""
 
 import base64
 import json
