@@ -151,6 +151,9 @@ func (s *Session) callOnce(ctx context.Context, call *messages.CallTool, argumen
 		return nil, s.callFault(fault)
 	}
 	result, err := reply.annotate(s.readCallResult(ctx, call, reply.Result))
+	if lost := s.options.lostWriteIn(call, result); lost != nil {
+		return nil, lost
+	}
 	if result != nil && call.GetTarget().GetSession() != "" {
 		result.SessionLabel = reply.label // a concurrent request may have replaced that session by now
 	}

@@ -63,6 +63,49 @@ func TestCallTool_WriteMayHaveRunBehindAProxy(t *testing.T) {
 	}
 }
 
+func resultResponse(r *request, isError bool, text string) string {
+	return fmt.Sprintf(`{"jsonrpc":"2.0","id":%s,"result":{"isError":%t,"content":[{"type":"text","text":%q}]}}`, id(r), isError, text)
+}
+
+func TestCallTool_WriteMayHaveRunDespiteAToolError(t *testing.T) {
+	p := newPeer(t, modern)
+	s := connect(t, p)
+	for text, mayHaveRun := range map[string]bool{
+		"Error calling tool 'write': Request 'tools/call' timed out":             true,
+		"Error calling tool 'write': Connection closed":                          true,
+		"Error calling tool 'write': SSE stream ended without a response":        true,
+		"Error calling tool 'write': Tool 'write' execution timed out after 2s":  true,
+		"Error calling tool 'write': HTTP request timed out (ReadTimeout)":       true,
+		"Error executing tool write: Request 'tools/call' timed out":             true,
+		"Upstream request timed out, please retry":                               true,
+		"MCP error -32001: Request timed out":                                    true,
+		"Error calling tool 'write': HTTP request timed out (ConnectTimeout)":    false,
+		"Error calling tool 'write': Request timed out, rolled back":             false,
+		"Error calling tool 'write': no ticket has the title: Connection closed": false,
+		"Error calling tool 'write'":                                             false,
+		"The log has:\nConnection closed":                                        false,
+	} {
+		for _, isError := range []bool{true, false} {
+			p.handle("write", func(w http.ResponseWriter, r *request) {
+				raw(200, "application/json", resultResponse(r, isError, text))(w, r)
+			})
+			result, err := s.CallTool(t.Context(), &messages.CallTool{Tool: "write"})
+			if isError && mayHaveRun {
+				if !maybeRan(err) || !strings.Contains(err.Error(), text) {
+					t.Errorf("%q: got %v, %v; want an unknown outcome", text, result, err)
+				}
+			} else if result.GetText() != text {
+				t.Errorf("%q: got %v, %v; want the result", text, result, err)
+			}
+			for _, call := range []*messages.CallTool{{Tool: "write", ReadOnly: true}, {Tool: "write", Verbatim: true}} {
+				if result, err := s.CallTool(t.Context(), call); err != nil || result.GetIsError() != isError {
+					t.Errorf("%q: %v got %v, %v", text, call, result, err)
+				}
+			}
+		}
+	}
+}
+
 // The server writes after a confirmation, asks a second question, and stops waiting for that answer.
 func TestCallTool_TimeoutAfterASecondQuestion(t *testing.T) {
 	const question = `{"jsonrpc":"2.0","id":%d,"method":"elicitation/create","params":{"message":"Sure?","requestedSchema":{"type":"object"}}}`
@@ -105,6 +148,8 @@ func TestCallTool_TimeoutAfterAQuestion(t *testing.T) {
 		action      string
 		answerAfter time.Duration
 		withdraws   bool
+		// asResult means that the server reports its timeout as the tool's error.
+		asResult bool
 		// onAnswer is how the server responds to the request that carries the answer.
 		onAnswer   behaviour
 		mayHaveRun bool
@@ -112,6 +157,8 @@ func TestCallTool_TimeoutAfterAQuestion(t *testing.T) {
 		"accepted too late":            {action: "accept", answerAfter: 2 * time.Minute},
 		"declined too late":            {action: "decline", answerAfter: 2 * time.Minute},
 		"accepted after a withdrawal":  {action: "accept", answerAfter: 2 * time.Minute, withdraws: true},
+		"too late, as a result":        {action: "accept", answerAfter: 2 * time.Minute, asResult: true},
+		"in time, as a result":         {action: "accept", answerAfter: time.Second, asResult: true, mayHaveRun: true},
 		"accepted in time":             {action: "accept", answerAfter: time.Second, mayHaveRun: true},
 		"accepted in time, with a 502": {action: "accept", answerAfter: time.Second, onAnswer: raw(502, "text/plain", ""), mayHaveRun: true},
 	} {
@@ -125,7 +172,11 @@ func TestCallTool_TimeoutAfterAQuestion(t *testing.T) {
 					if test.withdraws {
 						fmt.Fprintf(w, "data: %s\n\n", withdrawal)
 					}
-					fmt.Fprintf(w, "data: %s\n\n", errorResponse(r, -32001, "Request timed out"))
+					response := errorResponse(r, -32001, "Request timed out")
+					if test.asResult {
+						response = resultResponse(r, true, "MCP error -32001: Request timed out")
+					}
+					fmt.Fprintf(w, "data: %s\n\n", response)
 				})
 				s := connect(t, p, func(o *mcpwire.Options) { o.Elicits = true })
 				write := &messages.CallTool{Tool: "write", RunId: "r", IdempotencyKey: "k"}

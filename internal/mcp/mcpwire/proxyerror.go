@@ -16,9 +16,24 @@ const (
 	codePythonSDKTimeout    = http.StatusRequestTimeout
 )
 
-// lostResponseWording matches the whole message of such an error. Each proxy on the way may add a prefix.
-var lostResponseWording = regexp.MustCompile(`^(MCP error -?\d+: )*(Request ('[^']*' )?timed out|Connection closed|` +
-	`Timed out while waiting for response to \w+\. Waited \S+ seconds\.|Timed out after \S+ waiting for '[^']*')$`)
+// sdkLostResponse matches the messages of those errors.
+const sdkLostResponse = `Request ('[^']*' )?timed out|Connection closed|` +
+	`SSE stream ended (without a response|and reconnection attempts were exhausted)|` +
+	`Timed out while waiting for response to \w+\. Waited \S+ seconds\.|Timed out after \S+ waiting for '[^']*'`
+
+// fastMCPTimeout matches FastMCP's messages for a tool that it stopped waiting for, and for a timeout of the HTTP API behind
+// a tool.
+const fastMCPTimeout = `Tool '[^']*' execution timed out after \S+|Upstream request timed out, please retry|` +
+	`HTTP request timed out \((Read|Write)Timeout\)`
+
+var (
+	// lostResponseWording matches the whole message of a JSON-RPC error. Each proxy on the way may add a prefix.
+	lostResponseWording = regexp.MustCompile(`^(MCP error -?\d+: )*(` + sdkLostResponse + `)$`)
+	// lostResultWording matches the whole text of a tool's error. FastMCP and the official SDKs turn any exception under a
+	// tool into such a result, so a proxy that is built on them reports its timeout in this way.
+	lostResultWording = regexp.MustCompile(`^(MCP error -?\d+: |Error (calling|executing) tool \S+: )*(` +
+		sdkLostResponse + `|` + fastMCPTimeout + `)$`)
+)
 
 // reportsLostResponse reports whether a JSON-RPC error means that a proxy or middleware stopped waiting for the tool.
 // That is so for status 408, unless the error's code shows that the request was rejected. It is also so for the errors
@@ -55,4 +70,13 @@ func (f *Fault) asLostWrite() *Fault {
 	lost.sent = true
 	lost.failure = failure.New(f.kind(), f.Error(), toolcall.ErrLostBehindProxy)
 	return &lost
+}
+
+// lostWriteIn is like [isLostWrite] for a call that has a result, which may be nil. It returns the fault that makes the
+// call's outcome unknown, or nil if the result is the outcome.
+func (o *Options) lostWriteIn(call *messages.CallTool, result *messages.ToolResult) *Fault {
+	if call.GetReadOnly() || call.GetVerbatim() || !result.GetIsError() || !lostResultWording.MatchString(result.GetText()) {
+		return nil
+	}
+	return o.fault(ClassRefused, failure.KindMcpProtocolError, "reported: "+excerpt(result.GetText()), true, toolcall.ErrLostBehindProxy)
 }

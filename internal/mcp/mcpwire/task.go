@@ -125,7 +125,8 @@ func (s *Session) continueTask(ctx context.Context, call *messages.CallTool) (re
 			return nil, err
 		}
 	}
-	switch held := s.findHeld(call); {
+	held := s.findHeld(call)
+	switch {
 	case call.GetCancelTask():
 		result = &messages.ToolResult{}
 		err = p.cancel(ctx)
@@ -135,6 +136,10 @@ func (s *Session) continueTask(ctx context.Context, call *messages.CallTool) (re
 		result = p.lost("the connection on which the server requested input is closed")
 	default:
 		result, err = p.get(ctx)
+	}
+	// A server that stops waiting for the user's answer reports the same timeout, but has not continued the call.
+	if lost := s.options.lostWriteIn(call, result); lost != nil && (held == nil || !held.lacksAnswer()) {
+		result = p.lost(lost.Error())
 	}
 	finished := err == nil && (result.GetTask() == nil || result.GetTask().GetLost() != "")
 	if p.id != "" && (finished || call.GetCancelTask()) {
