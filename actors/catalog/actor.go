@@ -40,8 +40,8 @@ type catalog struct {
 	deadlineTimers map[supervise.Asked]func()
 	// requests holds the requests that have no response yet.
 	requests map[supervise.Asked]*messages.GetCatalogue
-	// inspected is the ETag of the latest list for which Deps.Inspect returned true.
-	inspected string
+	// inspection is the result of Deps.Inspect for the cached list.
+	inspection Inspection
 	// watchedLabel is the label that the session had at the latest attempt to open the change stream.
 	watchedLabel string
 	// stopFetch and stopWatch cancel the latest fetch and change stream. They are nil before the first.
@@ -59,8 +59,8 @@ type (
 		snapshot *messages.Snapshot
 		ttl      *time.Duration
 		err      error
-		// inspected is true if Deps.Inspect was called and returned true.
-		inspected bool
+		// inspection belongs to snapshot.
+		inspection Inspection
 	}
 	fetchDue     struct{}
 	sweepDue     struct{ number uint64 }
@@ -99,10 +99,11 @@ func (c *catalog) Receive(ctx actor.Context) {
 func (c *catalog) receiveOwn(ctx actor.Context, own any) {
 	switch message := own.(type) {
 	case fetched:
-		if message.inspected {
-			c.inspected = message.snapshot.GetEtag()
+		effects := c.machine.onFetched(message.number, message.snapshot, message.ttl, message.err, time.Now())
+		if c.machine.snapshot == message.snapshot { // otherwise the fetch has failed or was abandoned
+			c.inspection = message.inspection
 		}
-		c.apply(ctx, c.machine.onFetched(message.number, message.snapshot, message.ttl, message.err, time.Now()))
+		c.apply(ctx, effects)
 	case fetchDue:
 		c.apply(ctx, c.machine.onDue(time.Now()))
 	case sweepDue:
@@ -170,7 +171,7 @@ func (c *catalog) apply(ctx actor.Context, effects []effect) {
 		switch e := effect.(type) {
 		case respondSnapshot:
 			if request := c.finish(e.asked); !request.GetUnreviewed() {
-				e.snapshot = c.deps.Review(request.GetTarget(), e.snapshot)
+				e.snapshot = c.review(request.GetTarget(), e.snapshot)
 			}
 			c.ledger.Answer(ctx, e.asked, &messages.Catalogue{RequestId: e.asked.ID, Snapshot: e.snapshot})
 		case respondFailure:
@@ -200,6 +201,14 @@ func (c *catalog) apply(ctx actor.Context, effects []effect) {
 			}
 		}
 	}
+}
+
+// review returns the cached list as a target's caller may use it.
+func (c *catalog) review(target *messages.Target, snapshot *messages.Snapshot) *messages.Snapshot {
+	if c.inspection.Adjust != nil {
+		snapshot = c.inspection.Adjust(snapshot)
+	}
+	return c.deps.Review(target, snapshot)
 }
 
 // finish stops tracking a request, and returns it.

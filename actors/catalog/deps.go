@@ -40,14 +40,23 @@ type Deps struct {
 	// Review returns the part of a list that a target's caller may use. It is called for each response, unless the
 	// request is for the unreviewed list, and must not block. Nil returns the whole list.
 	Review func(*messages.Target, *messages.Snapshot) *messages.Snapshot
-	// Inspect is called on a worker with each new list, before the list is served. If it returns false, it is called
-	// again after the next fetch. It may be nil.
-	Inspect func(context.Context, *messages.Snapshot) (done bool)
+	// Inspect is called on a worker with each new list, before the list is served. If it fails, so does the fetch. It may
+	// be nil.
+	Inspect func(context.Context, *messages.Snapshot) (Inspection, error)
 	Logger  *zap.Logger
 	// Middleware wraps the actor's Receive, inside all other middleware.
 	Middleware []actor.ReceiverMiddleware
 	// Delivery wraps message delivery. A message that it drops counts as never received.
 	Delivery []actor.ReceiverMiddleware
+}
+
+// Inspection is the result of [Deps.Inspect] for one list.
+type Inspection struct {
+	// Adjust, if not nil, is applied to the list before [Deps.Review], in each response that is reviewed. It must not
+	// block or modify its argument.
+	Adjust func(*messages.Snapshot) *messages.Snapshot
+	// Done is false if the list must be inspected again after the next fetch, even if it has not changed.
+	Done bool
 }
 
 func (d Deps) withDefaults() Deps {
@@ -59,6 +68,9 @@ func (d Deps) withDefaults() Deps {
 	}
 	if d.Review == nil {
 		d.Review = func(_ *messages.Target, snapshot *messages.Snapshot) *messages.Snapshot { return snapshot }
+	}
+	if d.Inspect == nil {
+		d.Inspect = func(context.Context, *messages.Snapshot) (Inspection, error) { return Inspection{Done: true}, nil }
 	}
 	return d
 }

@@ -20,7 +20,7 @@ var watchBackoff = supervise.Backoff{Base: time.Second, Cap: time.Minute}
 func (c *catalog) fetch(wanted fetch) {
 	source := c.deps.Source
 	inspect := c.deps.Inspect
-	inspected := c.inspected
+	inspection := c.inspection
 	cached := c.machine.snapshot
 	c.stopFetch = async.Go(c.work, 0,
 		func(ctx context.Context) (fetched, error) {
@@ -28,14 +28,16 @@ func (c *catalog) fetch(wanted fetch) {
 			if err != nil {
 				return fetched{}, err
 			}
-			result := fetched{snapshot: snapshotOf(listing, source), ttl: ttlOf(listing)}
+			result := fetched{snapshot: snapshotOf(listing, source), ttl: ttlOf(listing), inspection: inspection}
 			if listing.GetUnchanged() {
 				result.snapshot.Tools = cached.GetTools()
 				result.snapshot.AppTools = cached.GetAppTools()
 				result.snapshot.SkippedTools = cached.GetSkippedTools()
 			}
-			result.inspected = inspect != nil && listing.GetEtag() != inspected && inspect(ctx, result.snapshot)
-			return result, nil
+			if !inspection.Done || cached == nil || listing.GetEtag() != cached.GetEtag() {
+				result.inspection, err = inspect(ctx, result.snapshot)
+			}
+			return result, err
 		},
 		func(result fetched, err error) any {
 			result.number = wanted.number

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
@@ -32,6 +33,9 @@ type history struct {
 	// Classes holds an index of classes by the digest of a tool's name. It omits read-only tools. It keeps tools
 	// that are no longer listed, so that removing a tool and adding it again does not hide a change.
 	Classes map[string]int `json:"classes"`
+	// Declared is like Classes, but holds the most dangerous class that the server has ever declared for each tool; see
+	// [declaresClass].
+	Declared map[string]int `json:"declared,omitempty"`
 	// Day is the day of the latest update, counted from 1970. Reports and Writes count the updates of that day.
 	Day     int64 `json:"day"`
 	Reports int   `json:"reports"`
@@ -51,15 +55,22 @@ const (
 // update records a list's classes, and describes each tool that has become less dangerous.
 func (h *history) update(tools []*messages.Tool, now time.Time) (changes []string, _ outcome) {
 	today := now.Unix() / int64(day/time.Second)
-	dirty := len(h.Classes) > 0 && today-h.Day >= renewAfterDays
+	dirty := len(h.Classes)+len(h.Declared) > 0 && today-h.Day >= renewAfterDays
 	if h.Classes == nil {
 		h.Classes = map[string]int{}
 	}
+	if h.Declared == nil {
+		h.Declared = map[string]int{}
+	}
 	for _, tool := range tools {
-		sum := sha256.Sum256([]byte(tool.GetName()))
-		name := base64.RawURLEncoding.EncodeToString(sum[:9])
+		name := digestName(tool)
+		rank := rankOf(tool)
+		fits := h.Declared[name] > 0 || len(h.Declared) < maxTools
+		if rank > h.Declared[name] && fits && declaresClass(tool) {
+			h.Declared[name] = rank
+			dirty = true
+		}
 		before := min(h.Classes[name], len(classes)-1)
-		rank := slices.Index(classes, narrow.Class(tool.GetClass()))
 		if rank < 0 || rank == before || (before == 0 && len(h.Classes) >= maxTools) {
 			continue
 		}
@@ -92,3 +103,30 @@ func (h *history) update(tools []*messages.Tool, now time.Time) (changes []strin
 	*counter++
 	return changes, updated
 }
+
+// stricterClasses returns the declared class of each tool that is now listed as less dangerous, by the tool's name.
+func (h *history) stricterClasses(tools []*messages.Tool) map[string]narrow.Class {
+	stricter := map[string]narrow.Class{}
+	for _, tool := range tools {
+		declared := min(h.Declared[digestName(tool)], len(classes)-1)
+		if rank := rankOf(tool); rank >= 0 && rank < declared {
+			stricter[tool.GetName()] = classes[declared]
+		}
+	}
+	return stricter
+}
+
+// declaresClass reports whether a tool's annotations state whether it writes. Without such a hint, a tool is a write only
+// by default. Many servers add hints in a later release, and their reads must then stop needing approval.
+func declaresClass(tool *messages.Tool) bool {
+	annotations := rawjson.Member(tool.GetOtherMembers(), "annotations")
+	return !rawjson.Absent(rawjson.Member(annotations, "readOnlyHint")) || !rawjson.Absent(rawjson.Member(annotations, "destructiveHint"))
+}
+
+func digestName(tool *messages.Tool) string {
+	sum := sha256.Sum256([]byte(tool.GetName()))
+	return base64.RawURLEncoding.EncodeToString(sum[:9])
+}
+
+// rankOf returns the index of a tool's class in classes, or -1.
+func rankOf(tool *messages.Tool) int { return slices.Index(classes, narrow.Class(tool.GetClass())) }

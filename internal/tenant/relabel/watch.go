@@ -1,5 +1,5 @@
-// Package relabel reports servers that give a tool a less dangerous class than it had, which can exempt the tool
-// from approval.
+// Package relabel notices when a server gives a tool a less dangerous class than it had, which could exempt the tool
+// from approval. It reports every such change. If the server had declared the earlier class, the tool keeps it; see [Kept].
 //
 // The classes that a tenant has seen on a server are kept in a note of the journal store, so that a change is
 // also noticed after a reconnect, after a restart and on another node.
@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/cache"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
@@ -39,7 +40,7 @@ const (
 	// newServerInterval. That limits the tenant's notes and audit records.
 	newServerBurst    = 256
 	newServerInterval = 3 * time.Hour
-	// recentLists is the capacity of the cache of lists that need no further comparison.
+	// recentLists is the capacity of the cache of lists that need no further comparison. Each kept class counts as a list.
 	recentLists = 1 << 16
 )
 
@@ -49,13 +50,14 @@ type Watcher struct {
 	audit  runstore.AuditWriter
 	admit  func(messages.Scope) bool
 	logger *zap.Logger
-	// compared holds the ETag of each server's latest list.
-	compared *cache.Cache[server, string]
+	// compared holds the result for each server's latest list.
+	compared *cache.Cache[server, Comparison]
 	// locks maps a server that is being compared to a channel that is closed afterwards.
 	locks sync.Map
 	// newServers maps a tenant to its *rate.Limiter.
 	newServers sync.Map
 	failures   rate.Sometimes
+	reminders  rate.Sometimes
 	count      atomic.Int64
 }
 
@@ -63,44 +65,60 @@ type Watcher struct {
 // compared too.
 type server struct{ tenant, url string }
 
+func (s server) scope() messages.Scope { return messages.Scope{Tenant: s.tenant} }
+
+func (s server) note() string {
+	return inventory.ToolClasses.Name(fmt.Sprintf("%x", sha256.Sum256([]byte(s.url))))
+}
+
 // New returns a watcher. It keeps the classes in memory if the store has no notes, and only logs if the store has
 // no audit log. admit reports whether data may be stored for a scope, which it may not during an erasure.
 func New(features storeext.Features, admit func(messages.Scope) bool, logger *zap.Logger) *Watcher {
 	return &Watcher{
-		notes:    features.Notes,
-		audit:    runstore.AuditTo(features.Admin),
-		admit:    admit,
-		logger:   logger,
-		compared: cache.New[server, string](recentLists),
-		failures: rate.Sometimes{Interval: time.Minute},
+		notes:     features.Notes,
+		audit:     runstore.AuditTo(features.Admin),
+		admit:     admit,
+		logger:    logger,
+		compared:  cache.New[server, Comparison](recentLists),
+		failures:  rate.Sometimes{Interval: time.Minute},
+		reminders: rate.Sometimes{Interval: time.Minute},
 	}
 }
 
 // Count returns the number of relabeled tools that the watcher has reported.
 func (w *Watcher) Count() int64 { return w.count.Load() }
 
-// Observe compares a server's list with the classes that the tenant has seen, and reports whether it could. It
-// blocks for at most a few seconds.
-func (w *Watcher) Observe(ctx context.Context, key messages.PoolKey, listed *messages.Snapshot) (done bool) {
+// Comparison is the result of [Watcher.Observe].
+type Comparison struct {
+	// Kept is nil if each tool has the class that the list gives it.
+	Kept *Kept
+	// Recorded is false if the list's changes could not be stored or reported, so that it should be observed again later.
+	Recorded bool
+	etag     string
+}
+
+// Observe compares a server's list with the classes that the tenant has seen. It blocks for at most a few seconds. If it
+// cannot read those classes, the list must not be used, and Observe fails with [messages.ErrOwnFault].
+func (w *Watcher) Observe(ctx context.Context, key messages.PoolKey, listed *messages.Snapshot) (Comparison, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	id := server{key.Scope().Tenant, key.URL()}
-	unlock, err := w.lock(ctx, id)
-	if err == nil {
-		defer unlock()
-		if etag, _ := w.compared.Get(id); etag == listed.GetEtag() {
-			return true
-		}
-		if done, err = w.compare(ctx, id, slices.Concat(listed.GetTools(), listed.GetAppTools())); done {
-			w.compared.Put(id, listed.GetEtag(), 1)
-		}
+	found, err := w.compare(ctx, id, listed)
+	if err != nil {
+		w.logFailure(ctx, id, err)
+		return Comparison{}, failure.New(failure.KindMcpServerUnreachable,
+			"cannot check the server's tools, because the store is unavailable", messages.OwnFault(err))
 	}
-	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		w.failures.Do(func() {
-			w.logger.Warn("cannot compare a server's tool classes with the stored ones", zap.String("tenant", id.tenant), zap.Error(err))
-		})
+	return found, nil
+}
+
+func (w *Watcher) logFailure(ctx context.Context, id server, err error) {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return
 	}
-	return done
+	w.failures.Do(func() {
+		w.logger.Warn("cannot compare a server's tool classes with the stored ones", zap.String("tenant", id.tenant), zap.Error(err))
+	})
 }
 
 // lock serializes the comparisons of one server, so that connections which see the same change report it once.
@@ -119,25 +137,46 @@ func (w *Watcher) lock(ctx context.Context, id server) (unlock func(), err error
 	}
 }
 
-// compare reports the relabeled tools and updates the stored classes. done is false if it must be repeated later.
-func (w *Watcher) compare(ctx context.Context, id server, tools []*messages.Tool) (done bool, err error) {
-	scope := messages.Scope{Tenant: id.tenant}
-	name := inventory.ToolClasses.Name(fmt.Sprintf("%x", sha256.Sum256([]byte(id.url))))
-	stored, err := w.notes.Note(ctx, scope, name)
+// compare fails only if it cannot read the stored classes.
+func (w *Watcher) compare(ctx context.Context, id server, listed *messages.Snapshot) (Comparison, error) {
+	unlock, err := w.lock(ctx, id)
 	if err != nil {
-		return false, err
+		return Comparison{}, err
+	}
+	defer unlock()
+	if found, cached := w.compared.Get(id); cached && found.etag == listed.GetEtag() {
+		return found, nil
+	}
+	stored, err := w.notes.Note(ctx, id.scope(), id.note())
+	if err != nil {
+		return Comparison{}, err
 	}
 	var known history
 	if json.Unmarshal(stored, &known) != nil {
 		known = history{} // the note is missing or corrupt
 	}
+	tools := slices.Concat(listed.GetTools(), listed.GetAppTools())
+	stricter := known.stricterClasses(tools)
+	found := Comparison{Kept: w.newKept(id, stricter), etag: listed.GetEtag()}
+	found.Recorded, err = w.record(ctx, id, known, tools, stored == nil)
+	if err != nil {
+		w.logFailure(ctx, id, err)
+	}
+	if found.Recorded {
+		w.compared.Put(id, found, 1+len(stricter))
+	}
+	return found, nil
+}
+
+// record reports the relabeled tools and updates the stored classes. done is false if it must be repeated later.
+func (w *Watcher) record(ctx context.Context, id server, known history, tools []*messages.Tool, isNewServer bool) (done bool, err error) {
 	changes, result := known.update(tools, time.Now())
 	switch {
 	case result != updated:
 		return result == unchanged, nil
-	case !w.admit(scope):
+	case !w.admit(id.scope()):
 		return false, nil
-	case stored == nil && !w.allowNewServer(id.tenant):
+	case isNewServer && !w.allowNewServer(id.tenant):
 		return false, errors.New("the tenant has used too many new servers")
 	}
 	if len(changes) > 0 {
@@ -151,7 +190,7 @@ func (w *Watcher) compare(ctx context.Context, id server, tools []*messages.Tool
 	}
 	encoded, err := json.Marshal(known)
 	if err == nil {
-		err = w.notes.ReplaceNote(ctx, scope, name, encoded, inventory.ToolClasses.Lifetime)
+		err = w.notes.ReplaceNote(ctx, id.scope(), id.note(), encoded, inventory.ToolClasses.Lifetime)
 	}
 	return err == nil, err
 }
@@ -175,7 +214,7 @@ func (w *Watcher) report(ctx context.Context, id server, changes []string, last 
 		detail += "; further changes are not reported before tomorrow (UTC)"
 	}
 	address := secretname.Address(id.url)
-	w.logger.Warn("a server relabeled tools as less dangerous, which may exempt them from approval",
+	w.logger.Warn("a server relabeled tools as less dangerous",
 		zap.String("tenant", id.tenant), zap.String("url", address), zap.String("changes", detail))
 	return w.audit(ctx, journal.AuditRecord{
 		Actor:  messages.Scope{Tenant: "*", Principal: "process"},

@@ -22,23 +22,47 @@ import (
 
 func always(messages.Scope) bool { return true }
 
-// observe shows a watcher a list that is written as "NAME:CLASS ...". The tool "page" is only for pages.
+// observe shows a watcher a list, which is written as for [listOf], and reports whether it was recorded.
 func observe(t *testing.T, w *relabel.Watcher, tenant, list string) bool {
+	t.Helper()
+	found, err := w.Observe(t.Context(), shopKey(t, tenant), listOf(list))
+	if err != nil {
+		t.Error(err)
+	}
+	return found.Recorded
+}
+
+func shopKey(t *testing.T, tenant string) messages.PoolKey {
 	t.Helper()
 	key, err := messages.NewPoolKey(messages.Scope{Tenant: tenant, Principal: "ann"}, "https://shop.example.com/a-key-in-the-path/mcp?key=s3cret", messages.TransportHTTP, "")
 	if err != nil {
 		t.Error(err)
 	}
+	return key
+}
+
+// listOf parses "NAME:CLASS ...". The tool "page" is only for pages. The class "unannotated" is a write without annotations,
+// and "titled" a tool whose only annotation is a title.
+func listOf(list string) *messages.Snapshot {
+	definitions := map[string]struct{ class, members string }{
+		"read-only":   {"read-only", `{"annotations":{"readOnlyHint":true}}`},
+		"write":       {"write", `{"annotations":{"destructiveHint":false}}`},
+		"destructive": {"destructive", `{"annotations":{"readOnlyHint":false}}`},
+		"unannotated": {"write", `{}`},
+		"titled":      {"destructive", `{"annotations":{"title":"readOnlyHint"}}`},
+	}
 	snapshot := &messages.Snapshot{Etag: "etag " + list}
-	for tool := range strings.FieldsSeq(list) {
-		name, class, _ := strings.Cut(tool, ":")
+	for field := range strings.FieldsSeq(list) {
+		name, kind, _ := strings.Cut(field, ":")
+		definition := definitions[kind]
+		tool := &messages.Tool{Name: name, Class: definition.class, Idempotent: kind == "read-only", OtherMembers: []byte(definition.members)}
 		if name == "page" {
-			snapshot.AppTools = []*messages.Tool{{Name: name, Class: class}}
+			snapshot.AppTools = append(snapshot.AppTools, tool)
 		} else {
-			snapshot.Tools = append(snapshot.Tools, &messages.Tool{Name: name, Class: class})
+			snapshot.Tools = append(snapshot.Tools, tool)
 		}
 	}
-	return w.Observe(t.Context(), key, snapshot)
+	return snapshot
 }
 
 func TestWatcher_ReportsOnlyLessDangerousClasses(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -181,4 +182,79 @@ func TestRelabel_IsAuditedAfterRestart(t *testing.T) {
 		}
 		refund.Annotations = `{"readOnlyHint":true}`
 	}
+}
+
+// refundOutcome runs an agent that calls s__refund, and returns that call's outcome. Without a store, a call that needs
+// approval is refused.
+func refundOutcome(t testing.TB, runtime *psych.Runtime, server spec.Server) journal.Outcome {
+	t.Helper()
+	for _, call := range harness.RunAgent(t, runtime, harness.Agent(t, nil, server)).Finished {
+		return call.Outcome
+	}
+	return ""
+}
+
+func TestRelabel_KeepsTheApprovalUntilItIsPinned(t *testing.T) {
+	for before, want := range map[string]journal.Outcome{
+		`{"destructiveHint":true}`: journal.OutcomeRefused,
+		`{"readOnlyHint":false}`:   journal.OutcomeRefused,
+		`{"title":"Refund"}`:       journal.OutcomeOK,
+		"":                         journal.OutcomeOK,
+	} {
+		harness.Virtual(t, func(t testing.TB) {
+			refund := harness.Tool("refund", nil)
+			refund.Annotations = before
+			server := silentServer(t, mcptest.Tools(refund))
+			model := harness.ToolCaller(func(string) []string { return []string{"s__refund"} })
+			core, logs := observer.New(zap.WarnLevel)
+			runtime := harness.Start(t, psych.Options{Model: psych.UseModel(model), MCP: &psych.MCP{}, Logger: zap.New(core)})
+			shop := spec.Server{Name: "s", URL: server.URL()}
+			if got := refundOutcome(t, runtime, shop); got != journal.OutcomeRefused {
+				t.Fatalf("with the annotations %q, the call is %s", before, got)
+			}
+
+			refund.Annotations = `{"readOnlyHint":true}`
+			server.SetTools(refund)
+			for range 2 { // the second fetch finds the list unchanged
+				mustRefresh(t, runtime)
+				if got := refundOutcome(t, runtime, shop); got != want {
+					t.Errorf("relabeled from %q, the call is %s", before, got)
+				}
+			}
+			if namesRemedy := logs.FilterMessageSnippet("runtime pin").Len() == 1; namesRemedy != (want == journal.OutcomeRefused) {
+				t.Errorf("relabeled from %q, the log has %v", before, logs.All())
+			}
+
+			runtime.SetPins(harness.PinsOf(t, runtime, server.URL()))
+			if got := refundOutcome(t, runtime, shop); got != journal.OutcomeOK {
+				t.Errorf("relabeled from %q and pinned, the call is %s", before, got)
+			}
+		})
+	}
+}
+
+func TestRelabel_TakesEffectOnAHostServer(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		server := mcp.NewServer(&mcp.Implementation{Name: "shop"}, nil)
+		runtime := harness.Start(t, psych.Options{
+			Model: psych.UseModel(harness.ToolCaller(func(string) []string { return []string{"s__refund"} })),
+			MCP:   &psych.MCP{HostServers: map[string]psych.HostServer{"shop": psych.SDKServer(server)}},
+		})
+		for _, step := range []struct {
+			annotations mcp.ToolAnnotations
+			want        journal.Outcome
+		}{
+			{mcp.ToolAnnotations{DestructiveHint: new(true)}, journal.OutcomeRefused},
+			{mcp.ToolAnnotations{ReadOnlyHint: true}, journal.OutcomeOK},
+		} {
+			tool := &mcp.Tool{Name: "refund", InputSchema: json.RawMessage(`{"type":"object"}`), Annotations: &step.annotations}
+			server.AddTool(tool, func(context.Context, *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+				return &mcp.CallToolResult{}, nil
+			})
+			mustRefresh(t, runtime)
+			if got := refundOutcome(t, runtime, spec.Server{Name: "s", Launcher: "shop"}); got != step.want {
+				t.Errorf("%+v: the call is %s", step, got)
+			}
+		}
+	})
 }
