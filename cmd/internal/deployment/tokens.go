@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/base/privatefile"
 	"github.com/psych-systems/psych-go/internal/core/plaintokens"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/secret"
@@ -178,7 +179,9 @@ func createKey(path string) error {
 	}
 	key := make([]byte, keyBytes)
 	_, _ = rand.Read(key) // it never fails
-	_, err = file.WriteString(base64.StdEncoding.EncodeToString(key) + "\n")
+	if err = privatefile.Restrict(path); err == nil {
+		_, err = file.WriteString(base64.StdEncoding.EncodeToString(key) + "\n")
+	}
 	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
 		_ = os.Remove(path)
 	}

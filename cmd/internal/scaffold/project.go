@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/base/privatefile"
 	"github.com/psych-systems/psych-go/secret"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -163,9 +164,11 @@ func (p *Project) Write(dir string) error {
 	return nil
 }
 
+const privateMode fs.FileMode = 0o600
+
 func (p *Project) mode(name string) fs.FileMode {
 	if name == SecretsFile || name == TokensFile || slices.ContainsFunc(p.servers, func(s *server) bool { return s.sensitiveFile == name }) {
-		return 0o600
+		return privateMode
 	}
 	return 0o644
 }
@@ -178,7 +181,12 @@ func create(path string, content []byte, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	_, err = file.Write(content)
+	if mode == privateMode {
+		err = privatefile.Restrict(path)
+	}
+	if err == nil {
+		_, err = file.Write(content)
+	}
 	if err = errors.Join(err, file.Close()); err != nil {
 		return errors.Join(err, os.Remove(path))
 	}

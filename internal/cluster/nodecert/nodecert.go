@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/base/certgen"
+	"github.com/psych-systems/psych-go/internal/base/privatefile"
 )
 
 const (
@@ -130,11 +131,13 @@ func (d Directory) create(name string, request certgen.Request, issuer *tls.Cert
 		return err
 	}
 	certificatePath, keyPath := d.paths(name)
-	if err := replaceFile(keyPath, pair.KeyPEM, 0o600); err != nil {
+	if err := replaceFile(keyPath, pair.KeyPEM, privateMode); err != nil {
 		return err
 	}
 	return replaceFile(certificatePath, pair.CertPEM, 0o644)
 }
+
+const privateMode os.FileMode = 0o600
 
 // replaceFile replaces a file atomically, because a running node may be reading it.
 func replaceFile(path string, data []byte, mode os.FileMode) error {
@@ -146,7 +149,12 @@ func replaceFile(path string, data []byte, mode os.FileMode) error {
 		return err
 	}
 	defer func() { _ = os.Remove(file.Name()) }()
-	_, err = file.Write(data)
+	if mode == privateMode {
+		err = privatefile.Restrict(file.Name())
+	}
+	if err == nil {
+		_, err = file.Write(data)
+	}
 	if err := errors.Join(err, file.Chmod(mode), file.Close()); err != nil {
 		return err
 	}

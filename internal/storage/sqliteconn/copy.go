@@ -9,9 +9,11 @@ import (
 	"runtime"
 
 	_ "modernc.org/sqlite" // the driver
+
+	"github.com/psych-systems/psych-go/internal/base/privatefile"
 )
 
-// Copy writes a snapshot of a database to a new file that only its owner can read, except on Windows. It opens the
+// Copy writes a snapshot of a database to a new file that only its owner can read. It opens the
 // source read-only and does not block writers. On failure it removes the new file.
 func Copy(ctx context.Context, source, target string) (err error) {
 	if target, err = filepath.Abs(target); err != nil { // a relative name could look like a URI
@@ -26,6 +28,9 @@ func Copy(ctx context.Context, source, target string) (err error) {
 			_ = os.Remove(target)
 		}
 	}()
+	if err := privatefile.Restrict(target); err != nil {
+		return err
+	}
 	db, err := OpenReadOnly(source)
 	if err != nil {
 		return err

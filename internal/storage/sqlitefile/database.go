@@ -61,8 +61,8 @@ var ErrNewer = errors.New("a newer version of this program wrote it")
 var ErrClosed = errors.New("the file is closed")
 
 // Open opens or creates a database in an existing directory. Only the process's user can read the file and its
-// -wal and -shm files, except on Windows, where they inherit the directory's permissions. Open fails with
-// [failure.SpecInvalid] if the path is a directory or a symbolic link, or is not a database.
+// -wal and -shm files. Open fails with [failure.SpecInvalid] if the path is a directory or a symbolic link, or is not
+// a database.
 func Open(ctx context.Context, path string, options Options) (*File, error) {
 	named := storeName(options.What)
 	if err := named.prepare(path); err != nil {
@@ -90,6 +90,11 @@ func Open(ctx context.Context, path string, options Options) (*File, error) {
 		default:
 			return nil, named.failed(path, "it cannot be read and written", err)
 		}
+	}
+	// On Windows, the driver has just created the -wal and -shm files with their directory's permissions.
+	if err := named.makeLogsPrivate(path); err != nil {
+		_ = opened.Close()
+		return nil, err
 	}
 	return opened, nil
 }

@@ -11,6 +11,7 @@ import (
 	driver "modernc.org/sqlite"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/base/privatefile"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 )
 
@@ -26,6 +27,11 @@ func (n storeName) prepare(path string) error {
 	} else if err != nil {
 		return err
 	}
+	return n.makeLogsPrivate(path)
+}
+
+// makeLogsPrivate applies makePrivate to the files that SQLite keeps beside a database.
+func (n storeName) makeLogsPrivate(path string) error {
 	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
 		if err := n.makePrivate(path + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -44,7 +50,7 @@ func (n storeName) create(path string) error {
 	case err != nil:
 		return n.failed(path, "it cannot be created", err)
 	}
-	if err := file.Close(); err != nil {
+	if err := errors.Join(file.Close(), privatefile.Restrict(path)); err != nil {
 		return n.failed(path, "it cannot be created", err)
 	}
 	if err := sqliteconn.SyncDirectory(filepath.Dir(path)); err != nil {
@@ -68,12 +74,12 @@ func (n storeName) makePrivate(path string) error {
 		return n.unusable(path, "it is a directory; specify a file", nil)
 	case !found.Mode().IsRegular():
 		return n.unusable(path, "it is not a regular file", nil)
-	case runtime.GOOS == "windows": // a file has no Unix mode there, and inherits its directory's access control list
-		return nil
-	case found.Mode().Perm()&^privateMode == 0:
-		return nil
+	case runtime.GOOS == "windows":
+		err = privatefile.Restrict(path)
+	case found.Mode().Perm()&^privateMode != 0:
+		err = os.Chmod(path, privateMode)
 	}
-	if err := os.Chmod(path, privateMode); err != nil {
+	if err != nil {
 		return n.failed(path, "other users can read it, and its permissions cannot be changed", err)
 	}
 	return nil
