@@ -16,8 +16,8 @@ import (
 	"github.com/psych-systems/psych-go/spec"
 )
 
-// The manual's example gets the response of an agent whose model streams. The test also checks the reason that the manual
-// gives for streaming=False. Both frameworks contact their vendors, so they run in a namespace that has only loopback.
+// The manual's example gets the response of an agent whose model streams. Both frameworks contact their vendors, so they run
+// in a namespace that has only loopback.
 func TestLargePeer_ADKAndStrands(t *testing.T) {
 	testenv.LargePeer(t, "needs Google's ADK and Strands")
 	env := pythonEnv(t, "adk")
@@ -39,8 +39,9 @@ func TestLargePeer_ADKAndStrands(t *testing.T) {
 
 	example := harness.Fenced(harness.ReadSection(t, "docs/guides/remote.md", "A2A"), "python")[0]
 	example = strings.ReplaceAll(example, "http://127.0.0.1:8080", server.URL)
-	for streaming, wantFromADK := range map[string]string{"streaming=False": response, "streaming=True": ""} {
-		code := strings.ReplaceAll(example, "streaming=False", streaming)
+	example = strings.ReplaceAll(example, ", streaming=False", "")
+	for _, streaming := range []string{"streaming=False", "streaming=True"} {
+		code := strings.ReplaceAll(example, "httpx_client=http", "httpx_client=http, "+streaming)
 		command := env.Command(t, "python", pythonFile("adk_client.py"), code, "ann", "Where is order 7?")
 		var log strings.Builder
 		command.Stderr = &log
@@ -50,8 +51,8 @@ func TestLargePeer_ADKAndStrands(t *testing.T) {
 		}
 		var got struct{ ADK, Strands string }
 		must(t, json.Unmarshal(output, &got))
-		if got.ADK != wantFromADK || strings.TrimSpace(got.Strands) != response {
-			t.Errorf("with %s, ADK got %q, want %q; Strands got %q, want %q", streaming, got.ADK, wantFromADK, got.Strands, response)
+		if got.ADK != response || strings.TrimSpace(got.Strands) != response {
+			t.Errorf("with %s, ADK got %q and Strands %q, want %q", streaming, got.ADK, got.Strands, response)
 		}
 	}
 }

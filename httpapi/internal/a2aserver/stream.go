@@ -77,7 +77,8 @@ func (t *translator) translate(update agentrun.Update) []a2a.Event {
 	return t.events
 }
 
-// finish makes the client's artifact equal to that of GetTask, and emits the final status.
+// finish makes the client's artifact equal to that of GetTask, and emits the final status. The last chunk replaces the
+// artifact with the whole result, even if the client has it already. Google's ADK takes that chunk alone for the response.
 func (t *translator) finish(run *agentrun.Snapshot) {
 	result := resultOf(run)
 	last := run.Finished != nil
@@ -85,10 +86,8 @@ func (t *translator) finish(run *agentrun.Snapshot) {
 	case result == nil && t.response == "" && !t.appending:
 	case result == nil:
 		t.emitArtifact(a2a.NewTextPart(""), false, last)
-	case t.appending || result.Data() != nil || result.Text() != t.response:
+	case last || t.appending || result.Data() != nil || result.Text() != t.response:
 		t.emitArtifact(result, false, last)
-	case last:
-		t.emitArtifact(a2a.NewTextPart(""), true, true)
 	}
 	t.emitFiles()
 	t.emitStatus(statusOf(run), metadataOf(run))

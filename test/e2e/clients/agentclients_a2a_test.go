@@ -270,6 +270,25 @@ func TestA2A_RetriedResponseReplacesText(t *testing.T) {
 	equal(t, "artifact", artifactText(task), "another attempt")
 }
 
+func TestA2A_LastChunkHasTheWholeResponse(t *testing.T) {
+	f := newProtocolFixture(t)
+	var chunks []*a2a.TaskArtifactUpdateEvent
+	for event, err := range f.a2a(0, "ann", "support").SendStreamingMessage(t.Context(), say("hold")) {
+		check(t, err)
+		if chunk, ok := event.(*a2a.TaskArtifactUpdateEvent); ok {
+			chunks = append(chunks, chunk)
+			if len(chunks) == 1 {
+				f.releaseModel()
+			}
+		}
+	}
+	last := chunks[len(chunks)-1]
+	if !last.LastChunk || last.Append {
+		t.Errorf("the last chunk does not replace the artifact: %+v", last)
+	}
+	equal(t, "last chunk", last.Artifact.Parts[0].Text(), "first half, second half")
+}
+
 func TestA2A_SteersAndQueuesBehindWorkingTask(t *testing.T) {
 	f := newProtocolFixture(t)
 	ann := f.a2a(0, "ann", "support")
