@@ -1,12 +1,10 @@
 package spec
 
 import (
+	"bytes"
 	"cmp"
-	"encoding/json"
 	"strconv"
 	"strings"
-
-	"github.com/gowebpki/jcs"
 
 	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -32,13 +30,16 @@ func (j JSON) normalized() JSON {
 	if j == "" {
 		return ""
 	}
-	form, _ := jcs.Transform([]byte(j)) // validate has checked it
+	form, _ := canonicalJSON([]byte(j)) // validate has checked it
 	return JSON(form)
 }
 
 // normalizedInOrder is like normalized, but keeps the members of each object in the author's order.
 func (j JSON) normalizedInOrder() JSON {
 	form := []byte(j.normalized())
+	if string(form) == string(j) {
+		return j
+	}
 	return JSON(rawjson.Reorder(form, rawjson.OrderOf(form, []byte(j))))
 }
 
@@ -49,19 +50,25 @@ func (j JSON) validate(path string, found *document.Problems) bool {
 		return false
 	}
 	name := strings.TrimPrefix(path, "$.")
-	if form, err := jcs.Transform([]byte(j)); err != nil || !json.Valid([]byte(j)) || form[0] != '{' {
+	text := []byte(j)
+	if form, err := canonicalJSON(text); err != nil || form[0] != '{' {
 		found.Add(path, "%s must be a JSON object or a YAML mapping", name)
 		return false
 	}
-	decoder := json.NewDecoder(strings.NewReader(string(j)))
-	decoder.UseNumber()
-	for token, err := decoder.Token(); err == nil; token, err = decoder.Token() {
-		number, _ := token.(json.Number)
-		value, _ := number.Float64()
-		if number != "" && !strings.ContainsAny(string(number), ".eE") && strconv.FormatFloat(value, 'f', -1, 64) != string(number) {
-			found.Add(path, "%s has the integer %.40s, which would be rounded; use integers up to 2^53", name, number)
+	for at := 0; at < len(text); at = rawjson.TokenEnd(text, at) {
+		if token := text[at:rawjson.TokenEnd(text, at)]; isInexactInteger(token) {
+			found.Add(path, "%s has the integer %.40s, which would be rounded; use integers up to 2^53", name, token)
 			return false
 		}
 	}
 	return true
+}
+
+// isInexactInteger reports whether a token of JSON is an integer that changes when it is converted to a float64.
+func isInexactInteger(token []byte) bool {
+	if len(token) <= exactDigits || token[0] == '"' || bytes.ContainsAny(token, ".eE") {
+		return false
+	}
+	value, _ := strconv.ParseFloat(string(token), 64) // a number that is out of range differs from its result too
+	return strconv.FormatFloat(value, 'f', -1, 64) != string(token)
 }

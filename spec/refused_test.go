@@ -96,6 +96,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil || again.Hash() != version.Hash() {
 			t.Fatalf("the Version is not stable: %v", err)
 		}
+		checkStoredForm(t, version)
 		// The canonical form parses to the same Version, in any order and indentation.
 		if again, err = spec.Parse("f", version.Canonical()); err != nil || again.Hash() != version.Hash() || !bytes.Equal(again.Canonical(), version.Canonical()) {
 			t.Fatalf("the canonical form %s is another Spec: %v", version.Canonical(), err)

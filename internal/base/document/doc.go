@@ -4,6 +4,8 @@
 // rejects unknown fields, duplicate keys, values of the wrong type and a second document.
 // Every error is a failure.SpecInvalid that starts with FILE:LINE.
 //
+// A document that is one line of JSON follows the same rules, but is decoded without the YAML parser, in little memory.
+//
 // The caller validates the decoded values. It collects [Problems] by path, and
 // [Source.First] returns the earliest one in the file.
 package document

@@ -14,24 +14,24 @@ import (
 
 // expanded passes a string node through the caller's expand function. The result is always a single scalar. It
 // is treated as unquoted if the target is a number or a boolean.
-func (s *Source) expanded(node ast.Node, into reflect.Value, path string) (ast.Node, error) {
-	written, ok := textOf(node)
-	if !ok || s.expand == nil || into.Kind() == reflect.Interface { // fillAny calls fill again
-		return node, nil
+func (s *Source) expanded(n node, into reflect.Value) (node, error) {
+	if s.expand == nil || n.kind() != text || into.Kind() == reflect.Interface { // fillAny calls fill again
+		return n, nil
 	}
-	value, err := s.expand(path, written)
+	written, _ := n.text()
+	value, err := s.expand(string(s.path), written)
 	if !strings.Contains(written, value) { // a default is already in the file
 		s.hidden = append(s.hidden, strings.TrimSpace(value))
 	}
 	switch {
 	case err != nil:
-		return nil, s.lineError(positionOf(node).line, err, "%s: %v", displayPath(path), err)
+		return n, s.lineError(n.position().line, err, "%s: %v", s.subject(), err)
 	case value == written:
-		return node, nil
+		return n, nil
 	case into.Kind() == reflect.Bool || into.CanInt() || into.CanFloat():
-		return ast.String(token.String(strings.TrimSpace(value), value, node.GetToken().Position)), nil
+		return node{yaml: ast.String(token.String(strings.TrimSpace(value), value, n.yaml.GetToken().Position))}, nil
 	default:
-		return yamlinput.String(value, node), nil
+		return node{yaml: yamlinput.String(value, n.yaml)}, nil
 	}
 }
 
@@ -39,9 +39,6 @@ var quotedText = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
 // redact removes expanded values from a message, which may quote them truncated or in part.
 func (s *Source) redact(message string) string {
-	if s.expansion == nil {
-		return message
-	}
 	const (
 		redacted = "[redacted]"
 		// Shorter text would match the message's own words by chance.

@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-
-	"github.com/goccy/go-yaml/ast"
+	"sync"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/units"
-	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
 // Explainer is implemented by a struct that gives advice about unknown fields.
@@ -34,69 +32,71 @@ func (s *Source) decode(into any) error {
 		return failure.New(failure.KindInternal,
 			fmt.Sprintf("the decode target must be a pointer, not %T", into), nil)
 	}
-	return s.fill(s.body, target.Elem(), root)
+	return s.fill(s.body, target.Elem())
 }
 
-// fill decodes the node at a path into a value.
-func (s *Source) fill(node ast.Node, into reflect.Value, path string) error {
+// fill decodes the node at the current path into a value.
+func (s *Source) fill(n node, into reflect.Value) error {
 	if into.Kind() == reflect.Pointer {
 		into.Set(reflect.New(into.Type().Elem()))
-		return s.fill(node, into.Elem(), path)
+		return s.fill(n, into.Elem())
 	}
-	node, err := s.expanded(rejoined(node, into.Type()), into, path)
+	n.yaml = rejoined(n.yaml, into.Type())
+	n, err := s.expanded(n, into)
 	if err != nil {
 		return err
 	}
 	if into.Type() == durationType {
-		return s.fillDuration(node, into, path)
+		return s.fillDuration(n, into)
 	}
 	if unmarshaler, ok := into.Addr().Interface().(encoding.TextUnmarshaler); ok {
-		return s.fillText(node, unmarshaler, into, path)
+		return s.fillText(n, unmarshaler, into)
 	}
-	if unmarshaler, ok := into.Addr().Interface().(json.Unmarshaler); ok && into.Kind() == reflect.String && kindOf(node) != text {
-		return s.fillJSON(node, unmarshaler, path)
+	if unmarshaler, ok := into.Addr().Interface().(json.Unmarshaler); ok && into.Kind() == reflect.String && n.kind() != text {
+		return s.fillJSON(n, unmarshaler)
 	}
-	if short, ok := into.Addr().Interface().(Shorthand); ok && kindOf(node) != mapping {
+	if short, ok := into.Addr().Interface().(Shorthand); ok && n.kind() != mapping {
 		var value string
-		err := s.fillScalar(node, reflect.ValueOf(&value).Elem(), path)
+		err := s.fillScalar(n, reflect.ValueOf(&value).Elem())
 		short.SetShorthand(value)
 		return err
 	}
 	switch into.Kind() {
 	case reflect.Struct:
-		return s.fillStruct(node, into, path)
+		return s.fillStruct(n, into)
 	case reflect.Map:
-		return s.fillMap(node, into, path)
+		return s.fillMap(n, into)
 	case reflect.Slice:
-		return s.fillSlice(node, into, path)
+		return s.fillSlice(n, into)
 	case reflect.Interface:
-		return s.fillAny(node, into, path)
+		return s.fillAny(n, into)
 	default:
-		return s.fillScalar(node, into, path)
+		return s.fillScalar(n, into)
 	}
 }
 
-func (s *Source) fillStruct(node ast.Node, into reflect.Value, path string) error {
+func (s *Source) fillStruct(n node, into reflect.Value) error {
 	fields := fieldsOf(into.Type())
-	return s.each(node, into, path, func(key string, entry *ast.MappingValueNode) error {
-		field, known := fields[key]
-		switch {
-		case !known && path == root && (key == "$schema" || strings.HasPrefix(key, "x-")):
+	isRoot := string(s.path) == root
+	return s.eachEntry(n, into.Type(), func(name string, key, value node) error {
+		field, known := fields[name]
+		switch is := value.kind(); {
+		case !known && isRoot && (name == "$schema" || strings.HasPrefix(name, "x-")):
 			return nil
 		case !known:
-			s.addUnknownKey(entry.Key, func() string { return s.unknownField(entry, path, into, fields) })
+			s.addUnknownKey(key, func() string { return s.unknownField(name, value, into, fields) })
 			return nil
-		case field.isSwitch && kindOf(entry.Value) != null && kindOf(entry.Value) != mapping:
-			return s.fillSwitch(entry.Value, into.Field(field.index), Join(path, key))
-		case field.takesNumber && (kindOf(entry.Value) == integer || kindOf(entry.Value) == number):
-			into.Field(field.index).SetString(entry.Value.GetToken().Value)
+		case field.isSwitch && is != null && is != mapping:
+			return s.fillSwitch(value, into.Field(field.index))
+		case field.takesNumber && (is == integer || is == number):
+			into.Field(field.index).SetString(value.written())
 			return nil
-		case kindOf(entry.Value) != null:
-			return s.fill(entry.Value, into.Field(field.index), Join(path, key))
-		case yamlinput.IsEmpty(entry.Value.GetToken()) && !field.mayBeBlank:
-			return s.blank(entry, Join(path, key))
+		case is != null:
+			return s.fill(value, into.Field(field.index))
+		case value.isBlank() && !field.mayBeBlank:
+			return s.blank(key)
 		case field.nonnull:
-			return s.errorAt(entry.Value, "%s must not be null; give it a value or remove the key", displayPath(Join(path, key)))
+			return s.errorAt(value, "%s must not be null; give it a value or remove the key", s.subject())
 		default:
 			return nil
 		}
@@ -104,98 +104,80 @@ func (s *Source) fillStruct(node ast.Node, into reflect.Value, path string) erro
 }
 
 // fillSwitch decodes a boolean into a pointer to a struct: true is the struct's zero value, and false is nil.
-func (s *Source) fillSwitch(node ast.Node, into reflect.Value, path string) error {
+func (s *Source) fillSwitch(n node, into reflect.Value) error {
 	var on bool
-	err := s.fill(node, reflect.ValueOf(&on).Elem(), path)
+	err := s.fill(n, reflect.ValueOf(&on).Elem())
 	if on {
 		into.Set(reflect.New(into.Type().Elem()))
 	}
 	return err
 }
 
-func (s *Source) fillMap(node ast.Node, into reflect.Value, path string) error {
+func (s *Source) fillMap(n node, into reflect.Value) error {
 	into.Set(reflect.MakeMap(into.Type()))
-	return s.each(node, into, path, func(key string, entry *ast.MappingValueNode) error {
-		if yamlinput.IsEmpty(entry.Value.GetToken()) {
-			return s.blank(entry, Join(path, key))
+	return s.eachEntry(n, into.Type(), func(name string, key, value node) error {
+		if value.isBlank() {
+			return s.blank(key)
 		}
-		value := reflect.New(into.Type().Elem()).Elem()
-		if err := s.fill(entry.Value, value, Join(path, key)); err != nil {
+		decoded := reflect.New(into.Type().Elem()).Elem()
+		if err := s.fill(value, decoded); err != nil {
 			return err
 		}
-		into.SetMapIndex(reflect.ValueOf(key), value)
+		into.SetMapIndex(reflect.ValueOf(name), decoded)
 		return nil
 	})
 }
 
-func (s *Source) blank(entry *ast.MappingValueNode, path string) error {
-	return s.errorAt(entry.Key, "%s has no value; give it one or remove the key", displayPath(path))
+func (s *Source) blank(key node) error {
+	return s.errorAt(key, "%s has no value; give it one or remove the key", s.subject())
 }
 
-func (s *Source) fillSlice(node ast.Node, into reflect.Value, path string) error {
-	sequence, ok := node.(*ast.SequenceNode)
-	if !ok {
-		return s.mismatch(node, into, path)
+func (s *Source) fillSlice(n node, into reflect.Value) error {
+	if n.kind() != list {
+		return s.mismatch(n, into.Type())
 	}
-	into.Set(reflect.MakeSlice(into.Type(), len(sequence.Values), len(sequence.Values)))
-	for i, value := range sequence.Values {
-		if err := s.fill(value, into.Index(i), Index(path, i)); err != nil {
-			return err
-		}
+	length := 0
+	for range n.elements {
+		length++
 	}
-	return nil
+	into.Set(reflect.MakeSlice(into.Type(), length, length))
+	return s.eachElement(n, func(i int, element node) error { return s.fill(element, into.Index(i)) })
 }
 
 // fillAny decodes into an interface as encoding/json does, except that integers become int64.
-func (s *Source) fillAny(node ast.Node, into reflect.Value, path string) error {
-	kind := kindOf(node)
+func (s *Source) fillAny(n node, into reflect.Value) error {
+	kind := n.kind()
 	if kind == null {
 		into.SetZero()
 		return nil
 	}
 	target := reflect.New(defaultTypes[kind]).Elem()
-	if err := s.fill(node, target, path); err != nil {
+	if err := s.fill(n, target); err != nil {
 		return err
 	}
 	into.Set(target)
 	return nil
 }
 
-// fillJSON decodes a mapping into a string type that holds encoded JSON. The keys keep the order of the file.
-func (s *Source) fillJSON(node ast.Node, unmarshaler json.Unmarshaler, path string) error {
-	var value map[string]any
-	if err := s.fill(node, reflect.ValueOf(&value).Elem(), path); err != nil {
-		return err
-	}
-	encoded, err := json.Marshal(inFileOrder(node, value))
-	if err == nil {
-		err = unmarshaler.UnmarshalJSON(encoded)
-	}
-	if err != nil {
-		return s.lineError(positionOf(node).line, err, "%s is invalid: %v", displayPath(path), err)
-	}
-	return nil
-}
-
-func (s *Source) fillText(node ast.Node, unmarshaler encoding.TextUnmarshaler, into reflect.Value, path string) error {
-	written, ok := textOf(node)
+func (s *Source) fillText(n node, unmarshaler encoding.TextUnmarshaler, into reflect.Value) error {
+	written, ok := n.text()
 	if !ok {
-		return s.mismatch(node, into, path)
+		return s.mismatch(n, into.Type())
 	}
 	if err := unmarshaler.UnmarshalText([]byte(written)); err != nil {
-		return s.lineError(positionOf(node).line, err, "%s is invalid: %v", displayPath(path), err)
+		return s.lineError(n.position().line, err, "%s is invalid: %v", s.subject(), err)
 	}
 	return nil
 }
 
-func (s *Source) fillDuration(node ast.Node, into reflect.Value, path string) error {
-	written, ok := textOf(node)
+func (s *Source) fillDuration(n node, into reflect.Value) error {
+	written, ok := n.text()
 	if !ok {
-		return s.mismatch(node, into, path)
+		return s.mismatch(n, into.Type())
 	}
 	duration, ok := units.ParseDuration(written)
 	if !ok {
-		return s.errorAt(node, "%s must be %s, not %.40q", displayPath(path), expected(into.Type()), written)
+		return s.errorAt(n, "%s must be %s, not %.40q", s.subject(), expected(into.Type()), written)
 	}
 	into.SetInt(int64(duration))
 	return nil
@@ -204,37 +186,51 @@ func (s *Source) fillDuration(node ast.Node, into reflect.Value, path string) er
 // maxKeyBytes limits a key's length, so that error messages can quote it.
 const maxKeyBytes = 256
 
-// maxScannedKeys is the size up to which a mapping is searched without an index.
-const maxScannedKeys = 32
-
-// each visits a mapping's entries in order. It rejects non-string and duplicate keys.
-func (s *Source) each(node ast.Node, into reflect.Value, path string, visit func(string, *ast.MappingValueNode) error) error {
-	mapping, ok := node.(*ast.MappingNode)
-	if !ok {
-		return s.mismatch(node, into, path)
+// eachEntry visits a mapping's entries in order, with the current path at each. It rejects non-string and duplicate keys.
+func (s *Source) eachEntry(n node, into reflect.Type, visit func(name string, key, value node) error) error {
+	if n.kind() != mapping {
+		return s.mismatch(n, into)
 	}
-	seen := make(map[string]int, len(mapping.Values))
-	if len(mapping.Values) > maxScannedKeys {
-		s.keys[mapping] = seen
-	}
-	for i, entry := range mapping.Values {
-		key, ok := textOf(entry.Key)
+	parent := len(s.path)
+	lines := map[string]int{}
+	for key, value := range n.entries {
+		name, ok := key.text()
 		if !ok {
-			return s.errorAt(entry.Key, "a key of %s must be a string, not %s; put it in quotes", displayPath(path), kindOf(entry.Key))
+			return s.errorAt(key, "a key of %s must be a string, not %s; put it in quotes", s.subject(), key.kind())
 		}
-		if len(key) > maxKeyBytes {
-			return s.errorAt(entry.Key, "a key of %s has %d bytes; the limit is %d", displayPath(path), len(key), maxKeyBytes)
+		if len(name) > maxKeyBytes {
+			return s.errorAt(key, "a key of %s has %d bytes; the limit is %d", s.subject(), len(name), maxKeyBytes)
 		}
-		if first, twice := seen[key]; twice {
-			return s.errorAt(entry.Key, "duplicate key %q in %s, first on line %d", key, displayPath(path), positionOf(mapping.Values[first].Key).line)
+		if first, twice := lines[name]; twice {
+			return s.errorAt(key, "duplicate key %q in %s, first on line %d", name, s.subject(), first)
 		}
-		seen[key] = i
-		if err := visit(key, entry); err != nil {
+		lines[name] = key.position().line
+		s.path = appendKey(s.path, name)
+		if err := visit(name, key, value); err != nil {
 			return err
 		}
+		s.path = s.path[:parent]
 	}
 	return nil
 }
+
+// eachElement visits a list's elements in order, with the current path at each.
+func (s *Source) eachElement(n node, visit func(i int, element node) error) error {
+	parent := len(s.path)
+	i := 0
+	for element := range n.elements {
+		s.path = appendIndex(s.path, i)
+		if err := visit(i, element); err != nil {
+			return err
+		}
+		s.path = s.path[:parent]
+		i++
+	}
+	return nil
+}
+
+// subject returns the current path as the subject of an error message.
+func (s *Source) subject() string { return displayPath(string(s.path)) }
 
 // field describes how a struct field is decoded.
 type field struct {
@@ -254,8 +250,15 @@ func mayBeBlank(f reflect.StructField, option string) bool {
 	return f.Tag.Get("blank") == "ok" || (option != "nonnull" && !ambiguous)
 }
 
-// fieldsOf maps a struct's yaml names to its fields.
+// fieldsByType holds the results of fieldsOf, because a list may have thousands of structs of one type.
+var fieldsByType sync.Map
+
+// fieldsOf maps a struct's yaml names to its fields. The result must not be modified.
 func fieldsOf(structure reflect.Type) map[string]field {
+	cached, _ := fieldsByType.Load(structure)
+	if fields, ok := cached.(map[string]field); ok {
+		return fields
+	}
 	fields := map[string]field{}
 	for i := range structure.NumField() {
 		name, option, _ := strings.Cut(structure.Field(i).Tag.Get("yaml"), ",")
@@ -269,5 +272,6 @@ func fieldsOf(structure reflect.Type) map[string]field {
 			}
 		}
 	}
+	fieldsByType.Store(structure, fields)
 	return fields
 }

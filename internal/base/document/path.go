@@ -1,7 +1,6 @@
 package document
 
 import (
-	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,15 +14,21 @@ var simpleKey = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
 // Join returns the path of a mapping entry: path.key, or path["key"] if the key has characters
 // other than letters, digits, "_" and "-".
-func Join(path, key string) string {
+func Join(path, key string) string { return string(appendKey([]byte(path), key)) }
+
+func appendKey(path []byte, key string) []byte {
 	if simpleKey.MatchString(key) {
-		return path + "." + key
+		return append(append(path, '.'), key...)
 	}
-	return path + "[" + strconv.Quote(key) + "]"
+	return append(strconv.AppendQuote(append(path, '['), key), ']')
 }
 
 // Index returns the path of a list element, counted from 0.
-func Index(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
+func Index(path string, i int) string { return string(appendIndex([]byte(path), i)) }
+
+func appendIndex(path []byte, i int) []byte {
+	return append(strconv.AppendInt(append(path, '['), int64(i), 10), ']')
+}
 
 // steps splits $.a[0]["b.c"] into a, 0, b.c.
 func steps(path string) []string {

@@ -37,6 +37,16 @@ func (s *Source) read(data []byte) error {
 	if line, what := checkText(data); what != "" {
 		return s.lineError(line, nil, "%s", what)
 	}
+	if s.expand == nil { // only the operator's files are expanded, and [Source.expanded] needs nodes of YAML
+		if body, ok := readJSON(data, s.limits.keys); ok {
+			s.body = body
+			return nil
+		}
+	}
+	return s.readYAML(data)
+}
+
+func (s *Source) readYAML(data []byte) error {
 	text := string(data)
 	if found := yamlinput.CheckStart(text, s.limits.keys); found != nil {
 		return s.lineError(found.Line, nil, "%s", found.Message)
@@ -56,9 +66,9 @@ func (s *Source) read(data []byte) error {
 		if document.Body != nil && document.Body.Type() != ast.CommentType {
 			body, problems := yamlinput.ResolveWithin(document.Body, s.aliasBudget(data))
 			if len(problems) > 0 {
-				return s.errorAt(problems[0].Node, "%s", problems[0].Message)
+				return s.errorAt(node{yaml: problems[0].Node}, "%s", problems[0].Message)
 			}
-			s.body = body
+			s.body = node{yaml: body}
 			return nil
 		}
 	}

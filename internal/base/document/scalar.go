@@ -1,6 +1,7 @@
 package document
 
 import (
+	"bytes"
 	"cmp"
 	"encoding"
 	"errors"
@@ -13,7 +14,6 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/token"
 
 	"github.com/psych-systems/psych-go/internal/base/units"
 )
@@ -65,34 +65,6 @@ var booleans = map[string]bool{
 	"off":   false,
 }
 
-// kindOf returns the kind of a node. A plain scalar that looks like a number is a number,
-// even if go-yaml parses it as a string.
-func kindOf(node ast.Node) kind {
-	switch node := node.(type) {
-	case *ast.MappingNode:
-		return mapping
-	case *ast.SequenceNode:
-		return list
-	case *ast.BoolNode:
-		return boolean
-	case *ast.NullNode:
-		return null
-	case *ast.LiteralNode:
-		return text
-	case *ast.StringNode:
-		if node.Token.Type == token.StringType && numberPattern.MatchString(node.Value) {
-			return numeric(node.Value)
-		}
-		return text
-	case *ast.IntegerNode:
-		return numeric(node.Token.Value)
-	case *ast.FloatNode, *ast.InfinityNode, *ast.NanNode:
-		return number
-	default:
-		return other
-	}
-}
-
 func numeric(written string) kind {
 	if integerPattern.MatchString(written) {
 		return integer
@@ -100,91 +72,83 @@ func numeric(written string) kind {
 	return number
 }
 
-// textOf returns the value of a string scalar.
-func textOf(node ast.Node) (string, bool) {
-	if kindOf(node) != text {
-		return "", false
-	}
-	switch node := node.(type) {
-	case *ast.StringNode:
-		return node.Value, true
-	case *ast.LiteralNode:
-		return node.Value.Value, true
-	default:
-		return "", false
-	}
-}
-
-func (s *Source) fillScalar(node ast.Node, into reflect.Value, path string) error {
-	written := node.GetToken().Value
-	truth, isBoolean := booleans[strings.ToLower(written)]
-	switch is := kindOf(node); {
-	case into.Kind() == reflect.String && is == text:
-		value, _ := textOf(node)
+func (s *Source) fillScalar(n node, into reflect.Value) error {
+	if into.Kind() == reflect.String && n.kind() == text {
+		value, _ := n.text()
 		into.SetString(value)
+		return nil
+	}
+	written := n.written()
+	truth, isBoolean := booleans[strings.ToLower(written)]
+	_, isYAMLInteger := n.yaml.(*ast.IntegerNode)
+	switch is := n.kind(); {
 	case into.Kind() == reflect.Bool && isBoolean:
 		into.SetBool(truth)
-	case into.CanInt() && is == text && strings.HasSuffix(path, "_bytes"):
+	case into.CanInt() && is == text && bytes.HasSuffix(s.path, []byte("_bytes")):
 		size, ok := units.ParseSize(written)
 		if !ok || into.OverflowInt(size) {
-			return s.errorAt(node, `%s must be a size such as 65536, "16MiB" or "10MB"`, displayPath(path))
+			return s.errorAt(n, `%s must be a size such as 65536, "16MiB" or "10MB"`, s.subject())
 		}
 		into.SetInt(size)
-	case into.CanInt() && node.Type() == ast.IntegerType && is != integer:
-		return s.errorAt(node, "%s must be written in decimal digits", displayPath(path))
+	case into.CanInt() && isYAMLInteger && is != integer:
+		return s.errorAt(n, "%s must be written in decimal digits", s.subject())
 	case into.CanInt() && is == integer,
 		into.CanInt() && is == number && numberPattern.MatchString(written):
-		return s.fillInteger(node, into, path)
+		return s.fillInteger(n, into)
 	case into.CanFloat() && (is == number || is == integer):
 		value, err := strconv.ParseFloat(written, 64)
 		switch {
 		case errors.Is(err, strconv.ErrRange):
-			return s.errorAt(node, "%s is out of range", displayPath(path))
+			return s.errorAt(n, "%s is out of range", s.subject())
 		case err != nil || !numberPattern.MatchString(written):
-			return s.errorAt(node, "%s must be written in decimal digits", displayPath(path))
+			return s.errorAt(n, "%s must be written in decimal digits", s.subject())
 		}
 		into.SetFloat(value)
 	default:
-		return s.mismatch(node, into, path)
+		return s.mismatch(n, into.Type())
 	}
 	return nil
 }
 
 // fillInteger decodes a number without a fractional part, in any notation. JSON tools write 12 as 12.0, and 1000000
 // as 1e+06.
-func (s *Source) fillInteger(node ast.Node, into reflect.Value, path string) error {
+func (s *Source) fillInteger(n node, into reflect.Value) error {
 	const maxLength, maxExponent = 64, 64 // limit the cost of exact arithmetic
-	written := strings.ToLower(strings.ReplaceAll(node.GetToken().Value, "_", ""))
+	if value, err := strconv.ParseInt(n.written(), 10, 64); err == nil && n.kind() == integer && !into.OverflowInt(value) {
+		into.SetInt(value)
+		return nil
+	}
+	written := strings.ToLower(strings.ReplaceAll(n.written(), "_", ""))
 	mantissa, exponent, _ := strings.Cut(written, "e")
-	if kindOf(node) == number && leadingZero.MatchString(mantissa) { // YAML 1.1 reads 010 as octal
-		return s.errorAt(node, "%s must be written in decimal digits", displayPath(path))
+	if n.kind() == number && leadingZero.MatchString(mantissa) { // YAML 1.1 reads 010 as octal
+		return s.errorAt(n, "%s must be written in decimal digits", s.subject())
 	}
 	if power, err := strconv.Atoi(cmp.Or(exponent, "0")); err != nil || power < -maxExponent || power > maxExponent || len(written) > maxLength {
-		return s.errorAt(node, "%s is out of range", displayPath(path))
+		return s.errorAt(n, "%s is out of range", s.subject())
 	}
 	value, ok := new(big.Rat).SetString(written)
 	switch {
 	case !ok || !value.IsInt():
-		return s.mismatch(node, into, path)
+		return s.mismatch(n, into.Type())
 	case !value.Num().IsInt64() || into.OverflowInt(value.Num().Int64()):
-		return s.errorAt(node, "%s is out of range", displayPath(path))
+		return s.errorAt(n, "%s is out of range", s.subject())
 	}
 	into.SetInt(value.Num().Int64())
 	return nil
 }
 
-func (s *Source) mismatch(node ast.Node, into reflect.Value, path string) error {
+func (s *Source) mismatch(n node, into reflect.Type) error {
 	hint := ""
-	if wanted := expected(into.Type()); wanted == text && kindOf(node) != mapping && kindOf(node) != list {
+	if wanted := expected(into); wanted == text && n.kind() != mapping && n.kind() != list {
 		hint = "; put it in quotes"
-	} else if value, _ := textOf(node); (wanted == integer || wanted == number) && numberPattern.MatchString(value) {
+	} else if value, _ := n.text(); (wanted == integer || wanted == number) && numberPattern.MatchString(value) {
 		hint = "; remove the quotes"
 	} else if strings.HasPrefix(value, "//") {
 		hint = `; comments start with "#"`
-	} else if wanted == integer && kindOf(node) == number {
+	} else if wanted == integer && n.kind() == number {
 		hint = "; write digits only"
 	}
-	return s.errorAt(node, "%s must be %s, not %s%s", displayPath(path), expected(into.Type()), kindOf(node), hint)
+	return s.errorAt(n, "%s must be %s, not %s%s", s.subject(), expected(into), n.kind(), hint)
 }
 
 // expected returns the kind of node that decodes into a type. It panics if the type is unsupported, which is a

@@ -2,6 +2,7 @@ package document
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
 
 	"github.com/goccy/go-yaml/ast"
@@ -9,28 +10,28 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 )
 
-// Source is a decoded document. It maps paths to line numbers.
+// Source is a decoded document. It maps paths to line numbers. It is not safe for concurrent use.
 type Source struct {
 	file   string
-	body   ast.Node
+	body   node
 	limits limits
-	// The pointer keeps Source comparable.
-	*expansion
-	*largeMappings
-	unknown *unknownKeys
-}
-
-// largeMappings holds the position of each key in the large mappings, so that locating a problem for each key does not
-// take quadratic time. Source holds a pointer to it in order to stay comparable.
-type largeMappings struct {
-	keys map[*ast.MappingNode]map[string]int
-}
-
-type expansion struct {
+	// path locates the value that is being decoded. All values share this buffer, because a string for each would take
+	// the product of a list's length and its path's.
+	path []byte
 	// expand is nil if strings are taken literally.
 	expand func(path, value string) (string, error)
 	// hidden holds the results of expand, which may be secrets.
-	hidden []string
+	hidden  []string
+	unknown unknownKeys
+	// indexes holds the children of the large lists and mappings that were searched, so that locating a problem for each
+	// child does not take quadratic time.
+	indexes map[nodeID]map[string]location
+}
+
+// nodeID identifies a node within its document.
+type nodeID struct {
+	yaml   ast.Node
+	offset int
 }
 
 // Decode decodes one document into a pointer to a struct, a map with string keys, a slice
@@ -53,23 +54,24 @@ func Decode(file string, data []byte, into any) (*Source, error) {
 // and comments are not expanded, and a result cannot change the document's structure.
 // Errors show [redacted] in place of an expanded value.
 func DecodeExpanding(file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
-	return decodeWithin(limits{maxBytes, maxKeys}, file, data, into, expand)
+	return decodeWithin(limits{bytes: maxBytes, keys: maxKeys}, file, data, into, expand)
 }
 
 // DecodeLarge is like [DecodeExpanding], but accepts [LargeSize] bytes and 500,000 keys instead of
 // 1 MiB and 20,000. Parsing time grows with the square of a mapping's size, so use it only for
 // trusted files. expand may be nil.
 func DecodeLarge(file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
-	return decodeWithin(limits{LargeSize, maxLargeKeys}, file, data, into, expand)
+	return decodeWithin(limits{bytes: LargeSize, keys: maxLargeKeys}, file, data, into, expand)
 }
 
 func decodeWithin(within limits, file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
 	source := &Source{
-		file:          file,
-		limits:        within,
-		expansion:     &expansion{expand: expand},
-		unknown:       &unknownKeys{seen: map[position]bool{}},
-		largeMappings: &largeMappings{map[*ast.MappingNode]map[string]int{}},
+		file:    file,
+		limits:  within,
+		path:    []byte(root),
+		expand:  expand,
+		unknown: unknownKeys{seen: map[position]bool{}},
+		indexes: map[nodeID]map[string]location{},
 	}
 	if err := source.read(data); err != nil {
 		return nil, err
@@ -89,12 +91,12 @@ func (s *Source) Invalid(path, format string, args ...any) error {
 // Has reports whether the document has a non-null value at a path.
 func (s *Source) Has(path string) bool {
 	found := s.find(path)
-	return found.exact && kindOf(found.node) != null
+	return found.exact && found.node.kind() != null
 }
 
 // location is the result of looking up a path.
 type location struct {
-	node ast.Node
+	node node
 	at   position
 	// exact is false if node is only the path's nearest existing parent.
 	exact bool
@@ -102,47 +104,60 @@ type location struct {
 
 // find returns the node at path, or its nearest existing parent.
 func (s *Source) find(path string) location {
-	found := location{node: s.body, at: positionOf(s.body), exact: true}
+	found := location{node: s.body, at: s.body.position(), exact: true}
 	for _, step := range steps(path) {
-		next, at := s.child(found.node, step)
-		if next == nil {
+		next := s.child(found.node, step)
+		if !next.exact {
 			found.exact = false
 			return found
 		}
-		found.node = next
-		found.at = at
+		found = next
 	}
 	return found
 }
 
-// child returns the value at a key or index of node, and the position of that key or element.
-func (s *Source) child(node ast.Node, step string) (ast.Node, position) {
-	switch node := node.(type) {
-	case *ast.SequenceNode:
-		if i, err := strconv.Atoi(step); err == nil && i >= 0 && i < len(node.Values) {
-			return node.Values[i], positionOf(node.Values[i])
-		}
-	case *ast.MappingNode:
-		entries := node.Values
-		if index, large := s.keys[node]; large {
-			i, found := index[step]
-			if !found {
-				return nil, position{}
+// child returns the value at a key or index of parent, or the zero location.
+func (s *Source) child(parent node, step string) location {
+	if !parent.isLarge() {
+		for name, found := range parent.children {
+			if name == step {
+				return found
 			}
-			entries = entries[i:]
 		}
-		for _, entry := range entries {
-			if key, ok := textOf(entry.Key); ok && key == step {
-				return entry.Value, positionOf(entry.Key)
+		return location{}
+	}
+	id := nodeID{parent.yaml, parent.offset}
+	if s.indexes[id] == nil {
+		s.indexes[id] = maps.Collect(parent.children)
+	}
+	return s.indexes[id][step]
+}
+
+// children yields the values of a mapping by their keys, or the elements of a list by their indexes. The position of a
+// mapping's value is that of its key.
+func (n node) children(yield func(step string, found location) bool) {
+	if n.kind() == mapping {
+		for key, value := range n.entries {
+			name, ok := key.text()
+			if ok && !yield(name, location{node: value, at: key.position(), exact: true}) {
+				return
 			}
 		}
 	}
-	return nil, position{}
+	if n.kind() == list {
+		i := 0
+		for element := range n.elements {
+			if !yield(strconv.Itoa(i), location{node: element, at: element.position(), exact: true}) {
+				return
+			}
+			i++
+		}
+	}
 }
 
-// errorAt returns an error located at node.
-func (s *Source) errorAt(node ast.Node, format string, args ...any) error {
-	return s.lineError(positionOf(node).line, nil, format, args...)
+// errorAt returns an error located at a node.
+func (s *Source) errorAt(n node, format string, args ...any) error {
+	return s.lineError(n.position().line, nil, format, args...)
 }
 
 func (s *Source) lineError(line int, cause error, format string, args ...any) error {
@@ -152,25 +167,6 @@ func (s *Source) lineError(line int, cause error, format string, args ...any) er
 		cause = nil
 	}
 	return failure.New(failure.KindSpecInvalid, fmt.Sprintf("%s:%d: %s", s.file, max(line, 1), message), cause)
-}
-
-// position is a line and column, both counted from 1, or zero if unknown.
-type position struct{ line, column int }
-
-func (p position) before(other position) bool {
-	return p.line < other.line || (p.line == other.line && p.column < other.column)
-}
-
-func positionOf(node ast.Node) position {
-	if mapping, ok := node.(*ast.MappingNode); ok && !mapping.IsFlowStyle && len(mapping.Values) > 0 {
-		// A mapping's own token is the colon of its first entry.
-		return positionOf(mapping.Values[0].Key)
-	}
-	if node == nil || node.GetToken() == nil || node.GetToken().Position == nil {
-		return position{}
-	}
-	at := node.GetToken().Position
-	return position{line: at.Line, column: at.Column}
 }
 
 // Problem is a validation error in a document.

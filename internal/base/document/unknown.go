@@ -10,9 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/token"
-
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/spelling"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
@@ -30,8 +27,8 @@ type unknownKeys struct {
 	described []error
 }
 
-func (s *Source) addUnknownKey(key ast.Node, describe func() string) {
-	at := positionOf(key)
+func (s *Source) addUnknownKey(key node, describe func() string) {
+	at := key.position()
 	if !s.unknown.seen[at] && len(s.unknown.described) < maxUnknownKeys {
 		s.unknown.described = append(s.unknown.described, s.errorAt(key, "%s", describe()))
 	}
@@ -57,9 +54,9 @@ func (s *Source) withUnknownKeys(err error) error {
 	}
 }
 
-// unknownField returns the error message for a key that matches no struct field.
-func (s *Source) unknownField(entry *ast.MappingValueNode, path string, into reflect.Value, fields map[string]field) string {
-	key, _ := textOf(entry.Key) // [Source.each] has checked it
+// unknownField returns the error message for the key at the current path, which matches no struct field.
+func (s *Source) unknownField(key string, value node, into reflect.Value, fields map[string]field) string {
+	path := strings.TrimSuffix(string(s.path), Join("", key))
 	message := fmt.Sprintf("%s has no field %q", displayPath(path), key)
 	if explainer, ok := into.Addr().Interface().(Explainer); ok {
 		if why := explainer.WhyNot(key); why != "" {
@@ -75,7 +72,7 @@ func (s *Source) unknownField(entry *ast.MappingValueNode, path string, into ref
 		message += "; set it under " + strings.Join(parents, " or ")
 		if len(parents) == 1 {
 			parent := into.Type().Field(fields[parents[0]].index).Type
-			if example := longForm(parent, s.find(Join(path, parents[0])), key, entry.Value); example != "" {
+			if example := longForm(parent, s.find(Join(path, parents[0])), key, value); example != "" {
 				message += ", as in " + parents[0] + ": " + example
 			}
 		}
@@ -93,16 +90,16 @@ func (s *Source) unknownField(entry *ast.MappingValueNode, path string, into ref
 // longForm helps to move a key under a parent that is written as a [Shorthand], such as "model: NAME". Indenting the key
 // there would be invalid YAML. longForm returns the parent's value as a mapping that includes the key, as in
 // "{model: NAME, temperature: 0.2}". It returns "" if the parent is not written that way.
-func longForm(parent reflect.Type, written location, key string, value ast.Node) string {
+func longForm(parent reflect.Type, written location, key string, value node) string {
 	if parent.Kind() == reflect.Pointer {
 		parent = parent.Elem()
 	}
 	decoded := reflect.New(parent)
 	short, hasShorthand := decoded.Interface().(Shorthand)
-	if !hasShorthand || !written.exact || kindOf(written.node) != text {
+	if !hasShorthand || !written.exact || written.node.kind() != text {
 		return ""
 	}
-	shorthand, _ := textOf(written.node)
+	shorthand, _ := written.node.text()
 	short.SetShorthand(shorthand)
 	for name, field := range fieldsOf(parent) {
 		if set := decoded.Elem().Field(field.index); shorthand != "" && set.Kind() == reflect.String && set.String() == shorthand {
@@ -116,18 +113,18 @@ func longForm(parent reflect.Type, written location, key string, value ast.Node)
 var plainScalar = regexp.MustCompile(`^\w[\w./-]*$`)
 
 // inline formats a scalar for use within braces. A list or a mapping may be large, so it becomes an ellipsis.
-func inline(node ast.Node) string {
-	switch kindOf(node) {
+func inline(n node) string {
+	switch n.kind() {
 	case text:
-		written, _ := textOf(node)
-		if node.GetToken().Type == token.StringType && plainScalar.MatchString(written) {
+		written, _ := n.text()
+		if n.isPlainText() && plainScalar.MatchString(written) {
 			return written
 		}
 		return strconv.Quote(written)
 	case mapping, list, null:
 		return "…"
 	default:
-		return node.GetToken().Value
+		return n.written()
 	}
 }
 

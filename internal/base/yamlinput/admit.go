@@ -59,11 +59,26 @@ func Admit(ctx context.Context, data []byte) error {
 	return account.ChargeTo(ctx, base+need)
 }
 
-// TooCostly reports whether [Admit] would fail with [ErrTooCostly]. It is for a text that is short enough to tokenize
-// without a charge.
-func TooCostly(text string) bool {
-	_, err := parserBytes(tryTokenize(text))
-	return err != nil
+// IsCheap reports whether parsing text takes so little memory that it needs no charge. That holds for about a thousand
+// keys and values, with few aliases.
+func IsCheap(text string) bool {
+	const (
+		maxMarks, maxBytes = 4096, 2 << 20
+		// Each alias may double what the next one expands to.
+		maxAliases = 8
+	)
+	if countMarks(text) > maxMarks {
+		return false
+	}
+	tokens := tryTokenize(text)
+	aliases := 0
+	for _, t := range tokens {
+		if t.Type == token.AliasType {
+			aliases++
+		}
+	}
+	need, err := parserBytes(tokens)
+	return err == nil && need <= maxBytes && aliases <= maxAliases
 }
 
 // parserBytes estimates the memory for parsing tokens, or fails with [ErrTooCostly].
@@ -84,12 +99,12 @@ func pathBytes(tokens token.Tokens) (total int64) {
 		depth nesting
 		// keys holds the length of the longest key so far at each open level, and path their sum. The latest key would not
 		// do, because a list may start in its parent's column, and then has the same level.
-		keys [maxDepth + 1]int
+		keys [MaxDepth + 1]int
 		path int
 		open int
 	)
 	for i, t := range tokens {
-		level := min(depth.enter(t), maxDepth)
+		level := min(depth.enter(t), MaxDepth)
 		for ; open > level; open-- {
 			path -= keys[open]
 			keys[open] = 0

@@ -57,7 +57,7 @@ func (r *resolver) resolve(node ast.Node) ast.Node {
 			return r.reject(node, `the alias refers to no earlier anchor; quote a string that starts with "*"`)
 		}
 		if !r.charge(target, 0) {
-			return r.reject(node, fmt.Sprintf("aliases expand to more than %d MiB or %d levels", r.limit>>20, maxDepth))
+			return r.reject(node, fmt.Sprintf("aliases expand to more than %d MiB or %d levels", r.limit>>20, MaxDepth))
 		}
 		return target
 	case *ast.TagNode:
@@ -99,7 +99,7 @@ func String(value string, at ast.Node) ast.Node {
 // size and depth are still within their limits.
 func (r *resolver) charge(node ast.Node, depth int) bool {
 	r.expanded += nodeSize + len(node.GetToken().Value)
-	if r.expanded > r.limit || depth > maxDepth {
+	if r.expanded > r.limit || depth > MaxDepth {
 		return false
 	}
 	switch node := node.(type) {

@@ -11,9 +11,9 @@ import (
 const (
 	// MaxKeys is the usual limit of the keys in a document. The parser's time is quadratic in the keys of one mapping.
 	MaxKeys = 20_000
-	// maxDepth limits the nesting of a document, and of what an alias refers to. The parser is recursive, and its time is
+	// MaxDepth limits the nesting of a document, and of what an alias refers to. The parser is recursive, and its time is
 	// quadratic in the depth. In a JSON Schema, an optional list of objects takes five levels.
-	maxDepth = 100
+	MaxDepth = 100
 )
 
 // Violation is the first place at which a document exceeds a limit, or uses an unsupported feature.
@@ -41,7 +41,7 @@ func Check(tokens token.Tokens, maxKeys int) *Violation {
 		case token.AnchorType, token.AliasType, token.TagType:
 			// The parser recurses on each of these too.
 			chained++
-			if chained > maxDepth {
+			if chained > MaxDepth {
 				return reject("a value has too many anchors, aliases or tags")
 			}
 		case token.CollectEntryType, token.SequenceEntryType:
@@ -64,8 +64,8 @@ func Check(tokens token.Tokens, maxKeys int) *Violation {
 			return reject("a second document starts here; a file may contain only one")
 		}
 		started = true
-		if depth.enter(t) > maxDepth {
-			return reject("the document is nested deeper than %d levels", maxDepth)
+		if depth.enter(t) > MaxDepth {
+			return reject("the document is nested deeper than %d levels", MaxDepth)
 		}
 	}
 	return nil

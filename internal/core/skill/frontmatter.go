@@ -134,7 +134,7 @@ var (
 
 // decode returns nil unless text is a valid YAML mapping that is cheap to parse.
 func decode(text string) (fields map[string]any) {
-	if yamlinput.TooCostly(text) {
+	if !yamlinput.IsCheap(text) {
 		return nil
 	}
 	if _, err := document.Decode(Main, []byte(text), &fields); err != nil {

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,8 +12,8 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/mcp/identitytoken"
 	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -122,8 +121,7 @@ func ParseExpiry(in, at string) (time.Time, error) {
 	case in == "" && at == "":
 		return time.Time{}, nil
 	case at == "":
-		var lifetime time.Duration
-		if _, err := document.Decode("", []byte(strconv.Quote(in)), &lifetime); err == nil && lifetime > 0 {
+		if lifetime, ok := units.ParseDuration(in); ok && lifetime > 0 {
 			return time.Now().Add(lifetime), nil
 		}
 		problem = `expires_in must be a positive duration, such as "12h" or "30d"`
