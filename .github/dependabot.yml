@@ -2,7 +2,7 @@ version: 2
 updates:
   # bench follows the root module, so both change in one pull request.
   - package-ecosystem: gomod
-    directories: [/, /bench, /tools/apidiff]
+    directories: [/, /bench]
     schedule: {interval: weekly}
     groups:
       go: {patterns: ["*"], update-types: [minor, patch]}
