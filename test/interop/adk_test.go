@@ -39,7 +39,6 @@ func TestLargePeer_ADKAndStrands(t *testing.T) {
 
 	example := harness.Fenced(harness.ReadSection(t, "docs/guides/remote.md", "A2A"), "python")[0]
 	example = strings.ReplaceAll(example, "http://127.0.0.1:8080", server.URL)
-	example = strings.ReplaceAll(example, ", streaming=False", "")
 	for _, streaming := range []string{"streaming=False", "streaming=True"} {
 		code := strings.ReplaceAll(example, "httpx_client=http", "httpx_client=http, "+streaming)
 		command := env.Command(t, "python", pythonFile("adk_client.py"), code, "ann", "Where is order 7?")
