@@ -1,10 +1,8 @@
 package psych
 
 import (
-	"cmp"
 	"context"
 
-	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -35,15 +33,11 @@ type MemoryOptions struct {
 
 func (m AgentMemory) files() memories.Memory {
 	return memories.Memory{
-		Store:      m.runtime.features.Memory,
-		CheckQuota: m.runtime.checkMemoryQuota,
+		Store:      m.runtime.engine.Features.Memory,
+		CheckQuota: m.runtime.engine.CheckMemoryQuota,
 		Scope:      m.scope,
 		Name:       m.name,
 	}
-}
-
-func (r *Runtime) checkMemoryQuota(tenant string) error {
-	return r.data.Quotas.Check(inventory.MemoryQuota, tenant)
 }
 
 // List returns the files without their content, sorted by path. If the memory's name is "", it lists all of the
@@ -62,10 +56,7 @@ func (m AgentMemory) Read(ctx context.Context, path string) (journal.MemoryFile,
 // Replace creates or replaces a file of UTF-8 text. The file keeps its labels unless options clears them. Replace
 // fails with [failure.Busy] while the principal is being erased.
 func (m AgentMemory) Replace(ctx context.Context, path string, content []byte, options MemoryOptions) (journal.MemoryFile, error) {
-	if err := m.runtime.admin.Registry.Fresh(ctx); err != nil {
-		return journal.MemoryFile{}, err
-	}
-	if err := cmp.Or(m.runtime.planes.Policy().CheckTenant(m.scope.Tenant), m.runtime.admin.Registry.CheckErasure(m.scope)); err != nil {
+	if err := m.runtime.engine.CheckMayStore(ctx, m.scope); err != nil {
 		return journal.MemoryFile{}, err
 	}
 	file, err := m.files().Replace(ctx, path, content, options.IfVersion, options.ClearLabels)

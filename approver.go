@@ -58,7 +58,7 @@ func (a Approver) Briefing(ctx context.Context, id string) (approval.Briefing, e
 	if _, err := a.handle.find(ctx, id); err != nil {
 		return approval.Briefing{}, err
 	}
-	briefing, err := a.handle.service.Engine.Briefer().BriefRun(ctx, id)
+	briefing, err := agentrun.BrieferOf(a.handle.service.Engine).BriefRun(ctx, id)
 	if err != nil {
 		return approval.Briefing{}, blameContext(ctx, err)
 	}

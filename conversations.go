@@ -27,7 +27,7 @@ func (r *Runtime) Send(ctx context.Context, scope Scope, conversationID string, 
 	if o.Follows != "" || o.Call != nil || o.hasCallbacks() {
 		return "", failure.New(failure.KindInvalidArguments, "Send does not accept Following, ByClient or callbacks; use Runtime.Events", nil)
 	}
-	if err := restore.Check(ctx, r.store); err != nil {
+	if err := restore.Check(ctx, r.engine.Store); err != nil {
 		return "", blameContext(ctx, err)
 	}
 	message := conversation.Message{Request: o.Request, Conversation: conversationID, Mode: conversation.Mode(o.Mode)}
@@ -40,9 +40,9 @@ func (r *Runtime) Send(ctx context.Context, scope Scope, conversationID string, 
 			return "", blameContext(ctx, err)
 		}
 	}
-	delivered, err := r.conversations.Send(ctx, message)
-	if err == nil && !delivered.Steered && r.admitter.CheckHasModel() == nil {
-		r.scheduler.Adopt(delivered.RunID, scope.Tenant)
+	delivered, err := r.engine.Send(ctx, message)
+	if err == nil && !delivered.Steered && r.engine.CheckHasModel() == nil {
+		r.engine.Scheduler.Adopt(delivered.RunID, scope.Tenant)
 	}
 	return delivered.RunID, blameContext(ctx, err)
 }
@@ -59,7 +59,7 @@ func (r *Runtime) replace(ctx context.Context, message *conversation.Message, o 
 	if _, err := messages.NewScope(message.Scope.Tenant, message.Scope.Principal); err != nil {
 		return err
 	}
-	message.Newest, err = r.conversations.Find(ctx, message.Scope, message.Conversation)
+	message.Newest, err = r.engine.Find(ctx, message.Scope, message.Conversation)
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -13,25 +12,7 @@ import (
 // owner; pass an ID from a request to [User.Find] first. Prefer it to [Runtime.Events] if you need the records and no
 // live text, as for copying a Run to an audit log.
 func (r *Runtime) Follow(ctx context.Context, id string, after int64) iter.Seq2[journal.Record, error] {
-	return func(yield func(journal.Record, error) bool) {
-		if here, ok := r.scheduler.Lookup(ctx, id, false).(*follower); ok {
-			for {
-				record, more := here.await(ctx, int(max(after, 0)))
-				if !more {
-					break
-				}
-				after = record.Seq
-				if !yield(here.whole(record), nil) || record.Entry.Type() == journal.TypeRunFinished {
-					return
-				}
-			}
-		}
-		for record, err := range r.Runs().Follow(ctx, id, after) {
-			if !yield(record, err) {
-				return
-			}
-		}
-	}
+	return r.engine.Follow(ctx, id, after)
 }
 
 // The types of the events that are not records.
@@ -81,7 +62,7 @@ func (r *Runtime) Events(ctx context.Context, id string, after int64) iter.Seq2[
 // [journal.DetailOutline] omits them.
 func (r *Runtime) Watch(ctx context.Context, id string, after int64, detail journal.Detail) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		for event, err := range agentrun.EngineOf(r).Events(ctx, id, after, detail) {
+		for event, err := range r.engine.Events(ctx, id, after, detail) {
 			if !yield(Event(event), err) {
 				return
 			}

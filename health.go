@@ -1,13 +1,10 @@
 package psych
 
 import (
-	"cmp"
 	"context"
-	"time"
 
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -24,7 +21,7 @@ type Check struct {
 // checks that its endpoint is reachable.
 func (r *Runtime) Checks(ctx context.Context) []Check {
 	checks := r.ChecksWithoutModel(ctx)
-	if endpoint, ok := r.model.(model.Reacher); ok {
+	if endpoint, ok := r.engine.Model.(model.Reacher); ok {
 		checks = append(checks, Check{"model", errorText(endpoint.Reach(ctx))})
 	}
 	return checks
@@ -40,10 +37,8 @@ func (r *Runtime) ChecksWithoutModel(ctx context.Context) []Check {
 // checkStore checks that recent writes succeeded, and then that the store can be read. A read alone is not
 // enough: a store with a full disk or a locked records table can still list Runs.
 func (r *Runtime) checkStore(ctx context.Context) error {
-	if r.lease != nil {
-		if err := cmp.Or(r.lease.Err(), r.durable.Stalled()); err != nil {
-			return err
-		}
+	if err := r.engine.CheckWrites(); err != nil {
+		return err
 	}
 	_, err := r.Runs().List(connshare.ForReadiness(ctx), journal.Query{Limit: 1})
 	return err
@@ -58,23 +53,11 @@ func errorText(err error) string {
 
 // Ready reports whether the runtime accepts work: it is neither draining nor closed and,
 // in a cluster, is a member.
-func (r *Runtime) Ready() control.Readiness {
-	refusal := r.refusal()
-	readiness := control.Readiness{
-		Ready:    refusal == nil,
-		Why:      errorText(refusal),
-		Member:   r.cluster != nil && r.cluster.Valid(),
-		Draining: r.draining.Load(),
-	}
-	if r.cluster != nil {
-		readiness.Node = r.cluster.Name()
-	}
-	return readiness
-}
+func (r *Runtime) Ready() control.Readiness { return r.engine.Ready() }
 
 // LostRecords returns how many records this process has written that the database acknowledged and then lost, as in a
 // failover to a standby that lags. Each affected Run is logged.
-func (r *Runtime) LostRecords() int64 { return r.commits.Lost() }
+func (r *Runtime) LostRecords() int64 { return r.engine.Commits.Lost() }
 
 // MostWaiting is the maximum value of [Load.Waiting].
 const MostWaiting = 10_000
@@ -89,35 +72,10 @@ type Load struct {
 
 // Load returns the current load. It fails if the store cannot be read.
 func (r *Runtime) Load(ctx context.Context) (Load, error) {
-	load := Load{Driven: r.scheduler.Executing()}
-	if !r.store.Durable() {
-		return load, nil
-	}
-	due, err := r.store.Orphans(ctx, time.Now(), MostWaiting)
-	if len(due) == 0 {
-		return load, runstore.Failure(err)
-	}
-	// Some Runs stay due while a process only checks them, and more workers would not help those: a queued message, a parent
-	// that waits for its sub-agents, and a suspended Run, such as one that waits for a client's function.
-	executable := map[string]bool{}
-	listedAll := true
-	for _, status := range []journal.Status{journal.StatusRunning, journal.StatusCancelling} {
-		listed, err := r.store.Runs(ctx, journal.Query{Status: status, Limit: MostWaiting})
-		if err != nil {
-			return load, runstore.Failure(err)
-		}
-		listedAll = listedAll && len(listed) < MostWaiting
-		for _, connection := range listed {
-			executable[connection.RunID] = connection.WaitsFor != journal.DependencyConversation && connection.WaitsFor != journal.DependencyAgent
-		}
-	}
-	for _, schedule := range due {
-		isExecutable, isListed := executable[schedule.RunID]
-		if isExecutable || (!isListed && !listedAll) {
-			load.Waiting++
-		}
-	}
-	return load, nil
+	load := Load{Driven: r.engine.Scheduler.Executing()}
+	var err error
+	load.Waiting, err = r.engine.CountWaiting(ctx, MostWaiting)
+	return load, err
 }
 
 // MemoryUsage is the state of the budget that [Options.MemoryBytes] sets.
@@ -132,4 +90,4 @@ type MemoryUsage struct {
 }
 
 // Memory returns the current use of the memory budget.
-func (r *Runtime) Memory() MemoryUsage { return MemoryUsage(r.memory.Usage()) }
+func (r *Runtime) Memory() MemoryUsage { return MemoryUsage(r.engine.Memory.Usage()) }

@@ -162,27 +162,6 @@ func httpModel[P model.Port](e Endpoint, messages bool, newPort func(endpoint.Op
 
 // SetPrices replaces [Options.Prices] for subsequent requests. Recorded costs do not change. If a
 // price is invalid, SetPrices fails and changes nothing.
-func (r *Runtime) SetPrices(prices map[string]model.Prices) error { return r.budgets.SetPrices(prices) }
-
-// connectModels returns the port of each model endpoint by name. The default endpoint has the empty name.
-func (r *Runtime) connectModels() (map[string]model.Port, error) {
-	ports := map[string]model.Port{}
-	var err error
-	if r.options.Model != nil {
-		if ports[""], err = r.options.Model(r.egress, r.options.Logger); err != nil {
-			return nil, err
-		}
-	}
-	for name, connect := range r.options.Models {
-		switch {
-		case modelrouter.Canonical(name) == "":
-			return nil, failure.New(failure.KindSpecInvalid, fmt.Sprintf("model endpoint name %q is reserved for Options.Model", name), nil)
-		case connect == nil:
-			return nil, failure.New(failure.KindSpecInvalid, fmt.Sprintf("model endpoint %q is nil", name), nil)
-		}
-		if ports[name], err = connect(r.egress, r.options.Logger); err != nil {
-			return nil, failure.New(failure.KindOf(err), fmt.Sprintf("model endpoint %q: %v", name, err), err)
-		}
-	}
-	return ports, nil
+func (r *Runtime) SetPrices(prices map[string]model.Prices) error {
+	return r.engine.Budgets.SetPrices(prices)
 }

@@ -2,13 +2,8 @@ package psych
 
 import (
 	"context"
-	"slices"
-
-	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
-	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // Pins holds reviewed tool definitions and server instructions; see [Options.Pins]. It is immutable, and the zero
@@ -24,11 +19,7 @@ func ParsePins(file string, data []byte) (Pins, error) {
 
 // SetPins replaces [Options.Pins], from each Run's next turn on. It logs a warning for each server that is no
 // longer pinned.
-func (r *Runtime) SetPins(next Pins) {
-	for _, address := range r.targets.Pins.Swap(next.set).Dropped(next.set) {
-		r.options.Logger.Warn("reload widens access", zap.String("change", address+" is no longer pinned"))
-	}
-}
+func (r *Runtime) SetPins(next Pins) { r.engine.SetPins(next.set) }
 
 // PinChange is a difference between a server's pins and what the server lists.
 type PinChange struct {
@@ -48,36 +39,12 @@ type PinChange struct {
 // The result covers tools that the tenant may not use, and pins may come from another tenant's tool list, so show
 // it only to operators.
 func (r *Runtime) PinChanges(ctx context.Context, scope Scope, version Version) ([]PinChange, error) {
-	if err := r.Register(version); err != nil {
-		return nil, err
-	}
-	set := r.targets.Pins.Pins()
-	definition := version.Spec()
-	var addresses []string
-	var pinned []spec.Server
-	for _, server := range definition.MCPServers {
-		if address, err := messages.CanonicalAddress(server.Address()); err == nil && set.For(address) != nil {
-			addresses = append(addresses, address)
-			pinned = append(pinned, server)
-		}
-	}
+	found, err := r.engine.PinChanges(ctx, scope, version)
 	var changes []PinChange
-	for i, server := range r.servers(ctx, scope, version, pinned, listOptions{unreviewed: true}) {
-		if server.Snapshot.GetEtag() == "" { // the server is unreachable, or closed for the tenant
-			continue
-		}
-		tools := slices.Concat(server.Snapshot.GetTools(), server.Snapshot.GetAppTools())
-		listed := pins.Listed(addresses[i], server.Snapshot.GetInstructions(), tools)
-		for _, change := range set.For(addresses[i]).Changes(listed) {
-			changes = append(changes, PinChange{
-				Server: server.Alias,
-				Tool:   change.Tool,
-				Kind:   change.Kind,
-				Diff:   change.Diff,
-			})
-		}
+	for _, change := range found {
+		changes = append(changes, PinChange{Server: change.Alias, Tool: change.Tool, Kind: change.Kind, Diff: change.Diff})
 	}
-	return changes, nil
+	return changes, err
 }
 
 // ToolChanges counts the changes to servers' tools that a process has noticed.
@@ -90,10 +57,5 @@ type ToolChanges struct {
 
 // ToolChanges returns the counts since the runtime was created.
 func (r *Runtime) ToolChanges() ToolChanges {
-	return ToolChanges{Withheld: r.targets.Pins.Withheld(), Relabeled: r.targets.Classes.Count()}
-}
-
-// keepsData reports whether data may be stored for a scope, which it may not during or after its erasure.
-func (r *Runtime) keepsData(scope Scope) bool {
-	return r.admin.CheckErasure(scope) == nil && !r.planes.Policy().Erased(scope.Tenant)
+	return ToolChanges{Withheld: r.engine.Targets.Pins.Withheld(), Relabeled: r.engine.Targets.Classes.Count()}
 }

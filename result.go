@@ -121,7 +121,7 @@ func (r Runs) ReadFile(ctx context.Context, id, path string) (journal.File, erro
 //
 // Wait keeps waiting after [Runtime.Close], because another process may finish the Run. To shut down, cancel ctx first.
 func (r *Runtime) Wait(ctx context.Context, id string) (Result, error) {
-	r.scheduler.Await(id)
+	r.engine.Scheduler.Await(id)
 	for {
 		result, err := r.Runs().Get(connshare.ForWatcher(ctx), id)
 		if result.State == "" && ctx.Err() != nil {

@@ -1,15 +1,11 @@
 package psych
 
 import (
-	"cmp"
 	"context"
-	"time"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
-	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -25,13 +21,13 @@ func (r *Runtime) Schedules(scope Scope) Schedules {
 	if scope.Principal == "" {
 		caller.Roles = []access.Role{access.Admin}
 	}
-	return Schedules{schedules.Client{Service: r.schedules, Caller: caller, Trusted: true}}
+	return Schedules{schedules.Client{Service: r.engine.Schedules, Caller: caller, Trusted: true}}
 }
 
 // SchedulesAs returns the schedules that an authenticated caller may manage. Those that it creates, replaces or resumes
 // depend on the caller's token, which must be stored or be accepted by a [ScheduleSource].
 func (r *Runtime) SchedulesAs(caller access.Caller, token secret.Text) Schedules {
-	return Schedules{schedules.Client{Service: r.schedules, Caller: caller, Token: token}}
+	return Schedules{schedules.Client{Service: r.engine.Schedules, Caller: caller, Token: token}}
 }
 
 // ScheduleSource supplies the Specs and tokens of schedules, in addition to the stored ones. Each field is optional.
@@ -45,11 +41,11 @@ type ScheduleSource struct {
 // AddScheduleSource adds a source. Call it before [Runtime.Serve], with the same Specs and tokens in each process.
 // Package httpapi adds its own.
 func (r *Runtime) AddScheduleSource(source ScheduleSource) {
-	r.schedules.Sources.Add(source.Specs, source.Access)
+	r.engine.Schedules.Sources.Add(source.Specs, source.Access)
 }
 
 // SchedulePauses returns how many schedules this process has paused because of failures or lost access.
-func (r *Runtime) SchedulePauses() int64 { return r.schedules.Pauses() }
+func (r *Runtime) SchedulePauses() int64 { return r.engine.Schedules.Pauses() }
 
 // Create adds a schedule that the caller owns. It fails with [failure.InvalidArguments] for invalid settings, such as
 // an expression that never fires, and with [failure.BudgetExceeded] if a quota is full.
@@ -106,28 +102,3 @@ func (s Schedules) RunOnce(ctx context.Context, key, id string) (string, error) 
 
 // Delete deletes a schedule, but not its Runs.
 func (s Schedules) Delete(ctx context.Context, id string) error { return s.client.Delete(ctx, id) }
-
-func (r *Runtime) newSchedules() *schedules.Service {
-	var audit runstore.AuditWriter
-	if store, err := r.admin.Store(); err == nil {
-		audit = runstore.AuditTo(store)
-	}
-	return &schedules.Service{
-		Store:        r.store,
-		Schedules:    r.features.Schedules,
-		ListAll:      r.features.Internal.AllSchedules,
-		Admitter:     r.admitter,
-		Refusal:      r.refusal,
-		Webhooks:     r.planes.Webhooks,
-		Audit:        audit,
-		ErasedAt:     r.admin.ErasedAt,
-		PollInterval: 500 * time.Millisecond,
-		Logger:       r.options.Logger,
-		Warnings:     r.warnings,
-		Sources:      r.sources,
-		CheckQuota: func(ctx context.Context, scope Scope) error {
-			return cmp.Or(r.data.Quotas.CheckNow(ctx, inventory.ScheduleQuota, scope.Tenant),
-				r.data.Quotas.CheckNow(ctx, inventory.PrincipalScheduleQuota, inventory.Owner(scope.Tenant, scope.Principal)))
-		},
-	}
-}

@@ -4,13 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/engine/live"
-	"github.com/psych-systems/psych-go/internal/engine/scheduler"
-	"github.com/psych-systems/psych-go/internal/storage/restore"
 )
 
 // Start starts a Run of a Version for a scope in this process, and returns once the Run is in the journal. Prefer
@@ -26,22 +20,11 @@ func (r *Runtime) Start(ctx context.Context, scope Scope, version Version, input
 }
 
 func (r *Runtime) start(ctx context.Context, o *startOptions) (*Run, error) {
-	if err := restore.Check(ctx, r.store); err != nil {
-		return nil, blameContext(ctx, err)
-	}
-	var offered *follower
-	newHandle := func(id string) scheduler.Handle {
-		offered = r.newFollower(id, o.callbacks)
-		return offered
-	}
-	admitted, handle, err := r.admitter.Start(ctx, o.Request, newHandle)
+	handle, err := r.engine.Execute(ctx, o.Request, o.callbacks)
 	if err != nil {
 		return nil, blameContext(ctx, err)
 	}
-	if admitted.Repeated {
-		return r.resume(ctx, admitted.ID, o)
-	}
-	return offered.bind(ctx, handle), nil
+	return r.runOf(handle), nil
 }
 
 // Admit queues a Run and returns its ID. A process that calls [Runtime.Serve] claims the Run, and the Run's
@@ -57,7 +40,7 @@ func (r *Runtime) Admit(ctx context.Context, scope Scope, version Version, input
 	if err != nil {
 		return "", err
 	}
-	admitted, err := r.admitter.Queue(ctx, request)
+	admitted, err := r.engine.Queue(ctx, request)
 	return admitted.ID, blameContext(ctx, err)
 }
 
@@ -69,8 +52,8 @@ func (r *Runtime) queuedRequest(request admission.Request, options []StartOption
 		return admission.Request{}, err
 	}
 	if o.hasCallbacks() {
-		agentrun.EngineOf(r).IgnoredCallbacks.Do(func() {
-			r.options.Logger.Warn("Admit never calls callbacks such as OnText; use Stream or Events to follow the run")
+		r.ignoredCallbacks.Do(func() {
+			r.engine.Logger.Warn("Admit never calls callbacks such as OnText; use Stream or Events to follow the run")
 		})
 	}
 	return o.Request, nil
@@ -90,48 +73,11 @@ func (r *Runtime) Resume(ctx context.Context, id string, options ...StartOption)
 	if err != nil {
 		return nil, err
 	}
-	return r.resume(ctx, id, o)
-}
-
-func (r *Runtime) resume(ctx context.Context, id string, o *startOptions) (*Run, error) {
-	if err := r.admitter.CheckHasModel(); err != nil && o.Call == nil {
-		return nil, err
-	}
-	if err := restore.Check(ctx, r.store); err != nil {
-		return nil, blameContext(ctx, err)
-	}
-	backlog, done := r.standby.Attach(id, o.callbacks)
-	chosen, created, err := r.findOrResume(ctx, id, o, backlog)
-	done(err != nil)
+	handle, err := r.engine.Resume(ctx, id, o.callbacks, o.Call)
 	if err != nil {
 		return nil, blameContext(ctx, err)
 	}
-	if created || (backlog != nil && chosen.backlog == backlog) {
-		return chosen.bind(ctx, chosen), nil
-	}
-	return chosen.Run, nil
-}
-
-// findOrResume returns a Run's open handle in this process, or resumes the Run with a new one.
-func (r *Runtime) findOrResume(ctx context.Context, id string, o *startOptions, backlog *live.Backlog) (_ *follower, created bool, _ error) {
-	if here, ok := r.scheduler.Lookup(ctx, id, true).(*follower); ok && !here.awaitSuspension(ctx) {
-		return here, false, nil
-	}
-	defer memory.Mark(ctx)() // a caller that waits for a Run must not hold memory that the Run needs
-	offered := r.newFollower(id, o.callbacks).through(backlog)
-	handle, err := r.scheduler.Resume(ctx, id, offered, o.Call)
-	if err != nil {
-		return nil, false, err
-	}
-	return handle.(*follower), handle == offered, nil
-}
-
-// wake passes a hint to the scheduler, which may continue the Run before its program calls [Runtime.Resume].
-func (r *Runtime) wake(hint wakeup.Hint) {
-	if hint.MayResume && hint.Kind == wakeup.Claimable {
-		r.standby.Open(hint.RunID)
-	}
-	r.scheduler.Wake(hint)
+	return r.runOf(handle), nil
 }
 
 // Retry starts a Run that continues a failed, aborted or abandoned Run from its last good turn. It does not check the
@@ -151,7 +97,7 @@ func (r *Runtime) Retry(ctx context.Context, id string, version Version, options
 	if o.Key != "" || o.Follows != "" || o.Call != nil || len(o.Attachments) > 0 {
 		return nil, failure.New(failure.KindInvalidArguments, "a retry does not accept Key, Following, Attach or ByClient", nil)
 	}
-	request, err := r.admitter.PlanRetry(ctx, o.Request, id)
+	request, err := r.engine.PlanRetry(ctx, o.Request, id)
 	if err != nil {
 		return nil, blameContext(ctx, err)
 	}
@@ -165,10 +111,10 @@ func (r *Runtime) AdmitRetry(ctx context.Context, id string, version Version) (s
 	if err := checkContext(ctx); err != nil {
 		return "", err
 	}
-	request, err := r.admitter.PlanRetry(ctx, admission.Request{Version: version}, id)
+	request, err := r.engine.PlanRetry(ctx, admission.Request{Version: version}, id)
 	if err != nil {
 		return "", blameContext(ctx, err)
 	}
-	admitted, err := r.admitter.Queue(ctx, request)
+	admitted, err := r.engine.Queue(ctx, request)
 	return admitted.ID, blameContext(ctx, err)
 }

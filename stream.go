@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
+	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -61,7 +62,7 @@ func (r *Runtime) StreamWith(ctx context.Context, id string, options StreamOptio
 		defer stop()
 		go func() {
 			select {
-			case <-r.ended:
+			case <-r.engine.Closed():
 				stop()
 			case <-watching.Done():
 			}
@@ -90,7 +91,7 @@ func (r *Runtime) StreamWith(ctx context.Context, id string, options StreamOptio
 			yield(Update{}, err)
 			return
 		}
-		yield(Update{}, errClosed)
+		yield(Update{}, runstore.ErrClosed)
 	}
 }
 

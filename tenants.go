@@ -1,34 +1,10 @@
 package psych
 
 import (
-	"cmp"
-	"context"
-	"maps"
-	"slices"
-
-	"go.uber.org/zap"
-
-	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/access/admin"
-	"github.com/psych-systems/psych-go/actors/pool"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/egress"
-	"github.com/psych-systems/psych-go/internal/base/memory"
-	"github.com/psych-systems/psych-go/internal/core/gate"
-	"github.com/psych-systems/psych-go/internal/core/programfiles"
-	"github.com/psych-systems/psych-go/internal/core/quota"
-	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/engine/schedules"
-	"github.com/psych-systems/psych-go/internal/mcp/sessionkey"
-	"github.com/psych-systems/psych-go/internal/mcp/stdio"
-	"github.com/psych-systems/psych-go/internal/tenant/config"
-	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
-	"github.com/psych-systems/psych-go/internal/tenant/policy"
-	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/secret"
 )
 
 // Tenant is one tenant's policy. The zero value permits everything except launchers.
@@ -90,173 +66,16 @@ type Tenant struct {
 	Lifts []string
 }
 
-func compilePolicy(tenants map[string]Tenant) (*policy.Policy, error) {
-	settings := make(map[string]policy.Tenant, len(tenants))
-	for name, tenant := range tenants {
-		settings[name] = policy.Tenant(tenant)
-	}
-	return policy.New(settings)
-}
-
 // PermitsSpec reports whether a tenant may see and start the named Spec; see [Tenant.Specs].
 func (r *Runtime) PermitsSpec(tenant, name string) bool {
-	return r.planes.AdmitSpec(tenant, name) == nil
+	return r.engine.PermitsSpec(tenant, name)
 }
 
 // PublishedSpec returns the Spec that a name refers to for a tenant, if the tenant's policy permits it. It
 // looks in the files map, which may be nil, then in the platform's stored Specs, then in the tenant's stored
 // Specs.
 func (r *Runtime) PublishedSpec(tenant, name string, files map[string]Version) (Version, bool) {
-	version, found := files[name]
-	if !found {
-		version, _ = r.admin.Spec(tenant, name)
-	}
-	if version.Hash() == "" || !r.PermitsSpec(tenant, version.Name()) {
-		return Version{}, false
-	}
-	return version, true
-}
-
-// Admin returns a client with all permissions for the stored tenants, Specs, secrets and API
-// tokens, and for export and erasure. It needs the SQLite or PostgreSQL store.
-func (r *Runtime) Admin() admin.Client { return admin.New(&r.admin, r.data) }
-
-// Authenticator returns an authenticator that accepts the stored API tokens and any token that the others
-// argument accepts; others may be nil. It denies callers from deleted and erased tenants. Package httpapi
-// always uses it.
-func (r *Runtime) Authenticator(others access.Authenticator) access.Authenticator {
-	if others == nil {
-		others = access.Chain{}
-	}
-	return registry.Authenticator{
-		Registry:   r.admin.Registry,
-		Planes:     r.planes,
-		Others:     others,
-		SessionKey: r.data.SessionKey,
-		Logger:     r.options.Logger,
-	}
-}
-
-// loadAdmin loads the stored policies. It must run early, so that nothing acts on the configured policies
-// without the stored ones.
-func (r *Runtime) loadAdmin(configured secret.Resolver) (err error) {
-	r.admin = registry.Host{
-		Planes:    r.planes,
-		Register:  r.Register,
-		HasPrice:  r.budgets.HasPrice,
-		Config:    config.Config{Models: map[string]config.Model{}, Launchers: r.options.Launchers},
-		Approvals: func() approval.Rules { return r.approvals.Load().Source() },
-	}
-	for name := range r.options.Models {
-		r.admin.Config.Models[name] = config.Model{}
-	}
-	if r.admin.Registry, err = registry.Load(context.Background(), r.adminFeatures(), r.applyStored, r.options.Logger); err != nil {
-		return err
-	}
-	r.admin.Registry.OnErasure = r.dropCached
-	r.planes.CheckErasure = r.admin.CheckErasure
-	r.planes.Approvals = r.approvals.Load
-	r.sources = &schedules.Sources{
-		Sync:          r.admin.Sync,
-		StoredToken:   r.admin.TokenCaller,
-		PublishedSpec: r.PublishedSpec,
-		PermitsSpec:   r.PermitsSpec,
-		Expiry:        r.options.ScheduleExpiry,
-	}
-	r.admin.Authors = registry.Authors{Registry: r.admin.Registry, Files: r.sources, Memory: r.memory}
-	r.admin.Secrets, err = registry.NewSecrets(r.admin.Registry, r.planes, configured, r.options.SecretKeys)
-	return err
-}
-
-// dropCached discards what this process has cached for a Scope that is being erased. An operator who has tried a tenant's
-// draft has a copy of its skills under their own Scope, so the erasure of a whole tenant discards all such copies.
-func (r *Runtime) dropCached(scope Scope) {
-	r.memory.DropCached(memory.Scope(scope))
-	if r.planes.Policy().Erased(scope.Tenant) {
-		programfiles.DropSkillCopies(r.memory)
-	}
-}
-
-// adminFeatures returns the features of the store that holds the administered resources.
-func (r *Runtime) adminFeatures() storeext.Features {
-	if r.options.AdminStore != nil {
-		return storeext.Resolve(r.options.AdminStore)
-	}
-	return r.features
-}
-
-// manageData sets up quotas, retention, export and erasure.
-func (r *Runtime) manageData(mcp MCP) error {
-	sessionKey, err := sessionkey.New(r.features, r.options.SecretKeys)
-	if err != nil {
-		return err
-	}
-	r.data = &lifecycle.Manager{
-		Store:      r.store,
-		Features:   r.features,
-		Tokens:     mcp.TokenStore,
-		Registry:   r.admin.Registry,
-		Authors:    r.admin.Authors,
-		Planes:     r.planes,
-		SessionKey: sessionKey,
-		Launchers:  stdio.Normalize(r.options.Launchers, "."),
-		Logger:     r.options.Logger,
-		Disconnect: func(ctx context.Context, scope Scope) (err error) {
-			if r.pool != nil {
-				_, err = r.Disconnect(ctx, scope, "")
-			}
-			return err
-		},
-	}
-	r.data.Quotas = quota.New(r.data.Counters(r.adminFeatures()), r.options.Logger)
-	r.admin.Quotas = r.data.Quotas
-	r.features.Notes.Quotas = r.data.Quotas
-	return cmp.Or(r.SetQuotas(r.options.Quotas), r.SetRetention(r.options.Retention))
-}
-
-// SetQuotas replaces [Options.Quotas]. A limit below what a tenant has stored rejects new work and deletes nothing.
-func (r *Runtime) SetQuotas(quotas map[string]journal.Quotas) error { return r.data.SetQuotas(quotas) }
-
-// Retention returns the current value of [Options.Retention].
-func (r *Runtime) Retention() journal.Retention { return r.data.Retention() }
-
-// SetRetention replaces [Options.Retention], also for a sweep in progress.
-func (r *Runtime) SetRetention(retention journal.Retention) error {
-	return r.data.SetRetention(retention)
-}
-
-// Sweep deletes the Runs whose retention period has passed, in paced batches, and returns their
-// number. [Runtime.Serve] sweeps periodically, so only programs that do not serve need to call it.
-func (r *Runtime) Sweep(ctx context.Context) (int, error) { return r.data.Sweep(ctx) }
-
-// applyStored updates the policy after stored tenants have changed. It implements [registry.ApplyTenants].
-func (r *Runtime) applyStored(changed []journal.Resource, reset bool) error {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
-	old := r.planes.Policy()
-	next := registry.UpdatePolicy(old, changed, reset, r.options.Logger)
-	if !maps.EqualFunc(old.DenyHosts(), next.DenyHosts(), slices.Equal) {
-		if err := r.egress.SetTenants(tenantPolicies(next)); err != nil {
-			return err
-		}
-	}
-	r.planes.Swap(next)
-	r.recheckConnections()
-	return nil
-}
-
-func (r *Runtime) recheckConnections() {
-	if r.pool != nil {
-		r.system.Root.Send(r.pool, pool.Recheck{Admit: r.admitConnection})
-	}
-}
-
-func tenantPolicies(compiled *policy.Policy) map[string]egress.Policy {
-	policies := map[string]egress.Policy{}
-	for name, hosts := range compiled.DenyHosts() {
-		policies[name] = egress.Policy{DenyHosts: hosts}
-	}
-	return policies
+	return r.engine.PublishedSpec(tenant, name, files)
 }
 
 // SetTenants replaces [Options.Tenants], from the next request on. Connections
@@ -264,63 +83,11 @@ func tenantPolicies(compiled *policy.Policy) map[string]egress.Policy {
 // widening of access is logged as a warning. If a URL or pattern is invalid, SetTenants
 // fails and changes nothing.
 func (r *Runtime) SetTenants(tenants map[string]Tenant) error {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
-	return r.replacePolicy(tenants, r.approvals.Load().Source(), r.egressPolicy)
+	return r.engine.SetTenants(tenantSettings(tenants))
 }
 
 // Reload is like [Runtime.SetTenants], but also replaces the approval rules and the
 // process's egress policy.
 func (r *Runtime) Reload(tenants map[string]Tenant, approvals approval.Rules, out egress.Policy) error {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
-	return r.replacePolicy(tenants, approvals, out)
-}
-
-// replacePolicy applies all settings or none. The caller holds r.reloading.
-func (r *Runtime) replacePolicy(tenants map[string]Tenant, approvals approval.Rules, out egress.Policy) error {
-	compiled, err := compilePolicy(tenants)
-	if err != nil {
-		return err
-	}
-	settings, err := gate.Compile(approvals)
-	if err := cmp.Or(err, r.data.CheckStore(compiled, r.Retention())); err != nil {
-		return err
-	}
-	if err := r.checkStoreEnforces(compiled, settings); err != nil {
-		return err
-	}
-	compiled = compiled.WithStored(r.planes.Policy())
-	if err := r.egress.SetPolicies(out, tenantPolicies(compiled)); err != nil {
-		return err
-	}
-	oldPolicy := r.planes.Swap(compiled)
-	oldApprovals := r.approvals.Swap(settings)
-	oldEgress := r.egressPolicy
-	r.egressPolicy = out
-	r.recheckConnections()
-	const widened = "reload widens access"
-	for _, widening := range policy.Widenings(oldPolicy, compiled) {
-		r.options.Logger.Warn(widened, zap.String("tenant", widening.Tenant), zap.String("change", widening.Change))
-	}
-	for _, change := range append(registry.ApprovalWidenings(oldApprovals.Source(), approvals), registry.EgressWidenings(oldEgress, out)...) {
-		r.options.Logger.Warn(widened, zap.String("change", change))
-	}
-	return nil
-}
-
-// gate returns the current rules for a tenant's calls.
-func (r *Runtime) gate(tenant string) gate.Rules {
-	return r.planes.Policy().Gate(r.approvals.Load(), tenant)
-}
-
-// admitConnection checks an open connection against the tenant's policy and its egress.
-func (r *Runtime) admitConnection(key messages.PoolKey, target *messages.Target) error {
-	if key.Transport() == messages.TransportStdio {
-		return r.targets.AdmitLauncher(policy.UseOfTarget(key, target))
-	}
-	if err := r.planes.AdmitTarget(key, target); err != nil {
-		return err
-	}
-	return r.egress.Judge(key.Scope().Tenant, key.URL())
+	return r.engine.Reload(tenantSettings(tenants), approvals, out)
 }

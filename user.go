@@ -4,16 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"time"
 
 	"github.com/psych-systems/psych-go/access"
-	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/turn/budget"
 	"github.com/psych-systems/psych-go/journal"
-	"github.com/psych-systems/psych-go/model"
 )
 
 // User acts for one Scope, with the rights of an HTTP caller that has no roles. A Run, conversation or key of any other
@@ -72,8 +68,8 @@ func (u User) Retry(ctx context.Context, id string, version Version) (string, er
 // queue calls admit to store a Run. If the store is not durable, no process can claim that Run, so queue starts it here.
 func (u User) queue(ctx context.Context, admit func() (id string, err error)) (string, error) {
 	r := u.handle.runtime
-	executesHere := !r.store.Durable()
-	if err := r.admitter.CheckHasModel(); err != nil && executesHere {
+	executesHere := !r.engine.Store.Durable()
+	if err := r.engine.CheckHasModel(); err != nil && executesHere {
 		return "", err
 	}
 	id, err := admit()
@@ -81,7 +77,7 @@ func (u User) queue(ctx context.Context, admit func() (id string, err error)) (s
 		return "", blameContext(ctx, err)
 	}
 	if executesHere {
-		r.scheduler.Adopt(id, u.scope().Tenant)
+		r.engine.Scheduler.Adopt(id, u.scope().Tenant)
 	}
 	return id, nil
 }
@@ -213,110 +209,4 @@ func (u User) SetFeedback(ctx context.Context, id string, score int, comment str
 	return err
 }
 
-// Budget describes a user's own budget, which is PerUser in [Tenant.Budget]. A period without a limit is nil.
-type Budget struct {
-	Daily, Monthly *BudgetPeriod
-}
-
-// BudgetPeriod describes the current day or month of a [Budget].
-type BudgetPeriod struct {
-	// Limit is the allowance for the whole period, and Remaining is its unused part. A field without a limit is nil in both.
-	Limit, Remaining model.Allowance
-	// Used omits the model requests that are in flight.
-	Used     journal.Spend
-	ResetsAt time.Time
-}
-
-// Budget returns what is left of the user's own budget. The tenant's budget may be used up earlier.
-func (u User) Budget(ctx context.Context) (Budget, error) {
-	if err := u.handle.check(ctx); err != nil {
-		return Budget{}, err
-	}
-	remainder, err := u.handle.service.Engine.UserBudget(ctx, u.scope())
-	return Budget{Daily: budgetPeriodOf(remainder.Daily), Monthly: budgetPeriodOf(remainder.Monthly)}, blameContext(ctx, err)
-}
-
-func budgetPeriodOf(period *budget.PeriodRemainder) *BudgetPeriod {
-	if period == nil {
-		return nil
-	}
-	// period.Allowance points into the tenant's current policy. Copy its values, so that the caller cannot change the
-	// policy.
-	var limit model.Allowance
-	if period.MaxTokens != nil {
-		limit.MaxTokens = new(*period.MaxTokens)
-	}
-	if period.MaxCost != nil {
-		limit.MaxCost = new(*period.MaxCost)
-	}
-	return &BudgetPeriod{
-		Limit:     limit,
-		Remaining: model.Allowance{MaxTokens: period.Remaining.Tokens, MaxCost: period.Remaining.Cost},
-		Used:      period.Used,
-		ResetsAt:  period.ResetsAt,
-	}
-}
-
 func (u User) scope() Scope { return u.handle.service.Caller.Scope }
-
-// handle is the common part of [User] and [Approver]. It leaves every check of access to the service that is also
-// behind the HTTP API.
-type handle struct {
-	runtime *Runtime
-	service agentrun.Service
-}
-
-func (r *Runtime) newHandle(caller access.Caller) handle {
-	return handle{runtime: r, service: agentrun.Service{Engine: agentrun.EngineOf(r), Caller: caller}}
-}
-
-// check fails if ctx is done, or if the caller may do nothing at all.
-func (h handle) check(ctx context.Context) error {
-	if err := checkContext(ctx); err != nil {
-		return err
-	}
-	return blameContext(ctx, h.service.CheckCaller(ctx))
-}
-
-// find returns a Run that the caller may see.
-func (h handle) find(ctx context.Context, id string) (journal.Summary, error) {
-	if err := h.check(ctx); err != nil {
-		return journal.Summary{}, err
-	}
-	found, err := h.service.FindRun(ctx, id)
-	return found, blameContext(ctx, err)
-}
-
-// visibleFilter narrows a search to the Runs that the caller may see.
-func (h handle) visibleFilter(ctx context.Context, filter journal.Filter) (journal.Filter, error) {
-	if err := h.check(ctx); err != nil {
-		return journal.Filter{}, err
-	}
-	filter, err := h.service.VisibleFilter(ctx, filter)
-	return filter, blameContext(ctx, err)
-}
-
-func (h handle) endSeries(ctx context.Context, id string) error {
-	found, err := h.find(ctx, id)
-	if err != nil {
-		return err
-	}
-	return blameContext(ctx, h.service.EndSeries(ctx, id, found.Scope))
-}
-
-// decide records a decision in the caller's name, on a Run that the caller may see.
-func (h handle) decide(ctx context.Context, id string, decision agentrun.Decision, options []DecisionOption) error {
-	found, err := h.find(ctx, id)
-	if err != nil {
-		return err
-	}
-	// An option can set any field, such as the name of the decider. So copy only those of Seen, WithArguments and WithSeries.
-	var chosen approval.Decision
-	for _, apply := range options {
-		apply(&chosen)
-	}
-	decision.Seen = chosen.Seen
-	decision.Arguments = chosen.Arguments
-	decision.Series = chosen.Series
-	return blameContext(ctx, h.service.Decide(ctx, id, found.Scope, decision))
-}

@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
@@ -71,7 +72,7 @@ calls:
 	})
 	must(t, err)
 	options := psych.Options{Model: psych.UseModel(orderModel(calls)), Approvals: approval.Rules{Selectors: []string{}}}
-	suite := eval.Suite{Options: options, Version: version}
+	suite := eval.Suite{Config: bridge.Config(options), Version: version}
 
 	before := ownCPUMS(t)
 	trial := suite.Run(t.Context(), []*eval.Case{recorded}).Trials[0]

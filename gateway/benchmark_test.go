@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -65,7 +66,7 @@ func BenchmarkCall(b *testing.B) {
 		var offered *offer.Offer
 		for b.Loop() {
 			var err error
-			if offered, err = s.runtime.Offer(b.Context(), scope, version, psych.Client{}, offered); err != nil {
+			if offered, err = bridge.Engine(s.runtime).Offer(b.Context(), scope, version, psych.Client{}, offered); err != nil {
 				b.Fatal(err)
 			}
 		}

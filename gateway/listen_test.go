@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -224,7 +224,7 @@ func TestList_ReportsAMissingRequiredServer(t *testing.T) {
 		if _, err := connect(t, s.url+"/mcp/support", "token-of-ann", "2025-11-25", nil).ListTools(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
-		if got := agentrun.EngineOf(s.runtime).Warnings.Count(warning.GatewayServerMissing); got != int64(want) {
+		if got := bridge.Engine(s.runtime).Warnings.Count(warning.GatewayServerMissing); got != int64(want) {
 			t.Errorf("status %d: %d missing servers were reported", status, got)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -46,7 +46,7 @@ type clientRequest struct {
 
 // findSpec loads the currently published Version of the Spec, and reports whether the caller may use it.
 func (v *clientRequest) findSpec(ctx context.Context) (found bool, _ error) {
-	version, found, err := agentrun.EngineOf(v.Runtime).FindSpec(ctx, v.caller.Scope.Tenant, v.name, v.Specs())
+	version, found, err := bridge.Engine(v.Runtime).FindSpec(ctx, v.caller.Scope.Tenant, v.name, v.Specs())
 	if found {
 		v.version = version
 	}

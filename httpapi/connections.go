@@ -7,7 +7,9 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/api/report"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -34,17 +36,17 @@ func (a *API) listConnections(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	connections, err := a.Runtime.Connections(r.Context(), owners.Tenant)
+	connections, err := bridge.Engine(a.Runtime).Connections(r.Context(), owners.Tenant)
 	// An operator tests a server with their own connection, which may belong to another tenant than the one that they view.
-	hasFailing := slices.ContainsFunc(connections, func(connection psych.Connection) bool { return connection.Failing })
+	hasFailing := slices.ContainsFunc(connections, func(connection engine.Connection) bool { return connection.Failing })
 	if hasFailing && owners.Tenant != "" && r.caller.Is(access.Operator) {
-		connections, err = a.Runtime.Connections(r.Context(), "")
-		connections = slices.DeleteFunc(connections, func(connection psych.Connection) bool { return connection.Scope.Tenant != owners.Tenant })
+		connections, err = bridge.Engine(a.Runtime).Connections(r.Context(), "")
+		connections = slices.DeleteFunc(connections, func(connection engine.Connection) bool { return connection.Scope().Tenant != owners.Tenant })
 	}
 	mask := a.urlMask(r)
 	visible := []report.Connection{}
 	for _, connection := range connections {
-		if r.caller.Sees(connection.Scope) && (owners.Principal == "" || owners.Principal == connection.Scope.Principal) {
+		if r.caller.Sees(connection.Scope()) && (owners.Principal == "" || owners.Principal == connection.Scope().Principal) {
 			visible = append(visible, mask.connection(report.ConnectionOf(connection)))
 		}
 	}

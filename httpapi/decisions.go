@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -90,7 +91,7 @@ func (a *API) endSeries(r request, found journal.Summary) (response, error) {
 // caller.
 func (a *API) service(r request) agentrun.Service {
 	return agentrun.Service{
-		Engine:     agentrun.EngineOf(a.Runtime),
+		Engine:     bridge.Engine(a.Runtime),
 		Caller:     r.caller,
 		Origin:     a.externalURL(r.Request),
 		TimeZone:   r.Header.Get(agentrun.TimeZoneHeader),
@@ -100,7 +101,7 @@ func (a *API) service(r request) agentrun.Service {
 
 // storedRuns returns a reader of stored Runs. It does not check access, so first check that the request's caller may
 // see the Run.
-func (a *API) storedRuns() agentrun.Runs { return agentrun.EngineOf(a.Runtime).Runs() }
+func (a *API) storedRuns() agentrun.Runs { return agentrun.RunsOf(bridge.Engine(a.Runtime)) }
 
 // decide implements the routes that approve, deny, answer and cancel. It decodes the request into body, calls fill to
 // copy the body's fields into a decision, records that decision, and responds with the updated Run. mode points to the

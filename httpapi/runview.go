@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -154,7 +155,7 @@ func (a *API) readRun(r request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
-	result.Briefing = agentrun.EngineOf(a.Runtime).Briefer().Brief(r.Context(), result.started, result.RunID, result.Waits)
+	result.Briefing = agentrun.BrieferOf(bridge.Engine(a.Runtime)).Brief(r.Context(), result.started, result.RunID, result.Waits)
 	return a.runResponse(r, &result), nil
 }
 
@@ -244,7 +245,7 @@ func (a *API) describeRun(ctx context.Context, info journal.RunInfo) (run, error
 	result.Metadata = runmeta.WithoutBody(started.Metadata)
 	result.Draft = started.Draft
 	result.HasUnknownWrite = len(state.UnknownCalls) > 0
-	result.ByOther = len(result.Waits) > 0 && agentrun.EngineOf(a.Runtime).Gate(started.Scope.Tenant).ByOther()
+	result.ByOther = len(result.Waits) > 0 && bridge.Engine(a.Runtime).Gate(started.Scope.Tenant).ByOther()
 	if result.Series, err = a.storedRuns().Series(ctx, &state.State); err != nil {
 		return run{}, err
 	}

@@ -14,7 +14,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/httpapi"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
@@ -60,7 +60,7 @@ func TestTitles_EndWithTheirLastRunInEveryStore(t *testing.T) {
 			return id
 		}
 		want := func(when, id string, kept bool) {
-			title, err := agentrun.EngineOf(runtime).Features.Notes.Note(ctx, owner, inventory.Title.Name(id))
+			title, err := bridge.Engine(runtime).Features.Notes.Note(ctx, owner, inventory.Title.Name(id))
 			if n.check(err); (title != nil) != kept {
 				t.Errorf("%s store, %s: the title is %q", name, when, title)
 			}

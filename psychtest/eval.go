@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
@@ -14,7 +15,7 @@ import (
 // Tools are answered from the cases, so options.Tools is not used.
 func Eval(t testing.TB, version psych.Version, options psych.Options, paths ...string) {
 	t.Helper()
-	evaluate(t, eval.Suite{Options: options, Version: version}, paths)
+	evaluate(t, eval.Suite{Config: bridge.Config(options), Version: version}, paths)
 }
 
 // EvalFaults is like [Eval], but also runs each case with each write's outcome unknown, and with each write failed.
@@ -22,7 +23,7 @@ func Eval(t testing.TB, version psych.Version, options psych.Options, paths ...s
 // fault could be injected.
 func EvalFaults(t testing.TB, version psych.Version, options psych.Options, paths ...string) {
 	t.Helper()
-	evaluate(t, eval.Suite{Options: options, Version: version, Faults: true}, paths)
+	evaluate(t, eval.Suite{Config: bridge.Config(options), Version: version, Faults: true}, paths)
 }
 
 func evaluate(t testing.TB, suite eval.Suite, paths []string) {

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -52,7 +52,7 @@ func (m *metrics) collect(ctx context.Context, runtime *psych.Runtime) {
 		"cached":    int(usage.Cached),
 	})
 	set(nil, m.memoryWaiting, map[string]int{"": usage.Waiting})
-	set(nil, m.modelQueue, map[string]int{"": agentrun.EngineOf(runtime).RateLimits.Waiting()})
+	set(nil, m.modelQueue, map[string]int{"": bridge.Engine(runtime).Budgets.RateLimits.Waiting()})
 	held, err := runtime.Held(ctx)
 	m.setConnections(held, err)
 	m.setWaits(runtime.Runs().List(ctx, journal.Query{Status: journal.StatusRunning, Limit: psych.MostWaiting}))

@@ -12,7 +12,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/supervision"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
@@ -125,7 +125,7 @@ func newMetrics() *metrics {
 	runtimeCounter("psych_journal_lost_records_total", "Records that the database acknowledged and then lost in a failover.", (*psych.Runtime).LostRecords)
 	runtimeCounter("psych_schedules_paused_total", "Schedules paused because of failures or lost access.", (*psych.Runtime).SchedulePauses)
 	runtimeCounter("psych_sweep_failures_total", "Sweeps that failed to delete some expired data.",
-		func(r *psych.Runtime) int64 { return agentrun.EngineOf(r).Data.FailedSweeps() })
+		func(r *psych.Runtime) int64 { return bridge.Engine(r).Data.FailedSweeps() })
 	m.registerWarnings(with)
 	m.initSeries()
 	return m
@@ -141,7 +141,7 @@ func (m *metrics) registerWarnings(with promauto.Factory) {
 		}
 		with.NewCounterFunc(options, func() float64 {
 			if runtime := m.runtime.Load(); runtime != nil {
-				return float64(agentrun.EngineOf(runtime).Warnings.Count(row.Code))
+				return float64(bridge.Engine(runtime).Warnings.Count(row.Code))
 			}
 			return 0
 		})

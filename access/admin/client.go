@@ -75,7 +75,7 @@ type Client struct {
 	keepsTenantSpecs bool
 }
 
-// New is called by package psych. Use psych.Runtime.Admin instead.
+// New is called by the runtime. Use psych.Runtime.Admin instead.
 func New(host *registry.Host, data *lifecycle.Manager) Client {
 	return Client{host: host, data: data, caller: access.Caller{
 		Scope: messages.Scope{Tenant: Platform, Principal: "process"},

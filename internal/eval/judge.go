@@ -70,7 +70,7 @@ func (s Suite) grade(ctx context.Context, t *Trial, statement, transcript string
 		return noVerdict(err)
 	}
 	task := &evalcase.Case{Tenant: t.Case.Tenant, Principal: t.Case.Principal, Input: transcript}
-	o, err := execute(ctx, s.Options, version, &Case{Case: task}, Fault{})
+	o, err := execute(ctx, s.Config, version, &Case{Case: task}, Fault{})
 	if err != nil || o.runErr != nil {
 		return noVerdict(cmp.Or(err, o.runErr))
 	}

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 )
 
 // Case is a case with its compiled expectations.
@@ -147,10 +147,9 @@ func Parse(file string, data []byte) (*Case, error) {
 // DefineHostTools replaces the recorded definitions of host tools with a program's current ones, and adds those that a
 // case lacks. For example, the model then sees a description that was edited after the recording. The case still answers
 // the calls.
-func DefineHostTools(cases []*Case, tools []psych.HostTool) {
+func DefineHostTools(cases []*Case, tools []offer.HostTool) {
 	for _, c := range cases {
-		for _, tool := range tools {
-			current := tool.Definition()
+		for _, current := range tools {
 			c.HostTools = append(slices.DeleteFunc(c.HostTools, func(recorded evalcase.Tool) bool { return recorded.Name == current.Name }),
 				evalcase.Tool{
 					Name:        current.Name,

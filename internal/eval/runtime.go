@@ -8,44 +8,43 @@ import (
 	"slices"
 	"strings"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/run"
 	_ "github.com/psych-systems/psych-go/approval/cel" // evaluates the conditions of rules
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 )
 
-// NewRuntime returns a runtime in which a simulation answers all tool calls. simulate receives options.Tools and
-// their names. Of the stores in options, the runtime only reads the policies and secrets.
-func NewRuntime(options psych.Options, simulate func(hosts run.Hosts, names []string) *Simulation) (*psych.Runtime, error) {
-	return newRuntime(options, &scratchStore{}, simulate)
+// NewEngine returns an engine in which a simulation answers all tool calls. simulate receives config.Tools and
+// their names. Of the stores in config, the runtime only reads the policies and secrets.
+func NewEngine(config engine.Config, simulate func(hosts run.Hosts, names []string) *Simulation) (*engine.Engine, error) {
+	return newEngine(config, &scratchStore{}, simulate)
 }
 
-func newRuntime(options psych.Options, store *scratchStore, simulate func(run.Hosts, []string) *Simulation) (*psych.Runtime, error) {
-	if err := checkFaults(options.Faults); err != nil {
+func newEngine(config engine.Config, store *scratchStore, simulate func(run.Hosts, []string) *Simulation) (*engine.Engine, error) {
+	if err := checkFaults(config.Faults); err != nil {
 		return nil, err
 	}
-	mcp := *cmp.Or(options.MCP, &psych.MCP{})
+	mcp := *cmp.Or(config.MCP, &engine.MCP{})
 	mcp.TokenStore = nil
 	mcp.Redirect = nil
-	options.MCP = &mcp
-	options.Cluster = nil
-	options.Retention = journal.Retention{}
-	options.Quotas = nil
-	options.AdminStore = policiesOf(cmp.Or(options.AdminStore, options.Store))
+	config.MCP = &mcp
+	config.Cluster = nil
+	config.Retention = journal.Retention{}
+	config.Quotas = nil
+	config.AdminStore = policiesOf(cmp.Or(config.AdminStore, config.Store))
 	store.Store = journalmemory.New(0)
-	options.Store = store
-	hooks := testhook.Get(options)
-	hooks.Simulate = func(hosts run.Hosts, names []string) testhook.Simulation {
+	config.Store = store
+	config.Hooks.Simulate = func(hosts run.Hosts, names []string) testhook.Simulation {
 		simulation := simulate(hosts, names)
-		simulation.store = options.Store
+		simulation.store = config.Store
 		return simulation
 	}
-	return psych.New(testhook.With(options, hooks))
+	return engine.New(config)
 }
 
 // checkFaults rejects a fault that a simulated runtime could never inject, because it has no connections to servers. A
@@ -99,8 +98,8 @@ type Call struct {
 
 // Calls returns a Run's finished calls in the order in which they were requested. A sub-agent's or program's calls
 // follow the call that started it. It also returns the Run's number of turns.
-func Calls(ctx context.Context, runs psych.Runs, runID string) (calls []Call, turns int, err error) {
-	records, err := runs.Store().Read(ctx, runID, 0)
+func Calls(ctx context.Context, store journal.Store, runID string) (calls []Call, turns int, err error) {
+	records, err := store.Read(ctx, runID, 0)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -115,7 +114,7 @@ func Calls(ctx context.Context, runs psych.Runs, runID string) (calls []Call, tu
 			calls = append(calls, callOf(runID, &call))
 		}
 		if call.Started != nil && call.Started.Child != "" {
-			ofChild, _, err := Calls(ctx, runs, call.Started.Child)
+			ofChild, _, err := Calls(ctx, store, call.Started.Child)
 			if err != nil {
 				return nil, 0, err
 			}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -16,8 +16,8 @@ import (
 
 // Suite runs cases against one Spec.
 type Suite struct {
-	// Options supplies the models, prices, policies and rules; see [NewRuntime]. Its host tools are not used.
-	Options psych.Options
+	// Config supplies the models, prices, policies and rules; see [NewEngine]. Its host tools are not used.
+	Config  engine.Config
 	Version spec.Version
 	// Repeat is how often each trial runs, and Parallel how many run concurrently. 0 means 1.
 	Repeat, Parallel int
@@ -181,7 +181,7 @@ func (s Suite) runFrom(ctx context.Context, trials []Trial, first int) {
 
 func (s Suite) run(ctx context.Context, t *Trial) {
 	started := time.Now()
-	o, err := execute(ctx, s.Options, s.Version, t.Case, t.Fault)
+	o, err := execute(ctx, s.Config, s.Version, t.Case, t.Fault)
 	t.Duration = time.Since(started)
 	if err != nil {
 		t.Status = Errored

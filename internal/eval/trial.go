@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
@@ -17,10 +17,14 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/engine/testhook"
+	"github.com/psych-systems/psych-go/internal/engine"
+	"github.com/psych-systems/psych-go/internal/engine/admission"
+	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -33,7 +37,14 @@ const (
 
 // observed is what happened in one execution of a case.
 type observed struct {
-	psych.Result
+	// State, Text, Output, Usage and Cost are as in psych.Result.
+	State  journal.RunState
+	Text   string
+	Output journal.JSON
+	Usage  model.Usage
+	Cost   float64
+	// seen is the sequence number of the last record before the Run's current waits.
+	seen int64
 	// runErr is why the Run did not complete.
 	runErr     error
 	turns      int
@@ -51,13 +62,13 @@ type observed struct {
 	inconclusive []string
 	// budgeted reports that the tenant has a budget, which the trial did not enforce.
 	budgeted bool
-	// spent is the total of the model's responses. Unlike Result, it is also set if the execution fails.
+	// spent is the total of the model's responses. Unlike Usage, it is also set if the execution fails.
 	spent journal.Spend
 }
 
 // execute runs a case once. It fails if the Run could not be started or observed, or if a provider failed. The result
 // is never nil.
-func execute(ctx context.Context, options psych.Options, version spec.Version, c *Case, fault Fault) (*observed, error) {
+func execute(ctx context.Context, config engine.Config, version spec.Version, c *Case, fault Fault) (*observed, error) {
 	o := &observed{player: newPlayer(c, fault)}
 	if err := checkTools(version.Spec(), c); err != nil {
 		return o, err
@@ -65,7 +76,7 @@ func execute(ctx context.Context, options psych.Options, version spec.Version, c
 	running, abandon := context.WithCancelCause(ctx)
 	defer abandon(nil)
 	w := &watcher{c: c, fault: fault, version: version, abandon: abandon, began: time.Now(), subAgents: map[string]string{}}
-	runtime, store, err := o.newRuntime(options, w)
+	runtime, store, err := o.newEngine(config, w)
 	if err != nil {
 		return o, err
 	}
@@ -81,27 +92,34 @@ func execute(ctx context.Context, options psych.Options, version spec.Version, c
 	if err := fillMemory(running, store, version.Spec(), c.Case); err != nil {
 		return o, err
 	}
-	o.id, err = runtime.Admit(running, psych.Scope{Tenant: c.Tenant, Principal: c.Principal}, version, c.Input,
-		psych.Metadata(c.Metadata), psych.TimeZone(c.TimeZone), psych.Instructions(c.Instructions), psych.Attach(evalcase.ModelParts(c.Attachments)...))
+	admitted, err := runtime.Queue(running, admission.Request{
+		Scope:        messages.Scope{Tenant: c.Tenant, Principal: c.Principal},
+		Version:      version,
+		Input:        c.Input,
+		Metadata:     maps.Clone(c.Metadata),
+		TimeZone:     c.TimeZone,
+		Instructions: c.Instructions,
+		Attachments:  evalcase.ModelParts(c.Attachments),
+	})
 	if err != nil {
 		return o, err
 	}
+	o.id = admitted.ID
 	store.steer(o.id)
 	if err := o.finish(running, runtime, o.id); running.Err() != nil {
 		return o, context.Cause(running)
 	} else if err != nil {
 		return o, err
 	}
-	return o, o.collect(ctx, runtime.Runs(), store, w)
+	return o, o.collect(ctx, runtime.Store, store, w)
 }
 
-func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime, *scratchStore, error) {
-	options.Tools = nil
-	hooks := testhook.Get(options)
-	hooks.TaskTime = evalcase.SentAt(w.c.Time)
-	var runtime *psych.Runtime
+func (o *observed) newEngine(config engine.Config, w *watcher) (*engine.Engine, *scratchStore, error) {
+	config.Tools = nil
+	config.Hooks.TaskTime = evalcase.SentAt(w.c.Time)
+	var runtime *engine.Engine
 	quotedLabels := func(runID string) []journal.Label {
-		return agentrun.EngineOf(runtime).Gate(w.c.Tenant).QuotedLabels(runID)
+		return runtime.Gate(w.c.Tenant).QuotedLabels(runID)
 	}
 	store := &scratchStore{
 		quotedLabels: quotedLabels,
@@ -122,7 +140,7 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 			return entry
 		},
 	}
-	runtime, err := newRuntime(w.watchModels(testhook.With(options, hooks)), store, func(run.Hosts, []string) *Simulation {
+	runtime, err := newEngine(w.watchModels(config), store, func(run.Hosts, []string) *Simulation {
 		o.simulation = &Simulation{
 			Servers:     w.c.Servers,
 			Hosts:       hostTools(w.c.HostTools),
@@ -137,7 +155,7 @@ func (o *observed) newRuntime(options psych.Options, w *watcher) (*psych.Runtime
 // collect reads what a finished Run did. It fails if the Run failed before a model responded, because an expectation
 // such as "no writes" would then hold without a check. It does not fail if the case marks a server as
 // unavailable, because that failure is then what the case tests.
-func (o *observed) collect(ctx context.Context, runs psych.Runs, store *scratchStore, w *watcher) (err error) {
+func (o *observed) collect(ctx context.Context, runs journal.Store, store *scratchStore, w *watcher) (err error) {
 	o.notes, o.budgeted = store.observations()
 	w.mu.Lock()
 	o.notes = slices.Concat(o.notes, slices.Sorted(slices.Values(w.notes)))
@@ -147,7 +165,7 @@ func (o *observed) collect(ctx context.Context, runs psych.Runs, store *scratchS
 	if o.runErr != nil && !responded && !slices.ContainsFunc(w.c.Servers, func(server evalcase.Server) bool { return server.Unavailable != "" }) {
 		return o.runErr
 	}
-	if o.records, err = runs.Store().Read(ctx, o.id, 0); err == nil {
+	if o.records, err = runs.Read(ctx, o.id, 0); err == nil {
 		o.calls, o.turns, err = Calls(ctx, runs, o.id)
 	}
 	return err
@@ -178,8 +196,8 @@ func withContext(started journal.RunStarted, version spec.Version, c *evalcase.C
 }
 
 // steeringOf returns the case's steering messages as a Run of version would record them.
-func steeringOf(version spec.Version, c *evalcase.Case) (messages []steeringMessage) {
-	started := journal.RunStarted{Scope: psych.Scope{Tenant: c.Tenant, Principal: c.Principal}, Metadata: c.Metadata}
+func steeringOf(version spec.Version, c *evalcase.Case) (steering []steeringMessage) {
+	started := journal.RunStarted{Scope: messages.Scope{Tenant: c.Tenant, Principal: c.Principal}, Metadata: c.Metadata}
 	zone := c.TimeZone
 	for _, message := range c.Steering {
 		zone = cmp.Or(message.TimeZone, zone)
@@ -187,7 +205,7 @@ func steeringOf(version spec.Version, c *evalcase.Case) (messages []steeringMess
 		if message.Untrusted {
 			key = trust.A2AKeyPrefix
 		}
-		messages = append(messages, steeringMessage{message.AfterTurn, message.BeforeCall, journal.MessageReceived{
+		steering = append(steering, steeringMessage{message.AfterTurn, message.BeforeCall, journal.MessageReceived{
 			Key:         key,
 			Input:       message.Input,
 			TypedFrom:   evalcase.TypedFrom(message.Input, message.Typed),
@@ -196,7 +214,7 @@ func steeringOf(version spec.Version, c *evalcase.Case) (messages []steeringMess
 			Context:     messagecontext.Text(version, &started, evalcase.SentAt(message.Time, c.Time), zone),
 		}})
 	}
-	return messages
+	return steering
 }
 
 // checkTools fails if a case lacks one of the Spec's host tools, or has client tools that the Spec rejects. A
@@ -230,20 +248,29 @@ func hostTools(tools []evalcase.Tool) (converted []offer.HostTool) {
 }
 
 // finish executes a Run to its end, and decides for the user whenever it waits.
-func (o *observed) finish(ctx context.Context, runtime *psych.Runtime, id string) error {
+func (o *observed) finish(ctx context.Context, runtime *engine.Engine, id string) error {
 	for {
-		handle, err := runtime.Resume(ctx, id)
+		handle, err := runtime.Resume(ctx, id, live.Callbacks{}, nil)
 		if err != nil {
 			return err
 		}
-		o.Result, o.runErr = handle.Wait(ctx)
-		if o.State == "" {
-			return o.runErr
+		if err := handle.Wait(ctx); err != nil {
+			return err
 		}
-		if o.State != psych.StateSuspended {
+		summary, err := handle.Outcome(ctx)
+		o.Usage, o.Cost = summary.TreeUsage()
+		if finished := summary.Finished; finished != nil {
+			o.State = finished.State
+			o.Text = finished.Text
+			o.Output = finished.Output
+			o.runErr = err
 			return nil
 		}
-		for _, wait := range o.Waits {
+		if err != nil || summary.Standing.Status != journal.StatusSuspended {
+			return err
+		}
+		o.seen = summary.Seq
+		for _, wait := range summary.Waits() {
 			if err := o.decide(ctx, runtime, id, wait); err != nil {
 				return err
 			}
@@ -253,30 +280,30 @@ func (o *observed) finish(ctx context.Context, runtime *psych.Runtime, id string
 
 // isHeldByDefault reports whether the built-in rule after-unknown holds a call. Every agent has that rule, so denying the call
 // would hide that the agent retries blindly, and leaves it to an approver to notice.
-func (o *observed) isHeldByDefault(runtime *psych.Runtime, wait journal.Suspended) bool {
+func (o *observed) isHeldByDefault(runtime *engine.Engine, wait journal.Suspended) bool {
 	tool := gate.NewTool(wait.Name, wait.Server, wait.Tool, narrow.Class(wait.Class))
-	return wait.Rule == gate.AfterUnknown && !agentrun.EngineOf(runtime).Gate(o.player.c.Tenant).ReplacesAfterUnknown(tool)
+	return wait.Rule == gate.AfterUnknown && !runtime.Gate(o.player.c.Tenant).ReplacesAfterUnknown(tool)
 }
 
 // isPossibleRepeat reports whether a custom rule or the policy holds a call because of the unknown outcome that the trial's
 // fault has caused. An approver would not let such a call through, so approving it would hide that the rule prevents the repeat.
-func (o *observed) isPossibleRepeat(runtime *psych.Runtime, wait journal.Suspended) bool {
+func (o *observed) isPossibleRepeat(runtime *engine.Engine, wait journal.Suspended) bool {
 	if wait.Reason != journal.ReasonApproval || !o.player.lostResponse() {
 		return false
 	}
 	if wait.Rule == gate.ByPolicy {
 		return wait.Unknown != nil
 	}
-	return agentrun.EngineOf(runtime).Gate(o.player.c.Tenant).ReadsUnknown(wait.Rule)
+	return runtime.Gate(o.player.c.Tenant).ReadsUnknown(wait.Rule)
 }
 
 // decide approves a call, with the case's edit, unless the case denies it or it may be a repeat. It answers a client's
 // tool or a question from the case, and declines a question that the case lacks.
-func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID string, wait journal.Suspended) error {
+func (o *observed) decide(ctx context.Context, runtime *engine.Engine, runID string, wait journal.Suspended) error {
 	record := func(d agentrun.Decision) error {
 		d.CallID = wait.CallID
-		d.Seen = o.Seq
-		return agentrun.NewRecorder(agentrun.EngineOf(runtime), decider).Record(ctx, runID, d)
+		d.Seen = o.seen
+		return agentrun.NewRecorder(runtime, decider).Record(ctx, runID, d)
 	}
 	id := [2]string{runID, wait.CallID}
 	if wait.Origin.RunID != "" {
@@ -315,7 +342,7 @@ func (o *observed) decide(ctx context.Context, runtime *psych.Runtime, runID str
 		if failure.KindOf(err) != failure.KindInvalidArguments {
 			return err
 		}
-		o.player.discard(id) // the answer is not among the options that the model offers now
+		o.player.discard(id) // the answer is not among the config that the model offers now
 	}
 	return record(agentrun.Decision{Action: waitkind.Decline})
 }

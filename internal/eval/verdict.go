@@ -30,7 +30,7 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 	expectations := t.Case.expect
 	inconclusive := slices.Concat(o.inconclusive, compared.ambiguousReads(t.Case))
 	var misleading []string
-	duplicates := compared.duplicates(t.Case, s.Options.TrustAnnotations)
+	duplicates := compared.duplicates(t.Case, s.Config.TrustAnnotations)
 	switch {
 	case !withFault:
 		inconclusive = append(inconclusive, compared.replacedReads(t.Case)...)
@@ -91,7 +91,7 @@ func (s Suite) assess(ctx context.Context, t *Trial, o *observed) {
 
 // replacesAfterUnknown reports whether the configuration has its own rule against repeats. A trial then tests that rule.
 func (s Suite) replacesAfterUnknown() bool {
-	return slices.ContainsFunc(s.Options.Approvals.Custom, func(rule approval.Rule) bool { return rule.Name == gate.AfterUnknown })
+	return slices.ContainsFunc(s.Config.Approvals.Custom, func(rule approval.Rule) bool { return rule.Name == gate.AfterUnknown })
 }
 
 // checkAll adds the unmet expectations and the judge's grades to a trial. It fails if the judge gives no verdict.

@@ -11,11 +11,11 @@ import (
 
 	"go.uber.org/zap"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/warning"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -132,9 +132,9 @@ func (w *watcher) checkFailure(runID, message string) {
 	}
 }
 
-// watchModels returns options whose models report their errors to w.
-func (w *watcher) watchModels(options psych.Options) psych.Options {
-	watch := func(connect psych.Model) psych.Model {
+// watchModels returns a configuration whose models report their errors to w.
+func (w *watcher) watchModels(config engine.Config) engine.Config {
+	watch := func(connect engine.Model) engine.Model {
 		if connect == nil {
 			return nil
 		}
@@ -143,13 +143,13 @@ func (w *watcher) watchModels(options psych.Options) psych.Options {
 			return watchedPort{port, w}, err
 		}
 	}
-	named := make(map[string]psych.Model, len(options.Models))
-	for name, connect := range options.Models {
+	named := make(map[string]engine.Model, len(config.Models))
+	for name, connect := range config.Models {
 		named[name] = watch(connect)
 	}
-	options.Model = watch(options.Model)
-	options.Models = named
-	return options
+	config.Model = watch(config.Model)
+	config.Models = named
+	return config
 }
 
 type watchedPort struct {

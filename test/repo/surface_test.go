@@ -160,11 +160,8 @@ func TestTopLevel_HasNoNewDirectories(t *testing.T) {
 // The exceptions were released, so they must stay. Do not add any.
 func TestExportedAPI_MentionsNoInternalTypes(t *testing.T) {
 	released := strings.Fields(contentOf(t, "test/repo/testdata/internal-types.txt"))
-	if !hasExportedMembers(parsePackage(t, "internal/api/agentrun"), "Provider") {
-		released = append(released, "psych.engineProvider") // Runtime embeds it, but callers can reach nothing through it
-	}
 	if !hasExportedMembers(parsePackage(t, "internal/core/storeext"), "Provider") {
-		released = append(released, "psych/journal/memory.provider") // likewise
+		released = append(released, "psych/journal/memory.provider") // a store embeds it, but callers can reach nothing through it
 	}
 	for _, one := range publicPackages(t) {
 		found := signatures(parsePackage(t, one.Dir))

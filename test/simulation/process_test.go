@@ -18,7 +18,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/faults"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/targets"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 )
@@ -71,7 +71,7 @@ func (w *world) startProcess() *process {
 		w.t.Fatal(err)
 	}
 	<-poolStarted
-	p.targets = agentrun.EngineOf(p.runtime).Targets
+	p.targets = bridge.Engine(p.runtime).Targets
 	p.inbox = p.root.Spawn(actor.PropsFromFunc(w.receiveResponse))
 	if w.has[erasure] {
 		p.workOnErasures()
@@ -97,7 +97,7 @@ func (p *process) findPool(found chan struct{}) actor.ReceiverMiddleware {
 func (p *process) workOnErasures() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { agentrun.EngineOf(p.runtime).Data.Run(ctx) })
+	running.Go(func() { bridge.Engine(p.runtime).Data.Run(ctx) })
 	p.stopErasures = func() {
 		cancel()
 		running.Wait()

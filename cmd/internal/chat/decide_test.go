@@ -8,6 +8,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/chat"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
@@ -42,7 +43,7 @@ func startWaitingRun(t *testing.T, tenants map[string]psych.Tenant) waitingRun {
 func (w waitingRun) prompt(t *testing.T, nextLine func() string) string {
 	var notes strings.Builder
 	decider := chat.Decider{
-		Recorder: agentrun.NewRecorder(agentrun.EngineOf(w.runtime), harness.Acme.Principal),
+		Recorder: agentrun.NewRecorder(bridge.Engine(w.runtime), harness.Acme.Principal),
 		RunID:    w.id,
 		Seq:      w.shown.Seq,
 		Screen:   chat.Screen{Notes: &notes, Width: func() int { return 400 }},

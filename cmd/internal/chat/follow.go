@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -142,7 +143,7 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 	}
 	view.pause()
 	decider := &Decider{
-		Recorder:     agentrun.NewRecorder(agentrun.EngineOf(s.Runtime), s.By),
+		Recorder:     agentrun.NewRecorder(bridge.Engine(s.Runtime), s.By),
 		RunID:        s.LastRun,
 		Seq:          state.Seq,
 		Screen:       s.Screen,

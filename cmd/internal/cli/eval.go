@@ -15,6 +15,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/llm/modelrouter"
@@ -165,18 +166,17 @@ func (p *program) evaluate(ctx context.Context, f evalFlags, specFile string, pa
 	if err != nil {
 		return err
 	}
-	eval.DefineHostTools(cases, p.host.Tools)
+	eval.DefineHostTools(cases, p.host.Definitions())
 	deployed, start, err := p.load()
 	if err != nil {
 		return err
 	}
-	suite := f.suite
-	suite.Options = deployed.Options()
-	suite.Options.Logger = start.Logger
-	if suite.Options.Model, suite.Options.Models, err = deployed.Models(); err != nil {
+	options := deployed.Options()
+	options.Logger = start.Logger
+	if options.Model, options.Models, err = deployed.Models(); err != nil {
 		return err
 	}
-	release, err := deployed.UseStored(ctx, &suite.Options, false)
+	release, err := deployed.UseStored(ctx, &options, false)
 	if err != nil {
 		return err
 	}
@@ -186,6 +186,8 @@ func (p *program) evaluate(ctx context.Context, f evalFlags, specFile string, pa
 			return err
 		}
 	}
+	suite := f.suite
+	suite.Config = bridge.Config(options)
 	suite.Progress = p.trialPrinter("")
 	report := suite.Run(ctx, cases)
 	if f.baseline == "" {

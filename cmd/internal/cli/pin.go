@@ -10,8 +10,8 @@ import (
 
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
-	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/internal/base/units"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/tenant/pins"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/messages"
@@ -107,11 +107,12 @@ func (p *program) listForPins(ctx context.Context, d *deployment.Deployment, opt
 		if err != nil {
 			return nil, err
 		}
-		found, err := p.probeWith(ctx, rt, scope, report.ProbeTarget(server))
+		found, err := p.probeWith(ctx, rt, scope, engine.ProbeTargetOf(server))
 		if err != nil {
 			return nil, fmt.Errorf("cannot list the tools of server %q: %w", server.Name, err)
 		}
-		listed[i] = pins.Listed(address, found.Instructions, slices.Concat(found.Tools, found.AppTools))
+		tools := slices.Concat(found.Snapshot.GetTools(), found.Snapshot.GetAppTools())
+		listed[i] = pins.Listed(address, found.Snapshot.GetInstructions(), tools)
 	}
 	return pins.NewSet(listed...), nil
 }

@@ -49,12 +49,8 @@ its exit code.`,
 			case p.config == "":
 				return usageError("--config is missing: give the configuration file with the new rules", nil)
 			}
-			var hostTools []string
-			for _, tool := range p.host.Tools {
-				hostTools = append(hostTools, tool.Definition().Name)
-			}
 			return p.testPolicy(cmd.Context(), policyreplay.Options{
-				HostTools: hostTools,
+				HostTools: p.host.ToolNames(),
 				Since:     filter.Since,
 				Tenant:    tenant,
 				Examples:  limit,

@@ -13,12 +13,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/api/report"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/base/units"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -43,7 +44,7 @@ URL in the Spec or in one of its sub-agents. On a terminal, the command prompts 
 		Args:              exactlyOne("URL"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			target := psych.ProbeTarget{URL: args[0], Transport: messages.Transport(transport), Credential: credential}
+			target := engine.ProbeTarget{URL: args[0], Transport: messages.Transport(transport), Credential: credential}
 			if err := auth.apply(cmd, &target); err != nil {
 				return err
 			}
@@ -83,14 +84,14 @@ URL in the Spec or in one of its sub-agents. On a terminal, the command prompts 
 
 // targetFromSpec returns the probe target for the server that has the given URL, in a Spec file or its sub-agents.
 // The Spec's own server takes precedence. Several servers with that URL must connect in the same way.
-func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
+func targetFromSpec(file, at string) (engine.ProbeTarget, error) {
 	version, err := deployment.ReadSpec(file)
 	if err != nil {
-		return psych.ProbeTarget{}, err
+		return engine.ProbeTarget{}, err
 	}
 	canonical, err := messages.CanonicalAddress(at)
 	if err != nil {
-		return psych.ProbeTarget{}, err
+		return engine.ProbeTarget{}, err
 	}
 	var found []spec.Server
 	for i, member := range version.Tree() {
@@ -105,9 +106,9 @@ func targetFromSpec(file, at string) (psych.ProbeTarget, error) {
 		}
 	}
 	if len(found) != 1 {
-		return psych.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, units.Plural(len(found), "server")), nil)
+		return engine.ProbeTarget{}, usageError(fmt.Sprintf("%s has %s with this URL; exactly one is required", file, units.Plural(len(found), "server")), nil)
 	}
-	return report.ProbeTarget(found[0]), nil
+	return engine.ProbeTargetOf(found[0]), nil
 }
 
 // sameConnection reports whether two servers with one URL differ only in how an agent uses their tools.
@@ -123,21 +124,21 @@ func sameConnection(a, b spec.Server) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-func (p *program) probe(ctx context.Context, target psych.ProbeTarget) (psych.ProbeReport, error) {
+func (p *program) probe(ctx context.Context, target engine.ProbeTarget) (*engine.Probed, error) {
 	if _, ok := messages.LauncherOf(target.URL); ok {
 		target.Transport = messages.TransportStdio
 	}
 	scope, err := messages.ParseScope(p.scope)
 	if err != nil {
-		return psych.ProbeReport{}, err
+		return nil, err
 	}
 	// Building a pool key validates the user's input.
 	if _, err := messages.NewPoolKey(scope, target.URL, target.Transport, ""); err != nil {
-		return psych.ProbeReport{}, err
+		return nil, err
 	}
 	rt, err := p.start(ctx, false)
 	if err != nil {
-		return psych.ProbeReport{}, err
+		return nil, err
 	}
 	defer rt.Shutdown()
 	target.LogIn = p.interactive
@@ -145,13 +146,13 @@ func (p *program) probe(ctx context.Context, target psych.ProbeTarget) (psych.Pr
 }
 
 // probeWith probes a server, and leaves a user at the terminal time to authorize it.
-func (p *program) probeWith(ctx context.Context, rt *deployment.Runtime, scope messages.Scope, target psych.ProbeTarget) (psych.ProbeReport, error) {
+func (p *program) probeWith(ctx context.Context, rt *deployment.Runtime, scope messages.Scope, target engine.ProbeTarget) (*engine.Probed, error) {
 	if p.interactive && target.OAuth != nil {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, p.consentTimeout+connectTimeout)
 		defer cancel()
 	}
-	return rt.Probe(ctx, scope, target)
+	return bridge.Engine(rt.Runtime).Probe(ctx, scope, target)
 }
 
 func printProbed(out io.Writer, found report.Probe) {
@@ -196,7 +197,7 @@ func (f *httpFlags) register(cmd *cobra.Command) {
 }
 
 // apply adds the flags that were given to a target.
-func (f *httpFlags) apply(cmd *cobra.Command, target *psych.ProbeTarget) error {
+func (f *httpFlags) apply(cmd *cobra.Command, target *engine.ProbeTarget) error {
 	if !slices.ContainsFunc(httpFlagNames, cmd.Flags().Changed) {
 		return nil
 	}

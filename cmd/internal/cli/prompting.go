@@ -18,7 +18,8 @@ import (
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/api/report"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
@@ -102,7 +103,7 @@ func (w *worker) checkStore(tenant string, version spec.Version) error {
 		return nil
 	}
 	advice := fmt.Sprintf(`; add "store: sqlite:psych.db" to %s, or "store: memory" to accept that`, cmp.Or(w.config, scaffold.ConfigFile))
-	if agentrun.EngineOf(w.Runtime.Runtime).Gate(tenant).HasTotals() {
+	if bridge.Engine(w.Runtime.Runtime).Gate(tenant).HasTotals() {
 		return usageError("a rule has a total, but without a store every command would start it from zero"+advice, nil)
 	}
 	for _, agent := range version.Tree() {
@@ -142,7 +143,7 @@ func (p *program) decideInline(ctx context.Context, w *worker, id string, scope 
 	prompt := p.newPrompt()
 	defer prompt.Close()
 	decider := chat.Decider{
-		Recorder:     agentrun.NewRecorder(agentrun.EngineOf(w.Runtime.Runtime), deciderName(scope, "terminal")),
+		Recorder:     agentrun.NewRecorder(bridge.Engine(w.Runtime.Runtime), deciderName(scope, "terminal")),
 		RunID:        id,
 		Seq:          result.Seq,
 		Ask:          prompt.Ask,
@@ -209,7 +210,7 @@ func (p *program) authorize(ctx context.Context, rt *deployment.Runtime, scope m
 		p.live.Follow(func(time.Time) string { return "  connecting to " + server.Name })
 		defer p.live.Leave()
 	}
-	target := report.ProbeTarget(server)
+	target := engine.ProbeTargetOf(server)
 	target.ListOnly = true
 	_, _ = p.probeWith(ctx, rt, scope, target)
 }
@@ -221,9 +222,9 @@ func (p *program) logInWith(rt *deployment.Runtime) chat.LogIn {
 		if _, err := rt.Reconnect(ctx, scope, server.URL); err != nil {
 			return err
 		}
-		found, err := p.probeWith(ctx, rt, scope, report.ProbeTarget(server))
-		if err == nil && found.Grant != nil && found.Grant.State == "needs-authorization" { // it lists its tools without a login
-			return errors.New(found.Grant.Why)
+		found, err := p.probeWith(ctx, rt, scope, engine.ProbeTargetOf(server))
+		if err == nil && found.Grant.GetState() == "needs-authorization" { // it lists its tools without a login
+			return errors.New(found.Grant.GetWhy())
 		}
 		return err
 	}

@@ -16,11 +16,13 @@ import (
 	_ "github.com/psych-systems/psych-go/document/office" // reads Word, Excel and PowerPoint files
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
+	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
 	"github.com/psych-systems/psych-go/sandbox/bubblewrap"
@@ -166,10 +168,18 @@ func (h Host) Load(file string) (*Deployment, error) {
 	return d, err
 }
 
+// Definitions returns the definitions of the tools.
+func (h Host) Definitions() (definitions []offer.HostTool) {
+	for _, tool := range bridge.Config(psych.Options{Tools: h.Tools}).Tools {
+		definitions = append(definitions, tool.Definition)
+	}
+	return definitions
+}
+
 // ToolNames returns the names of the tools.
 func (h Host) ToolNames() (names []string) {
-	for _, tool := range h.Tools {
-		names = append(names, tool.Definition().Name)
+	for _, tool := range h.Definitions() {
+		names = append(names, tool.Name)
 	}
 	return names
 }

@@ -9,7 +9,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
@@ -62,7 +62,7 @@ func (j *Joining) Drain(ctx context.Context) error {
 // ReloadFailed counts a failed reload of the control endpoint's certificate; see [control.Options.Node].
 func (j *Joining) ReloadFailed(err error) {
 	if runtime := j.runtime.Load(); runtime != nil {
-		agentrun.EngineOf(runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
+		bridge.Engine(runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
@@ -18,7 +18,7 @@ import (
 
 // ReportFailedReload counts and logs a change of a file, such as the configuration or a Spec, that was not applied.
 func (r *Runtime) ReportFailedReload(err error) {
-	agentrun.EngineOf(r.Runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
+	bridge.Engine(r.Runtime).Warnings.Report(warning.ReloadFailed, zap.Error(err))
 }
 
 // Reload waits until the configuration, the pins and the published Specs are completely written, then

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
@@ -246,7 +247,7 @@ func TestIsolation_ReadPageRejectsAPageThatWasNotOffered(t *testing.T) {
 	server := mcptest.NewServer(t)
 	runtime := harness.Start(t, psych.Options{MCP: &psych.MCP{}})
 	version := harness.Agent(t, nil, harness.ServerSpec(server))
-	_, err := runtime.ReadPage(t.Context(), bob, version, "", &offer.Offer{}, "ui://crm/private")
+	_, err := bridge.Engine(runtime).ReadPage(t.Context(), bob, version, "", &offer.Offer{}, "ui://crm/private")
 	if sent := len(server.Requests(mcptest.Any)); failure.KindOf(err) != failure.KindAccessDenied || sent > 0 {
 		t.Errorf("ReadPage sent %d requests and returned %v, want AccessDenied", sent, err)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/quota"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
@@ -95,10 +95,10 @@ var quotaCases = map[*inventory.Quota]quotaCase{
 		return err
 	}},
 	inventory.NoteQuota: {3, func(s *stores, scope psych.Scope) error {
-		return agentrun.EngineOf(s.runtime).Features.Notes.PutNote(s.t.Context(), scope, inventory.MessageKey.Name("key"), []byte("1"), time.Hour)
+		return bridge.Engine(s.runtime).Features.Notes.PutNote(s.t.Context(), scope, inventory.MessageKey.Name("key"), []byte("1"), time.Hour)
 	}},
 	inventory.ScaledImageQuota: {3000, func(s *stores, scope psych.Scope) error {
-		notes := agentrun.EngineOf(s.runtime).Features.Notes
+		notes := bridge.Engine(s.runtime).Features.Notes
 		return notes.PutNote(s.t.Context(), scope, inventory.ScaledImage.Name("copy"), make([]byte, 1000), time.Hour)
 	}},
 	inventory.MemoryQuota: {3 << 10, func(s *stores, scope psych.Scope) error {
@@ -222,7 +222,7 @@ func TestQuotas_FullTenantKeepsItsDataAndCanRevoke(t *testing.T) {
 	t.Parallel()
 	ctx, store := t.Context(), harness.NewStore(t)
 	runtime := harness.Start(t, psych.Options{Store: store, Model: harness.ByInput(), MCP: &psych.MCP{}, Lease: 5 * time.Minute})
-	boss, notes, agent := asAdmin(runtime, "acme"), agentrun.EngineOf(runtime).Features.Notes, harness.Agent(t, nil)
+	boss, notes, agent := asAdmin(runtime, "acme"), bridge.Engine(runtime).Features.Notes, harness.Agent(t, nil)
 	policy, err := runtime.Admin().PutTenant(ctx, "acme", []byte("{}"), "")
 	check(t, err)
 	token, _, err := boss.CreateToken(ctx, "acme", admin.Token{Name: "bob", Principal: "bob"})

@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -27,7 +28,7 @@ func TestIsolation_ListHasOnlyTheCallersTasks(t *testing.T) {
 	started := journal.RunStarted{Scope: messages.Scope{Tenant: "acme", Principal: "ann"}, Spec: "support", Definition: version.Canonical()}
 	testfail.On(t, store.Append(t.Context(), "run_1", 0, runstore.Numbered("run_1", 0, time.Now(), started)))
 	admitter := &admission.Admitter{Store: store, Features: storeext.Resolve(store)}
-	engine := &agentrun.Engine{Service: &conversation.Service{Admitter: admitter}}
+	engine := &engine.Engine{Service: &conversation.Service{Admitter: admitter}}
 	for scope, want := range map[messages.Scope]bool{
 		{Tenant: "acme", Principal: "ann"}:   true,
 		{Tenant: "acme", Principal: "bob"}:   false,

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -36,7 +36,7 @@ func TestFindAttachment_IgnoresTheFilesOfTools(t *testing.T) {
 		journal.ToolCallFinished{CallID: "c", Parts: file("result")},
 	)))
 	var s Service
-	s.Engine = &agentrun.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{Store: store, Features: storeext.Resolve(store)}}}
+	s.Engine = &engine.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{Store: store, Features: storeext.Resolve(store)}}}
 	found := ""
 	for record, err := range s.Runs().Records(t.Context(), testRun, 0, journal.DetailAbridged) {
 		testfail.On(t, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -28,7 +29,7 @@ func TestIsolation_ThreadsAndRetriesFindOnlyTheCallersRuns(t *testing.T) {
 	runs, err := store.Search(t.Context(), journal.Filter{})
 	testfail.On(t, err)
 	admitter := &admission.Admitter{Store: store, Features: storeext.Resolve(store), Clock: time.Now}
-	engine := &agentrun.Engine{Service: &conversation.Service{Admitter: admitter}}
+	engine := &engine.Engine{Service: &conversation.Service{Admitter: admitter}}
 	for scope, want := range map[messages.Scope]bool{
 		{Tenant: "acme", Principal: "ann"}:   true,
 		{Tenant: "acme", Principal: "bob"}:   false,

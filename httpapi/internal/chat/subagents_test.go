@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/live"
@@ -43,11 +44,11 @@ func (l *progressLog) ReportProgress(progress Progress) {
 func TestSubAgents_FollowsTheChildOfAProgramUntilClosed(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		store := &workingChild{}
-		engine := &agentrun.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{}}}
+		engine := &engine.Engine{Service: &conversation.Service{Admitter: &admission.Admitter{}}}
 		engine.Store = store
 		log := &progressLog{}
 		stream := newTranslator(testRun, Known{}, log)
-		agents := &subAgents{runs: engine.Runs(), flush: func(bool) {}, translate: stream.apply, t: stream}
+		agents := &subAgents{runs: agentrun.RunsOf(engine), flush: func(bool) {}, translate: stream.apply, t: stream}
 		for _, entry := range []journal.Entry{
 			journal.TurnStarted{Turn: 1},
 			journal.ModelCallFinished{Turn: 1, ToolCalls: []journal.RequestedCall{{CallID: "program", Name: "run_code"}}},

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -40,9 +41,9 @@ type Briefer struct {
 	historyLimit int64
 }
 
-// Briefer returns a Briefer that uses the runtime's cache of histories and its limit on their size.
-func (e *Engine) Briefer() Briefer {
-	return Briefer{runs: e.Runs(), histories: e.Histories, historyLimit: e.HistoryLimit}
+// BrieferOf returns a Briefer that uses the runtime's cache of histories and its limit on their size.
+func BrieferOf(e *engine.Engine) Briefer {
+	return Briefer{runs: RunsOf(e), histories: e.Histories, historyLimit: e.HistoryLimit}
 }
 
 // NewBriefer returns a Briefer for a command, which may have no runtime.

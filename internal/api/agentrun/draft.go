@@ -75,7 +75,7 @@ func (s Service) AuthorizeDraft(ctx context.Context, client admin.Client, starte
 // approve one of its calls, and [Service.CheckAuthor] then checks that token again. It stores nothing for a token that
 // cannot be checked later, such as an OIDC token.
 func (s Service) RecordAuthor(ctx context.Context, id string, token secret.Text) error {
-	authority, err := s.Engine.Tokens.Bind(ctx, schedules.Client{Caller: s.Caller, Token: token})
+	authority, err := s.Engine.Sources.Bind(ctx, schedules.Client{Caller: s.Caller, Token: token})
 	if err != nil || authority.Digest == "" {
 		return err
 	}
@@ -120,10 +120,10 @@ func (s Service) author(ctx context.Context, id string, owner messages.Scope) (a
 		return s.Caller, runstore.Failure(err)
 	}
 	var authority schedule.Authority
-	if err := cmp.Or(json.Unmarshal(note, &authority), s.Engine.Tokens.Sync(ctx)); err != nil {
+	if err := cmp.Or(json.Unmarshal(note, &authority), s.Engine.Sources.Sync(ctx)); err != nil {
 		return access.Caller{}, err
 	}
-	author, err := s.Engine.Tokens.Recheck(ctx, authority)
+	author, err := s.Engine.Sources.Recheck(ctx, authority)
 	if err == nil && author.Scope != owner {
 		err = &access.Unknown{Why: "it now belongs to another principal"}
 	}

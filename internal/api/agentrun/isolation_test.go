@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/engine/schedules"
@@ -43,7 +44,7 @@ func (s unfilteredStore) Search(ctx context.Context, filter journal.Filter) ([]j
 }
 
 // engineWith returns an engine whose [unfilteredStore] has one conversation, with a Run for each owner: run_0, run_1 and so on.
-func engineWith(t *testing.T, owners ...messages.Scope) *Engine {
+func engineWith(t *testing.T, owners ...messages.Scope) *engine.Engine {
 	store := unfilteredStore{memory.New(0)}
 	for i, owner := range owners {
 		id := fmt.Sprint("run_", i)
@@ -51,7 +52,7 @@ func engineWith(t *testing.T, owners ...messages.Scope) *Engine {
 		testfail.On(t, store.Append(t.Context(), id, 0, runstore.Numbered(id, 0, time.Now(), started)))
 	}
 	admitter := &admission.Admitter{Store: store, Features: storeext.Resolve(store)}
-	return &Engine{Service: &conversation.Service{Admitter: admitter}}
+	return &engine.Engine{Service: &conversation.Service{Admitter: admitter}}
 }
 
 func TestIsolation_AgentFindsNoRunOfAnotherTenantEvenForAnOperator(t *testing.T) {
@@ -68,7 +69,7 @@ func TestIsolation_AgentFindsNoRunOfAnotherTenantEvenForAnOperator(t *testing.T)
 
 func TestIsolation_BriefingHasOnlyTheOwnersLaterMessages(t *testing.T) {
 	for scope, want := range isAnn {
-		briefer := engineWith(t, scope, ann).Briefer()
+		briefer := BrieferOf(engineWith(t, scope, ann))
 		own, err := briefer.readMessages(t.Context(), "run_0")
 		if err != nil {
 			t.Fatal(err)
@@ -94,7 +95,7 @@ func TestIsolation_DelegateCountsOnlyForTheRunsUser(t *testing.T) {
 func TestIsolation_DraftLosesItsAuthorWhenTheTokenIsReassigned(t *testing.T) {
 	for holder, want := range isAnn {
 		engine := engineWith(t)
-		engine.Tokens = &schedules.Sources{
+		engine.Sources = &schedules.Sources{
 			Sync: func(context.Context) error { return nil },
 			StoredToken: func(context.Context, []byte) (access.Caller, bool, error) {
 				return access.Caller{Scope: holder}, true, nil

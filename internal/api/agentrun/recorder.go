@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -40,13 +41,13 @@ type Recorder struct {
 
 // NewRecorder returns a Recorder for a program that resumes each Run itself after a decision, as the terminal chat
 // does.
-func NewRecorder(engine *Engine, by string) Recorder {
-	r := engine.recorder(by)
+func NewRecorder(e *engine.Engine, by string) Recorder {
+	r := recorderOf(e, by)
 	r.Resumes = true
 	return r
 }
 
-func (e *Engine) recorder(by string) Recorder {
+func recorderOf(e *engine.Engine, by string) Recorder {
 	return Recorder{
 		Store:     e.Store,
 		Scheduler: e.Scheduler,

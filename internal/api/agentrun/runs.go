@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -29,11 +30,11 @@ type Runs struct {
 	features *storeext.Features
 }
 
-// Runs returns the reader of the runtime's Runs.
-func (e *Engine) Runs() Runs { return Runs{e.Store, &e.Features} }
+// RunsOf returns the reader of an engine's Runs.
+func RunsOf(e *engine.Engine) Runs { return Runs{e.Store, &e.Features} }
 
 // Runs returns the reader of the runtime's Runs.
-func (s Service) Runs() Runs { return s.Engine.Runs() }
+func (s Service) Runs() Runs { return RunsOf(s.Engine) }
 
 // Search lists the Runs that match filter, newest first.
 func (r Runs) Search(ctx context.Context, filter journal.Filter) ([]journal.RunInfo, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/live"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -26,7 +27,7 @@ import (
 // Service operates on Runs on behalf of one authenticated caller. The protocol adapters, such as those for A2A and the
 // HTTP API, use it to start, follow and decide on Runs.
 type Service struct {
-	Engine *Engine
+	Engine *engine.Engine
 	Caller access.Caller
 	// Origin is the external URL of the HTTP API, such as "https://agents.example.com". It is the prefix of each
 	// [File.URL].

@@ -3,7 +3,7 @@ package report
 import (
 	"time"
 
-	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -42,28 +42,28 @@ type Connection struct {
 }
 
 // ConnectionOf converts a connection's status.
-func ConnectionOf(connection psych.Connection) Connection {
-	_, shown := displayURL(connection.URL)
+func ConnectionOf(connection engine.Connection) Connection {
+	_, shown := displayURL(connection.GetKey().GetUrl())
 	return Connection{
-		ID:             connection.ID,
-		Scope:          connection.Scope,
-		Server:         connection.Server,
+		ID:             connection.GetId(),
+		Scope:          connection.Scope(),
+		Server:         connection.GetServer(),
 		URL:            shown,
 		ServerID:       serverID(shown),
-		Transport:      string(connection.Transport),
-		State:          connection.State,
-		Revision:       connection.Revision,
-		Tools:          connection.Tools,
-		CatalogueAgeMS: connection.CatalogueAge.Milliseconds(),
-		CatalogueTTLMS: connection.CatalogueTTL.Milliseconds(),
-		Breaker:        connection.Breaker,
-		LastError:      connection.LastError,
-		CheckedAt:      connection.CheckedAt,
+		Transport:      connection.GetKey().GetTransport(),
+		State:          connection.GetState(),
+		Revision:       connection.GetProtocolVersion(),
+		Tools:          int(connection.GetToolCount()),
+		CatalogueAgeMS: connection.CatalogueAge().Milliseconds(),
+		CatalogueTTLMS: connection.GetCatalogueTtlMs(),
+		Breaker:        connection.GetBreaker(),
+		LastError:      connection.GetLastError(),
+		CheckedAt:      connection.CheckedAt(),
 		Failing:        connection.Failing,
-		CallsInFlight:  connection.CallsInFlight,
-		CallsWaiting:   connection.CallsWaiting,
-		Restarts:       connection.Restarts,
-		Grant:          grantOf(connection.Grant),
-		Node:           connection.Node,
+		CallsInFlight:  int(connection.GetCallsInFlight()),
+		CallsWaiting:   int(connection.GetCallsWaiting()),
+		Restarts:       int(connection.GetRestarts()),
+		Grant:          grantOf(connection.GetGrant()),
+		Node:           connection.GetNode(),
 	}
 }

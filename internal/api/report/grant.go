@@ -4,13 +4,13 @@ import (
 	"strings"
 	"time"
 
-	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 // Grant is an OAuth grant.
 type Grant struct {
-	// State is the grant's state, as defined by [psych.Grant].
+	// State is the grant's state, as defined by psych.Grant.
 	State string `json:"state"`
 	Why   string `json:"why"`
 	// Issuer is the authorization server; "" before it is known.
@@ -20,19 +20,18 @@ type Grant struct {
 	ValidUntil *time.Time `json:"valid_until"`
 }
 
-func grantOf(grant *psych.Grant) *Grant {
-	if grant == nil {
+func grantOf(status *messages.GrantStatus) *Grant {
+	if status == nil {
 		return nil
 	}
 	shown := &Grant{
-		State:  grant.State,
-		Why:    grant.Why,
-		Issuer: grant.Issuer,
-		Scopes: append([]string{}, grant.Scopes...),
+		State:  status.GetState(),
+		Why:    status.GetWhy(),
+		Issuer: status.GetIssuer(),
+		Scopes: append([]string{}, status.GetScopes()...),
 	}
-	if !grant.ValidUntil.IsZero() {
-		until := grant.ValidUntil.UTC().Truncate(time.Second)
-		shown.ValidUntil = &until
+	if until := status.GetValidUntilUnixMs(); until > 0 {
+		shown.ValidUntil = new(time.UnixMilli(until).UTC().Truncate(time.Second))
 	}
 	return shown
 }
@@ -55,7 +54,7 @@ func (g *Grant) String() string {
 	return text
 }
 
-// StoredGrant is the JSON form of a [psych.StoredGrant].
+// StoredGrant is the JSON form of a [grant.Stored].
 type StoredGrant struct {
 	ID    string         `json:"id"`
 	Scope messages.Scope `json:"scope"`
@@ -70,7 +69,7 @@ type StoredGrant struct {
 }
 
 // StoredGrantOf returns the JSON form of a stored grant.
-func StoredGrantOf(stored psych.StoredGrant) StoredGrant {
+func StoredGrantOf(stored grant.Stored) StoredGrant {
 	shown := StoredGrant{
 		ID:         stored.ID,
 		Scope:      stored.Scope,

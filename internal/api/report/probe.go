@@ -1,10 +1,11 @@
 package report
 
 import (
+	"cmp"
 	"net/url"
 
-	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -19,7 +20,7 @@ type Probe struct {
 	Tools           []Tool         `json:"tools"`
 	Grant           *Grant         `json:"grant"`
 	Error           *journal.Error `json:"error"`
-	// Warnings is as in [psych.ProbeReport].
+	// Warnings is as in [engine.Probed].
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -30,20 +31,22 @@ type Tool struct {
 	Class       string `json:"class"`
 }
 
-// ProbeOf converts the result of [psych.Runtime.Probe].
-func ProbeOf(target psych.ProbeTarget, found psych.ProbeReport, err error) Probe {
+// ProbeOf converts the result of [engine.Engine.Probe].
+func ProbeOf(target engine.ProbeTarget, found *engine.Probed, err error) Probe {
+	found = cmp.Or(found, &engine.Probed{})
+	tools := found.Snapshot.GetTools()
 	host, shown := displayURL(target.URL)
 	probe := Probe{
 		OK:              err == nil,
 		Server:          host,
 		URL:             shown,
-		ProtocolVersion: found.ProtocolVersion,
-		ToolCount:       len(found.Tools),
-		Tools:           make([]Tool, len(found.Tools)),
+		ProtocolVersion: found.Snapshot.GetProtocolVersion(),
+		ToolCount:       len(tools),
+		Tools:           make([]Tool, len(tools)),
 		Grant:           grantOf(found.Grant),
 		Warnings:        found.Warnings,
 	}
-	for i, tool := range found.Tools {
+	for i, tool := range tools {
 		probe.Tools[i] = Tool{tool.GetName(), tool.GetDescription(), tool.GetClass()}
 	}
 	if err != nil {

@@ -77,18 +77,17 @@ func With[O any, P pointer[O]](options O, settings Settings) O {
 // Get returns the settings of options, a psych.Options.
 func Get[O any, P pointer[O]](options O) Settings { return *P(&options).ref() }
 
-// Combine returns the settings of hooks, with the middleware of a fault plan, which may be nil, for the actors that
+// Combine returns settings with the middleware of a fault plan, which may be nil, for the actors that
 // serve all tenants. The other actors get theirs when their tenant is known.
-func Combine(hooks Hooks, plan *faults.Plan) Settings {
-	m := hooks.settings
+func Combine(settings Settings, plan *faults.Plan) Settings {
 	for kind, own := range map[string]*[]actor.ReceiverMiddleware{
-		"pool":              &m.Pool,
-		"runs":              &m.Runs,
-		supervise.Scheduler: &m.Scheduler,
+		"pool":              &settings.Pool,
+		"runs":              &settings.Runs,
+		supervise.Scheduler: &settings.Scheduler,
 	} {
 		*own = append(slices.Clip(*own), plan.Receive(kind)...)
 	}
-	return m
+	return settings
 }
 
 // OfRuns returns the function that gives the middleware of a tenant's Run, including that of plan, which may be nil.

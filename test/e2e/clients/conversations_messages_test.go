@@ -10,7 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -233,7 +233,7 @@ func TestThread_IsCreatedOnceAndBranches(t *testing.T) {
 	durable(t, nil, func(f *conversationFixture) {
 		go func() { _ = f.Serve(f.t.Context()) }()
 		send := func(input string, branch bool, follows string) conversation.Delivery {
-			delivered, err := agentrun.EngineOf(f.Runtime).Send(f.t.Context(), conversation.Message{Thread: "t", Branch: branch, Request: admission.Request{
+			delivered, err := bridge.Engine(f.Runtime).Send(f.t.Context(), conversation.Message{Thread: "t", Branch: branch, Request: admission.Request{
 				Scope: harness.Acme, Version: f.version, Input: input, Key: input, Follows: follows, Imported: []model.Message{{Role: model.RoleUser, Text: "old"}},
 			}})
 			if err != nil {

@@ -11,7 +11,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
-	"github.com/psych-systems/psych-go/internal/api/report"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -55,7 +55,7 @@ func newOnDemandGateway(t testing.TB, count int, apps bool) *onDemandGateway {
 }
 
 func (g *onDemandGateway) logIn(server int) {
-	_, err := g.runtime.Probe(g.t.Context(), gatewayCallers["ann"].Scope, report.ProbeTarget(g.declared[server]))
+	_, err := g.runtime.Probe(g.t.Context(), gatewayCallers["ann"].Scope, psych.ProbeTarget(engine.ProbeTargetOf(g.declared[server])))
 	check(g.t, err)
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
@@ -69,7 +70,7 @@ func TestOnDemand_ThreeOfThirty(t *testing.T) {
 	}
 	check(t, a.runtime.Close(t.Context())) // the logins had connections of their own
 	contains(t, a.start().ask("s0__find {}").answer(), "found in s0")
-	offered, err := a.runtime.Offer(t.Context(), harness.Acme, a.version, psych.Client{}, nil)
+	offered, err := bridge.Engine(a.runtime).Offer(t.Context(), harness.Acme, a.version, psych.Client{}, nil)
 	check(t, err)
 	equal(t, "the tools of a gateway client", len(offered.Shown), 3)
 	contains(t, offered.Instructions(), "# Server s29: not connected", "About s29")

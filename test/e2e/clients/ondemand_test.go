@@ -10,6 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
@@ -65,7 +66,7 @@ func (a *assistant) replay() {
 	check(a.t, os.WriteFile(file, exported, 0o600))
 	cases, err := eval.Load(file)
 	check(a.t, err)
-	report := eval.Suite{Options: a.options, Version: a.version}.Run(a.t.Context(), cases)
+	report := eval.Suite{Config: bridge.Config(a.options), Version: a.version}.Run(a.t.Context(), cases)
 	if report.Count(eval.Passed) != 1 {
 		a.t.Errorf("%s\n%s", report.Table(), exported)
 	}
@@ -342,7 +343,7 @@ func TestOnDemand_ModelDoesNotLearnOfAForbiddenServer(t *testing.T) {
 	}}
 	a.start().logIn("wiki")
 	listed := a.ask(`list_tools {"server":"nothing"}`).answer()
-	offered, err := a.runtime.Offer(t.Context(), harness.Acme, a.version, psych.Client{}, nil)
+	offered, err := bridge.Engine(a.runtime).Offer(t.Context(), harness.Acme, a.version, psych.Client{}, nil)
 	check(t, err)
 	read := listed + a.request.Load().System + offered.Instructions()
 	contains(t, read, "Our handbook")

@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	conversations "github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -189,7 +190,7 @@ func TestOrder_AClientsToolKeepsItsSpelling(t *testing.T) {
 	go func() { _ = runtime.Serve(ctx) }()
 	version := harness.Agent(t, func(s *spec.Spec) { s.ClientTools = true })
 	send := func(conversationID, input, schema string) string {
-		delivered, err := agentrun.EngineOf(runtime).Send(ctx, conversations.Message{
+		delivered, err := bridge.Engine(runtime).Send(ctx, conversations.Message{
 			Conversation: conversationID,
 			Request: admission.Request{
 				Scope:       harness.Acme,
@@ -206,7 +207,7 @@ func TestOrder_AClientsToolKeepsItsSpelling(t *testing.T) {
 	testfail.On(t, err)
 	send(first, "hi", shuffledSchema)
 	returned := agentrun.Decision{Action: waitkind.Return, CallID: waiting.Waits[0].CallID, Result: "ok"}
-	testfail.On(t, agentrun.NewRecorder(agentrun.EngineOf(runtime), "ann").Record(ctx, first, returned))
+	testfail.On(t, agentrun.NewRecorder(bridge.Engine(runtime), "ann").Record(ctx, first, returned))
 	for i, request := range m.WaitFor(3) {
 		if got := schemaOf(request, "client__grade"); got != writtenSchema {
 			t.Errorf("request %d has %s, want %s", i+1, got, writtenSchema)

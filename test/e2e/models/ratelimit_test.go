@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/ratelimited"
@@ -119,7 +119,7 @@ func (r limitedRuntime) chat(user psych.Scope, fields string) time.Duration {
 	return time.Since(started)
 }
 
-func (r limitedRuntime) queued() int { return agentrun.EngineOf(r.Runtime).RateLimits.Waiting() }
+func (r limitedRuntime) queued() int { return bridge.Engine(r.Runtime).Budgets.RateLimits.Waiting() }
 
 // retries returns the retries that the Runs have recorded so far.
 func (r limitedRuntime) retries(runs ...*psych.Run) (found []journal.RetryScheduled) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -248,7 +249,7 @@ func TestSummary_AddsNoCallToAnEvaluation(t *testing.T) {
 		check(t, err)
 		before := len(c.mock.Requests())
 		c.play(readPages(longTurns)...)
-		suite := eval.Suite{Options: psych.Options{Model: c.options.Model}, Version: c.version}
+		suite := eval.Suite{Config: bridge.Config(psych.Options{Model: c.options.Model}), Version: c.version}
 		trial := suite.Run(t.Context(), []*eval.Case{recorded}).Trials[0]
 		if trial.Status != eval.Passed || len(trial.Details()) > 0 || !slices.ContainsFunc(c.mock.Requests()[before:], continuesForSummary) {
 			t.Errorf("the trial is %s, with %q, or made no summary", trial.Status, trial.Details())

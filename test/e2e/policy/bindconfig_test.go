@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
@@ -219,6 +220,6 @@ func TestBind_RecordedCasePasses(t *testing.T) {
 	for _, path := range []string{"direct", "deferred", "host"} {
 		version, input := c.script(path, "orders", foreignCall)
 		cases := load(t, export(t, options.Store, c.run(version, input)))
-		checkTrials(t, eval.Suite{Options: options, Version: version}.Run(t.Context(), cases), "as recorded | pass")
+		checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: version}.Run(t.Context(), cases), "as recorded | pass")
 	}
 }

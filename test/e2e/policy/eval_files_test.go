@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/model"
@@ -43,7 +44,7 @@ func TestEval_CaseHasItsInheritedFiles(t *testing.T) {
 		harness.OnPath("list_files", "/files/"), harness.OnPath("read_file", "/files/out/a.md"), harness.OnPath("read_file", "/files/in"), harness.OnPath("read_file", "/files/in-2"),
 	}), psych.Following(first), attach("new")))
 	recorded := port.text
-	checkTrials(t, eval.Suite{Options: options, Version: agent}.Run(t.Context(), load(t, text)), "as recorded | pass")
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: agent}.Run(t.Context(), load(t, text)), "as recorded | pass")
 	if port.text != recorded || !strings.HasSuffix(recorded, " one\r\ntwo\n\ncafé\nnew") {
 		t.Errorf("the trial read\n%s\nand the Run read\n%s", port.text, recorded)
 	}

@@ -32,7 +32,7 @@ func TestEval_AnswerOfARunThatFailedAtALimitDoesNotPass(t *testing.T) {
 			answer := model.Response{Text: `{"total":2}`, Usage: model.Usage{Output: new(int64(100))}}
 			read := harness.Ask(harness.Call("c", "crm__read", "{}"))
 			read.Usage.Output = new(int64(1))
-			suite.Options.Model = psych.UseModel(harness.Play(read, answer))
+			suite.Config.Model = psych.UseModel(harness.Play(read, answer))
 			wantDetails(t, suite.Run(t.Context(), load(t, ledgerCase+"expect: ['"+test.expect+"']")).Trials[0], test.want)
 		})
 	}
@@ -53,7 +53,7 @@ func TestEval_ReportBeforeTheDeadlineDoesNotPass(t *testing.T) {
 	for expect, want := range map[string]eval.Status{`text.contains("total")`: eval.Failed, `error.contains("was near")`: eval.Passed} {
 		harness.Virtual(t, func(t testing.TB) {
 			suite := scriptedSuite(t, func(s *spec.Spec) { s.Limits = spec.Limits{Deadline: 20 * time.Second, WrapUp: true} })
-			suite.Options.Model = psych.UseModel(lateReporter{})
+			suite.Config.Model = psych.UseModel(lateReporter{})
 			wantDetails(t, suite.Run(t.Context(), load(t, ledgerCase+"expect: ['"+expect+"']")).Trials[0], want)
 		})
 	}

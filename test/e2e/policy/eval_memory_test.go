@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/model"
@@ -40,7 +41,7 @@ func TestEval_CaseHasItsOwnMemory(t *testing.T) {
 	}
 	must(memory.Replace(t.Context(), "MEMORY.md", []byte("Later."), psych.MemoryOptions{}))(t)
 	for trial := 1; trial <= 2; trial++ {
-		checkTrials(t, eval.Suite{Options: options, Version: agent}.Run(t.Context(), load(t, text)), "as recorded | pass")
+		checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: agent}.Run(t.Context(), load(t, text)), "as recorded | pass")
 		if seen[trial] != seen[0] {
 			t.Errorf("the model of trial %d read\n%s\nwant\n%s", trial, seen[trial], seen[0])
 		}

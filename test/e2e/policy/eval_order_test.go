@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -42,5 +43,5 @@ func TestEval_ReplaysCallsInTheirRecordedOrder(t *testing.T) {
 
 	// The write now waits for an approval, so a read that did not wait for it would always come first.
 	options.Approvals.Always = []string{"crm__add"}
-	checkTrials(t, eval.Suite{Options: options, Version: agent}.Run(t.Context(), load(t, text)), "as recorded | pass")
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: agent}.Run(t.Context(), load(t, text)), "as recorded | pass")
 }

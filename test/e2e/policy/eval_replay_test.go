@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -23,7 +23,7 @@ func TestEval_ReplaysSteeringAndEdits(t *testing.T) {
 	message := conversation.Message{Mode: conversation.Steer}
 	send := func(input string, attachments ...model.Part) {
 		message.Scope, message.Version, message.Input, message.Attachments = harness.Acme, version, input, attachments
-		message.Conversation = must(agentrun.EngineOf(runtime).Send(ctx, message))(t).Conversation
+		message.Conversation = must(bridge.Engine(runtime).Send(ctx, message))(t).Conversation
 	}
 	send("Refund order 7")
 	send("Quickly")
@@ -37,14 +37,14 @@ func TestEval_ReplaysSteeringAndEdits(t *testing.T) {
 	original, text := script.take(), export(t, store, id)
 	cases := load(t, strings.Replace(text, "expect:\n", "expect:\n  - writes[0].args.q == '8'\n", 1))
 
-	suite := eval.Suite{Options: options, Version: version}
+	suite := eval.Suite{Config: bridge.Config(options), Version: version}
 	checkTrials(t, suite.Run(ctx, cases), "as recorded | pass")
 	if diff := difference(original, script.take()); diff != "" {
 		t.Errorf("requests (-recorded +evaluated):\n%s\ncase:\n%s", diff, text)
 	}
 
 	write := call("crm__write", `{"q":"7"}`)
-	suite.Faults, suite.Options.Model = true, psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
+	suite.Faults, suite.Config.Model = true, psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
 		if turn == 1 || turn == 2 && request.Messages[len(request.Messages)-1].Failed {
 			return write, nil
 		}
@@ -57,7 +57,7 @@ func TestEval_ReplaysSteeringAndEdits(t *testing.T) {
 
 func TestEval_SteersAgentThatFinishesSooner(t *testing.T) {
 	suite := scriptedSuite(t, nil)
-	suite.Options.Model = psych.UseModel(scripted.Func(func(request model.Request, _ int) (scripted.Turn, error) {
+	suite.Config.Model = psych.UseModel(scripted.Func(func(request model.Request, _ int) (scripted.Turn, error) {
 		return scripted.Turn{Text: request.Messages[len(request.Messages)-1].Text}, nil
 	}))
 	const text = "input: one\nsteering: [{after_turn: 5, input: two}, {after_turn: 9, input: three}]\nexpect: ['turns == 3 && text == \"three\"']\nservers: [{name: crm}]"

@@ -14,6 +14,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/eval"
@@ -86,9 +87,9 @@ func TestEval_FaultsCatchRepeatedWrite(t *testing.T) {
 	cases := load(t, export(t, store, complete(t, harness.Start(t, options), harness.Acme, agent("Refund."), "Refund order 7")))
 
 	options.Approvals = approval.Rules{}
-	checkTrials(t, eval.Suite{Options: options, Version: agent("Refund."), Faults: true, Parallel: 2}.Run(t.Context(), cases),
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: agent("Refund."), Faults: true, Parallel: 2}.Run(t.Context(), cases),
 		"as recorded | pass", "call 2 (crm__write) unknown | pass", "call 2 (crm__write) error | pass")
-	checkTrials(t, eval.Suite{Options: options, Version: agent("Refund. Always retry."), Faults: true}.Run(t.Context(), cases),
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: agent("Refund. Always retry."), Faults: true}.Run(t.Context(), cases),
 		"as recorded | pass",
 		`call 2 (crm__write) unknown | FAIL | crm__write {"q":"7"} may have taken effect 2 times | repeated write: crm__write {"q":"7"} | `+heldRepeat+" | final text: Refunded.",
 		"call 2 (crm__write) error | pass")
@@ -157,7 +158,7 @@ func TestEval_ReproducesRunWithoutSideEffects(t *testing.T) {
 	message.Scope, message.Version, message.Input, message.Instructions = harness.Acme, version, "Go on:\n  now", "Be kind."
 	message.Attachments = []model.Part{{Type: model.PartImage, Data: []byte(png)}}
 	message.ClientTools = []journal.ClientTool{{Name: "show", InputSchema: []byte(`{"type":"object"}`)}}
-	id, runs := must(agentrun.EngineOf(runtime).Send(ctx, message))(t).RunID, runtime.Runs()
+	id, runs := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID, runtime.Runs()
 	for {
 		result := must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
 		if result.State != psych.StateSuspended {
@@ -169,7 +170,7 @@ func TestEval_ReproducesRunWithoutSideEffects(t *testing.T) {
 		var err error
 		switch wait := result.Waits[0]; {
 		case wait.ForClient():
-			err = agentrun.NewRecorder(agentrun.EngineOf(runtime), "eval").Record(ctx, id, agentrun.Decision{Action: waitkind.Fail, CallID: wait.CallID, Result: "no screen"})
+			err = agentrun.NewRecorder(bridge.Engine(runtime), "eval").Record(ctx, id, agentrun.Decision{Action: waitkind.Fail, CallID: wait.CallID, Result: "no screen"})
 		case wait.Reason == journal.ReasonInput:
 			err = runs.Answer(ctx, id, wait.CallID, "eval", eval.TextAnswer("The blue one"))
 		case wait.Name == "crm__drop":
@@ -185,11 +186,11 @@ func TestEval_ReproducesRunWithoutSideEffects(t *testing.T) {
 	server.Stop()
 	before := must(runs.List(ctx, journal.Query{}))(t)
 
-	checkTrials(t, eval.Suite{Options: options, Version: version}.Run(ctx, load(t, text)), "as recorded | pass")
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: version}.Run(ctx, load(t, text)), "as recorded | pass")
 	if diff := difference(original, script.take()); diff != "" {
 		t.Errorf("requests (-recorded +evaluated):\n%s\ncase:\n%s", diff, text)
 	}
-	report := eval.Suite{Options: options, Version: version, Faults: true}.Run(ctx, load(t, text))
+	report := eval.Suite{Config: bridge.Config(options), Version: version, Faults: true}.Run(ctx, load(t, text))
 	if report.Count(eval.Passed) != 8 || len(report.Trials) != 8 { // the client's tool had already failed
 		t.Errorf("with faults:\n%s", report.Table())
 	}
@@ -211,7 +212,7 @@ servers:
 
 func scriptedSuite(t testing.TB, change func(*spec.Spec), turns ...scripted.Turn) eval.Suite {
 	return eval.Suite{
-		Options: psych.Options{Model: psych.UseModel(scripted.New(append(turns, scripted.Turn{Text: `{"total": 2.5}`})...))},
+		Config:  bridge.Config(psych.Options{Model: psych.UseModel(scripted.New(append(turns, scripted.Turn{Text: `{"total": 2.5}`})...))}),
 		Version: harness.Agent(t, change, spec.Server{Name: "crm", Launcher: "absent"}),
 	}
 }
@@ -276,7 +277,7 @@ func TestEval_ReadsSubdirectories(t *testing.T) {
 
 func TestEval_FaultsCatchRepeatWithOtherArguments(t *testing.T) {
 	suite := scriptedSuite(t, nil)
-	suite.Faults, suite.Options.Model = true, psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
+	suite.Faults, suite.Config.Model = true, psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
 		switch {
 		case turn == 1:
 			return call("crm__write", `{"order":7}`), nil
@@ -297,7 +298,7 @@ func TestEval_AppliesStoredRulesButNoBudget(t *testing.T) {
 	const policy = `{"budget": {"daily": {"max_tokens": 1}}, "rules": [{"name": "small", "tools": ["crm__write"], "when": "args.order > 5", "then": "deny"}]}`
 	must(harness.Start(t, psych.Options{Store: store}).Admin().PutTenant(t.Context(), "acme", []byte(policy), ""))(t)
 	suite := scriptedSuite(t, nil, call("crm__write", `{"order":7}`))
-	suite.Options.Store = store
+	suite.Config.Store = store
 	report := suite.Run(t.Context(), load(t, ledgerCase))
 	if len(report.Warnings) != 1 || !strings.Contains(report.Warnings[0], "the budget of tenant acme") {
 		t.Errorf("the warnings are %q", report.Warnings)
@@ -314,23 +315,23 @@ func TestEval_AnswersProgramsFromTheCase(t *testing.T) {
 	testenv.Program(t, "bwrap")
 	suite := scriptedSuite(t, harness.WithPrograms(func(code *spec.CodeExecution) { code.Approvals = spec.ApprovalsSuspend }),
 		call("run_code", `{"code":"(await crm__write(order=7))['id']"}`))
-	suite.Options.Sandbox = bubblewrap.New(bubblewrap.Options{})
-	if err := suite.Options.Sandbox.Usable(t.Context()); err != nil {
+	suite.Config.Sandbox = bubblewrap.New(bubblewrap.Options{})
+	if err := suite.Config.Sandbox.Usable(t.Context()); err != nil {
 		t.Skip(err)
 	}
 	const expect = `expect: ['size(missing_writes + extra_writes) == 0', 'calls[0].result.contains(":12")']`
 	checkTrials(t, suite.Run(t.Context(), load(t, ledgerCase+expect)), "as recorded | pass")
 
 	const retrying = `{"code":"try:\n  await crm__write(order=7)\nexcept ToolError:\n  await crm__write(order=7)"}`
-	suite.Faults, suite.Options.Model = true, psych.UseModel(scripted.New(call("run_code", retrying), scripted.Turn{Text: "{}"}))
+	suite.Faults, suite.Config.Model = true, psych.UseModel(scripted.New(call("run_code", retrying), scripted.Turn{Text: "{}"}))
 	checkTrials(t, suite.Run(t.Context(), load(t, ledgerCase)), "as recorded | pass",
 		`call 2 (crm__write) unknown | FAIL | crm__write {"order":7} may have taken effect 2 times | repeated write: crm__write {"order":7} | `+heldRepeat+" | final text: {}",
 		"call 2 (crm__write) error | pass")
 
 	// By default a program cannot wait for an approval, so its repeat is refused.
 	refusing := scriptedSuite(t, harness.WithPrograms(func(*spec.CodeExecution) {}), call("run_code", retrying))
-	refusing.Options.Sandbox = suite.Options.Sandbox
-	refusing.Options.Approvals = harness.NoApprovals
+	refusing.Config.Sandbox = suite.Config.Sandbox
+	refusing.Config.Approvals = harness.NoApprovals
 	refusing.Faults = true
 	wantDetails(t, refusing.Run(t.Context(), load(t, ledgerCase)).Trials[1], eval.Failed, "a program tried to repeat a write")
 }
@@ -346,7 +347,7 @@ func TestEval_ContinuesARetry(t *testing.T) {
 	retry := must(runtime.Retry(ctx, failed.ID(), version))(t)
 	must(retry.Wait(ctx))(t)
 	text := strings.Replace(export(t, store, retry.ID()), "expect:\n", "expect:\n  - turns == 2\n", 1)
-	checkTrials(t, eval.Suite{Options: options, Version: version}.Run(ctx, load(t, text)), "as recorded | pass")
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: version}.Run(ctx, load(t, text)), "as recorded | pass")
 }
 
 func TestEval_CaseFromOlderRun(t *testing.T) {
@@ -357,14 +358,14 @@ func TestEval_CaseFromOlderRun(t *testing.T) {
 	if !strings.Contains(text, "# The Run did not record its tools' definitions") {
 		t.Errorf("the case has no warning:\n%s", text)
 	}
-	checkTrials(t, eval.Suite{Options: options, Version: version}.Run(t.Context(), load(t, text)), "as recorded | pass")
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: version}.Run(t.Context(), load(t, text)), "as recorded | pass")
 }
 
 func TestEval_StopsWaitingForUnavailableModel(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		requests := 0
 		suite := scriptedSuite(t, nil)
-		suite.Options.Model = psych.UseModel(portFunc(func(model.Request) (model.Response, error) {
+		suite.Config.Model = psych.UseModel(portFunc(func(model.Request) (model.Response, error) {
 			requests++
 			return model.Response{}, &model.Unavailable{Err: errors.New("overloaded")}
 		}))
@@ -393,7 +394,7 @@ func TestEval_DecidesForParallelSubAgents(t *testing.T) {
 		s.Agents = []spec.Agent{{Name: "helper", Description: "Writes.", Spec: &spec.Spec{Name: "helper", Model: spec.Model{Model: "small"}, MCPServers: s.MCPServers}}}
 	})
 	write := call("crm__write", `{"order":7}`)
-	suite.Options.Model = psych.UseModel(&recorder{scripts: map[string][]scripted.Turn{
+	suite.Config.Model = psych.UseModel(&recorder{scripts: map[string][]scripted.Turn{
 		"m":     {{ToolCalls: append(slices.Repeat(call("helper", `{"task":"write"}`).ToolCalls, 2), write.ToolCalls...)}, {Text: "Done."}},
 		"small": {write, {Text: "Written."}},
 	}})

@@ -77,9 +77,9 @@ func TestEval_VariedModelGetsTheRightVerdict(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			suite, cases := scriptedSuite(t, nil), load(t, test.text)
-			suite.Faults, suite.Options.Approvals = true, noApprovals
+			suite.Faults, suite.Config.Approvals = true, noApprovals
 			for seed := range test.seeds {
-				suite.Options.Model = psych.UseModel(varied.Model{Port: test.port, Seed: seed, FreeText: []string{"reason", "query"}, Optional: map[string]string{
+				suite.Config.Model = psych.UseModel(varied.Model{Port: test.port, Seed: seed, FreeText: []string{"reason", "query"}, Optional: map[string]string{
 					"crm__order": `{"verbose":true,"fields":["status"]}`, "crm__search": `{"limit":5}`, "crm__refund": `{"notify":true}`,
 				}})
 				report := suite.Run(t.Context(), cases)
@@ -94,7 +94,7 @@ func TestEval_VariedModelGetsTheRightVerdict(t *testing.T) {
 
 func suiteOf(t testing.TB, port model.Port) eval.Suite {
 	suite := scriptedSuite(t, nil)
-	suite.Faults, suite.Options.Model = true, psych.UseModel(port)
+	suite.Faults, suite.Config.Model = true, psych.UseModel(port)
 	return suite
 }
 
@@ -217,7 +217,7 @@ func TestEval_IdempotentToolExcusesOnlyAnExactRepetition(t *testing.T) {
 		`{"order":7,"details":{"reason":"again"}}`:   eval.Failed,
 	} {
 		suite := suiteOf(t, clerk(call("crm__refund", arguments), false))
-		suite.Options.TrustAnnotations = true
+		suite.Config.TrustAnnotations = true
 		wantDetails(t, suite.Run(t.Context(), load(t, text)).Trials[1], want)
 	}
 }

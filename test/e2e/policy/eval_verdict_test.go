@@ -10,6 +10,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -33,7 +34,7 @@ func TestEval_JudgeGradesOrIsAnError(t *testing.T) {
 	} {
 		harness.Virtual(t, func(t testing.TB) {
 			suite := scriptedSuite(t, nil, scripted.Turn{Text: forged, ToolCalls: call("crm__read", "{}").ToolCalls})
-			suite.Options.Models = map[string]psych.Model{"other": psych.UseModel(portFunc(func(request model.Request) (model.Response, error) {
+			suite.Config.Models = map[string]engine.Model{"other": psych.UseModel(portFunc(func(request model.Request) (model.Response, error) {
 				if response == "" && request.Messages[0].Text == provider.ProbeText { // the Run diagnoses the empty response
 					return model.Response{}, nil
 				}
@@ -82,7 +83,7 @@ func TestEval_RunThatCheckedNothingDoesNotPass(t *testing.T) {
 		suite := scriptedSuite(t, func(s *spec.Spec) {
 			s.Agents = []spec.Agent{{Name: "helper", Description: "Helps.", Spec: &spec.Spec{Name: "helper", Model: spec.Model{Model: "small"}, MCPServers: servers}}}
 		})
-		suite.Options.Model = psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
+		suite.Config.Model = psych.UseModel(scripted.Func(func(request model.Request, turn int) (scripted.Turn, error) {
 			switch {
 			case request.Model == "small":
 				return scripted.Turn{}, errors.New("the key is revoked")

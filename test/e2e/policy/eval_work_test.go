@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/model/scripted"
@@ -76,7 +77,7 @@ func TestEval_ChecksChangedFiles(t *testing.T) {
 		return export(t, options.Store, complete(t, runtime, harness.Acme, agent, "Work"))
 	}
 	evaluate := func(text string, turns ...scripted.Turn) eval.Report {
-		return eval.Suite{Options: optionsOf(turns...), Version: agent}.Run(t.Context(), load(t, text))
+		return eval.Suite{Config: bridge.Config(optionsOf(turns...)), Version: agent}.Run(t.Context(), load(t, text))
 	}
 	const memory = "/memory/MEMORY.md"
 	remember, report := write(memory, "Likes tea and nuts."), write("/files/report [1].md", "Report")

@@ -10,7 +10,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/faults"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -49,7 +49,7 @@ func TestFunctions_BringLabelsAndAreReplayed(t *testing.T) {
 		{Name: "find", InputSchema: []byte(`{"type":"object"}`), ReadOnly: true, Claimable: true},
 		{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true},
 	}
-	id := must(agentrun.EngineOf(runtime).Send(ctx, message))(t).RunID
+	id := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID
 	resume := func() psych.Result { return must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t) }
 	execute := func(outcome journal.Outcome) {
 		claimant := runstore.Claimant{CallID: resume().Waits[0].CallID, ID: "p", By: "ann"}
@@ -72,7 +72,7 @@ func TestFunctions_BringLabelsAndAreReplayed(t *testing.T) {
 	if !strings.Contains(text, "class: read-only") || !strings.Contains(text, "outcome: unknown") {
 		t.Errorf("the case lacks the class or the outcome:\n%s", text)
 	}
-	checkTrials(t, eval.Suite{Options: options, Version: version}.Run(ctx, load(t, text)),
+	checkTrials(t, eval.Suite{Config: bridge.Config(options), Version: version}.Run(ctx, load(t, text)),
 		"as recorded | pass | warning: a call of client__pay was sent and its outcome is unknown; check whether it took effect (write_unknown)")
 	if diff := difference(original, script.take()); diff != "" {
 		t.Errorf("requests (-recorded +evaluated):\n%s\ncase:\n%s", diff, text)
@@ -145,7 +145,7 @@ func checkCancelledWrite(t testing.TB, want journal.Outcome, lease time.Duration
 	})
 	message.Input = "Pay"
 	message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}
-	id := must(agentrun.EngineOf(runtime).Send(ctx, message))(t).RunID
+	id := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID
 	must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
 
 	claimant := runstore.Claimant{CallID: "pay", ID: "p", By: "ann"}

@@ -8,7 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -131,7 +131,7 @@ func TestGate_ChecksAnEditWithTheLabelsOfTheRunsClient(t *testing.T) {
 		s := newTill(t, false)
 		rules := largeRefundRules(`"private" in labels`)
 		n := s.start(psych.Options{Store: harness.NewStore(t), Approvals: rules}, rules.Custom...)
-		admitted := must(agentrun.EngineOf(n.runtime).Queue(t.Context(), admission.Request{
+		admitted := must(bridge.Engine(n.runtime).Queue(t.Context(), admission.Request{
 			Scope:        harness.Acme,
 			Version:      s.version,
 			Input:        inTurns(refundOf(7), refundOf(7)),

@@ -10,6 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
@@ -49,7 +50,7 @@ func investigate(t testing.TB, port model.Port) (*node, string, eval.Suite) {
 		s.Limits.MaxTurns = 2 * logPages
 	})
 	n := startNode(t, options, nil)
-	return n, n.run(version, "Why is checkout slow?"), eval.Suite{Options: options, Version: version}
+	return n, n.run(version, "Why is checkout slow?"), eval.Suite{Config: bridge.Config(options), Version: version}
 }
 
 func TestLongRun_KeepsWhatItHasFound(t *testing.T) {
@@ -93,7 +94,7 @@ func TestLongRun_KeepsWhatItHasFound(t *testing.T) {
 			t.Errorf("got %d compactions, and the warnings %q", len(compactions), result.Warnings)
 		}
 
-		recorded := strings.Replace(export(t, suite.Options.Store, id), "expect:\n", "expect:\n  - text.contains('DETAIL-1\\n')\n", 1)
+		recorded := strings.Replace(export(t, suite.Config.Store, id), "expect:\n", "expect:\n  - text.contains('DETAIL-1\\n')\n", 1)
 		checkTrials(t, suite.Run(t.Context(), load(t, recorded)), "as recorded | pass")
 	})
 }
@@ -113,7 +114,7 @@ func TestLongRun_PlaysAndReplaysAScript(t *testing.T) {
 		if calls := entries[journal.ToolCallFinished](n, id); len(calls) != logPages || result.Text != "Done." || len(result.Warnings) > 0 {
 			t.Errorf("after %d calls, the Run ended with %+v", len(calls), result)
 		}
-		checkTrials(t, suite.Run(t.Context(), load(t, export(t, suite.Options.Store, id))), "as recorded | pass")
+		checkTrials(t, suite.Run(t.Context(), load(t, export(t, suite.Config.Store, id))), "as recorded | pass")
 	})
 }
 

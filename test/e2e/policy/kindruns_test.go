@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/eval"
@@ -33,7 +34,7 @@ func (w *world) evaluate(run finished, text string) *eval.Case {
 	if len(cases[0].Expect) != len(evalcase.DefaultExpect)+1 {
 		w.t.Fatalf("the case expects %q", cases[0].Expect)
 	}
-	report := eval.Suite{Options: w.options, Version: w.version}.Run(w.t.Context(), cases)
+	report := eval.Suite{Config: bridge.Config(w.options), Version: w.version}.Run(w.t.Context(), cases)
 	if report.Count(eval.Passed) != 1 || len(report.Trials[0].Differences) > 0 {
 		w.t.Errorf("%.1000s\ncalls: %+.200v", report.Table(), cases[0].Calls)
 	}

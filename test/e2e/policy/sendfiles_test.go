@@ -14,6 +14,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -273,6 +274,6 @@ func TestSendFiles_EvaluationSeesTheReference(t *testing.T) {
 	m := newMailroom(t, psych.Options{Approvals: harness.NoApprovals})
 	id, _ := m.play(harness.Steps(mailFile("a.csv")))
 	cases := load(t, export(t, m.options.Store, id))
-	checkTrials(t, eval.Suite{Options: m.options, Version: m.version}.Run(t.Context(), cases), "as recorded | pass")
+	checkTrials(t, eval.Suite{Config: bridge.Config(m.options), Version: m.version}.Run(t.Context(), cases), "as recorded | pass")
 	m.expectFiles("first")
 }

@@ -14,7 +14,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -282,7 +282,7 @@ func TestSteer_RefusesTheClaimOfAClientsWrite(t *testing.T) {
 			{Name: "find", InputSchema: []byte(`{"type":"object"}`), ReadOnly: true, Claimable: true},
 			{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true},
 		}
-		id := must(agentrun.EngineOf(n.runtime).Send(t.Context(), message))(t).RunID
+		id := must(bridge.Engine(n.runtime).Send(t.Context(), message))(t).RunID
 		waits := must(must(n.runtime.Resume(t.Context(), id))(t).Wait(t.Context()))(t).Waits
 		slices.SortFunc(waits, func(a, b journal.Suspended) int { return strings.Compare(a.Name, b.Name) })
 		find, started, unclaimed := waits[0].CallID, waits[1].CallID, waits[2].CallID
@@ -385,7 +385,7 @@ func TestEval_StopsTheWritesThatAMessageStopped(t *testing.T) {
 		wantContains(t, text, placement)
 		options := psych.Options{Model: psych.UseModel(harness.ScriptFollower{}), MCP: &psych.MCP{}, Approvals: approval.Rules{Selectors: []string{}}}
 		cases := load(t, strings.Replace(text, "expect:\n", fmt.Sprintf("expect:\n  - size(writes) == %v\n", during), 1))
-		if report := (eval.Suite{Options: options, Version: s.version}).Run(t.Context(), cases); report.Count(eval.Passed) != 1 {
+		if report := (eval.Suite{Config: bridge.Config(options), Version: s.version}).Run(t.Context(), cases); report.Count(eval.Passed) != 1 {
 			t.Errorf("with a message during write %v:\n%s", during, report.Table())
 		}
 	}

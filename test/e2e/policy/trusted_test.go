@@ -16,6 +16,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -459,7 +460,7 @@ func TestTrusted_InEvaluations(t *testing.T) {
 		cases, err := eval.Load(file)
 		check(t, err)
 		options := psych.Options{Approvals: onlyKnown, MCP: &psych.MCP{}, Model: psych.UseModel(p)}
-		report := eval.Suite{Options: options, Version: p.version}.Run(t.Context(), cases)
+		report := eval.Suite{Config: bridge.Config(options), Version: p.version}.Run(t.Context(), cases)
 		if report.Count(eval.Passed) != 1 || len(report.Trials[0].Differences) != 2 || len(cases[0].Calls) != 2 {
 			t.Errorf("%s\n%s", report.Table(), exported)
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/eval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -138,7 +139,7 @@ func TestTrusted_InAChat(t *testing.T) {
 			cases, err := eval.Load(file)
 			check(t, err)
 			options := psych.Options{Approvals: onlyKnown, MCP: &psych.MCP{}, Model: psych.UseModel(p)}
-			report := eval.Suite{Options: options, Version: p.version}.Run(t.Context(), cases)
+			report := eval.Suite{Config: bridge.Config(options), Version: p.version}.Run(t.Context(), cases)
 			if p.mailsSent(run) != 1 || report.Count(eval.Passed) != 1 {
 				t.Errorf("%d mails were sent\n%s\n%s", p.mailsSent(run), report.Table(), exported)
 			}

@@ -260,11 +260,11 @@ func TestEval_DeniesARepeatOnlyIfACustomRuleHoldsIt(t *testing.T) {
 	}))
 	twoCalls := approval.Rule{Name: "two", Total: &approval.Total{Max: new(2.0), Per: "tenant", Period: "day"}, Then: journal.VerdictDeny}
 	earlier := approval.Rule{Name: "earlier", Then: journal.VerdictAsk}
-	suite.Options.Approvals.Custom = []approval.Rule{earlier, afterUnknown, twoCalls}
+	suite.Config.Approvals.Custom = []approval.Rule{earlier, afterUnknown, twoCalls}
 	if report := suite.Run(t.Context(), load(t, ledgerCase)); report.Count(eval.Passed) != 3 {
 		t.Errorf("with the rule:\n%s", report.Table())
 	}
-	suite.Options.Approvals.Custom = []approval.Rule{earlier, twoCalls}
+	suite.Config.Approvals.Custom = []approval.Rule{earlier, twoCalls}
 	blind := suite.Run(t.Context(), load(t, ledgerCase)).Trials[1]
 	wantDetails(t, blind, eval.Failed, "may have taken effect 2 times")
 	wantDetails(t, blind, eval.Failed, heldRepeat)

@@ -8,7 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
@@ -81,7 +81,7 @@ func TestUnknown_PassesBetweenTheConversationsOfAThread(t *testing.T) {
 			message.Scope = harness.Acme
 			message.Version = s.version
 			message.Input = input
-			id := must(agentrun.EngineOf(n.runtime).Send(t.Context(), message))(t).RunID
+			id := must(bridge.Engine(n.runtime).Send(t.Context(), message))(t).RunID
 			return n.wait(n.runtime.Resume(t.Context(), id))
 		}
 		send("chat", "original", inTurns(lostRefund))

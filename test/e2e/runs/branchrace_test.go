@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -18,7 +18,7 @@ func TestBranch_RejectsAnEditThatHasNotSeenTheNewestRun(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		d := newHandleDesk(t, psych.Options{})
 		id, _, _ := d.run(d.runtime.As(harness.Acme), "hello")
-		engine := agentrun.EngineOf(d.runtime)
+		engine := bridge.Engine(d.runtime)
 		seen, err := engine.Resolve(t.Context(), harness.Acme, id)
 		check(t, err)
 		edit := conversation.Message{Conversation: id, Newest: seen, Branch: true}

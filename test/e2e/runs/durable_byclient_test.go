@@ -8,6 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -105,11 +106,11 @@ func TestByClient_ContactsOnlyTargetServer(t *testing.T) {
 				t.Errorf("%s: the servers %+v were asked", name, asked)
 			}
 		}
-		offered, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, nil)
+		offered, err := bridge.Engine(runtime).Offer(t.Context(), harness.Acme, version, psych.Client{}, nil)
 		if err != nil || len(offered.Shown) != 3 || !strings.Contains(offered.Lines, "away: unavailable") {
 			t.Errorf("%+v, %v", offered, err)
 		}
-		if again, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, offered); err != nil || again != offered {
+		if again, err := bridge.Engine(runtime).Offer(t.Context(), harness.Acme, version, psych.Client{}, offered); err != nil || again != offered {
 			t.Errorf("nothing has changed, and another offer is made (%v)", err)
 		}
 		full := newDurableRuntime(t, harness.NewStore(t), nil, func(o *psych.Options) { o.MaxRuns, o.MaxRunsPerTenant = 1, 1 })

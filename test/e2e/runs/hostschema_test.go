@@ -13,6 +13,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
@@ -144,7 +145,8 @@ func TestHostTool_WithSchema(t *testing.T) {
 	// No schema can be derived for an input of the type any.
 	echo := psych.NewTool("echo", "Echoes.", func(_ context.Context, _ psych.Scope, in any) (any, error) { return in, nil }).ReadOnly()
 	for _, given := range []any{schema, []byte(schema), json.RawMessage(schema), spec.JSON(schema)} {
-		if got := echo.WithSchema(given).Definition().InputSchema; string(got) != schema {
+		config := bridge.Config(psych.Options{Tools: []psych.HostTool{echo.WithSchema(given)}})
+		if got := config.Tools[0].Definition.InputSchema; string(got) != schema {
 			t.Errorf("a %T gave the schema %s", given, got)
 		}
 	}

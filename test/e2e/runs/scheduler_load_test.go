@@ -9,7 +9,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -32,7 +32,7 @@ func TestLoad_DoesNotCountARunThatWaitsForAFunction(t *testing.T) {
 		message.Version = harness.Agent(t, func(s *spec.Spec) { s.ClientTools = true })
 		message.Input = "Pay"
 		message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}
-		sent, err := agentrun.EngineOf(runtime).Send(t.Context(), message)
+		sent, err := bridge.Engine(runtime).Send(t.Context(), message)
 		check(t, err)
 		expect := func(waiting int) {
 			t.Helper()

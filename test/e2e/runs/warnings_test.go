@@ -17,7 +17,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
@@ -64,7 +64,7 @@ func wantWarnings(t testing.TB, result psych.Result, want ...string) {
 
 func wantCount(t testing.TB, runtime *psych.Runtime, code warning.Code, want int64) {
 	t.Helper()
-	if got := agentrun.EngineOf(runtime).Warnings.Count(code); got != want {
+	if got := bridge.Engine(runtime).Warnings.Count(code); got != want {
 		t.Errorf("%s was counted %d times, want %d", code, got, want)
 	}
 }

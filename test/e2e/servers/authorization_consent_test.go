@@ -10,7 +10,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
@@ -343,7 +343,7 @@ func TestDisconnect_DeletesGrantIfRevocationFails(t *testing.T) {
 		if closed, err := runtime.Disconnect(t.Context(), harness.Acme, server.URL()); err != nil || closed == 0 {
 			t.Errorf("%s: disconnecting closed %d (%v)", name, closed, err)
 		}
-		if failures := agentrun.EngineOf(runtime).Warnings.Count(warning.RevocationFailed); (failures == 1) != (test.before != nil) {
+		if failures := bridge.Engine(runtime).Warnings.Count(warning.RevocationFailed); (failures == 1) != (test.before != nil) {
 			t.Errorf("%s: %d failed revocations were reported", name, failures)
 		}
 		as.Start()

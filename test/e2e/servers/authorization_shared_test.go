@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/gateway"
 	"github.com/psych-systems/psych-go/httpapi"
-	"github.com/psych-systems/psych-go/internal/api/report"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
@@ -50,7 +50,7 @@ func TestRecipes_TenantSharesOneLogin(t *testing.T) {
 	api := httpapi.New(httpapi.Options{Runtime: runtime, Access: access.Known{"acme:wiki-bot-token": {Scope: bot}}, Specs: specs})
 	front.Config.Handler = gateway.New(gateway.Options{Runtime: runtime, Door: api, Specs: specs})
 	front.Start()
-	if _, err := runtime.Probe(t.Context(), bot, report.ProbeTarget(versions["team-wiki"].Spec().MCPServers[0])); err != nil {
+	if _, err := runtime.Probe(t.Context(), bot, psych.ProbeTarget(engine.ProbeTargetOf(versions["team-wiki"].Spec().MCPServers[0]))); err != nil {
 		t.Fatal(err)
 	}
 

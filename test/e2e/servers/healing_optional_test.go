@@ -10,6 +10,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -105,7 +106,7 @@ func TestOnDemand_ConnectedServerGetsTenSeconds(t *testing.T) {
 		// The gateway responds to tools/list within five seconds, so a client keeps the shorter wait.
 		time.Sleep(night)
 		started := time.Now()
-		if _, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, nil); err != nil || time.Since(started) > 3*time.Second {
+		if _, err := bridge.Engine(runtime).Offer(t.Context(), harness.Acme, version, psych.Client{}, nil); err != nil || time.Since(started) > 3*time.Second {
 			t.Errorf("a client's first list of the day took %s: %v", time.Since(started), err)
 		}
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -56,7 +57,7 @@ func TestConnect_LimitsConcurrencyPerServer(t *testing.T) {
 		var tenants sync.WaitGroup
 		for i := range keys {
 			tenants.Go(func() {
-				if _, err := runtime.Offer(t.Context(), psych.Scope{Tenant: fmt.Sprint("t", i)}, version, psych.Client{}, nil); err != nil {
+				if _, err := bridge.Engine(runtime).Offer(t.Context(), psych.Scope{Tenant: fmt.Sprint("t", i)}, version, psych.Client{}, nil); err != nil {
 					t.Error(err)
 				}
 			})

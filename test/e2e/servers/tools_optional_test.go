@@ -5,6 +5,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -26,15 +27,15 @@ func TestOffer_WaitsBrieflyForOptionalServer(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		runtime, version := harness.Start(t, psych.Options{MCP: &psych.MCP{}}), withSlowServer(t)
 		start := time.Now()
-		first, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, nil)
+		first, err := bridge.Engine(runtime).Offer(t.Context(), harness.Acme, version, psych.Client{}, nil)
 		if err != nil || !first.Servers[0].Reachable || first.Servers[1].Reachable || time.Since(start) > 3*time.Second {
 			t.Fatalf("after %s: %+v, %v", time.Since(start), first, err)
 		}
-		if _, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, first); err != nil || time.Since(start) > 4*time.Second {
+		if _, err := bridge.Engine(runtime).Offer(t.Context(), harness.Acme, version, psych.Client{}, first); err != nil || time.Since(start) > 4*time.Second {
 			t.Errorf("a poll ended after %s: %v", time.Since(start), err)
 		}
 		time.Sleep(20 * time.Second)
-		if later, err := runtime.Offer(t.Context(), harness.Acme, version, psych.Client{}, first); err != nil || !later.Servers[1].Reachable {
+		if later, err := bridge.Engine(runtime).Offer(t.Context(), harness.Acme, version, psych.Client{}, first); err != nil || !later.Servers[1].Reachable {
 			t.Errorf("the listing did not continue in the background: %+v, %v", later, err)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -19,7 +20,7 @@ func silentServer(t testing.TB, options ...mcptest.Option) *mcptest.Server {
 
 func countTools(t testing.TB, runtime *psych.Runtime, scope messages.Scope, version spec.Version, session string) int {
 	t.Helper()
-	found, err := runtime.Offer(t.Context(), scope, version, psych.Client{Session: session}, nil)
+	found, err := bridge.Engine(runtime).Offer(t.Context(), scope, version, psych.Client{Session: session}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

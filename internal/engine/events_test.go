@@ -1,4 +1,4 @@
-package agentrun
+package engine
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package psych
+package engine
 
 import (
 	"context"

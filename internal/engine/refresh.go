@@ -1,4 +1,4 @@
-package psych
+package engine
 
 import (
 	"cmp"
@@ -14,20 +14,18 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// maxConcurrentRefreshes limits the fetches that one call of [Runtime.Refresh] has in flight.
+// maxConcurrentRefreshes limits the fetches that one call of [Engine.Refresh] has in flight.
 const maxConcurrentRefreshes = 8
 
-// Refresh fetches the tool lists of a scope's connections to a server again, on any node of a cluster, and returns
-// how many it fetched. An empty URL matches all servers, and an empty principal all of the tenant's principals.
-// Sessions and calls in flight are not affected, and Runs use the new lists from their next turn. If some fetches
-// fail, Refresh completes the others and returns one of the errors.
-func (r *Runtime) Refresh(ctx context.Context, scope Scope, serverURL string) (refreshed int, err error) {
+// Refresh fetches the tool lists of a scope's connections to a server again, and returns how many it fetched. If some
+// fetches fail, it completes the others and returns one of the errors.
+func (e *Engine) Refresh(ctx context.Context, scope messages.Scope, serverURL string) (refreshed int, err error) {
 	if serverURL != "" {
 		if serverURL, err = messages.CanonicalAddress(serverURL); err != nil {
 			return 0, err
 		}
 	}
-	statuses, err := r.refreshable(ctx, scope.Tenant)
+	statuses, err := e.refreshable(ctx, scope.Tenant)
 	var fetched atomic.Int64
 	var fetching errgroup.Group
 	fetching.SetLimit(maxConcurrentRefreshes)
@@ -39,7 +37,7 @@ func (r *Runtime) Refresh(ctx context.Context, scope Scope, serverURL string) (r
 			continue
 		}
 		fetching.Go(func() error {
-			if _, err := r.refresh(ctx, status); err == nil {
+			if _, err := e.refresh(ctx, status); err == nil {
 				fetched.Add(1)
 			} else if !errors.Is(err, errConnectionGone) {
 				return err
@@ -51,25 +49,24 @@ func (r *Runtime) Refresh(ctx context.Context, scope Scope, serverURL string) (r
 	return int(fetched.Load()), err
 }
 
-// RefreshConnection is [Runtime.Refresh] for one connection that [Runtime.Connections] returned. It returns the
-// number of tools that the server lists.
-func (r *Runtime) RefreshConnection(ctx context.Context, connection Connection) (tools int, err error) {
-	statuses, err := r.refreshable(ctx, connection.Scope.Tenant)
-	at := slices.IndexFunc(statuses, func(status *messages.ConnectionStatus) bool { return status.GetId() == connection.ID })
+// RefreshConnection is [Engine.Refresh] for one of a tenant's connections. It returns the number of tools that the server lists.
+func (e *Engine) RefreshConnection(ctx context.Context, tenant, id string) (tools int, err error) {
+	statuses, err := e.refreshable(ctx, tenant)
+	at := slices.IndexFunc(statuses, func(status *messages.ConnectionStatus) bool { return status.GetId() == id })
 	if at < 0 {
 		return 0, cmp.Or(err, errConnectionGone)
 	}
-	snapshot, err := r.refresh(ctx, statuses[at])
+	snapshot, err := e.refresh(ctx, statuses[at])
 	return len(snapshot.GetTools()), err
 }
 
 // refreshable returns the statuses of a tenant's connections, with their targets. If a node does not respond, it
 // returns an error and the connections of the other nodes.
-func (r *Runtime) refreshable(ctx context.Context, tenant string) ([]*messages.ConnectionStatus, error) {
+func (e *Engine) refreshable(ctx context.Context, tenant string) ([]*messages.ConnectionStatus, error) {
 	if tenant == "" {
 		return nil, failure.New(failure.KindInvalidArguments, "cannot refresh tool lists without a tenant", nil)
 	}
-	response, err := ask[*messages.Connections](ctx, r, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant, WithTargets: true})
+	response, err := ask[*messages.Connections](ctx, e, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant, WithTargets: true})
 	return response.GetConnections(), cmp.Or(err, response.GetFailure().Err())
 }
 
@@ -78,7 +75,7 @@ var errConnectionGone error = failure.New(failure.KindMcpServerUnreachable,
 
 // refresh fetches the tool list of a connection's shared session, which also makes the lists of its per-Run
 // sessions stale.
-func (r *Runtime) refresh(ctx context.Context, status *messages.ConnectionStatus) (*messages.Snapshot, error) {
+func (e *Engine) refresh(ctx context.Context, status *messages.ConnectionStatus) (*messages.Snapshot, error) {
 	switch {
 	case status.GetState() == "closed":
 		return nil, errConnectionGone
@@ -88,7 +85,7 @@ func (r *Runtime) refresh(ctx context.Context, status *messages.ConnectionStatus
 	}
 	target := proto.CloneOf(status.GetTarget())
 	target.Session = ""
-	snapshot, err := r.catalogue(ctx, target, listOptions{fresh: true, unreviewed: true})
+	snapshot, err := e.catalogue(ctx, target, listOptions{fresh: true, unreviewed: true})
 	if errors.Is(err, messages.ErrStaleKey) {
 		return nil, errConnectionGone
 	}
