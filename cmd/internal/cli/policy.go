@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
-	"github.com/psych-systems/psych-go/internal/tenant/policyreplay"
+	"github.com/psych-systems/psych-go/internal/turn/policyreplay"
 )
 
 func (p *program) policyCommand() *cobra.Command {

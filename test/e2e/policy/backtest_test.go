@@ -9,8 +9,8 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/gate"
-	"github.com/psych-systems/psych-go/internal/tenant/policyreplay"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/turn/policyreplay"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/tenant/policyreplay"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/turn/loopguard"
+	"github.com/psych-systems/psych-go/internal/turn/policyreplay"
 	"github.com/psych-systems/psych-go/journal"
 )
 
