@@ -308,10 +308,5 @@ func (u UnknownWrite) ShownFor(arguments []byte) UnknownWrite {
 	if repeated, _ := repeatedCall(calls, arguments); repeated >= 0 {
 		shown = shown.naming(calls[repeated])
 	}
-	// When release 0.7.0 reads an approval, it clears all calls of the tool, unless the tool's entry is newer than the
-	// entry in the wait. If a call is to stay open, prevent that by backdating the entry in the wait.
-	if !shown.Approve(shown, arguments).Cleared && !shown.At.IsZero() {
-		shown.At = shown.At.Add(-time.Nanosecond)
-	}
 	return shown
 }

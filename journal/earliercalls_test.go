@@ -40,7 +40,7 @@ func openCalls(entry journal.UnknownWrite) string {
 	return strings.Join(ids, " ")
 }
 
-// asReleased returns what 0.7.0 reads of an entry.
+// asReleased returns an entry as 0.7.0 stored it.
 func asReleased(u journal.UnknownWrite) journal.UnknownWrite {
 	return journal.UnknownWrite{Name: u.Name, RunID: u.RunID, CallID: u.CallID, At: u.At, Arguments: u.Arguments, Cleared: u.Cleared}
 }
@@ -79,21 +79,7 @@ func TestApprove_KeepsTheRuleOfAReleasedWait(t *testing.T) {
 	}
 }
 
-// Release 0.7.0 merges the result of Clear for each approval, both in its own Runs and when it reads a newer release's.
-func TestShownFor_KeepsTheToolOpenForTheLastRelease(t *testing.T) {
-	entry := lostRefunds(1, 2)
-	released := asReleased(entry)
-	for _, step := range []struct {
-		order   int
-		cleared bool
-	}{{2, false}, {2, false}, {1, true}} {
-		shown := entry.ShownFor(orderArguments(step.order))
-		entry = entry.Approve(shown, orderArguments(step.order))
-		released = mergeTwo(released, asReleased(shown).Clear())
-		if released.Cleared != step.cleared || entry.Cleared != step.cleared {
-			t.Errorf("after a repeat of %d, cleared is %t in 0.7.0 and %t now", step.order, released.Cleared, entry.Cleared)
-		}
-	}
+func TestShownFor_NamesTheRepeatedCall(t *testing.T) {
 	if shown := lostRefunds(1, 2).ShownFor(orderArguments(1)); shown.CallID != "1" {
 		t.Errorf("the repeat of 1 names %s", shown.CallID)
 	}

@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -72,22 +73,8 @@ func (f *Failure) Err() error {
 	if hint != (backoff.Hint{}) {
 		cause = errors.Join(cause, hint)
 	}
-	return failure.New(failure.Kind(f.GetKind()), f.GetMessage(), modeltext.Cause(f.GetMessage(), f.forModel(), cause))
-}
-
-// forModel returns the message as a model reads it. An older node sends only the operator's message, so forModel removes
-// the advice that older releases are known to add. It leaves a message unchanged if that may quote a tool, a server or an
-// approver.
-func (f *Failure) forModel() string {
-	if f.GetModelMessage() != "" {
-		return f.GetModelMessage()
-	}
-	switch failure.Kind(f.GetKind()) {
-	case failure.KindMcpToolError, failure.KindMcpProtocolError, failure.KindInvalidArguments, failure.KindApprovalDenied:
-		return f.GetMessage()
-	default:
-		return modeltext.WithoutSettings(f.GetMessage())
-	}
+	forModel := cmp.Or(f.GetModelMessage(), f.GetMessage())
+	return failure.New(failure.Kind(f.GetKind()), f.GetMessage(), modeltext.Cause(f.GetMessage(), forModel, cause))
 }
 
 // ErrOwnFault marks a transient failure of the runtime, such as its token store or a

@@ -164,10 +164,9 @@ func TestParseScope_RoundTripsAndRejectsEmptyParts(t *testing.T) {
 func TestFailure_KeepsWordingForModel(t *testing.T) {
 	const timeout = "the connection timed out; the limit is timeouts.connect"
 	for want, sent := range map[string]*messages.Failure{
-		"it is full":               messages.FailureOf(modeltext.Failure(failure.KindBusy, "it is full", "; raise new.setting", nil)),
-		"HTTP 503: " + timeout:     messages.FailureOf(failure.New(failure.KindBusy, "HTTP 503: "+timeout, nil)), // a server's words
-		"the connection timed out": {Kind: string(failure.KindBusy), Message: timeout},                           // from an older node
-		timeout:                    {Kind: string(failure.KindMcpToolError), Message: timeout},
+		"it is full":           messages.FailureOf(modeltext.Failure(failure.KindBusy, "it is full", "; raise new.setting", nil)),
+		"HTTP 503: " + timeout: messages.FailureOf(failure.New(failure.KindBusy, "HTTP 503: "+timeout, nil)), // a server's words
+		timeout:                {Kind: string(failure.KindMcpToolError), Message: timeout},
 	} {
 		relayed := messages.FailureOf(sent.Err())
 		if relayed.GetModelMessage() != want || relayed.GetMessage() != sent.GetMessage() {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/sandbox"
@@ -38,7 +37,6 @@ func (c *callRunner) runProgram(call *toolCall, _ time.Time) {
 	bound := c.turn.offer.Bind(*call.route.Program, c.rules.tenant)
 	call.program.unavailable = bound.Unavailable
 	program := sandbox.Program{Code: bound.Code, Bindings: bound.Bindings}
-	program.PackageDefaults = c.log.Started.Guard < behaviour.KeepsPartialWork
 	// The program may be stopped for a sub-agent or an approval, and then replayed. Give each execution the same start
 	// time and random seed, so that it makes the same calls.
 	if c.programs.mayReplay() {

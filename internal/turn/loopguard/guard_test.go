@@ -43,7 +43,7 @@ func TestLedger_WithholdsFailingTool(t *testing.T) {
 		"a success between":              {[]string{failed, turn, failed, turn, ok, turn, failed}, false, false},
 		"success last in the turn":       {[]string{failed, failed, failed, ok}, false, false},
 		"success first in the turn":      {[]string{ok, failed, failed, failed}, true, false},
-		"invalid arguments":              {[]string{"InvalidArguments", turn, failed, turn, "InvalidArguments"}, true, false},
+		"invalid arguments":              {[]string{"InvalidArguments", turn, "InvalidArguments", turn, "InvalidArguments"}, true, false},
 		"unknown outcomes":               {[]string{unknown, turn, unknown, turn, unknown}, true, false},
 		"denied approvals":               {[]string{"ApprovalDenied", turn, "ApprovalDenied", turn, "ApprovalDenied", turn, "ApprovalDenied"}, false, false},
 		"unknown tools":                  {[]string{"UnknownTool", turn, "UnknownTool", turn, "UnknownTool"}, false, false},
@@ -61,6 +61,9 @@ func TestLedger_WithholdsFailingTool(t *testing.T) {
 		for _, step := range append(test.calls, turn) {
 			switch step {
 			case turn:
+				for i := range calls {
+					calls[i].Arguments = "{}"
+				}
 				ledger.Settled(calls)
 				calls = nil
 			case ok, failed, unknown:
@@ -73,11 +76,11 @@ func TestLedger_WithholdsFailingTool(t *testing.T) {
 				calls = append(calls, refusedFor("crm__find", failure.Kind(step)))
 			}
 		}
-		_, withheld := ledger.Withheld("crm__find")
+		_, withheld := ledger.WithheldCall("crm__find", "{}")
 		if withheld != test.withheld || (ledger.Exhausted() != nil) != test.exhausted {
 			t.Errorf("%s: withheld is %v, and the Run ends with %v", name, withheld, ledger.Exhausted())
 		}
-		if _, other := ledger.Withheld("crm__list"); other {
+		if _, other := ledger.WithheldCall("crm__list", "{}"); other {
 			t.Errorf("%s: another tool is withheld too", name)
 		}
 	}
@@ -85,12 +88,14 @@ func TestLedger_WithholdsFailingTool(t *testing.T) {
 
 func TestLedger_WithheldNoteText(t *testing.T) {
 	var ledger loopguard.Ledger
-	ledger.Settled([]loopguard.Call{uniqueCall("crm__find", loopguard.Error), uniqueCall("crm__find", loopguard.Error)})
 	away := uniqueCall("crm__find", loopguard.Error)
 	away.Kind, away.Error = failure.KindMcpServerUnreachable, "the server\n\"crm\" is away: "
+	for range 2 {
+		ledger.Settled([]loopguard.Call{away})
+	}
 	notes := ledger.Settled([]loopguard.Call{uniqueCall("other", loopguard.OK), away, uniqueCall("other", loopguard.OK)})
-	const want = `crm__find failed 3 times in a row and is withheld for the rest of this run, so do not call it again but use ` +
-		`another tool, or say what cannot be done; the last failure was: the server "crm" is away`
+	const want = `crm__find failed 3 times in a row and is withheld for the rest of this run. Use another tool, ` +
+		`or explain what cannot be done. Last error: the server "crm" is away`
 	if !slices.Equal(notes, []string{"", want, ""}) {
 		t.Errorf("the notes are %q", notes)
 	}
@@ -158,8 +163,8 @@ func TestLedger_DetectsRepeatedCall(t *testing.T) {
 func TestLedger_RepeatNoteText(t *testing.T) {
 	var ledger loopguard.Ledger
 	notes := ledger.Settled(slices.Repeat([]loopguard.Call{poll("pending")}, 4))
-	const want = `jobs__status was called 3 times in a row with the same arguments and answered the same each time; use this answer, ` +
-		`call it with other arguments, or go on in another way`
+	const want = `jobs__status was called 3 times in a row with the same arguments and returned the same result. ` +
+		`Use this result, change the arguments, or try another approach.`
 	if notes[0] != "" || notes[1] != "" || notes[2] != want || !strings.Contains(notes[3], "called 4 times in a row") {
 		t.Errorf("the notes are %q", notes)
 	}
@@ -223,11 +228,13 @@ func TestLedger_DetectsCallCycles(t *testing.T) {
 	}
 }
 
+var someArguments = []string{"", "{}", `{"x":1}`, `{"x":`}
+
 // turnCalls generates the calls of one turn. It uses few tools and arguments, so that streaks are common.
 var turnCalls = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) loopguard.Call {
 	call := loopguard.Call{
 		Name:      rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "name"),
-		Arguments: rapid.SampledFrom([]string{"", "{}", `{"x":1}`, `{"x":`}).Draw(t, "arguments"),
+		Arguments: rapid.SampledFrom(someArguments).Draw(t, "arguments"),
 		Outcome:   rapid.SampledFrom([]loopguard.Outcome{loopguard.OK, loopguard.Error, loopguard.Error, loopguard.Unknown, loopguard.Refused}).Draw(t, "outcome"),
 		Result:    rapid.SampledFrom([]string{"one", "two"}).Draw(t, "result"),
 	}
@@ -239,11 +246,20 @@ var turnCalls = rapid.SliceOfN(rapid.Custom(func(t *rapid.T) loopguard.Call {
 	return call
 }), 0, 4)
 
+func withheldWithAnyArguments(ledger *loopguard.Ledger, name string) (why string, withheld bool) {
+	for _, arguments := range someArguments {
+		if why, withheld := ledger.WithheldCall(name, arguments); withheld {
+			return why, true
+		}
+	}
+	return "", false
+}
+
 // decisions formats everything that a ledger reports.
 func decisions(ledger *loopguard.Ledger) string {
 	var out strings.Builder
 	for _, name := range []string{"a", "b", "c"} {
-		why, _ := ledger.Withheld(name)
+		why, _ := withheldWithAnyArguments(ledger, name)
 		out.WriteString(why + "\n")
 	}
 	return fmt.Sprint(out.String(), ledger.Exhausted())
@@ -269,7 +285,7 @@ func TestLedger_IsDeterministic(t *testing.T) {
 				}
 			}
 			for name := range asked {
-				why, now := live.Withheld(name)
+				why, now := withheldWithAnyArguments(&live, name)
 				if now != (why != "") || withheld[name] && !now || now && !withheld[name] && inARow[name] < 3 {
 					t.Fatalf("%s, with %d failures in a row: withheld is %v", name, inARow[name], now)
 				}

@@ -9,46 +9,23 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/core/behaviour"
 )
 
 const (
 	// maxFailures is the number of consecutive failures at which a tool is withheld.
 	maxFailures = 3
-	// maxHarmlessFailures replaces maxFailures for transport failures that cannot have changed anything; see [CountHarm].
+	// maxHarmlessFailures replaces maxFailures for transport failures that cannot have changed anything.
 	maxHarmlessFailures = 2 * maxFailures
 	// maxWithheldCalls is the number of calls to a withheld tool at which the Run fails.
 	maxWithheldCalls = 2
-)
-
-// Rules selects how failures are counted and how notes are worded. A Run keeps the rules that
-// it started with, so that its history replays unchanged. A value without a name counts as the next lower one does.
-type Rules int
-
-const (
-	// CountAll counts every failure of a tool. It applies to Runs that recorded no rules.
-	CountAll Rules = behaviour.CountsAll
-	// CountRepeats counts only identical failures and transport failures.
-	CountRepeats Rules = behaviour.CountsRepeats
-	// CountCalls counts as CountRepeats does, but identical failures withhold only that call, so a corrected one is made.
-	// A turn's transport failures count once, because one restart or broken connection ends all of its calls.
-	CountCalls Rules = behaviour.CountsCalls
-	// CountHarm counts as CountCalls does, but allows twice as many transport failures if the calls were harmless, and
-	// withholds such a tool for only one turn at a time.
-	CountHarm Rules = behaviour.ListsWrites
-	// CountChanges counts as CountHarm does, but a successful write releases the withheld calls that may be checks.
-	CountChanges Rules = behaviour.CountsChanges
 )
 
 // Ledger tracks the failures and repeats among one Run's finished calls. The zero value is ready to use. A
 // Ledger is not safe for concurrent use. It stores no results, and grows with the number of failing tools
 // rather than the number of calls.
 type Ledger struct {
-	// Rules must be set before the first call of Settled.
-	Rules Rules
-
 	failing map[string]*streak
-	// withheldCalls holds the streaks of the calls that are withheld under CountCalls, by callDigest.
+	// withheldCalls holds the streaks of the calls that are withheld for their arguments, by callDigest.
 	withheldCalls map[digest]*streak
 	recent        repeats
 	exhausted     error
@@ -57,7 +34,7 @@ type Ledger struct {
 // streak counts a tool's consecutive failures. While the tool is withheld, only withheldCalls changes.
 type streak struct {
 	failures int
-	// harmless counts those of the failures that cannot have changed anything. It stays 0 before [CountHarm].
+	// harmless counts those of the failures that cannot have changed anything.
 	harmless      int
 	cause         digest
 	kind          failure.Kind
@@ -90,10 +67,11 @@ func (l *Ledger) Settled(calls []Call) []string {
 			continue
 		}
 		if times := l.recent.add(call); times >= repeatThreshold {
-			notes[i] = l.Rules.repeatNote(call.Name, times)
+			notes[i] = repeatNote(call.Name, times)
 		}
-		if before, ok := last[call.Name]; !ok || l.Rules < CountCalls || !call.failedInTransport() || !calls[before].failedInTransport() {
-			l.count(call, l.Rules >= CountHarm && failedHarmlessly(call, calls))
+		// One restart or broken connection ends all of a turn's calls, so their transport failures count once.
+		if before, ok := last[call.Name]; !ok || !call.failedInTransport() || !calls[before].failedInTransport() {
+			l.count(call, failedHarmlessly(call, calls))
 		}
 		if call.failed() {
 			last[call.Name] = i
@@ -105,15 +83,15 @@ func (l *Ledger) Settled(calls []Call) []string {
 		if tool == nil || tool.withheld || !tool.isTooLong() {
 			continue
 		}
-		if l.isReleasable(calls[i]) && slices.ContainsFunc(calls[i+1:], madeChange) {
+		if isReleasable(calls[i]) && slices.ContainsFunc(calls[i+1:], madeChange) {
 			delete(l.failing, name) // a later call of this turn has already released it
 			continue
 		}
 		tool.withheld = true
-		if l.Rules >= CountCalls && !calls[i].failedInTransport() {
+		if !calls[i].failedInTransport() {
 			l.withholdOnly(calls[i], tool)
 		}
-		notes[i] = l.Rules.withheldNote(name, tool)
+		notes[i] = withheldNote(name, tool)
 	}
 	return notes
 }
@@ -121,8 +99,8 @@ func (l *Ledger) Settled(calls []Call) []string {
 func madeChange(call Call) bool { return call.MadeChange }
 
 // isReleasable reports whether a failing call is withheld only until a write succeeds.
-func (l *Ledger) isReleasable(call Call) bool {
-	return l.Rules >= CountChanges && call.MayBeCheck && !call.failedInTransport()
+func isReleasable(call Call) bool {
+	return call.MayBeCheck && !call.failedInTransport()
 }
 
 // Release stops withholding the calls that may be checks, because a write has succeeded and may have removed the cause of
@@ -158,7 +136,7 @@ func (l *Ledger) withholdOnly(call Call, s *streak) {
 	}
 	l.withheldCalls[callDigest(call.Name, call.Arguments)] = s
 	s.onlyCall = true
-	s.untilChange = l.isReleasable(call)
+	s.untilChange = isReleasable(call)
 	delete(l.failing, call.Name)
 }
 
@@ -202,7 +180,7 @@ func (l *Ledger) count(call Call, harmless bool) {
 			}
 			l.failing[call.Name] = tool
 		}
-		if cause := call.failureDigest(); l.Rules != CountAll && cause != tool.cause {
+		if cause := call.failureDigest(); cause != tool.cause {
 			tool.cause = cause
 			tool.failures = 0
 			tool.harmless = 0
@@ -234,13 +212,13 @@ func (l *Ledger) Withheld(name string) (why string, withheld bool) {
 	if tool == nil || !tool.withheld {
 		return "", false
 	}
-	return l.Rules.withheldNote(name, tool), true
+	return withheldNote(name, tool), true
 }
 
 // WithheldCall is like [Ledger.Withheld], but also reports a call that is withheld for its arguments.
 func (l *Ledger) WithheldCall(name, arguments string) (why string, withheld bool) {
 	if s := l.withholding(name, arguments); s != nil {
-		return l.Rules.withheldNote(name, s), true
+		return withheldNote(name, s), true
 	}
 	return "", false
 }
@@ -258,9 +236,8 @@ const (
 	maxNameChars = 80
 )
 
-// withheldNote tells the model why a tool is withheld. Notes are regenerated on replay, so the
-// wording for existing rules must not change.
-func (r Rules) withheldNote(name string, s *streak) string {
+// withheldNote tells the model why a tool is withheld.
+func withheldNote(name string, s *streak) string {
 	if s.untilChange {
 		return fmt.Sprintf("%s failed %d times in a row with these arguments, so that call is withheld until another call changes something. "+
 			"Fix the cause, correct the arguments, use another tool, or explain what cannot be done. Last error: %s", name, s.failures, s.reason)
@@ -273,22 +250,14 @@ func (r Rules) withheldNote(name string, s *streak) string {
 		return fmt.Sprintf("%s failed %d times in a row and is withheld for one turn. Its server may recover later. Use another tool, "+
 			"or explain what cannot be done. Last error: %s", name, s.failures, s.reason)
 	}
-	if r != CountAll {
-		return fmt.Sprintf("%s failed %d times in a row and is withheld for the rest of this run. Use another tool, "+
-			"or explain what cannot be done. Last error: %s", name, s.failures, s.reason)
-	}
-	return fmt.Sprintf("%s failed %d times in a row and is withheld for the rest of this run, so do not call it again but use "+
-		"another tool, or say what cannot be done; the last failure was: %s", name, s.failures, s.reason)
+	return fmt.Sprintf("%s failed %d times in a row and is withheld for the rest of this run. Use another tool, "+
+		"or explain what cannot be done. Last error: %s", name, s.failures, s.reason)
 }
 
 // repeatNote tells the model that it repeats a call.
-func (r Rules) repeatNote(name string, times int) string {
-	if r != CountAll {
-		return fmt.Sprintf("%s was called %d times in a row with the same arguments and returned the same result. "+
-			"Use this result, change the arguments, or try another approach.", truncate.Fit(name, maxNameChars), times)
-	}
-	return fmt.Sprintf("%s was called %d times in a row with the same arguments and answered the same each time; use this answer, "+
-		"call it with other arguments, or go on in another way", truncate.Fit(name, maxNameChars), times)
+func repeatNote(name string, times int) string {
+	return fmt.Sprintf("%s was called %d times in a row with the same arguments and returned the same result. "+
+		"Use this result, change the arguments, or try another approach.", truncate.Fit(name, maxNameChars), times)
 }
 
 // oneLine shortens a tool's error text to one line.

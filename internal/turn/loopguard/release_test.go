@@ -11,7 +11,7 @@ import (
 // statusAfter settles a script, and describes the call of the tool "probe". Spaces separate the turns, and each letter is
 // a call. In c a check fails, in w a declared write fails, and in t a check fails in transport. In r that call is refused.
 // In f another tool makes a change, and in k it only reads.
-func statusAfter(rules loopguard.Rules, script string) string {
+func statusAfter(script string) string {
 	calls := map[rune]loopguard.Call{
 		'c': {Name: "probe", Outcome: loopguard.Error, Kind: failure.KindMcpToolError, MayBeCheck: true},
 		'w': {Name: "probe", Outcome: loopguard.Error, Kind: failure.KindMcpToolError},
@@ -20,7 +20,7 @@ func statusAfter(rules loopguard.Rules, script string) string {
 		'f': {Name: "fix", Outcome: loopguard.OK, MadeChange: true},
 		'k': {Name: "look", Outcome: loopguard.OK, MayBeCheck: true},
 	}
-	ledger := loopguard.Ledger{Rules: rules}
+	var ledger loopguard.Ledger
 	for letters := range strings.FieldsSeq(script) {
 		var turn []loopguard.Call
 		for _, letter := range letters {
@@ -61,18 +61,8 @@ func TestCountChanges_AWriteReleasesOnlyChecks(t *testing.T) {
 		"t t t f":           "withheld",
 		"t t tf":            "withheld",
 	} {
-		if got := statusAfter(loopguard.CountChanges, script); got != want {
+		if got := statusAfter(script); got != want {
 			t.Errorf("%s: the call is %s, want %s", script, got, want)
-		}
-	}
-}
-
-func TestCountChanges_LeavesOlderRulesAlone(t *testing.T) {
-	for rules := range loopguard.CountChanges {
-		for _, script := range []string{"c c c f", "c c cf"} {
-			if got := statusAfter(rules, script); got != "withheld" {
-				t.Errorf("rules %d, %s: the call is %s", rules, script, got)
-			}
 		}
 	}
 }

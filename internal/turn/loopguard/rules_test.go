@@ -20,34 +20,30 @@ func TestLedger_CountRepeatsWithholdsOnlyRepeatsAndOutages(t *testing.T) {
 		{failure.KindInvalidArguments, true, false, false},
 		{failure.KindMcpServerUnreachable, true, true, true},
 	} {
-		for rules, want := range map[loopguard.Rules]bool{loopguard.CountAll: true, loopguard.CountRepeats: c.withheld} {
-			ledger := loopguard.Ledger{Rules: rules}
-			for i := range 3 {
-				call := loopguard.Call{Name: "t", Outcome: loopguard.Error, Kind: c.kind}
-				if c.newArguments {
-					call.Arguments = strconv.Itoa(i)
-				}
-				if c.newResult {
-					call.Result = strconv.Itoa(i)
-				}
-				ledger.Settled([]loopguard.Call{call})
+		var ledger loopguard.Ledger
+		call := loopguard.Call{Name: "t", Outcome: loopguard.Error, Kind: c.kind}
+		for i := range 3 {
+			if c.newArguments {
+				call.Arguments = strconv.Itoa(i)
 			}
-			if _, got := ledger.Withheld("t"); got != want {
-				t.Errorf("rules %d, %+v: withheld = %t", rules, c, got)
+			if c.newResult {
+				call.Result = strconv.Itoa(i)
 			}
+			ledger.Settled([]loopguard.Call{call})
+		}
+		if _, got := ledger.WithheldCall("t", call.Arguments); got != c.withheld {
+			t.Errorf("%+v: withheld = %t", c, got)
 		}
 	}
 }
 
 func TestCountCalls_CountsParallelTransportFailuresOnce(t *testing.T) {
 	lost := func() loopguard.Call { return uniqueCall("crm__find", loopguard.Unknown) }
-	for rules, turns := range map[loopguard.Rules]int{loopguard.CountRepeats: 1, loopguard.CountCalls: 3} {
-		ledger := loopguard.Ledger{Rules: rules}
-		for turn := 1; turn <= turns; turn++ {
-			ledger.Settled([]loopguard.Call{lost(), lost(), uniqueCall("crm__list", loopguard.OK), lost()})
-			if _, withheld := ledger.Withheld("crm__find"); withheld != (turn == turns) {
-				t.Errorf("rules %d, turn %d: withheld is %v", rules, turn, withheld)
-			}
+	var ledger loopguard.Ledger
+	for turn := 1; turn <= 3; turn++ {
+		ledger.Settled([]loopguard.Call{lost(), lost(), uniqueCall("crm__list", loopguard.OK), lost()})
+		if _, withheld := ledger.Withheld("crm__find"); withheld != (turn == 3) {
+			t.Errorf("turn %d: withheld is %v", turn, withheld)
 		}
 	}
 }
@@ -83,7 +79,7 @@ func TestCountHarm_OffersHarmlessToolsAgain(t *testing.T) {
 		"whwhhhs":      "offered",
 		"whwhhhsws":    "withheld",
 	} {
-		ledger := loopguard.Ledger{Rules: loopguard.CountHarm}
+		var ledger loopguard.Ledger
 		for _, turn := range script {
 			ledger.Settled(turns[turn])
 		}
@@ -97,13 +93,5 @@ func TestCountHarm_OffersHarmlessToolsAgain(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: the tool is %s, want %s", script, got, want)
 		}
-	}
-
-	earlier := loopguard.Ledger{Rules: loopguard.CountCalls}
-	for _, turn := range "hhhs" {
-		earlier.Settled(turns[turn])
-	}
-	if _, withheld := earlier.Withheld("crm__find"); !withheld {
-		t.Error("a Run that started with older rules no longer follows them")
 	}
 }

@@ -20,7 +20,6 @@ func TestRequest_SharesOnlyUnchangedHistory(t *testing.T) {
 	state := []model.Part{{Type: model.PartState, State: json.RawMessage(`1`), Endpoint: "other"}}
 	for name, change := range map[string]func(h *history.History){
 		"unchanged":     func(*history.History) {},
-		"note":          func(h *history.History) { h.Notes = map[string]string{"c": "stop"} },
 		"compaction":    func(h *history.History) { h.Compaction = journal.Compaction{Summarized: 3, Summary: "gist"} },
 		"large result":  func(h *history.History) { h.Messages[2].Text = strings.Repeat("x", 100_000) },
 		"excerpt":       func(h *history.History) { h.Messages[2].Full = &model.FullText{} },

@@ -61,6 +61,19 @@ func (a arrangement) arrange(tools []model.Tool, recorded []journal.OfferedTool)
 	}
 }
 
+// mayLackNotes reports whether the request of a Run's current turn may have had notes about failing or repeated calls that
+// the journal does not hold. Releases up to 0.4.0 added such a note while they built a request, from the third call on.
+func mayLackNotes(log *journal.State) bool {
+	if log.Started.Guard >= behaviour.CountsCalls {
+		return false
+	}
+	calls := 0
+	for _, message := range log.Conversation {
+		calls += len(message.ToolCalls)
+	}
+	return calls >= 3
+}
+
 // readToolOutput returns the definition of read_tool_output, which a compaction adds to the tools of a turn. Its text has
 // changed between releases, and wording is the turn's [tooldefs.Set.Wording]: 0 up to release 0.6.0, and 1 in 0.7.0.
 func readToolOutput(wording int) model.Tool {

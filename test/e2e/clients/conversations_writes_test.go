@@ -14,10 +14,10 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	_ "github.com/psych-systems/psych-go/approval/cel"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
-	"github.com/psych-systems/psych-go/internal/turn/loopguard"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -319,7 +319,7 @@ func (s olderRelease) Append(ctx context.Context, runID string, expected int64, 
 	for i := 0; *s.on && i < len(records); i++ {
 		switch entry := records[i].Entry.(type) {
 		case journal.RunStarted:
-			entry.Guard = int(loopguard.CountCalls)
+			entry.Guard = behaviour.CountsCalls
 			entry.Branches = journal.Branches{}
 			entry.History = slices.Clone(entry.History)
 			for j := range entry.History {

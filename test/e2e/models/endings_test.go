@@ -166,7 +166,7 @@ func TestLimits_ParentGetsAnErrorWithTheOutput(t *testing.T) {
 	}
 }
 
-// earlierRulesStore stores Runs with the rules of the releases in which output implied success.
+// earlierRulesStore stores Runs as 0.11.0 did, in which a failed Run had no output.
 type earlierRulesStore struct{ journal.Store }
 
 func (s earlierRulesStore) Append(ctx context.Context, id string, expected int64, records []journal.Record) error {
@@ -180,9 +180,9 @@ func (s earlierRulesStore) Append(ctx context.Context, id string, expected int64
 
 func (s earlierRulesStore) Unwrap() journal.Store { return s.Store }
 
-func TestLimits_RunOfAnEarlierReleaseNeverFailsWithOutput(t *testing.T) {
+func TestLimits_RunOfAnEarlierReleaseFailsWithOutputToo(t *testing.T) {
 	t.Parallel()
-	for text, limits := range map[string]spec.Limits{"": {MaxTurns: 1, WrapUp: true}, pagesOutput: {MaxTokens: 150}} {
+	for _, limits := range []spec.Limits{{MaxTurns: 1, WrapUp: true}, {MaxTokens: 150}} {
 		store := harness.NewStore(t)
 		port := psych.UseModel(harness.Play(costly(harness.Ask(harness.Call("c", "missing", "{}"))), costly(harness.Say(pagesOutput))))
 		agent := harness.Agent(t, func(s *spec.Spec) {
@@ -193,7 +193,7 @@ func TestLimits_RunOfAnEarlierReleaseNeverFailsWithOutput(t *testing.T) {
 		id := must(earlier.As(harness.Acme).Admit(t.Context(), agent, "read"))
 		runtime := harness.Start(t, psych.Options{Model: port, Store: store})
 		go runtime.Serve(t.Context())
-		if result, _ := runtime.Wait(t.Context(), id); result.State != journal.StateFailed || result.Text != text || result.Output != "" {
+		if result, _ := runtime.Wait(t.Context(), id); result.State != journal.StateFailed || result.Output != pagesOutput {
 			t.Errorf("the Run ended with %+v", result)
 		}
 	}

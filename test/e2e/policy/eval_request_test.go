@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"
@@ -255,5 +256,21 @@ func TestRequest_OlderRunShowsWhatIsKnown(t *testing.T) {
 	turn := must(rebuild.Request(t.Context(), store, complete(t, runtime, harness.Acme, version, "start"), 1))(t)
 	if turn.Instructions != "Be brief." || turn.Messages[0].Text != "start" || len(turn.Missing) != 2 || !reflect.DeepEqual(turn.Tools, []rebuild.Tool{{Name: "crm__find"}}) {
 		t.Errorf("turn = %+v", turn)
+	}
+}
+
+func TestRequest_SaysThatAnOldRunMayLackNotes(t *testing.T) {
+	for version, want := range map[int]bool{behaviour.CountsRepeats: true, behaviour.CountsCalls: false} {
+		store := harness.NewStore(t)
+		poll := func(id string) model.Response { return harness.Ask(harness.Call(id, "missing", "{}")) }
+		port := psych.UseModel(harness.Play(poll("a"), poll("b"), poll("c"), harness.Say("done")))
+		runtime := harness.Start(t, psych.Options{Store: earlierReleaseStore{forgetfulStore{store}, version}, Model: port})
+		id := complete(t, runtime, harness.Acme, harness.Agent(t, nil), "start")
+		for turn, lacksNotes := range map[int]bool{3: false, 4: want} {
+			missing := must(rebuild.Request(t.Context(), store, id, turn))(t).Missing
+			if strings.Contains(strings.Join(missing, " "), "may lack notes") != lacksNotes {
+				t.Errorf("version %d, turn %d: missing is %q", version, turn, missing)
+			}
+		}
 	}
 }

@@ -9,10 +9,10 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
-	"github.com/psych-systems/psych-go/internal/turn/loopguard"
 	"github.com/psych-systems/psych-go/internal/turn/policyreplay"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -61,7 +61,7 @@ func TestUnknown_NeedsAnApprovalForEachLostCallOfAClient(t *testing.T) {
 type earlierReleaseStore struct {
 	forgetfulStore
 
-	rules loopguard.Rules
+	rules int
 }
 
 func (s earlierReleaseStore) Unwrap() journal.Store { return s.Store }
@@ -69,7 +69,7 @@ func (s earlierReleaseStore) Unwrap() journal.Store { return s.Store }
 func (s earlierReleaseStore) Append(ctx context.Context, id string, expected int64, records []journal.Record) error {
 	records = slices.Clone(records)
 	if started, ok := records[0].Entry.(journal.RunStarted); ok {
-		started.Guard = int(s.rules)
+		started.Guard = s.rules
 		records[0].Entry = started
 	}
 	return s.forgetfulStore.Append(ctx, id, expected, records)
@@ -86,7 +86,7 @@ func replayUnder(t testing.TB, store journal.Store, rules approval.Rules) policy
 }
 
 func TestPolicyTest_FindsUnknownOutcomesInOlderHistories(t *testing.T) {
-	for _, rules := range []loopguard.Rules{loopguard.CountCalls, loopguard.CountHarm} {
+	for _, rules := range []int{behaviour.CountsCalls, behaviour.ListsWrites} {
 		harness.Virtual(t, func(t testing.TB) {
 			s := newTill(t, false)
 			store := harness.NewStore(t)
