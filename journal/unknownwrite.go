@@ -63,9 +63,6 @@ func indexOfUnknown(list []UnknownWrite, name string) int {
 	return slices.IndexFunc(list, func(entry UnknownWrite) bool { return entry.Name == name })
 }
 
-// UnknownWrites returns [State.Unknown]. The caller must not modify the result.
-func (s *State) UnknownWrites() []UnknownWrite { return s.Unknown }
-
 // UnknownOrInFlight returns [State.Unknown], together with the Run's own writes that have no outcome yet. That is what
 // another branch of the conversation must assume. The caller must not modify the result.
 func (s *State) UnknownOrInFlight() []UnknownWrite {

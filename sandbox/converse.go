@@ -42,13 +42,6 @@ func (g *Gone) Error() string { return "the interpreter exited before the progra
 // Unwrap returns the read error.
 func (g *Gone) Unwrap() error { return g.cause }
 
-// Converse runs the host side of the sandbox protocol until the program finishes, exceeds a
-// protocol limit or violates the protocol, and then closes conn. To cancel it, close conn or
-// kill the interpreter. The error is an [*Absent] or a [*Gone].
-func Converse(conn io.ReadWriteCloser, program Program, limits Limits, ask func(Call)) (Result, error) {
-	return newConversation(conn, limits, ask).run(context.Background(), program)
-}
-
 func newConversation(conn io.ReadWriteCloser, limits Limits, ask func(Call)) *conversation {
 	c := &conversation{
 		conn:    conn,

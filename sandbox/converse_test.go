@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// interpreter plays the interpreter's side of the protocol and returns the result of Converse.
+// interpreter plays the interpreter's side of the protocol and returns the result of ConverseWithFiles.
 func interpreter(t *testing.T, ask func(sandbox.Call), play func(send func(string), receive func() map[string]any)) (sandbox.Result, error) {
 	t.Helper()
 	ours, theirs := net.Pipe()
@@ -31,7 +31,8 @@ func interpreter(t *testing.T, ask func(sandbox.Call), play func(send func(strin
 			return frame
 		})
 	}()
-	result, err := sandbox.Converse(ours, sandbox.Program{Code: "code", Bindings: []string{"a__b"}}, sandbox.Limits{}.WithDefaults(), ask)
+	program := sandbox.Program{Code: "code", Bindings: []string{"a__b"}}
+	result, err := sandbox.ConverseWithFiles(t.Context(), ours, program, sandbox.Limits{}.WithDefaults(), ask)
 	<-played
 	return result, err
 }

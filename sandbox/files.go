@@ -63,8 +63,10 @@ type Change struct {
 // repeatedly, and the host stores each version.
 const savedDisks = 4
 
-// ConverseWithFiles is like [Converse], but gives the program the files in [Files.Initial] and receives its changes. It
-// also returns the error of a file's Copy.
+// ConverseWithFiles runs the host side of the sandbox protocol, for an implementation of [Sandbox]. It gives the program
+// the files in [Files.Initial], and receives its changes. When the program finishes, exceeds a protocol limit or violates
+// the protocol, it closes conn. To cancel it, close conn or kill the interpreter. The error is an [*Absent], a [*Gone], or
+// that of a file's Copy.
 func ConverseWithFiles(ctx context.Context, conn io.ReadWriteCloser, program Program, limits Limits, ask func(Call)) (Result, error) {
 	c := newConversation(conn, limits, ask)
 	if program.Files != nil && program.Files.HasFilesDir {

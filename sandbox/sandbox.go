@@ -167,7 +167,7 @@ func (l Limits) WithDefaults() Limits {
 }
 
 // Interpreter is the Python source that runs a program inside the sandbox. It communicates
-// with [Converse] over file descriptor 3.
+// with [ConverseWithFiles] over file descriptor 3.
 var Interpreter = programSource + waitsSource + packagesSource + valuesSource + discardedSource + mainSource
 
 var (

@@ -44,7 +44,7 @@ type Telemetry struct {
 	metrics   *metrics
 	standard  *standardMetrics
 	active    *activeRuns
-	providers *providerNames // a pointer keeps Telemetry comparable
+	providers providerNames
 	// traces is nil if tracing is disabled.
 	traces *traces
 	// warnInAround means that [noSample] must go to the runtime's logger, because [Options.Logger] is nil.
@@ -65,7 +65,7 @@ func New(options Options) (*Telemetry, error) {
 	}
 	hasLogger := options.Logger != nil
 	options.Logger = cmp.Or(options.Logger, zap.NewNop())
-	t := &Telemetry{metrics: newMetrics(), active: &activeRuns{}, providers: &providerNames{"": options.Provider}}
+	t := &Telemetry{metrics: newMetrics(), active: &activeRuns{}, providers: providerNames{"": options.Provider}}
 	t.standard = newStandardMetrics(t.metrics.registry)
 	hasDestination := options.OTLP != "" || options.Exporter != nil
 	if !hasDestination || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") {
@@ -76,14 +76,14 @@ func New(options Options) (*Telemetry, error) {
 		t.warnInAround = !hasLogger
 	}
 	var err error
-	t.traces, err = newTraces(options, *t.providers, t.metrics.untraced)
+	t.traces, err = newTraces(options, t.providers, t.metrics.untraced)
 	return t, err
 }
 
 // SetProvider sets the gen_ai.provider.name of a named model endpoint, which otherwise is
 // the endpoint's name. It must be called before [Telemetry.Around].
 func (t *Telemetry) SetProvider(endpoint, provider string) {
-	(*t.providers)[endpoint] = provider
+	t.providers[endpoint] = provider
 }
 
 // Around returns options with instrumented stores and models. The options must have a Store. Close the

@@ -314,12 +314,8 @@ async def finishes_a_write_whose_caller_is_cancelled(how: str) -> None:
 
 
 async def finishes_a_write_whose_claim_is_in_flight() -> None:
-    """It also imitates an older runtime, which rejects the field "omitted"."""
-
     class Transport(httpx.AsyncHTTPTransport):
         async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-            if b'"omitted"' in request.content:
-                return httpx.Response(400, json={"error": {"message": "unknown field", "code": "invalid_request"}})
             response = await super().handle_async_request(request)
             if request.url.path.endswith("/claim"):
                 task.cancel()

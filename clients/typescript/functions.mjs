@@ -123,14 +123,13 @@ async function omitsWhatHasOnlyGetters() {
   }
 }
 
-/** The caller aborts while a request is in flight. The fetch also imitates an older runtime, which rejects the field "omitted". */
+/** The caller aborts while a request is in flight. */
 async function finishesAWriteWhoseCallerAborts() {
   for (const route of ["/claim", "/result"]) {
     const caller = new AbortController();
     /** @type {typeof fetch} */
     const send = async (url, request) => {
-      const isRejected = String(request?.body).includes('"omitted"');
-      const response = isRejected ? Response.json({ error: { message: "unknown field" } }, { status: 400 }) : await fetch(url, request);
+      const response = await fetch(url, request);
       if (String(url).endsWith(route)) caller.abort();
       request?.signal?.throwIfAborted();
       return response;

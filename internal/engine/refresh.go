@@ -76,12 +76,8 @@ var errConnectionGone error = failure.New(failure.KindMcpServerUnreachable,
 // refresh fetches the tool list of a connection's shared session, which also makes the lists of its per-Run
 // sessions stale.
 func (e *Engine) refresh(ctx context.Context, status *messages.ConnectionStatus) (*messages.Snapshot, error) {
-	switch {
-	case status.GetState() == "closed":
+	if status.GetState() == "closed" || status.GetTarget() == nil {
 		return nil, errConnectionGone
-	case status.GetTarget() == nil:
-		return nil, failure.New(failure.KindMcpServerUnreachable,
-			"node "+status.GetNode()+" runs an older release, which cannot refresh a connection; probe the server or reconnect instead", nil)
 	}
 	target := proto.CloneOf(status.GetTarget())
 	target.Session = ""

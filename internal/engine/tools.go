@@ -100,7 +100,7 @@ func (e *Engine) offer(scope messages.Scope, previous *offer.Offer, servers []of
 	if err != nil {
 		return nil, err
 	}
-	return resolved.WithProgramsIn(&definition, e.config.Sandbox), nil
+	return resolved.WithPrograms(&definition, e.config.Sandbox), nil
 }
 
 // servers lists the tools of some of a Version's servers concurrently.

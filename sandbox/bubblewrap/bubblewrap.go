@@ -11,7 +11,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
-	"github.com/psych-systems/psych-go/internal/core/programlimits"
 	"github.com/psych-systems/psych-go/internal/core/skillcopy"
 	"github.com/psych-systems/psych-go/sandbox"
 )
@@ -35,19 +34,10 @@ type Options struct {
 	Programs int
 }
 
-func init() {
-	programlimits.Of = func(box sandbox.Sandbox) (sandbox.Limits, bool) {
-		if s, ok := box.(*Sandbox); ok && s != nil {
-			return s.options.Limits, true
-		}
-		return sandbox.Limits{}, false
-	}
-}
-
 // Sandbox implements [sandbox.Sandbox] with bubblewrap.
 type Sandbox struct {
 	options  Options
-	packages *[]string // a pointer keeps Sandbox comparable
+	packages []string
 	// slots limits concurrent programs.
 	slots *fair.Semaphore
 	// usable is set once a test program has run successfully. Until then, the checking semaphore lets one
@@ -71,11 +61,14 @@ func New(options Options) *Sandbox {
 	_ = skillcopy.RemoveAbandoned() // a runtime tries again every hour, and in each erasure
 	return &Sandbox{
 		options:  options,
-		packages: new(listPackages(options.Venv)),
+		packages: listPackages(options.Venv),
 		slots:    slots,
 		checking: make(chan struct{}, 1),
 	}
 }
+
+// Limits returns the limits of each program, with the defaults filled in. A Run states them in the description of run_code.
+func (s *Sandbox) Limits() sandbox.Limits { return s.options.Limits }
 
 // checkTimeout limits the check of the prerequisites.
 const checkTimeout = 20 * time.Second

@@ -94,7 +94,7 @@ func (s *Sandbox) checkVenv(context.Context) (string, error) {
 			return "", fmt.Errorf("programs run as an unprivileged user, who cannot enter %s; move sandbox.venv to a directory such as /opt", dir)
 		}
 	}
-	return fmt.Sprintf("%d packages (%s)", len(*s.packages), venv), nil
+	return fmt.Sprintf("%d packages (%s)", len(s.packages), venv), nil
 }
 
 func (s *Sandbox) checkSeccomp(context.Context) (string, error) {

@@ -13,7 +13,7 @@ const maxPackages = 100
 
 // Packages returns the sorted names of the packages in [Options.Venv], as they were when the sandbox was created. A
 // runtime tells the model these names.
-func (s *Sandbox) Packages() []string { return slices.Clone(*s.packages) }
+func (s *Sandbox) Packages() []string { return slices.Clone(s.packages) }
 
 var (
 	// distribution matches the directory that describes an installed package, such as python_docx-1.2.0.dist-info.

@@ -1,4 +1,4 @@
-import { ConflictError, InvalidRequestError, PsychError } from "./errors.js";
+import { ConflictError, PsychError } from "./errors.js";
 import { isTaken, renew, startRenewer, type Claim } from "./lease.js";
 import { findRounded } from "./numbers.js";
 import { returned, type Outcome } from "./results.js";
@@ -130,12 +130,7 @@ export class Executor {
   }
 
   async #return(run: string, body: Outcome & { call_id: string; claimant: string }, signal?: AbortSignal): Promise<void> {
-    try {
-      await this.#transport.request("post", "/v1/runs/{run}/result", { path: { run }, body, signal });
-    } catch (error) {
-      if (!(error instanceof InvalidRequestError && body.omitted)) throw error;
-      await this.#return(run, { ...body, omitted: undefined }, signal); // an older runtime rejects that field
-    }
+    await this.#transport.request("post", "/v1/runs/{run}/result", { path: { run }, body, signal });
   }
 }
 

@@ -41,16 +41,12 @@ func (d *Deployment) Listen(ctx context.Context, runtime *Runtime, specs *Specs)
 	if settings.CORS != nil {
 		origins = settings.CORS.Origins
 	}
-	var redirectURIs []string
-	if settings.RedirectURIs != nil {
-		redirectURIs = *settings.RedirectURIs
-	}
 	api := httpapi.New(httpapi.Options{
 		Runtime:         runtime.Runtime,
 		Access:          callers,
 		Specs:           specs.source(),
 		Consents:        runtime.consents,
-		RedirectURIs:    redirectURIs,
+		RedirectURIs:    settings.RedirectURIs,
 		Metrics:         runtime.telemetry.Handler(runtime.Runtime),
 		Rate:            settings.Rate,
 		Burst:           settings.Burst,

@@ -59,14 +59,12 @@ func (d *Deployment) endpoint(field string, c config.Model) (psych.Model, error)
 		IdleTimeout:      c.IdleTimeout,
 		CacheMarkers:     c.CacheMarkers,
 		CacheTTL:         c.CacheTTL,
+		Headers:          c.Headers,
 		InlineReasoning:  c.InlineReasoning,
 		Queue:            c.Queue,
 	}
 	if c.SendUser {
 		e.UserKey = d.identityKey
-	}
-	if c.Headers != nil {
-		e.Headers = *c.Headers
 	}
 	if c.Credential != "" {
 		if _, err := d.processSecret(c.Credential); err != nil {

@@ -100,11 +100,9 @@ func endpointSearch(endpoint config.Model) string {
 			return "base_url"
 		}
 	}
-	if endpoint.Headers != nil {
-		for _, name := range keys(*endpoint.Headers) {
-			if isSearchSetting(name) && !isOff((*endpoint.Headers)[name]) {
-				return "the header " + name
-			}
+	for _, name := range keys(endpoint.Headers) {
+		if isSearchSetting(name) && !isOff(endpoint.Headers[name]) {
+			return "the header " + name
 		}
 	}
 	return ""

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -230,15 +229,4 @@ func (f *Fault) withRetryAfter(header http.Header) *Fault {
 		f.Predicate += fmt.Sprintf(" and requested a retry delay of %s", f.After.Round(time.Second))
 	}
 	return f
-}
-
-// Passes reports whether an HTTP status indicates a transient error.
-func Passes(status int) bool { return provider.TransientStatus(status) }
-
-// MessageOf returns the message of a JSON error document, or "" if body is not JSON.
-func MessageOf(body []byte) string {
-	if !json.Valid(body) {
-		return ""
-	}
-	return provider.ParseRejection(0, body).Message
 }

@@ -201,12 +201,6 @@ func transact(ctx context.Context, begin func(context.Context, *sql.TxOptions) (
 	return tx.Commit()
 }
 
-// Prepare prepares a statement for the transactions of [File.Write].
-func (f *File) Prepare(ctx context.Context, query string) (*sql.Stmt, error) {
-	statement, err := f.writing.PrepareContext(ctx, query)
-	return statement, f.translate(ctx, "written", err)
-}
-
 // IsConstraint reports whether err is a constraint violation.
 func IsConstraint(err error) bool { return codeOf(err) == codes.SQLITE_CONSTRAINT }
 

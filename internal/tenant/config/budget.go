@@ -37,7 +37,7 @@ func (m Model) prices() model.Prices {
 		return nil
 	}
 	prices := model.Prices{}
-	for name, p := range *m.Prices {
+	for name, p := range m.Prices {
 		if p.Input != nil && p.Output != nil {
 			prices[name] = model.Price{
 				Input:        *p.Input,
@@ -52,11 +52,8 @@ func (m Model) prices() model.Prices {
 }
 
 func (m Model) validatePrices(path string, found *document.Problems) {
-	if m.Prices == nil {
-		return
-	}
 	complete := m.prices()
-	for name := range *m.Prices {
+	for name := range m.Prices {
 		problem := "needs both input and output; write 0 for free tokens"
 		if price, ok := complete[name]; ok {
 			problem = policy.PriceProblem(name, price)

@@ -152,7 +152,7 @@ func TestParse_ModelEndpointDefaults(t *testing.T) {
 		"{api: scripted, script: ../play.yaml}":             {API: "scripted", Script: "play.yaml"},
 	} {
 		got, err := config.Parse("dir/runtime.yaml", []byte("model: "+text))
-		if err != nil || *got.Model != want {
+		if err != nil || !reflect.DeepEqual(*got.Model, want) {
 			t.Errorf("%s: %v, got %+v, want %+v", text, err, got.Model, want)
 		}
 	}

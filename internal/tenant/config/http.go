@@ -17,7 +17,7 @@ type HTTP struct {
 	// trailing slash is removed.
 	PublicURL string `yaml:"public_url"`
 	// RedirectURIs lists the OAuth callbacks of your own applications, which may receive a user's login instead of the console.
-	RedirectURIs *[]string `yaml:"redirect_uris"` // a pointer keeps HTTP comparable
+	RedirectURIs []string `yaml:"redirect_uris" blank:"ok"`
 	// TLS is the server certificate. Without one, the API uses plain HTTP.
 	TLS HTTPTLS `yaml:"tls"`
 	// BehindProxy indicates that a proxy terminates TLS.
@@ -128,7 +128,7 @@ func (h HTTP) validateRedirectURIs(found *document.Problems) {
 	if h.PublicURL == "" {
 		found.Add("$.http.redirect_uris", "http.redirect_uris needs http.public_url, without which users cannot log in to servers")
 	}
-	for i, uri := range *h.RedirectURIs {
+	for i, uri := range h.RedirectURIs {
 		if !hostname.IsSecureURL(uri) {
 			found.Add(document.Index("$.http.redirect_uris", i),
 				"each entry of http.redirect_uris must be https, or http to loopback, without user information and fragment")

@@ -49,9 +49,8 @@ type Model struct {
 	Credential string `yaml:"credential"`
 	// Script is the file of a scripted model's responses.
 	Script string `yaml:"script"`
-	// Headers are added to every request and must not contain secrets. The pointer keeps
-	// Model comparable.
-	Headers *map[string]string `yaml:"headers"`
+	// Headers are added to every request and must not contain secrets.
+	Headers map[string]string `yaml:"headers"`
 	// CredentialHeader is the header that carries the API key. The default is the API's standard header.
 	CredentialHeader string `yaml:"credential_header"`
 	// ClientCertificate names the process-wide secret that holds a PEM certificate chain
@@ -68,7 +67,7 @@ type Model struct {
 	// are sent until a model rejects them.
 	Images *bool `yaml:"images"`
 	// Prices holds prices per million tokens, by model ID or by a prefix followed by "*".
-	Prices *map[string]Price `yaml:"prices"`
+	Prices map[string]Price `yaml:"prices"`
 	// CacheMarkers specifies whether requests have cache_control markers, which Claude needs to cache a prompt.
 	// By default the anthropic API always gets them, and the others if the model ID names Claude.
 	// The value false also omits the cache breakpoints of GPT-5.6 and later.
@@ -234,9 +233,7 @@ func (m Model) validateHTTP(path string, found *document.Problems) {
 	case m.CacheMarkers != nil && !*m.CacheMarkers:
 		report("cache_ttl", "has no effect with cache_markers: false")
 	}
-	if m.Headers != nil {
-		m.validateHeaders(path+".headers", found)
-	}
+	m.validateHeaders(path+".headers", found)
 }
 
 var awsRegion = lazyregexp.New(`^[a-z]+(-[a-z]+)+-\d+$`)
@@ -285,7 +282,7 @@ func (m Model) validateCertificate(report func(field, problem string)) {
 // validateHeaders never quotes a value, which may be a misplaced secret.
 func (m Model) validateHeaders(path string, found *document.Problems) {
 	seen := map[string]bool{}
-	for _, name := range slices.Sorted(maps.Keys(*m.Headers)) {
+	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		lower := strings.ToLower(name)
 		problem := ""
 		switch {
@@ -293,7 +290,7 @@ func (m Model) validateHeaders(path string, found *document.Problems) {
 			problem = "carries a key, and the configuration holds no secrets; use credential and credential_header"
 		case seen[lower]:
 			problem = "is set twice; header names are case-insensitive"
-		case !httpguts.ValidHeaderFieldValue((*m.Headers)[name]):
+		case !httpguts.ValidHeaderFieldValue(m.Headers[name]):
 			problem = "has a control character in its value"
 		}
 		seen[lower] = true

@@ -10,13 +10,11 @@ import (
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 )
 
-var _ map[config.Model]bool // Model must stay comparable
-
 func TestParse_NamedEndpoint(t *testing.T) {
 	got, err := config.Parse("f", []byte(`models:
   a.b: {api: openai-responses, headers: {X-A: b}, credential_header: api-key, first_byte_timeout: 20m, idle_timeout: 5s, images: false}`))
 	want := config.Model{
-		API: config.APIOpenAIResponses, BaseURL: "https://api.openai.com/v1", Headers: &map[string]string{"X-A": "b"},
+		API: config.APIOpenAIResponses, BaseURL: "https://api.openai.com/v1", Headers: map[string]string{"X-A": "b"},
 		CredentialHeader: "api-key", FirstByteTimeout: 20 * time.Minute, IdleTimeout: 5 * time.Second, Images: new(false),
 	}
 	if err != nil || !reflect.DeepEqual(got.Models["a.b"], want) {

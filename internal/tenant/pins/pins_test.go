@@ -89,8 +89,8 @@ func TestReview_WithholdsAmbiguousAndUnverifiableTools(t *testing.T) {
 	plain := tool("find", "", "{}", "{}")
 	set := setOf(shop, "", plain, tool("*", "", "{}", "{}"))
 	for name, tools := range map[string][]*messages.Tool{
-		"a second definition":       {plain, tool("find", "other", "{}", "{}")},
-		"a list from an older node": {tool("find", "", "{}", "")},
+		"a second definition":      {plain, tool("find", "other", "{}", "{}")},
+		"an incomplete definition": {tool("find", "", "{}", "")},
 	} {
 		if got := review(set, shop, "", tools...).GetTools()[0]; got.GetUnpinned() == "" {
 			t.Errorf("%s: got %v", name, got)

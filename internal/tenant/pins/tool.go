@@ -25,7 +25,7 @@ func newTool(name, description string, definition []byte) tool {
 
 func toolOf(listed *messages.Tool) tool {
 	others := bytes.TrimSpace(listed.GetOtherMembers())
-	if !rawjson.IsObject(others) { // an older node omits them, so the tool cannot be verified
+	if !rawjson.IsObject(others) { // a tool without its whole definition must match no pin
 		others = []byte(`{"unknown members":true}`)
 	}
 	definition := rawjson.AppendMember(bytes.Clone(bytes.TrimSpace(others[:len(others)-1])), "inputSchema", listed.GetInputSchema())

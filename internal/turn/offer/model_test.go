@@ -19,7 +19,7 @@ func resolve(t *testing.T, definition spec.Spec, servers ...offer.Server) *offer
 	if err != nil {
 		t.Fatal(err)
 	}
-	return made.WithProgramsOf(&definition)
+	return made.WithPrograms(&definition, nil)
 }
 
 func deferred(alias string, names ...string) offer.Server {

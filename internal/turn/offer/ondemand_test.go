@@ -30,7 +30,7 @@ func TestPrograms_CannotConnectAServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resolved = resolved.WithPrograms(&spec.CodeExecution{})
+	resolved = resolved.WithPrograms(&spec.Spec{CodeExecution: &spec.CodeExecution{}}, nil)
 	everything := func(string) narrow.Grant { return narrow.All() }
 	if _, err := resolved.RouteModel("connect_server", `{"server":"a"}`, everything); err != nil {
 		t.Errorf("the model cannot call the tool: %v", err)

@@ -26,21 +26,12 @@ type Program struct {
 
 var runCode = builtIn(toolkind.RunCode)[0]
 
-// WithPrograms returns the offer with run_code added, or o if it has the tool already or code is nil. Call it
-// before [Offer.WithOutputs], and pass the result to [Resolve] in the next turn.
-func (o *Offer) WithPrograms(code *spec.CodeExecution) *Offer {
-	return o.WithProgramsOf(&spec.Spec{CodeExecution: code})
-}
-
-// WithProgramsOf is like [Offer.WithPrograms] with definition.CodeExecution. If the Spec has files or skills, the
-// description of run_code also tells the model that a program can use /files or /skills.
-func (o *Offer) WithProgramsOf(definition *spec.Spec) *Offer {
-	return o.WithProgramsIn(definition, nil)
-}
-
-// WithProgramsIn is like [Offer.WithProgramsOf]. If box has a method Packages() []string, the description of run_code
-// also lists those Python packages as available.
-func (o *Offer) WithProgramsIn(definition *spec.Spec, box sandbox.Sandbox) *Offer {
+// WithPrograms returns the offer with run_code added, or o if it has the tool already or the Spec has no code_execution. Call
+// it before [Offer.WithOutputs], and pass the result to [Resolve] in the next turn.
+//
+// The description of run_code mentions /files and /skills if the Spec has them. It also states the limits and the Python
+// packages of box, which may be nil, if that has the methods Limits and Packages.
+func (o *Offer) WithPrograms(definition *spec.Spec, box sandbox.Sandbox) *Offer {
 	code := definition.CodeExecution
 	if code == nil || o.code != nil {
 		return o

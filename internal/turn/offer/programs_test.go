@@ -20,7 +20,7 @@ func offered(t *testing.T, code *spec.CodeExecution) *offer.Offer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return resolved.WithPrograms(code)
+	return resolved.WithPrograms(&spec.Spec{CodeExecution: code}, nil)
 }
 
 func TestWithPrograms_OffersRunCodeIfEnabled(t *testing.T) {
@@ -34,7 +34,7 @@ func TestWithPrograms_OffersRunCodeIfEnabled(t *testing.T) {
 		t.Errorf("%+v", last)
 	}
 	outputs := with.WithOutputs()
-	if last := outputs.Shown[len(outputs.Shown)-1].Name; last != "read_tool_output" || outputs.WithPrograms(&spec.CodeExecution{}) != outputs {
+	if last := outputs.Shown[len(outputs.Shown)-1].Name; last != "read_tool_output" || outputs.WithPrograms(&spec.Spec{CodeExecution: &spec.CodeExecution{}}, nil) != outputs {
 		t.Errorf("the last is %s", last)
 	}
 	for arguments, kind := range map[string]failure.Kind{
@@ -89,7 +89,7 @@ func TestRouteBinding_ListToolsShowsParameters(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if route, err := of.WithPrograms(&spec.CodeExecution{}).RouteBinding("list_tools", `{}`, all); err != nil || route.Answer != line {
+		if route, err := of.WithPrograms(&spec.Spec{CodeExecution: &spec.CodeExecution{}}, nil).RouteBinding("list_tools", `{}`, all); err != nil || route.Answer != line {
 			t.Errorf("%s: %q, %v", schema, route.Answer, err)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/content"
-	"github.com/psych-systems/psych-go/internal/core/programlimits"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/narrow"
@@ -28,7 +27,8 @@ func (o *Offer) describeRunCode(definition *spec.Spec, box sandbox.Sandbox) stri
 		"If a ToolError's retry_after is not None, sleep that many seconds and retry.",
 		"No variables or imports remain from earlier programs.",
 	}
-	if limits, ok := programlimits.Of(box); ok {
+	if limited, ok := box.(interface{ Limits() sandbox.Limits }); ok {
+		limits := limited.Limits()
 		sentences = append(sentences, fmt.Sprintf("A program is stopped after %g s including its calls, %g s of CPU, %d MiB or %d calls.",
 			limits.Wall.Seconds(), limits.CPU.Seconds(), limits.Memory>>20, limits.Calls))
 	}

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, cast
 import httpx
 
 from . import _loop, types
-from ._errors import ConflictError, InvalidRequestError, NotFoundError, PsychError, error_of
+from ._errors import ConflictError, NotFoundError, PsychError, error_of
 from ._postponed import PostponedCancellation, Work
 from ._schema import Number
 from ._toolcall import ToolCall
@@ -192,16 +192,8 @@ class Executor:
                 raise
             if claim.is_wanted():
                 with claim.returning():
-                    self._return(claim, outcome)
+                    self._client.api.return_result(claim.call.run_id, claim.result(outcome))
         return True
-
-    def _return(self, claim: _Claim, outcome: Outcome) -> None:
-        try:
-            self._client.api.return_result(claim.call.run_id, claim.result(outcome))
-        except InvalidRequestError:
-            if not outcome.omitted:
-                raise
-            self._return(claim, outcome._replace(omitted=False))  # an older runtime rejects that field
 
     def _report_interruption(self, claim: _Claim, error: BaseException) -> None:
         if claim.function.read_only:
@@ -265,15 +257,7 @@ class AsyncExecutor:
         outcome = await self._call(claim, lease["arguments"])
         if claim.is_wanted():
             with claim.returning():
-                await self._return(claim, outcome)
-
-    async def _return(self, claim: _Claim, outcome: Outcome) -> None:
-        try:
-            await self._client.api.return_result(claim.call.run_id, claim.result(outcome))
-        except InvalidRequestError:
-            if not outcome.omitted:
-                raise
-            await self._return(claim, outcome._replace(omitted=False))  # an older runtime rejects that field
+                await self._client.api.return_result(claim.call.run_id, claim.result(outcome))
 
     async def _call(self, claim: _Claim, arguments: Any) -> Outcome:
         function = claim.function
