@@ -17,6 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -66,6 +67,11 @@ func newFixture(t testing.TB, p peer) *fixture {
 		out.Close()
 	})
 	return h
+}
+
+// SessionState implements [connection.Dialer].
+func (*fixture) SessionState(context.Context, toolcall.ConversationSession) toolcall.SessionState {
+	return toolcall.SessionInUse
 }
 
 // Dial implements [connection.Dialer].

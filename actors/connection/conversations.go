@@ -10,7 +10,6 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
-	"github.com/psych-systems/psych-go/internal/mcp/targetext"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -57,8 +56,7 @@ func (m *machine) spares(held map[string]bool) (found []toolcall.SpareProcess) {
 
 // conversationCheck reads the states of some sessions of conversations.
 type conversationCheck struct {
-	// dialer is nil if there is nothing to check.
-	dialer targetext.ConversationDialer
+	dialer Dialer
 	// states has an entry for the name of each session. at is when the check started.
 	states map[string]toolcall.SessionState
 	at     time.Time
@@ -66,11 +64,7 @@ type conversationCheck struct {
 
 // newConversationCheck prepares a check of those of the named sessions that belong to conversations.
 func (c *connection) newConversationCheck(names []string) conversationCheck {
-	dialer, ok := c.deps.Dialer.(targetext.ConversationDialer)
-	if !ok {
-		return conversationCheck{}
-	}
-	check := conversationCheck{dialer: dialer, states: map[string]toolcall.SessionState{}, at: time.Now()}
+	check := conversationCheck{dialer: c.deps.Dialer, states: map[string]toolcall.SessionState{}, at: time.Now()}
 	for _, name := range names {
 		if _, ok := toolcall.AsConversationSession(name); ok {
 			check.states[name] = toolcall.SessionInUse

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -15,6 +16,8 @@ import (
 type Dialer interface {
 	// Dial connects to target and negotiates the protocol revision.
 	Dial(ctx context.Context, target *messages.Target) (Session, error)
+	// SessionState reports whether a conversation still needs one of its sessions. It may block.
+	SessionState(ctx context.Context, session toolcall.ConversationSession) toolcall.SessionState
 }
 
 // Session is an open session with a server. It is safe for concurrent use, and an error affects only its own

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/pool"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -50,6 +51,10 @@ type server struct {
 	list func(ctx context.Context, of *session) error
 	// call handles tool calls. If it is nil, they succeed immediately.
 	call func(ctx context.Context, call *messages.CallTool) (*messages.ToolResult, error)
+}
+
+func (*server) SessionState(context.Context, toolcall.ConversationSession) toolcall.SessionState {
+	return toolcall.SessionInUse
 }
 
 func (s *server) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {

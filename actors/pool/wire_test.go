@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/connection"
 	"github.com/psych-systems/psych-go/actors/pool"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/mcpwire"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
@@ -21,6 +22,10 @@ import (
 
 // wire dials servers over real sockets.
 type wire struct{ client *http.Client }
+
+func (wire) SessionState(context.Context, toolcall.ConversationSession) toolcall.SessionState {
+	return toolcall.SessionInUse
+}
 
 func (w wire) Dial(ctx context.Context, target *messages.Target) (connection.Session, error) {
 	return mcpwire.Connect(ctx, mcpwire.Options{

@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"
@@ -78,8 +79,24 @@ func (a *fakeDeps) Grant(string, string) narrow.Grant { return narrow.All() }
 
 func (a *fakeDeps) Describe(messages.Scope, string) string { return "" }
 
-func (a *fakeDeps) Target(context.Context, messages.Scope, spec.Server, string) (*messages.Target, error) {
+func (a *fakeDeps) TargetInRun(context.Context, *journal.RunStarted, spec.Server, string) (*messages.Target, error) {
 	return nil, errors.New("unexpected server")
+}
+
+func (a *fakeDeps) Reload(context.Context, messages.Scope, spec.Server) {}
+
+func (a *fakeDeps) ConversationSession(_ context.Context, runID string, _ *journal.RunStarted) (string, error) {
+	return runID, nil
+}
+
+func (a *fakeDeps) Unconnected(_ context.Context, _ messages.Scope, servers []spec.Server) []error {
+	return make([]error, len(servers))
+}
+
+func (a *fakeDeps) WaitsForStart(*messages.Target) bool { return false }
+
+func (a *fakeDeps) BookProcesses(processlimit.Request) processlimit.Booking {
+	return processlimit.Booking{}
 }
 
 func (a *fakeDeps) Generate(_ context.Context, request model.Request, _ func(string)) (model.Response, error) {

@@ -152,9 +152,9 @@ type countedTargets struct {
 	count atomic.Int32
 }
 
-func (c *countedTargets) Target(ctx context.Context, scope messages.Scope, server spec.Server, runID string) (*messages.Target, error) {
+func (c *countedTargets) TargetInRun(ctx context.Context, started *journal.RunStarted, server spec.Server, session string) (*messages.Target, error) {
 	c.count.Add(1)
-	return c.Targets.Target(ctx, scope, server, runID)
+	return c.Targets.TargetInRun(ctx, started, server, session)
 }
 
 func TestRun_ResolvesNoCredentialForDeniedCall(t *testing.T) {

@@ -25,7 +25,7 @@ import (
 // serverDeps is fakeDeps for a Spec that names a server.
 type serverDeps struct{ fakeDeps }
 
-func (*serverDeps) Target(context.Context, messages.Scope, spec.Server, string) (*messages.Target, error) {
+func (*serverDeps) TargetInRun(context.Context, *journal.RunStarted, spec.Server, string) (*messages.Target, error) {
 	return &messages.Target{Server: "crm"}, nil
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
+	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
@@ -63,9 +64,25 @@ func (s *Simulation) Call(ctx context.Context, scope messages.Scope, name string
 	return s.Answer(ctx, scope, name, arguments)
 }
 
-// Target implements [run.Targets]. The target has neither a URL nor a credential.
-func (s *Simulation) Target(_ context.Context, _ messages.Scope, server spec.Server, _ string) (*messages.Target, error) {
+// TargetInRun implements [run.Targets]. The target has neither a URL nor a credential.
+func (*Simulation) TargetInRun(_ context.Context, _ *journal.RunStarted, server spec.Server, _ string) (*messages.Target, error) {
 	return &messages.Target{Server: server.Name}, nil
+}
+
+// Reload implements [run.Targets]. A simulated server has no credentials to reload.
+func (*Simulation) Reload(context.Context, messages.Scope, spec.Server) {}
+
+// ConversationSession implements [run.Targets]. A simulated server keeps no sessions, so any name will do.
+func (*Simulation) ConversationSession(_ context.Context, runID string, _ *journal.RunStarted) (string, error) {
+	return runID, nil
+}
+
+// WaitsForStart implements [run.Targets]. A simulated server responds immediately.
+func (*Simulation) WaitsForStart(*messages.Target) bool { return false }
+
+// BookProcesses implements [run.Targets]. A simulated server has no process.
+func (*Simulation) BookProcesses(processlimit.Request) processlimit.Booking {
+	return processlimit.Booking{}
 }
 
 // reply is a message for the Run that made a call.

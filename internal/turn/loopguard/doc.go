@@ -9,19 +9,18 @@
 // refusals and failed programs do not count. A success resets the tool's count. So does a failure
 // with different arguments or a different result, unless both are transport failures.
 //
-// A tool whose count is at least three at the end of a turn is withheld for the rest of the
-// Run. Calls to it in later turns are refused, and the second one fails the Run
-// ([Ledger.Exhausted]), because further turns would only cost money. Only
-// transport failures withhold a tool; three identical failures withhold just that call.
+// If the count is at least three at the end of a turn, the failing call is withheld for the rest
+// of the Run. After transport failures, the whole tool is. Later calls are refused, and the second
+// one fails the Run ([Ledger.Exhausted]), because further turns would only cost money.
 //
-// A transport failure of a read-only tool, or of a call that was not executed,
-// is harmless. Trying again then costs only a turn, and is how the Run finds out that the server
-// has recovered. So the tool is withheld only at six failures, unless three were not harmless, and
-// only for one turn after each further failure.
+// A transport failure of a read-only tool, or of a call that was not executed, is harmless. Trying
+// again then costs only a turn, and is how the Run finds out that the server has recovered. So the
+// tool is withheld only at six failures, unless three were not harmless, and only for one turn
+// after each further failure.
 //
-// A health check may fail three times before the agent fixes the cause. So a
-// successful write releases the calls that were withheld for their arguments, if they may be checks.
-// Other writes and whole tools stay withheld.
+// A health check may fail three times before the agent fixes the cause. So a successful write
+// releases the calls that were withheld for their arguments, if they may be checks. Other writes
+// and whole tools stay withheld.
 //
 // # Repeated calls
 //
