@@ -71,6 +71,11 @@ type Request struct {
 	// OnReasoning, if not nil, asks for the model's reasoning in readable form, which is often a summary. It receives
 	// each delta on the calling goroutine. A port may ignore it.
 	OnReasoning func(delta string) `json:"-"`
+
+	// Extras is opaque. It lets the runtime and a built-in client exchange what the other fields do not express, such as
+	// the usage of a broken response. A port that wraps a built-in client keeps it by passing on a copy of the request,
+	// rather than a new one. Any other port ignores it.
+	Extras any `json:"-"`
 }
 
 // Role identifies the author of a message.

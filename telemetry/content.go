@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"slices"
 	"sync"
@@ -80,8 +79,8 @@ type (
 )
 
 // modelContent returns the attributes that hold a model call's prompt and response, without any reasoning.
-func modelContent(ctx context.Context, call *modelCall) []attribute.KeyValue {
-	messages, answer := provider.WithoutInline(ctx, call.request.Messages, &call.response)
+func modelContent(call *modelCall) []attribute.KeyValue {
+	messages, answer := provider.ExtrasOf(&call.request).Inline.Remove(call.request.Messages, &call.response)
 	var attributes []attribute.KeyValue
 	if call.request.System != "" {
 		attributes = append(attributes, semconv.GenAISystemInstructionsKey.String(toJSON([]part{textPart(call.request.System)})))

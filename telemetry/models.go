@@ -58,7 +58,10 @@ func (o observedModel) NextPort(string) model.Port { return o.Port }
 // Generate implements [model.Port].
 func (o observedModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	call := &modelCall{request: request, provider: o.telemetry.providers.of(request.Endpoint), start: time.Now()}
-	response, err := o.Port.Generate(provider.WithObserver(ctx, call), request, onText)
+	extras := provider.ExtrasOf(&request)
+	extras.Observer = call
+	request.Extras = &extras
+	response, err := o.Port.Generate(ctx, request, onText)
 	call.finish()
 	call.request = provider.AsSent(request, response.Sent)
 	call.response = response
@@ -70,7 +73,7 @@ func (o observedModel) Generate(ctx context.Context, request model.Request, onTe
 	}
 	o.telemetry.standard.modelCall(call)
 	if run, ok := tracecontext.RunFrom(ctx); ok && o.telemetry.traces.sampled(run) {
-		o.telemetry.traces.modelCalled(ctx, run, call)
+		o.telemetry.traces.modelCalled(run, call)
 	}
 	return response, err
 }

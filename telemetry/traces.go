@@ -160,11 +160,11 @@ func (t *traces) enqueue(segment segment) {
 }
 
 // modelCalled queues the span of a model call. The span has no content if too much is already queued.
-func (t *traces) modelCalled(ctx context.Context, run tracecontext.Run, call *modelCall) {
+func (t *traces) modelCalled(run tracecontext.Run, call *modelCall) {
 	finished := segment{span: call.span(run), tenant: run.Started.Scope.Tenant}
 	t.identify(run.Started.Scope, finished.span)
 	if t.content.includes(finished.tenant) {
-		if content := modelContent(ctx, call); t.content.reserve(finished.tenant, contentSize(content)) {
+		if content := modelContent(call); t.content.reserve(finished.tenant, contentSize(content)) {
 			finished.content = content
 		} else {
 			annotate(finished.span, contentDropped)

@@ -35,6 +35,9 @@ type Call struct {
 	// is the maximum number of attempts while the endpoint is unavailable. If ServerErrors is set, responses with
 	// status 500 are counted separately, and ServerErrors is their maximum. 0 sets no extra limit.
 	Attempts, ServerErrors int
+	// Reporter and Observer are those of the request's [provider.Extras]. Each may be nil.
+	Reporter *provider.Reporter
+	Observer provider.Observer
 
 	delivered bool
 }
@@ -70,7 +73,7 @@ func (f *Fault) isServerError() bool {
 // Send sends a call, and retries transient errors with backoff. Its errors are those of model.Port.Generate: a
 // [failure.ModelError] if the endpoint fails, or a cancellation or deadline failure if ctx is done.
 func (e *Endpoint) Send(ctx context.Context, call *Call) error {
-	reporter := provider.ReporterFrom(ctx)
+	reporter := call.Reporter
 	if e.options.Queue != nil && !*e.options.Queue {
 		reporter.UpdateQueued(func(queued *provider.Queued) { *queued = provider.Queued{Disabled: true} })
 	}

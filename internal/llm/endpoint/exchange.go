@@ -65,7 +65,7 @@ func (e *Endpoint) receive(ctx context.Context, call *Call, answer Answer) *Faul
 	}
 	used := account.Used()
 	pausing, _ := answer.(pauser)
-	observer := provider.ObserverFrom(ctx)
+	observer := call.Observer
 	if observer != nil {
 		address, _, _ := strings.Cut(e.url, "?") // the query may hold a key
 		observer.Sending(address)
@@ -126,7 +126,7 @@ func (e *Endpoint) exchange(ctx context.Context, call *Call, key secret.Text, an
 		return statusFault(response)
 	}
 	body.firstByte = firstByte
-	provider.ReporterFrom(ctx).Accept()
+	call.Reporter.Accept()
 
 	failed := read(ctx, answer, response, body, call.deliver)
 	if failed != nil && failed.Cause != nil {

@@ -14,17 +14,6 @@ import (
 // maxGrowth limits a stored copy's size, relative to its original. Scaling blurs a screenshot, which then compresses less well.
 const maxGrowth = 4
 
-type notesKey struct{}
-
-// WithNotes returns a context in which [FindCopy] uses notes, which may be nil. It takes a context because an application's
-// own model client may stand between the Run and the client that scales.
-func WithNotes(ctx context.Context, notes journal.NoteStore) context.Context {
-	if notes == nil {
-		return ctx
-	}
-	return context.WithValue(ctx, notesKey{}, notes)
-}
-
 // Copy is the place in the store for one user's scaled copy of an image. Every request of a chat has all of its images, so
 // without the copies, each process would scale them all again after a restart or a pause.
 //
@@ -40,10 +29,9 @@ type Copy struct {
 	maxBytes int
 }
 
-// FindCopy returns the place for the result of [Image.Scale] with the given edge.
-func FindCopy(ctx context.Context, owner messages.Scope, original Image, edge int) Copy {
-	notes, ok := ctx.Value(notesKey{}).(journal.NoteStore)
-	if !ok || owner.Tenant == "" {
+// FindCopy returns the place for the result of [Image.Scale] with the given edge. notes may be nil.
+func FindCopy(notes journal.NoteStore, owner messages.Scope, original Image, edge int) Copy {
+	if notes == nil || owner.Tenant == "" {
 		return Copy{}
 	}
 	key, err := seal.Derive(secret.NewText(string(original.data)), "scaled image")

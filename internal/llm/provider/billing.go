@@ -1,7 +1,6 @@
 package provider
 
 import (
-	"context"
 	"slices"
 	"sync"
 
@@ -11,8 +10,7 @@ import (
 // Bill lists the HTTP requests that built-in clients have sent for one model call, with what each response has used so far.
 // A response that is stopped or breaks off never becomes a [model.Response], but the provider still charges for it.
 //
-// A Bill travels in the context, because a program's own port may stand between the client and the Run. It is safe for
-// concurrent use. The zero value is empty, and a nil Bill records nothing.
+// A Bill is safe for concurrent use. The zero value is empty, and a nil Bill records nothing.
 type Bill struct {
 	mu       sync.Mutex
 	attempts []Attempt
@@ -72,17 +70,4 @@ func (b *Bill) Attempts() []Attempt {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.attempts)
-}
-
-type billKey struct{}
-
-// WithBill returns a context in which a built-in client adds its requests to bill.
-func WithBill(ctx context.Context, bill *Bill) context.Context {
-	return context.WithValue(ctx, billKey{}, bill)
-}
-
-// BillFrom returns the context's Bill, or nil.
-func BillFrom(ctx context.Context) *Bill {
-	bill, _ := ctx.Value(billKey{}).(*Bill)
-	return bill
 }

@@ -1,3 +1,3 @@
 // Package provider holds the parts of the model clients that do no I/O and apply to every
-// API: error classification, schema conversion and the per-request key.
+// API: error classification, schema conversion, the [Extras] of a request, and the per-request key.
 package provider

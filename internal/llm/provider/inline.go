@@ -1,10 +1,6 @@
 package provider
 
-import (
-	"context"
-
-	"github.com/psych-systems/psych-go/model"
-)
+import "github.com/psych-systems/psych-go/model"
 
 // Inline lets tracing omit the reasoning that a model writes in its text, as in "<think>…</think>". A trace is taken at
 // the model client, where that reasoning is still a part of the text, and only the Run can tell it from an answer. A nil
@@ -16,21 +12,13 @@ type Inline struct {
 	Answer func(*model.Response) string
 }
 
-type inlineKey struct{}
-
-// WithInline returns a context for a model request whose trace uses inline.
-func WithInline(ctx context.Context, inline Inline) context.Context {
-	return context.WithValue(ctx, inlineKey{}, inline)
-}
-
-// WithoutInline returns the messages of a request and the text of its response, without inline reasoning.
-func WithoutInline(ctx context.Context, messages []model.Message, response *model.Response) (_ []model.Message, text string) {
-	inline, _ := ctx.Value(inlineKey{}).(Inline)
-	if inline.Messages != nil {
-		messages = inline.Messages(messages)
+// Remove returns the messages of a request and the text of its response, without inline reasoning.
+func (i Inline) Remove(messages []model.Message, response *model.Response) (_ []model.Message, text string) {
+	if i.Messages != nil {
+		messages = i.Messages(messages)
 	}
-	if inline.Answer == nil {
+	if i.Answer == nil {
 		return messages, response.Text
 	}
-	return messages, inline.Answer(response)
+	return messages, i.Answer(response)
 }

@@ -9,8 +9,8 @@ import (
 type keyOverride struct{}
 
 // WithKey returns a context whose model requests use key instead of the endpoint's own, for a tenant that brings its key.
-// [model.Request] has no field for it, and a program's own ports may sit between the router and the built-in client, so
-// the key travels in the context.
+// The key is not among the [Extras], because a program's own port may build a new request. That request would then be sent
+// with the operator's key.
 func WithKey(ctx context.Context, key func(context.Context) (secret.Text, error)) context.Context {
 	return context.WithValue(ctx, keyOverride{}, key)
 }

@@ -1,7 +1,6 @@
 package provider
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 
@@ -54,16 +53,3 @@ func (m *Memo) Encode(format any, messages []model.Message, extend func(earlier 
 
 // Size returns the memory that m uses. It does not block.
 func (m *Memo) Size() int64 { return m.size.Load() }
-
-type memoKey struct{}
-
-// WithMemo returns a context whose model requests use m.
-func WithMemo(ctx context.Context, m *Memo) context.Context {
-	return context.WithValue(ctx, memoKey{}, m)
-}
-
-// MemoFrom returns the context's Memo, or nil.
-func MemoFrom(ctx context.Context) *Memo {
-	m, _ := ctx.Value(memoKey{}).(*Memo)
-	return m
-}

@@ -1,9 +1,6 @@
 package provider
 
-import "context"
-
-// Purpose tells a built-in client which part a request plays in a Run's recovery from errors. It travels in the
-// context, because it must pass through [model.Port] and a program's own ports.
+// Purpose tells a built-in client which part a request plays in a Run's recovery from errors.
 type Purpose int
 
 const (
@@ -24,27 +21,3 @@ const (
 
 // ProbeText is the only message of a request that tests an endpoint.
 const ProbeText = "Reply with OK."
-
-type purposeKey struct{}
-
-// WithPurpose returns a context whose model requests have the given purpose.
-func WithPurpose(ctx context.Context, purpose Purpose) context.Context {
-	return context.WithValue(ctx, purposeKey{}, purpose)
-}
-
-// PurposeFrom returns the context's purpose, or [Direct].
-func PurposeFrom(ctx context.Context) Purpose {
-	purpose, _ := ctx.Value(purposeKey{}).(Purpose)
-	return purpose
-}
-
-type singleUseKey struct{}
-
-// WithSingleUse returns a context for a request whose prompt no later request repeats. A built-in client then avoids the
-// charge for writing it to the prompt cache.
-func WithSingleUse(ctx context.Context) context.Context {
-	return context.WithValue(ctx, singleUseKey{}, true)
-}
-
-// IsSingleUse reports whether ctx comes from [WithSingleUse].
-func IsSingleUse(ctx context.Context) bool { return ctx.Value(singleUseKey{}) != nil }

@@ -1,9 +1,6 @@
 package provider
 
-import (
-	"context"
-	"sync"
-)
+import "sync"
 
 // Report holds what a built-in client tells a Run about one request, beyond its model.Response. Any other client
 // leaves it empty.
@@ -27,8 +24,8 @@ type Report struct {
 }
 
 // Reporter carries all that a built-in client passes back to a Run besides its response: a [Report], and what the Run's
-// queue needs ([Queued]). It travels in the context, because a program's own port may stand between the client and the
-// Run. It is safe for concurrent use, because that port may call several clients. The zero value is empty.
+// queue needs ([Queued]). It is safe for concurrent use, because a program's own port may call several clients.
+// The zero value is empty.
 type Reporter struct {
 	mu     sync.Mutex
 	report Report
@@ -53,17 +50,4 @@ func (r *Reporter) Report() Report {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.report
-}
-
-type reporterKey struct{}
-
-// WithReporter returns a context in which a built-in client updates reporter.
-func WithReporter(ctx context.Context, reporter *Reporter) context.Context {
-	return context.WithValue(ctx, reporterKey{}, reporter)
-}
-
-// ReporterFrom returns the context's Reporter, or nil.
-func ReporterFrom(ctx context.Context) *Reporter {
-	reporter, _ := ctx.Value(reporterKey{}).(*Reporter)
-	return reporter
 }

@@ -1,9 +1,6 @@
 package provider
 
-import (
-	"context"
-	"strings"
-)
+import "strings"
 
 // SystemParts is a system prompt, divided by how often its text changes. A provider's cache matches prefixes, so a client
 // that sends Stable first lets all conversations of an agent share it. Each part is either "" or has more than white space.
@@ -14,25 +11,18 @@ type SystemParts struct {
 	Caller string
 }
 
-type splitSystem struct {
-	whole string
-	parts SystemParts
+// SplitSystem says that the system prompt Whole consists of Parts.
+type SplitSystem struct {
+	Whole string
+	Parts SystemParts
 }
 
-type systemKey struct{}
-
-// WithSystemParts returns a context in which the system prompt whole consists of parts. They travel in the context,
-// because a program's own port may stand between the Run and the client.
-func WithSystemParts(ctx context.Context, whole string, parts SystemParts) context.Context {
-	return context.WithValue(ctx, systemKey{}, splitSystem{whole, parts})
-}
-
-// SplitSystem returns the parts of a request's system prompt. A program's port, a summary or a probe may have replaced the
-// prompt that the context describes. All of the text then counts as stable.
-func SplitSystem(ctx context.Context, system string) SystemParts {
+// PartsOf returns the parts of a request's system prompt. A program's port, a summary or a probe may have replaced the
+// prompt that s describes. All of the text then counts as stable.
+func (s SplitSystem) PartsOf(system string) SystemParts {
 	parts := SystemParts{Stable: system}
-	if split, ok := ctx.Value(systemKey{}).(splitSystem); ok && split.whole == system {
-		parts = split.parts
+	if s.Whole == system {
+		parts = s.Parts
 	}
 	if strings.TrimSpace(parts.Stable) == "" {
 		parts.Stable = ""

@@ -136,7 +136,10 @@ func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.
 	if !s.update(func() { s.flight = f }) {
 		return model.Response{}, context.Canceled
 	}
-	response, err := s.port.Generate(provider.WithBill(ctx, &f.bill), request, func(delta string) {
+	extras := provider.ExtrasOf(&request)
+	extras.Bill = &f.bill
+	request.Extras = &extras
+	response, err := s.port.Generate(ctx, request, func(delta string) {
 		s.update(func() { f.delivered += len(delta) })
 		if onText != nil {
 			onText(delta)

@@ -150,9 +150,12 @@ func (a *attempt) sendUnseen(ctx context.Context, request model.Request) (model.
 		request.OnReasoning = func(string) {} // it selects a reasoning setting
 	}
 	rules := reasoningRules{opened: opensReasoning(a.step.History.Messages, request.Model), client: &provider.Reporter{}}
-	ctx = provider.WithPurpose(ctx, provider.Optional)
-	ctx = provider.WithInline(ctx, provider.Inline{Messages: a.step.withoutInlineReasoning, Answer: rules.answer})
-	response, err := a.Port.Generate(provider.WithReporter(ctx, rules.client), request, func(string) {})
+	extras := a.extras
+	extras.Purpose = provider.Optional
+	extras.Inline = provider.Inline{Messages: a.step.withoutInlineReasoning, Answer: rules.answer}
+	extras.Reporter = rules.client
+	request.Extras = &extras
+	response, err := a.Port.Generate(ctx, request, func(string) {})
 	response.Text = rules.answer(&response)
 	return response, err
 }

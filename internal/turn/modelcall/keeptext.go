@@ -82,7 +82,7 @@ func (s *simplification) tryModelSummary(ctx context.Context, h history.History,
 	if s.silent {
 		return false, nil
 	}
-	writer := summarizer{port: s.Port, base: s.requestWith(s.settings), chunk: room}
+	writer := summarizer{port: s.Port, base: s.requestWith(s.settings), extras: s.extras, chunk: room}
 	summarize := func(previous string, transcript history.Transcript, limit int) (string, error) {
 		summary, err := writer.summarize(ctx, previous, transcript, limit)
 		if err == nil && writer.hasExcerpts {

@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/warning"
-	"github.com/psych-systems/psych-go/internal/llm/imagescale"
+	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -46,7 +46,10 @@ func (l *Loading) Generate(ctx context.Context, request model.Request, onText fu
 	if err := l.load(ctx, &request, &warnings); err != nil {
 		return model.Response{}, err
 	}
-	response, err := l.Port.Generate(imagescale.WithNotes(ctx, l.ScaledImages), request, onText)
+	extras := provider.ExtrasOf(&request)
+	extras.ScaledImages = l.ScaledImages
+	request.Extras = &extras
+	response, err := l.Port.Generate(ctx, request, onText)
 	warning.Add(&response, warnings...)
 	return response, err
 }

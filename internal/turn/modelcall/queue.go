@@ -152,11 +152,12 @@ func rateLimitError(request ratelimit.Request, lastReason string) error {
 
 // send makes one attempt, and reports its result to the queue.
 func (q *Queue) send(ctx context.Context, permit ratelimit.Permit, request model.Request, onText func(string)) (model.Response, error) {
-	reporter := provider.ReporterFrom(ctx)
-	if reporter == nil { // a probe needs no other report
-		reporter = &provider.Reporter{}
-		ctx = provider.WithReporter(ctx, reporter)
+	extras := provider.ExtrasOf(&request)
+	if extras.Reporter == nil { // a probe needs no other report
+		extras.Reporter = &provider.Reporter{}
+		request.Extras = &extras
 	}
+	reporter := extras.Reporter
 	before := provider.Queued{CallerRetries: true, Retry: provider.Retry{Attempts: q.current.retry.Attempts}}
 	if !permit.IsDirect() {
 		before.OnAccept = func() { q.Client.Accepted(permit) }

@@ -24,9 +24,9 @@ func (acceptingPort) Generate(context.Context, model.Request, func(string)) (mod
 // limitedPort acts as a built-in client with six attempts, whose requests all meet a rate limit.
 type limitedPort struct{ requests int }
 
-func (p *limitedPort) Generate(ctx context.Context, _ model.Request, _ func(string)) (model.Response, error) {
+func (p *limitedPort) Generate(ctx context.Context, request model.Request, _ func(string)) (model.Response, error) {
 	p.requests++
-	provider.ReporterFrom(ctx).UpdateQueued(func(queued *provider.Queued) {
+	provider.ExtrasOf(&request).Reporter.UpdateQueued(func(queued *provider.Queued) {
 		queued.Retry.Attempts++
 		if queued.Retry.Attempts < 6 {
 			queued.Retry.At = time.Now().Add(time.Second)

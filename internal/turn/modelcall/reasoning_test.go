@@ -23,8 +23,8 @@ type deltaModel struct {
 	verbatim, separates bool
 }
 
-func (m deltaModel) Generate(ctx context.Context, _ model.Request, onText func(string)) (model.Response, error) {
-	provider.ReporterFrom(ctx).Update(func(report *provider.Report) {
+func (m deltaModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	provider.ExtrasOf(&request).Reporter.Update(func(report *provider.Report) {
 		*report = provider.Report{Verbatim: m.verbatim, SeparatesReasoning: m.separates}
 	})
 	for _, delta := range m.deltas {

@@ -19,7 +19,7 @@ type stoppedModel struct {
 }
 
 func (m stoppedModel) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
-	provider.ReporterFrom(ctx).Update(func(report *provider.Report) {
+	provider.ExtrasOf(&request).Reporter.Update(func(report *provider.Report) {
 		*report = provider.Report{Verbatim: m.verbatim}
 	})
 	for delta := range strings.SplitSeq(m.text, "") {

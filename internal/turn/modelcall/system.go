@@ -1,7 +1,6 @@
 package modelcall
 
 import (
-	"context"
 	"slices"
 	"strings"
 
@@ -16,11 +15,11 @@ func (s Step) system(caller string) string {
 	return strings.Join(sections, "\n\n")
 }
 
-// withSystemParts returns a context from which a built-in client learns which part of the system prompt is the caller's.
-func (s Step) withSystemParts(ctx context.Context) context.Context {
+// splitSystem tells a built-in client which part of the system prompt is the caller's.
+func (s Step) splitSystem() provider.SplitSystem {
 	if strings.TrimSpace(s.Instructions) == "" {
-		return ctx
+		return provider.SplitSystem{}
 	}
 	parts := provider.SystemParts{Stable: s.system(""), Caller: s.Instructions}
-	return provider.WithSystemParts(ctx, s.system(s.Instructions), parts)
+	return provider.SplitSystem{Whole: s.system(s.Instructions), Parts: parts}
 }

@@ -107,7 +107,7 @@ func checkScaledOnce(t *testing.T, store journal.Store) {
 	// Replace the copy with another image, which the model can get only if the original is not scaled again.
 	marker := noisyPNG(t, 10)
 	testfail.On(t, notes.DeleteNote(ctx, harness.Acme, listed[0].Name))
-	imagescale.FindCopy(imagescale.WithNotes(ctx, notes), harness.Acme, original, edge).Store(ctx, marker)
+	imagescale.FindCopy(notes, harness.Acme, original, edge).Store(ctx, marker)
 	if _, sent := sends(harness.Acme, psych.Following(first), marker); !sent {
 		t.Error("the follow-up did not use the stored copy")
 	}

@@ -56,7 +56,9 @@ type unsplitStart struct{ model.Port }
 
 func (p unsplitStart) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	if len(request.Messages) == 1 {
-		ctx = provider.WithSystemParts(ctx, request.System, provider.SystemParts{Stable: request.System})
+		extras := provider.ExtrasOf(&request)
+		extras.System = provider.SplitSystem{}
+		request.Extras = &extras
 	}
 	return p.Port.Generate(ctx, request, onText)
 }

@@ -122,7 +122,7 @@ func TestGenerate_OmitsToolOnlyAfterSecondRejections(t *testing.T) {
 			})
 			request := conversation()
 			request.Tools = []model.Tool{{Name: "f"}}
-			_, _ = s.Generate(provider.WithPurpose(t.Context(), purpose), request, nil)
+			_, _ = s.Generate(t.Context(), withExtras(request, provider.Extras{Purpose: purpose}), nil)
 			next = nil
 			if later, _ := s.generate(t, request, 1); (later.OmittedTools != nil) != isOmitted {
 				t.Errorf("%s, purpose %d: a later request omits %v", statuses, purpose, later.OmittedTools)

@@ -106,7 +106,7 @@ func (s *session) tryShortDescriptions(ctx context.Context, failed *encoded, cau
 		}
 		return nil, cause
 	}
-	if !failed.hasLongDescription() || s.purpose == provider.Optional || !call.Reset() {
+	if !failed.hasLongDescription() || s.extras.Purpose == provider.Optional || !call.Reset() {
 		return nil, cause
 	}
 	s.wholeDescriptionsErr = cause

@@ -67,7 +67,7 @@ func TestDescriptions_UseUpNoScriptedResponse(t *testing.T) {
 
 func TestDescriptions_MoveIntoTheSchemaBeforeAnythingIsLost(t *testing.T) {
 	request, contents := describedAtLength()
-	ctx := provider.WithPurpose(t.Context(), provider.FirstTry)
+	request.Extras = &provider.Extras{Purpose: provider.FirstTry}
 	for message, status := range map[string]int{
 		"Invalid 'tools[0].function.description': string too long": 400,
 		"'Does not support images' is too long":                    400,
@@ -89,7 +89,7 @@ func TestDescriptions_MoveIntoTheSchemaBeforeAnythingIsLost(t *testing.T) {
 		for _, api := range []string{chat, responses} {
 			s := serve(t, api, failsIf(status, message, hasWholeDescription))
 			for range 2 {
-				if response, err := s.Generate(ctx, request, nil); err != nil || len(response.WarningDetails)+len(response.OmittedTools) > 0 {
+				if response, err := s.Generate(t.Context(), request, nil); err != nil || len(response.WarningDetails)+len(response.OmittedTools) > 0 {
 					t.Fatalf("%s, %q: got %+v, %v", api, message, response, err)
 				}
 			}

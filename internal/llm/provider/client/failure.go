@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/llm/provider"
@@ -10,9 +9,9 @@ import (
 
 // addFailureNotices starts the result of each failed call with [provider.FailureNotice], unless its outcome is unknown. It
 // changes the elements of messages, but not their lists of parts.
-func addFailureNotices(ctx context.Context, messages []model.Message) {
+func addFailureNotices(messages []model.Message, unknownOutcomes map[string]bool) {
 	for i := range messages {
-		if result := &messages[i]; result.Failed && !provider.HasUnknownOutcome(ctx, result.CallID) {
+		if result := &messages[i]; result.Failed && !unknownOutcomes[result.CallID] {
 			addFailureNotice(result)
 		}
 	}

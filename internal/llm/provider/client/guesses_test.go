@@ -46,7 +46,7 @@ func TestGenerate_KeepsOnlyGuessesThatWereNeededAndWorked(t *testing.T) {
 				w.WriteHeader(http.StatusUnprocessableEntity)
 				return true
 			})
-			if _, err := s.Generate(provider.WithPurpose(t.Context(), provider.FirstTry), request, nil); test.kept && err != nil {
+			if _, err := s.Generate(t.Context(), withExtras(request, provider.Extras{Purpose: provider.FirstTry}), nil); test.kept && err != nil {
 				t.Errorf("%s, %s: %v", name, test.name, err)
 			}
 			s.mu.Lock()
@@ -84,7 +84,7 @@ func TestGenerate_ConfirmsVagueErrorBeforeSimplifyingSchemas(t *testing.T) {
 				rejected = true
 				return rejects(`"example"`, message)(w, r, body)
 			})
-			if _, err := s.Generate(provider.WithPurpose(t.Context(), provider.FirstTry), request, nil); err != nil {
+			if _, err := s.Generate(t.Context(), withExtras(request, provider.Extras{Purpose: provider.FirstTry}), nil); err != nil {
 				t.Errorf("%s: %v", message, err)
 			}
 			response, body := s.generate(t, request, 1)

@@ -103,7 +103,7 @@ func (s *session) scale(ctx context.Context, source imagescale.Image, k key, edg
 
 // loadOrScale returns the stored copy of source. If there is none, it scales source and stores the result.
 func (s *session) loadOrScale(ctx context.Context, source imagescale.Image, edge int) scaledImage {
-	stored := imagescale.FindCopy(ctx, messages.Scope(s.owner()), source, edge)
+	stored := imagescale.FindCopy(s.extras.ScaledImages, messages.Scope(s.owner()), source, edge)
 	if data := stored.Load(ctx); data != nil {
 		return scaledImage{data, http.DetectContentType(data)}
 	}

@@ -1,19 +1,17 @@
 package client
 
 import (
-	"context"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/model"
 )
 
 // maxTools is the most tools that OpenAI's API accepts in one request.
 const maxTools = 128
 
-// declareLaterTool appends the tool of [provider.WithLaterTool] to the request's tools, if the API does that for this model.
+// declareLaterTool appends the [provider.LaterTool] to the request's tools, if the API does that for this model.
 // A request without tools stays as it is, because a tool would change how its response is formatted.
-func (s *session) declareLaterTool(ctx context.Context) {
+func (s *session) declareLaterTool() {
 	tools := s.request.Tools
 	isCacheOff := s.cacheMarkers != nil && !*s.cacheMarkers
 	if isCacheOff || len(tools) == 0 || len(tools) >= maxTools {
@@ -22,7 +20,7 @@ func (s *session) declareLaterTool(ctx context.Context) {
 	if s.primary.DeclaresLaterTool == nil || !s.primary.DeclaresLaterTool(s.request.Model) {
 		return
 	}
-	if later, ok := provider.LaterTool(ctx, tools); ok {
+	if later, ok := s.extras.LaterTool.For(tools); ok {
 		s.request.Tools = append(slices.Clip(tools), later)
 		s.laterTool = later.Name
 	}

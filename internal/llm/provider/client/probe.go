@@ -18,7 +18,7 @@ const probeTokens = 16
 // cache keys of the real request, so it gets the same learned adaptations.
 func (s *session) shortSession(tools []model.Tool) *session {
 	short := *s
-	short.purpose = provider.Probe
+	short.extras.Purpose = provider.Probe
 	short.stopsAtOutput = false // the response is short, and its end has the usage
 	short.request.System = ""
 	short.request.Messages = []model.Message{{Role: model.RoleUser, Text: provider.ProbeText}}

@@ -26,7 +26,7 @@ func TestGenerate_StopsProbeAtFirstOutputOfAnyKind(t *testing.T) {
 			<-r.Context().Done() // the response ends only if the client closes it
 			return true
 		})
-		response, err := s.Generate(provider.WithPurpose(t.Context(), provider.Probe), conversation(), nil)
+		response, err := s.Generate(t.Context(), withExtras(conversation(), provider.Extras{Purpose: provider.Probe}), nil)
 		if err != nil || response.Cut == "" || len(s.received()) != 1 {
 			t.Errorf("%s: %+v, %v", test.event, response, err)
 		}
@@ -46,7 +46,7 @@ func TestGenerate_GuessesNothingDuringAnOutage(t *testing.T) {
 			request.Model = "claude"
 			request.Messages[2].Parts = []model.Part{image("one")}
 			for range length + 1 {
-				_, _ = s.Generate(provider.WithPurpose(t.Context(), provider.FirstTry), request, nil)
+				_, _ = s.Generate(t.Context(), withExtras(request, provider.Extras{Purpose: provider.FirstTry}), nil)
 			}
 			for _, body := range s.received() {
 				if body != s.received()[0] && !strings.Contains(body, provider.ProbeText) {
@@ -61,7 +61,7 @@ func TestGenerate_GuessesAfterConfirmedRejection(t *testing.T) {
 	for _, trigger := range []string{`"pattern"`, "cache_control"} { // the second is in the probe too
 		s, request := serve(t, chat, rejects(trigger, "Bad request")), withTools(`{"pattern":"^a$"}`, 3)
 		request.Model = "claude"
-		if _, err := s.Generate(provider.WithPurpose(t.Context(), provider.FirstTry), request, nil); err != nil {
+		if _, err := s.Generate(t.Context(), withExtras(request, provider.Extras{Purpose: provider.FirstTry}), nil); err != nil {
 			t.Errorf("%s: %v", trigger, err)
 		}
 		s.generate(t, request, 1)

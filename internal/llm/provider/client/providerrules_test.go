@@ -163,7 +163,7 @@ func TestResponses_OmitsRejectedCacheOptions(t *testing.T) {
 		request := conversation()
 		request.Model = "gpt-6.2-sol"
 		request.System = "Be brief."
-		if _, err := s.Generate(provider.WithSingleUse(t.Context()), request, nil); err != nil || len(s.received()) != 2 {
+		if _, err := s.Generate(t.Context(), withExtras(request, provider.Extras{SingleUse: true}), nil); err != nil || len(s.received()) != 2 {
 			t.Errorf("%s: got %v after %d requests", message, err, len(s.received()))
 		}
 		if _, body := s.generate(t, request, 1); !strings.Contains(body, "prompt_cache_breakpoint") {

@@ -165,7 +165,7 @@ func TestGenerate_ContinuesWithoutRejectedSummaries(t *testing.T) {
 			}
 			request := reasoned("gemini-3-flash", "low", new(string))
 			for _, requests := range []int{test.requests, 1} {
-				response, err := s.Generate(provider.WithPurpose(t.Context(), provider.FirstTry), request, nil)
+				response, err := s.Generate(t.Context(), withExtras(request, provider.Extras{Purpose: provider.FirstTry}), nil)
 				bodies := s.received()
 				if err != nil || len(bodies) != requests || len(response.Warnings) != 1 || !strings.Contains(response.Warnings[0], "summaries") {
 					t.Fatalf("got %q, %v after %d requests, want a warning after %d", response.Warnings, err, len(bodies), requests)

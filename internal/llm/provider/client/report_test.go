@@ -9,6 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/llm/openai"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
+	"github.com/psych-systems/psych-go/model"
 )
 
 // inMemory is a transport that responds with a handler, and opens no connection.
@@ -35,9 +36,14 @@ func modelAt(t *testing.T, options openai.Options, status int, body string) *ope
 	return port
 }
 
+func withExtras(request model.Request, extras provider.Extras) model.Request {
+	request.Extras = &extras
+	return request
+}
+
 func reportOf(t *testing.T, port *openai.Model) provider.Report {
 	var reporter provider.Reporter
-	if _, err := port.Generate(provider.WithReporter(t.Context(), &reporter), conversation(), nil); err != nil {
+	if _, err := port.Generate(t.Context(), withExtras(conversation(), provider.Extras{Reporter: &reporter}), nil); err != nil {
 		t.Fatal(err)
 	}
 	return reporter.Report()

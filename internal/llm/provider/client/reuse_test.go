@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"math"
@@ -65,8 +64,8 @@ func TestMemo_DoesNotChangeRequests(t *testing.T) {
 		request := model.Request{Model: "claude-opus-5", System: "Help.", Attempts: 1}
 		add := func(message model.Message) {
 			request.Messages, server.bodies = append(request.Messages, message), nil
-			for _, ctx := range []context.Context{t.Context(), provider.WithMemo(t.Context(), &memo)} {
-				_, _ = port.Generate(ctx, request, nil)
+			for _, extras := range []provider.Extras{{}, {Memo: &memo}} {
+				_, _ = port.Generate(t.Context(), withExtras(request, extras), nil)
 			}
 			if len(server.bodies) != 2 || server.bodies[0] != server.bodies[1] {
 				t.Fatalf("the requests without and with a Memo are:\n%s", strings.Join(server.bodies, "\n"))
@@ -113,14 +112,14 @@ func TestClient_NeitherCopiesNorChangesMessages(t *testing.T) {
 		for i := range 4000 {
 			request.Messages = append(request.Messages, model.Message{Role: []model.Role{model.RoleUser, model.RoleAssistant}[i%2], Text: "a"})
 		}
-		ctx := provider.WithMemo(t.Context(), &provider.Memo{})
-		_, _ = port.Generate(ctx, request, nil)
+		request.Extras = &provider.Extras{Memo: &provider.Memo{}}
+		_, _ = port.Generate(t.Context(), request, nil)
 		server.discard = true
 		least := uint64(math.MaxUint64) // other goroutines can only add to the count
 		for range 5 {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			_, _ = port.Generate(ctx, request, nil)
+			_, _ = port.Generate(t.Context(), request, nil)
 			runtime.ReadMemStats(&after)
 			least = min(least, after.TotalAlloc-before.TotalAlloc)
 		}
@@ -138,7 +137,7 @@ func TestClient_NeitherCopiesNorChangesMessages(t *testing.T) {
 			}
 		}
 		request.Messages = irregular()
-		if _, _ = port.Generate(ctx, request, nil); !reflect.DeepEqual(request.Messages, irregular()) {
+		if _, _ = port.Generate(t.Context(), request, nil); !reflect.DeepEqual(request.Messages, irregular()) {
 			t.Errorf("the messages were changed to %+v", request.Messages)
 		}
 	})

@@ -20,7 +20,10 @@ type splitPort struct {
 }
 
 func (p splitPort) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
-	return p.Port.Generate(provider.WithSystemParts(ctx, "whole", p.parts), request, onText)
+	extras := provider.ExtrasOf(&request)
+	extras.System = provider.SplitSystem{Whole: "whole", Parts: p.parts}
+	request.Extras = &extras
+	return p.Port.Generate(ctx, request, onText)
 }
 
 func (s *server) splitting(parts provider.SystemParts) *server {

@@ -46,7 +46,7 @@ func (s *session) userPlans(base plan, rejection *provider.Rejection) (plans, gu
 		return nil, nil
 	case omitUser.matches(rejection) && !rejection.Matches(roleWording):
 		return []plan{base.apply(omitUser)}, nil
-	case s.purpose != provider.AfterProbe || s.userRejected: // on the first try, a guess only leads to the test request
+	case s.extras.Purpose != provider.AfterProbe || s.userRejected: // on the first try, a guess only leads to the test request
 		return nil, []plan{base.apply(omitUser)}
 	default:
 		return nil, nil
