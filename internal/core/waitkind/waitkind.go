@@ -73,3 +73,15 @@ func Of(wait journal.Suspended) *Row {
 	}
 	return &Row{Kind: Kind(wait.Reason), Reason: wait.Reason, Reject: Cancel}
 }
+
+// Describe returns what a call waits for, as in "an approval".
+func Describe(reason journal.Reason) string {
+	switch reason {
+	case journal.ReasonApproval:
+		return "an approval"
+	case journal.ReasonInput:
+		return "input"
+	default:
+		return string(reason)
+	}
+}

@@ -99,7 +99,7 @@ func AnswerAndCancel(ctx context.Context, store journal.Store, id, by string, an
 			return nil, nil
 		}
 		for _, answer := range answers {
-			resumed, err := approval.Decide(state, answer, now)
+			resumed, err := resumedBy(state, answer, now)
 			if err != nil {
 				continue
 			}

@@ -130,7 +130,7 @@ func ReturnResult(ctx context.Context, store journal.Store, id string, claimant 
 // evaluation replays such an outcome without executing anything.
 func ReturnUnknown(ctx context.Context, store journal.Store, id, callID, by, why string) error {
 	return write(ctx, store, id, func(state *journal.State, now time.Time) ([]journal.Entry, error) {
-		resumed, err := approval.Decide(state, approval.Decision{Reason: journal.ReasonInput, CallID: callID}, now)
+		resumed, err := resumedBy(state, approval.Decision{Reason: journal.ReasonInput, CallID: callID}, now)
 		if err != nil {
 			return nil, err
 		}
@@ -195,7 +195,7 @@ func deniedResult(callID string, decision gate.Decision) journal.Resumed {
 // claim. Otherwise it returns an error that states why the call cannot be claimed.
 func findClaimable(state *journal.State, claimant Claimant, now time.Time) (*journal.Call, error) {
 	callID := claimant.CallID
-	if _, err := approval.Decide(state, approval.Decision{Reason: journal.ReasonInput, CallID: callID}, now); err != nil {
+	if _, err := resumedBy(state, approval.Decision{Reason: journal.ReasonInput, CallID: callID}, now); err != nil {
 		return nil, err
 	}
 	call := state.Call(callID)

@@ -34,12 +34,12 @@ func Decide(ctx context.Context, store journal.Store, id string, decision approv
 		// new request. The user has not seen that request. So remember the sequence number from the first attempt,
 		// which limits the decision to the requests that existed then.
 		decision.Seen = cmp.Or(decision.Seen, state.Seq)
-		resumed, err := approval.Decide(state, decision, now)
+		resumed, err := resumedBy(state, decision, now)
 		if expired, late := errors.AsType[*approval.Expired](err); late {
 			if state.Owner != "" || state.HasTasks() {
 				return nil, err // calls are in flight; the Run's actor abandons it
 			}
-			return approval.Abandon(state, expired.Wait), err
+			return Abandon(state, expired.Wait), err
 		}
 		if err == nil {
 			err = earlier.check(state, decision, sent, now)
@@ -102,7 +102,7 @@ func CheckDecisions(ctx context.Context, store journal.Store, id string, decisio
 	}
 	now := time.Now().UTC()
 	for _, decision := range decisions {
-		resumed, notWaiting := approval.Decide(&summary.State, decision, now)
+		resumed, notWaiting := resumedBy(&summary.State, decision, now)
 		if notWaiting != nil {
 			continue
 		}
@@ -117,7 +117,7 @@ func CheckDecisions(ctx context.Context, store journal.Store, id string, decisio
 // Run. From there it is passed down to the child. If both Runs accepted decisions, one user could approve a call on the
 // root while another denied it on the child.
 func decideOnRoot(ctx context.Context, store journal.Store, child *journal.State, decision approval.Decision, sent Sent, checks DecisionChecks) error {
-	resumed, err := approval.Decide(child, decision, time.Now())
+	resumed, err := resumedBy(child, decision, time.Now())
 	if err != nil {
 		return err
 	}

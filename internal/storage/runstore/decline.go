@@ -25,7 +25,7 @@ func DenialsToConnect(run *journal.State, delegate string, now time.Time) (denia
 		return nil
 	}
 	for _, call := range run.Waiting() {
-		denial, err := approval.Decide(run, approval.Decision{
+		denial, err := resumedBy(run, approval.Decision{
 			Reason: journal.ReasonApproval,
 			CallID: call.CallID,
 			By:     sender(&journal.RunStarted{Scope: run.Started.Scope, Delegate: delegate}),

@@ -42,13 +42,13 @@ func (f firstDecisions) check(state *journal.State, decision approval.Decision, 
 	if !isApproval || sent.Seen != 0 || limit == 0 {
 		return nil
 	}
-	matched, err := approval.Decide(state, decision, now)
+	matched, err := resumedBy(state, decision, now)
 	if err != nil {
 		return err
 	}
 	// The limit does not indicate which of the user's messages the approver has read, so this copy is never recorded.
 	decision.Seen = limit
-	if _, err = approval.Decide(state, decision, now); err == nil {
+	if _, err = resumedBy(state, decision, now); err == nil {
 		return nil
 	}
 	return failure.New(failure.KindInvalidArguments, fmt.Sprintf(

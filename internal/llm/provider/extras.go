@@ -1,0 +1,41 @@
+package provider
+
+import (
+	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/model"
+)
+
+// Extras is what a Run and a built-in client exchange besides the request and the response. [model.Request.Extras] holds a
+// pointer to it, so it passes through a program's own ports. The zero value is that of a request from outside a Run.
+//
+// Copies of a request share their Extras, so never modify one that a request holds. Change the result of [ExtrasOf]
+// instead, and store its address in the request.
+type Extras struct {
+	Purpose Purpose
+	// SingleUse means that no later request repeats the prompt. The client then avoids the charge for writing it to the
+	// prompt cache.
+	SingleUse bool
+	System    SplitSystem
+	LaterTool LaterTool
+	// UnknownOutcomes holds the IDs of the calls that may have taken effect, although their results are marked as failed.
+	// They get no [FailureNotice], because it would invite the model to repeat them.
+	UnknownOutcomes map[string]bool
+	Inline          Inline
+
+	// Memo and ScaledImages save the client from encoding messages and scaling images again. Each may be nil.
+	Memo         *Memo
+	ScaledImages journal.NoteStore
+
+	// The client reports to these. Each may be nil.
+	Bill     *Bill
+	Reporter *Reporter
+	Observer Observer
+}
+
+// ExtrasOf returns a copy of a request's Extras, or the zero value if it has none.
+func ExtrasOf(request *model.Request) Extras {
+	if extras, ok := request.Extras.(*Extras); ok {
+		return *extras
+	}
+	return Extras{}
+}
