@@ -1,34 +1,12 @@
-// Package membership tracks cluster members with leases. A node stops acting as a member
-// before its peers can consider it dead.
+// Package membership defines the store in which the nodes of a cluster hold their leases ([Leases]). Only leases decide
+// membership; heartbeats between nodes do not.
 //
-// A member holds a lease in an external store ([Leases]) and renews it. Only leases decide membership;
-// heartbeats between nodes do not. [Start] joins, renews the lease and reports each new list of live members.
+// A node stops acting as a member two thirds of a lease after it sent its last successful renewal. The store expires the
+// lease one full lease after it executed that renewal, by its own clock. So the node has stopped before its peers can
+// consider it dead, provided that both clocks run at about the same rate.
 //
-// Check [Membership.Valid] before any action that only an owner may take. A member for which Valid is false is
-// called fenced. Valid becomes false two thirds of a lease after the last successful renewal was sent, by the
-// process's monotonic clock, even if all goroutines are paused. The store expires a lease one full lease after
-// it executed the renewal, by its own clock.
-//
-// The holder is therefore fenced a third of a lease before the lease expires, despite delays, pauses and
-// partitions, provided that both clocks run at about the same rate and neither jumps forward by more than a
-// third of a lease. This does not hold if the host freezes its monotonic clock, as in system sleep or VM
-// migration. In that case, owned data is protected only if its store compares epochs on each write.
-//
-// # States
-//
-//	joining   the lease is held, and no member list has arrived yet
-//	member    the lease is renewed
-//	draining  like member, but peers assign it no new work
-//	fenced    the lease is lost; this Membership no longer renews it
-//	left      the lease was released
-//
-// # Losing membership
-//
-// A member is lost when it fails to renew in time ([*Fenced]), when the store reports that its lease expired
-// or was revoked ([*Lost]), or when it has reached too few peers for longer than a lease ([*Isolated]). Too
-// few means less than half of the members, counting itself, or exactly half if that half excludes the oldest
-// member. An isolated member releases its lease, so that the others need not wait for it to expire. A lost
-// member stops its work, and may call [Start] again.
+// A node loses its membership if it fails to renew in time ([*Fenced]), if the store reports that its lease expired or was
+// revoked ([*Lost]), or if it has reached too few peers for longer than a lease ([*Isolated]).
 //
 // The subpackages memory, postgres and etcd implement stores. Test other implementations with package
 // membershiptest.

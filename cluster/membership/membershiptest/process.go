@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/cluster/leaseholder"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
@@ -41,7 +42,7 @@ func runNode(open func(ctx context.Context, address string) (membership.Leases, 
 	if err != nil {
 		return err
 	}
-	node, err := membership.Start(context.Background(), membership.Options{
+	node, err := leaseholder.Start(context.Background(), leaseholder.Options{
 		Self:   membership.Member{ID: fmt.Sprint("process ", os.Getpid()), Node: "process"},
 		Leases: leases,
 		Lease:  scenarioLease,

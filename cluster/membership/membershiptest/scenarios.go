@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/cluster/leaseholder"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
@@ -50,7 +51,7 @@ func Stories(t *testing.T, s Store) {
 
 // localNode is a node in the test's own process.
 type localNode struct {
-	*membership.Membership
+	*leaseholder.Membership
 	mu sync.Mutex
 	// list is the last member list that was passed to Changed.
 	list []membership.Member
@@ -98,7 +99,7 @@ func (s Store) start(t *testing.T, address, node string, lease time.Duration, se
 		testfail.Note(t, leases.Close())
 	})
 	started := &localNode{}
-	started.Membership, err = membership.Start(t.Context(), membership.Options{
+	started.Membership, err = leaseholder.Start(t.Context(), leaseholder.Options{
 		Self:   named(node),
 		Leases: leases,
 		Lease:  lease,

@@ -12,13 +12,14 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/postgres"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/cluster/leaseholder"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 )
 
 const waitTimeout = time.Minute
 
 // startNode starts a node in a new database, and also returns the database's name.
-func startNode(t *testing.T, server *postgrestest.Server, lease time.Duration) (node *membership.Membership, lost chan error, database string) {
+func startNode(t *testing.T, server *postgrestest.Server, lease time.Duration) (node *leaseholder.Membership, lost chan error, database string) {
 	t.Helper()
 	address := server.Database()
 	at, err := url.Parse(address)
@@ -31,7 +32,7 @@ func startNode(t *testing.T, server *postgrestest.Server, lease time.Duration) (
 	}
 	t.Cleanup(func() { _ = store.Close() })
 	lost = make(chan error, 1)
-	node, err = membership.Start(t.Context(), membership.Options{
+	node, err = leaseholder.Start(t.Context(), leaseholder.Options{
 		Self: membership.Member{ID: "id-a", Node: "a"}, Leases: store, Lease: lease, Lost: func(why error) { lost <- why },
 	})
 	if err != nil {

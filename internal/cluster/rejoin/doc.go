@@ -1,6 +1,6 @@
 // Package rejoin keeps a process in its cluster across lost leases.
 //
-// A [membership.Membership] ends with its lease. A [Member] then starts another under the
+// A [leaseholder.Membership] ends with its lease. A [Member] then starts another under the
 // same ID, so peers can still fetch the results of calls that the process holds. In between,
 // the member is fenced: [Member.Valid] is false.
 //

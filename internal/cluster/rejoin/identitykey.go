@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/release"
+	"github.com/psych-systems/psych-go/internal/cluster/leaseholder"
 )
 
 var errOtherKey = errors.New("a member has a different identity key")
@@ -33,17 +34,17 @@ func keyOf(memberID string) string {
 
 // start starts a membership, unless a member has a different identity key. Nodes with different keys derive different
 // pool keys from one secret, so each would reject the other's requests as using a rotated credential.
-func (m *Member) start(ctx context.Context, options membership.Options) (*membership.Membership, error) {
+func (m *Member) start(ctx context.Context, options leaseholder.Options) (*leaseholder.Membership, error) {
 	if keyOf(options.Self.ID) == "" {
-		return membership.Start(ctx, options)
+		return leaseholder.Start(ctx, options)
 	}
 	// Check before joining, because even a brief membership moves connections to this node. If the store is down,
-	// membership.Start reports that.
+	// leaseholder.Start reports that.
 	members, _ := m.storedMembers()
 	if err := checkKeys(options.Self, members); err != nil {
 		return nil, err
 	}
-	joined, err := membership.Start(ctx, options)
+	joined, err := leaseholder.Start(ctx, options)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/panics"
+	"github.com/psych-systems/psych-go/internal/cluster/leaseholder"
 )
 
 const (
@@ -142,7 +143,7 @@ func (m *Member) awaitPeers(previous []membership.Member) {
 // for a lease and a half, long enough for the lease of a killed process to expire.
 func (m *Member) acquire(ctx context.Context, self membership.Member) (<-chan struct{}, error) {
 	ended := make(chan struct{})
-	options := membership.Options{
+	options := leaseholder.Options{
 		Self:    self,
 		Leases:  m.options.Leases,
 		Lease:   m.options.Lease,

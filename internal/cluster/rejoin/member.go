@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/cluster/membership"
+	"github.com/psych-systems/psych-go/internal/cluster/leaseholder"
 )
 
 // Options configures a [Member]. All fields are required.
@@ -28,7 +29,7 @@ type Member struct {
 	options Options
 	// current is the latest membership. active is the latest membership under which work was allowed; it lags
 	// behind current while a rejoin waits for peers.
-	current, active atomic.Pointer[membership.Membership]
+	current, active atomic.Pointer[leaseholder.Membership]
 	draining        atomic.Bool
 
 	// lifetime is cancelled by Stop, which then waits on maintaining for the maintain goroutine to exit.

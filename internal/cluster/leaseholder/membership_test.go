@@ -1,4 +1,4 @@
-package membership_test
+package leaseholder_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/cluster/membership/memory"
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/cluster/leaseholder"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
@@ -82,7 +83,7 @@ func (g *gate) Watch(ctx context.Context, changed func()) error {
 
 // testNode is a membership that records its callbacks.
 type testNode struct {
-	*membership.Membership
+	*leaseholder.Membership
 	gate *gate
 	mu   sync.Mutex
 	// log holds the member lists, followed by the loss.
@@ -114,14 +115,14 @@ func nodeNames(members []membership.Member) string {
 }
 
 // options returns a testNode and the options whose callbacks write to it.
-func options(cluster *memory.Cluster, node string) (*testNode, membership.Options) {
+func options(cluster *memory.Cluster, node string) (*testNode, leaseholder.Options) {
 	s := &testNode{gate: &gate{Leases: cluster.Open(), calls: map[string]int{}}}
 	write := func(word string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.log = append(s.log, word)
 	}
-	return s, membership.Options{
+	return s, leaseholder.Options{
 		Self: membership.Member{ID: "id-" + node, Node: node}, Leases: s.gate, Lease: lease,
 		Changed: func(members []membership.Member) { write(nodeNames(members)) },
 		Lost: func(why error) {
@@ -133,10 +134,10 @@ func options(cluster *memory.Cluster, node string) (*testNode, membership.Option
 	}
 }
 
-func mustStart(t *testing.T, s *testNode, o membership.Options) *testNode {
+func mustStart(t *testing.T, s *testNode, o leaseholder.Options) *testNode {
 	t.Helper()
 	var err error
-	if s.Membership, err = membership.Start(t.Context(), o); err != nil {
+	if s.Membership, err = leaseholder.Start(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(s.Stop)
@@ -423,32 +424,32 @@ func TestLeave_TimesOutWithoutReportingLoss(t *testing.T) {
 func TestStart_CleansUpOnFailure(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		cluster := memory.New()
-		start := func(change func(*testNode, *membership.Options)) error {
+		start := func(change func(*testNode, *leaseholder.Options)) error {
 			s, o := options(cluster, "a")
 			change(s, &o)
 			ctx, cancel := context.WithTimeout(t.Context(), 2*lease)
 			defer cancel()
-			_, err := membership.Start(ctx, o)
+			_, err := leaseholder.Start(ctx, o)
 			synctest.Wait()
 			if told := s.events(); len(told) > 0 {
 				t.Errorf("callbacks after a failed start: %q", told)
 			}
 			return err
 		}
-		for _, wrong := range []func(*testNode, *membership.Options){
-			func(_ *testNode, o *membership.Options) { o.Self.ID = "" },
-			func(_ *testNode, o *membership.Options) { o.Self.Node = "" },
-			func(_ *testNode, o *membership.Options) { o.Leases = nil },
-			func(_ *testNode, o *membership.Options) { o.Lease = time.Millisecond },
+		for _, wrong := range []func(*testNode, *leaseholder.Options){
+			func(_ *testNode, o *leaseholder.Options) { o.Self.ID = "" },
+			func(_ *testNode, o *leaseholder.Options) { o.Self.Node = "" },
+			func(_ *testNode, o *leaseholder.Options) { o.Leases = nil },
+			func(_ *testNode, o *leaseholder.Options) { o.Lease = time.Millisecond },
 		} {
 			if err := start(wrong); failure.KindOf(err) != failure.KindSpecInvalid {
 				t.Errorf("wrong options get %v", err)
 			}
 		}
-		if err := start(func(s *testNode, _ *membership.Options) { s.gate.set(true) }); failure.KindOf(err) != failure.KindInternal || !errors.Is(err, context.DeadlineExceeded) {
+		if err := start(func(s *testNode, _ *leaseholder.Options) { s.gate.set(true) }); failure.KindOf(err) != failure.KindInternal || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a store that hangs gets %v", err)
 		}
-		if err := start(func(s *testNode, o *membership.Options) { o.Leases = &failingRenew{s.gate} }); !isA[*membership.Fenced](err) {
+		if err := start(func(s *testNode, o *leaseholder.Options) { o.Leases = &failingRenew{s.gate} }); !isA[*membership.Fenced](err) {
 			t.Errorf("a store that joins and does not renew gets %v", err)
 		}
 		if members, err := cluster.Open().Members(t.Context()); err != nil || len(members) != 0 {
@@ -456,7 +457,7 @@ func TestStart_CleansUpOnFailure(t *testing.T) {
 		}
 		s, o := options(cluster, "a")
 		mustStart(t, s, o)
-		if err := start(func(_ *testNode, o *membership.Options) { o.Self.ID = "another" }); !isA[*membership.Taken](err) || !s.Valid() {
+		if err := start(func(_ *testNode, o *leaseholder.Options) { o.Self.ID = "another" }); !isA[*membership.Taken](err) || !s.Valid() {
 			t.Errorf("Start with a taken name = %v, want Taken", err)
 		}
 	})

@@ -1,4 +1,4 @@
-package membership_test
+package leaseholder_test
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package membership
+package leaseholder
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/psych-systems/psych-go/cluster/membership"
 )
 
 // world simulates a store and its nodes. All clocks run at the same rate, with different offsets. Requests and
@@ -21,7 +23,7 @@ type world struct {
 }
 
 type storedLease struct {
-	member Member
+	member membership.Member
 	until  time.Duration
 }
 
@@ -51,7 +53,7 @@ type flight struct {
 	sent     moment
 	leaving  bool
 	answered bool
-	members  []Member
+	members  []membership.Member
 	err      error
 }
 
@@ -59,14 +61,14 @@ func (w *world) join(id string, delay time.Duration) *node {
 	n := &node{id: id, born: w.now, cut: map[string]bool{}}
 	w.now += delay // the request's latency
 	w.epoch++
-	w.leases = append(w.leases, storedLease{member: Member{ID: id, Node: id, Epoch: w.epoch}, until: w.now + w.lease})
+	w.leases = append(w.leases, storedLease{member: membership.Member{ID: id, Node: id, Epoch: w.epoch}, until: w.now + w.lease})
 	n.machine = newMachine(rules{id: id, lease: w.lease}, 0)
 	n.fence = n.machine.fence
 	w.nodes = append(w.nodes, n)
 	return n
 }
 
-func (w *world) living() (members []Member) {
+func (w *world) living() (members []membership.Member) {
 	for _, one := range w.leases {
 		if w.now < one.until {
 			members = append(members, one.member)
@@ -76,7 +78,7 @@ func (w *world) living() (members []Member) {
 }
 
 func (w *world) isLiving(id string) bool {
-	return slices.ContainsFunc(w.living(), func(one Member) bool { return one.ID == id })
+	return slices.ContainsFunc(w.living(), func(one membership.Member) bool { return one.ID == id })
 }
 
 func (n *node) now(w *world) moment { return w.now - n.born }
@@ -90,7 +92,7 @@ func (w *world) execute(f *flight) {
 	at := slices.IndexFunc(w.leases, func(one storedLease) bool { return one.member.ID == f.node.id && w.now < one.until })
 	switch {
 	case at < 0:
-		f.err = &Lost{ID: f.node.id}
+		f.err = &membership.Lost{ID: f.node.id}
 	case f.leaving:
 		w.leases = slices.Delete(w.leases, at, at+1)
 	default:
@@ -286,7 +288,7 @@ func TestMachine_LosesOnlyFailedNodes(t *testing.T) {
 			t.Fatalf("%v are valid, want %v", got, want)
 		}
 		for _, n := range w.nodes {
-			if _, isolated := n.why.(*Isolated); isolated {
+			if _, isolated := n.why.(*membership.Isolated); isolated {
 				t.Fatalf("%s says %v", n.id, n.why)
 			}
 		}

@@ -1,4 +1,4 @@
-package membership
+package leaseholder
 
 import (
 	"slices"
@@ -6,30 +6,31 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 )
 
 // notifier calls Changed and Lost serially on its own goroutine, so that a slow callback does not delay
 // renewals. Either callback may be nil.
 type notifier struct {
-	changed func([]Member)
+	changed func([]membership.Member)
 	lose    func(error)
 	log     *zap.Logger
 
 	mu sync.Mutex
 	// pending holds the member lists not yet delivered, oldest first.
-	pending [][]Member
+	pending [][]membership.Member
 	// why is the reason for a lost membership, until it is delivered to Lost. It takes priority over pending.
 	why error
 	// running is set while the goroutine runs. After ended is set, nothing is delivered.
 	running, ended bool
 }
 
-func newNotifier(changed func([]Member), lose func(error), log *zap.Logger) *notifier {
+func newNotifier(changed func([]membership.Member), lose func(error), log *zap.Logger) *notifier {
 	return &notifier{changed: changed, lose: lose, log: log}
 }
 
-func (n *notifier) members(list []Member) {
+func (n *notifier) members(list []membership.Member) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.pending = append(n.pending, list)

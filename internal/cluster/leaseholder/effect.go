@@ -1,6 +1,10 @@
-package membership
+package leaseholder
 
-import "time"
+import (
+	"time"
+
+	"github.com/psych-systems/psych-go/cluster/membership"
+)
 
 // effect is an action that the machine asks its caller to perform.
 type effect interface{ isEffect() }
@@ -14,7 +18,7 @@ type (
 	// extend postpones the time at which the member stops being valid.
 	extend struct{ fence moment }
 	// publish reports a new member list.
-	publish struct{ members []Member }
+	publish struct{ members []membership.Member }
 	// lose ends the membership, after releasing the lease if release is set.
 	lose struct {
 		why     error

@@ -1,8 +1,10 @@
-package membership
+package leaseholder
 
 import (
 	"errors"
 	"slices"
+
+	"github.com/psych-systems/psych-go/cluster/membership"
 )
 
 // state is the status of a membership; see the package documentation.
@@ -33,7 +35,7 @@ type machine struct {
 	// cause is the error of the last renewal, or nil.
 	cause error
 	// members is the latest list, or nil before the first.
-	members []Member
+	members []membership.Member
 	// failing maps the ID of each unreachable member to the time when it became unreachable.
 	failing map[string]moment
 }
@@ -59,7 +61,7 @@ func (m *machine) onTime(now moment) []effect {
 	case m.over():
 		return nil
 	case now >= m.fence:
-		return m.becomeFenced(&Fenced{ID: m.rules.id, Cause: m.cause}, false)
+		return m.becomeFenced(&membership.Fenced{ID: m.rules.id, Cause: m.cause}, false)
 	case m.renewing || now < m.due:
 		return nil
 	}
@@ -71,7 +73,7 @@ func (m *machine) onTime(now moment) []effect {
 
 // onRenewed handles a successful renewal. A response that arrives after the validity deadline (m.fence) still
 // ends the membership, because a caller may already have seen that the member is not valid.
-func (m *machine) onRenewed(sent, now moment, members []Member) []effect {
+func (m *machine) onRenewed(sent, now moment, members []membership.Member) []effect {
 	m.renewing = false
 	if m.over() {
 		return nil
@@ -79,9 +81,9 @@ func (m *machine) onRenewed(sent, now moment, members []Member) []effect {
 	if now >= m.fence {
 		return m.onTime(now)
 	}
-	at := slices.IndexFunc(members, func(member Member) bool { return member.ID == m.rules.id })
+	at := slices.IndexFunc(members, func(member membership.Member) bool { return member.ID == m.rules.id })
 	if at < 0 {
-		return m.becomeFenced(&Lost{ID: m.rules.id}, false)
+		return m.becomeFenced(&membership.Lost{ID: m.rules.id}, false)
 	}
 	m.cause = nil
 	m.fence = sent + m.rules.validity()
@@ -96,13 +98,13 @@ func (m *machine) onRenewed(sent, now moment, members []Member) []effect {
 		m.pruneFailing()
 	}
 	if reached := m.reached(sent); !m.hasQuorum(reached) {
-		why := &Isolated{ID: m.rules.id, Reached: len(reached), Members: len(members)}
+		why := &membership.Isolated{ID: m.rules.id, Reached: len(reached), Members: len(members)}
 		return append(effects, m.becomeFenced(why, true)...)
 	}
 	return effects
 }
 
-func same(a, b Member) bool {
+func same(a, b membership.Member) bool {
 	joined := a.Joined.Equal(b.Joined)
 	a.Joined = b.Joined
 	return joined && a == b
@@ -114,7 +116,7 @@ func (m *machine) onRenewalFailed(now moment, err error) []effect {
 	if m.over() {
 		return nil
 	}
-	if lost, ended := errors.AsType[*Lost](err); ended {
+	if lost, ended := errors.AsType[*membership.Lost](err); ended {
 		return m.becomeFenced(lost, false)
 	}
 	m.cause = err
@@ -128,7 +130,7 @@ func (m *machine) onChange() { m.due = min(m.due, m.sent+m.rules.gap()) }
 
 // onReached records whether a peer is reachable. It ignores non-members.
 func (m *machine) onReached(id string, ok bool, now moment) {
-	if ok || !slices.ContainsFunc(m.members, func(member Member) bool { return member.ID == id }) {
+	if ok || !slices.ContainsFunc(m.members, func(member membership.Member) bool { return member.ID == id }) {
 		delete(m.failing, id)
 		return
 	}
@@ -139,7 +141,7 @@ func (m *machine) onReached(id string, ok bool, now moment) {
 
 func (m *machine) pruneFailing() {
 	for id := range m.failing {
-		if !slices.ContainsFunc(m.members, func(member Member) bool { return member.ID == id }) {
+		if !slices.ContainsFunc(m.members, func(member membership.Member) bool { return member.ID == id }) {
 			delete(m.failing, id)
 		}
 	}
@@ -147,7 +149,7 @@ func (m *machine) pruneFailing() {
 
 // reached returns all members except those that had been unreachable for longer than the partition timeout
 // when the renewal was sent.
-func (m *machine) reached(sent moment) (reached []Member) {
+func (m *machine) reached(sent moment) (reached []membership.Member) {
 	for _, member := range m.members {
 		since, failing := m.failing[member.ID]
 		if !failing || member.ID == m.rules.id || sent-since <= m.rules.partitionTimeout() {
@@ -159,7 +161,7 @@ func (m *machine) reached(sent moment) (reached []Member) {
 
 // hasQuorum reports whether reached is a majority of the members, or half of them including the oldest.
 // Exactly one side of a two-way partition has a quorum.
-func (m *machine) hasQuorum(reached []Member) bool {
+func (m *machine) hasQuorum(reached []membership.Member) bool {
 	switch twice := 2 * len(reached); {
 	case twice == len(m.members):
 		return reached[0].ID == m.members[0].ID
@@ -174,7 +176,7 @@ func (m *machine) onExtendTooLate() []effect {
 	if m.over() {
 		return nil
 	}
-	return m.becomeFenced(&Fenced{ID: m.rules.id, Cause: m.cause}, false)
+	return m.becomeFenced(&membership.Fenced{ID: m.rules.id, Cause: m.cause}, false)
 }
 
 func (m *machine) becomeFenced(why error, release bool) []effect {

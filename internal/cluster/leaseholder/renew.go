@@ -1,4 +1,4 @@
-package membership
+package leaseholder
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 )
@@ -74,7 +75,7 @@ func (m *Membership) apply(effect effect) {
 func (m *Membership) renew(wanted renew) {
 	ctx, cancel := context.WithTimeout(m.alive, wanted.timeout)
 	defer cancel()
-	members, err := panics.Call(m.log, func() ([]Member, error) {
+	members, err := panics.Call(m.log, func() ([]membership.Member, error) {
 		return m.options.Leases.Renew(ctx, m.rules.id, m.rules.lease)
 	})
 	if err != nil && ctx.Err() != nil {
@@ -83,7 +84,7 @@ func (m *Membership) renew(wanted renew) {
 	m.results <- result{sent: wanted.sent, members: members, err: err}
 }
 
-func (m *Membership) publish(members []Member) {
+func (m *Membership) publish(members []membership.Member) {
 	var draining []string
 	for _, member := range members {
 		if member.Draining {
@@ -105,10 +106,10 @@ func (m *Membership) publish(members []Member) {
 }
 
 // nodesOnlyIn returns the node names of those members that are not among others. A restarted node is a new member.
-func nodesOnlyIn(members, others []Member) []string {
+func nodesOnlyIn(members, others []membership.Member) []string {
 	var names []string
 	for _, member := range members {
-		if !slices.ContainsFunc(others, func(other Member) bool { return other.ID == member.ID }) {
+		if !slices.ContainsFunc(others, func(other membership.Member) bool { return other.ID == member.ID }) {
 			names = append(names, member.Node)
 		}
 	}

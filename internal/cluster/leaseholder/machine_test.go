@@ -1,4 +1,4 @@
-package membership
+package leaseholder
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/psych-systems/psych-go/cluster/membership"
 )
 
 const s = time.Second
@@ -38,7 +40,7 @@ func describe(effects []effect) []string {
 	return words
 }
 
-func ids(members []Member) string {
+func ids(members []membership.Member) string {
 	var ids []string
 	for _, one := range members {
 		ids = append(ids, one.ID)
@@ -47,10 +49,10 @@ func ids(members []Member) string {
 }
 
 // memberList parses a member list in epoch order. The suffix "!" marks a draining member.
-func memberList(ids string) (members []Member) {
+func memberList(ids string) (members []membership.Member) {
 	for i, id := range strings.Fields(ids) {
 		id, drains := strings.CutSuffix(id, "!")
-		members = append(members, Member{ID: id, Node: id, Epoch: int64(i + 1), Draining: drains})
+		members = append(members, membership.Member{ID: id, Node: id, Epoch: int64(i + 1), Draining: drains})
 	}
 	return members
 }
@@ -110,7 +112,7 @@ func TestMachine_Transitions(t *testing.T) {
 		),
 		"an expired lease is lost immediately": after(
 			step{s, tick, renews, member},
-			step{s + 1, fails(fmt.Errorf("wrapped: %w", &Lost{ID: "a"})), []string{"lose by *membership.Lost, release: false"}, fenced},
+			step{s + 1, fails(fmt.Errorf("wrapped: %w", &membership.Lost{ID: "a"})), []string{"lose by *membership.Lost, release: false"}, fenced},
 		),
 		"a list without the node means that its lease is lost": after(
 			step{s, tick, renews, member},
@@ -134,7 +136,7 @@ func TestMachine_Transitions(t *testing.T) {
 			step{s, tick, renews, member},
 			step{s, func(m *machine, _ moment) []effect { m.becomeLeft(); return nil }, nil, left},
 			step{s + 1, renewed(s, "a b"), nil, left},
-			step{s + 2, fails(&Lost{ID: "a"}), nil, left},
+			step{s + 2, fails(&membership.Lost{ID: "a"}), nil, left},
 			step{9 * s, tick, nil, left},
 			step{9 * s, func(m *machine, _ moment) []effect { return m.onExtendTooLate() }, nil, left},
 		),

@@ -1,4 +1,4 @@
-package membership
+package leaseholder
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/cluster/membership"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 )
@@ -18,18 +19,18 @@ import (
 // Options configures [Start].
 type Options struct {
 	// Self describes the node. ID and Node are required.
-	Self Member
+	Self membership.Member
 	// Leases is the store. The caller closes it.
-	Leases Leases
+	Leases membership.Leases
 	// Lease is how long the node stays a member without a renewal. The minimum is 1 s, and 0 means 9 s. It
 	// must be the same on all nodes.
 	Lease time.Duration
 	// Changed, if not nil, receives a copy of each new list of live members, including the first. Calls are
 	// serial and in order, and Changed is never called after Lost. A slow call delays later lists and Lost,
 	// but not renewals.
-	Changed func(members []Member)
-	// Lost, if not nil, is called once if the node loses its membership, with a [*Fenced], [*Lost] or
-	// [*Isolated]. Valid is already false then.
+	Changed func(members []membership.Member)
+	// Lost, if not nil, is called once if the node loses its membership, with a [*membership.Fenced], [*membership.Lost] or
+	// [*membership.Isolated]. Valid is already false then.
 	Lost func(why error)
 	// Logger receives joins, new lists, failures and losses; nil disables logging.
 	Logger *zap.Logger
@@ -39,7 +40,7 @@ type Options struct {
 type Membership struct {
 	options Options
 	rules   rules
-	self    Member
+	self    membership.Member
 	log     *zap.Logger
 	// began is the time from which values of type moment are measured.
 	began time.Time
@@ -55,7 +56,7 @@ type Membership struct {
 	hints    chan struct{}
 	notifier *notifier
 	// published is the latest member list. Only publish uses it.
-	published []Member
+	published []membership.Member
 	// first is closed when the first member list arrives. over is closed when renewals stop.
 	first, over chan struct{}
 
@@ -67,12 +68,12 @@ type Membership struct {
 // result is the outcome of a renewal.
 type result struct {
 	sent    moment
-	members []Member
+	members []membership.Member
 	err     error
 }
 
 // Start joins the cluster and returns once it has the first member list. ctx limits only that wait. Start
-// fails with [*Taken] if a live node has the name; a dead node keeps its name until its lease expires. On
+// fails with [*membership.Taken] if a live node has the name; a dead node keeps its name until its lease expires. On
 // failure, Start releases the lease if the store is reachable.
 func Start(ctx context.Context, o Options) (*Membership, error) {
 	o.Lease = cmp.Or(o.Lease, defaultLease)
@@ -119,11 +120,11 @@ func (m *Membership) join(ctx context.Context) error {
 	joining, cancel := context.WithTimeout(ctx, m.rules.lease/2)
 	defer cancel()
 	sent := m.now()
-	self, err := panics.Call(m.log, func() (Member, error) {
+	self, err := panics.Call(m.log, func() (membership.Member, error) {
 		return m.options.Leases.Join(joining, m.options.Self, m.rules.lease)
 	})
 	if err != nil {
-		if _, taken := errors.AsType[*Taken](err); !taken {
+		if _, taken := errors.AsType[*membership.Taken](err); !taken {
 			m.release(ctx) // the join may have succeeded without a response
 		}
 		if ctx.Err() == nil && joining.Err() != nil {
@@ -150,10 +151,10 @@ func (m *Membership) release(ctx context.Context) {
 func (m *Membership) now() moment { return time.Since(m.began) }
 
 // Self returns the node as it joined.
-func (m *Membership) Self() Member { return m.self }
+func (m *Membership) Self() membership.Member { return m.self }
 
 // Members returns the latest list of live members, in epoch order.
-func (m *Membership) Members() []Member {
+func (m *Membership) Members() []membership.Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.machine.members)
