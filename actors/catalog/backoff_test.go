@@ -24,7 +24,7 @@ func TestMachine_BacksOffWhileNotificationsChangeNothing(t *testing.T) {
 		m.onDue(now)
 	}
 	listAndNotify("same")
-	if m.onRequest(supervise.Asked{}, false, now); m.state != Fetching {
+	if m.onRequest(supervise.Asked{}, false, now); m.state != stateFetching {
 		t.Fatal("a caller had to wait for the backoff")
 	}
 	if wait := listAndNotify("changed"); wait != minFetchInterval {

@@ -80,7 +80,7 @@ func (c *catalog) openWatch(wanted openWatch) {
 // watch subscribes to list_changed on a worker, until the stream, the session or the actor ends. It sends at most one
 // watchChanged at a time; see catalog.changePending.
 func (c *catalog) watch(epoch uint64) {
-	if epoch != c.machine.epoch || c.machine.state == Detached {
+	if epoch != c.machine.epoch || c.machine.state == stateDetached {
 		return
 	}
 	c.watchedLabel = c.sessionLabel()

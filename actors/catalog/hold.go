@@ -24,9 +24,9 @@ func (m *machine) onRequestAfterCall(asked supervise.Asked, fresh bool, resultAt
 // servesListFromBefore reports whether a request would now get a list whose fetch may have started before the given time.
 func (m *machine) servesListFromBefore(at time.Time) bool {
 	switch m.state {
-	case Fresh, Refreshing:
+	case stateFresh, stateRefreshing:
 		return !m.listedAt.After(at)
-	case Fetching:
+	case stateFetching:
 		return !m.changed && !m.startedAt.After(at)
 	default:
 		return false
@@ -55,7 +55,7 @@ func (m *machine) releaseAll(now time.Time) []effect {
 // hold they would already have the cached list, so they get it now. If that list may no longer be served, they fail with why.
 func (m *machine) finishHeld(why error, now time.Time) []effect {
 	m.expire(now)
-	isServed := m.state == Fresh || m.state == Refreshing
+	isServed := m.state == stateFresh || m.state == stateRefreshing
 	var effects []effect
 	for asked := range m.held {
 		if isServed {

@@ -84,7 +84,7 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 				since[fmt.Sprint(requests)] = changes
 				take(m.onRequest(asked(requests), rapid.Bool().Draw(t, "fresh"), now))
 			case 2:
-				if m.state != Detached {
+				if m.state != stateDetached {
 					changes++
 				}
 				for request := range m.held {
@@ -129,7 +129,7 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 				}
 			case 10:
 				take(m.onSessionReplaced())
-				if !watching && m.state != Detached {
+				if !watching && m.state != stateDetached {
 					t.Fatal("a new session has no change stream")
 				}
 			case 11, 12:
@@ -165,7 +165,7 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 // closeSession closes the machine's session, and checks what that does to the held requests.
 func closeSession(t *rapid.T, m *machine, epoch uint64, now time.Time) []effect {
 	held := maps.Clone(m.held)
-	isValid := (m.state == Fresh || m.state == Refreshing) && now.Before(m.expires)
+	isValid := (m.state == stateFresh || m.state == stateRefreshing) && now.Before(m.expires)
 	effects := m.onSessionClosed(epoch, errList, now)
 	for _, produced := range effects {
 		switch e := produced.(type) {

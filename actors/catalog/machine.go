@@ -12,20 +12,20 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-// State is the state of a catalog.
-type State int
+// catalogState is the state of a catalog.
+type catalogState int
 
 // The states of a catalog; see the package's documentation.
 const (
-	Detached State = iota
-	Empty
-	Fresh
-	Refreshing
-	Stale
-	Fetching
+	stateDetached catalogState = iota
+	stateEmpty
+	stateFresh
+	stateRefreshing
+	stateStale
+	stateFetching
 )
 
-func (s State) String() string {
+func (s catalogState) String() string {
 	return [...]string{"detached", "empty", "fresh", "refreshing", "stale", "fetching"}[s]
 }
 
@@ -46,7 +46,7 @@ const (
 // machine is the catalog's state machine. It does no I/O: it takes messages and returns effects.
 type machine struct {
 	ttl   time.Duration
-	state State
+	state catalogState
 	// epoch identifies the current session.
 	epoch uint64
 	// closed is the error that requests get while there is no session.
@@ -108,7 +108,7 @@ func newMachine(ttl time.Duration, versions *versionCounter) *machine {
 	}
 }
 
-func (m *machine) inFlight() bool { return m.state == Fetching || m.state == Refreshing }
+func (m *machine) inFlight() bool { return m.state == stateFetching || m.state == stateRefreshing }
 
 // onRequest responds from the cache if the list is within its TTL and the caller accepts a cached one. Otherwise the
 // request waits for a fetch. A fetch that is already in flight is too old if the caller wants a fresh list, or if
@@ -122,9 +122,9 @@ func (m *machine) onRequest(asked supervise.Asked, fresh bool, now time.Time) []
 		m.needFresh[asked] = true
 	}
 	switch {
-	case m.state == Detached:
+	case m.state == stateDetached:
 		return []effect{respondFailure{asked, m.closed}}
-	case !fresh && (m.state == Fresh || m.state == Refreshing):
+	case !fresh && (m.state == stateFresh || m.state == stateRefreshing):
 		return []effect{respondSnapshot{asked, m.snapshot}}
 	case len(m.waiting) >= maxWaiting:
 		return []effect{respondFailure{asked, failure.New(failure.KindBusy, "too many requests are waiting for the server's tool list", nil)}}
@@ -145,10 +145,10 @@ func (m *machine) expire(now time.Time) {
 		return
 	}
 	switch m.state {
-	case Fresh:
-		m.state = Stale
-	case Refreshing:
-		m.state = Fetching
+	case stateFresh:
+		m.state = stateStale
+	case stateRefreshing:
+		m.state = stateFetching
 	}
 }
 
@@ -173,12 +173,12 @@ func (m *machine) onOverdue(asked supervise.Asked, why error, now time.Time) []e
 func (m *machine) onChanged(now time.Time) []effect {
 	m.announced = true
 	switch m.state {
-	case Refreshing, Fetching:
-		m.state = Fetching
+	case stateRefreshing, stateFetching:
+		m.state = stateFetching
 		m.changed = true
 		return m.releaseAll(now)
-	case Fresh, Stale:
-		m.state = Stale
+	case stateFresh, stateStale:
+		m.state = stateStale
 		effects := m.scheduleFetch(now)
 		return append(effects, m.releaseAll(now)...)
 	default:
@@ -191,10 +191,10 @@ func (m *machine) onChanged(now time.Time) []effect {
 // again in the background.
 func (m *machine) onPossibleChange(now time.Time) []effect {
 	switch m.state {
-	case Refreshing, Fetching:
+	case stateRefreshing, stateFetching:
 		m.maybeChanged = true
 		return nil
-	case Fresh, Stale:
+	case stateFresh, stateStale:
 		m.maybeChanged = true
 		return m.scheduleFetch(now)
 	default:
@@ -211,7 +211,7 @@ func (m *machine) scheduleFetch(now time.Time) []effect {
 	}
 	m.due = true
 	wait := minFetchInterval
-	if m.state == Stale { // a stale list is never served, so the delay hides no change
+	if m.state == stateStale { // a stale list is never served, so the delay hides no change
 		wait = backoff.Exponential(minFetchInterval, maxFetchInterval, m.falseAlarms+1)
 	}
 	return []effect{fetchAfter{max(wait-now.Sub(m.startedAt), 0)}}
@@ -223,17 +223,17 @@ func (m *machine) onDue(now time.Time) []effect {
 		return nil
 	}
 	m.due = false
-	if m.state != Fresh && m.state != Stale {
+	if m.state != stateFresh && m.state != stateStale {
 		return nil
 	}
 	return m.becomeFetching(now)
 }
 
 func (m *machine) becomeFetching(now time.Time) []effect {
-	if m.state == Fresh {
-		m.state = Refreshing
+	if m.state == stateFresh {
+		m.state = stateRefreshing
 	} else {
-		m.state = Fetching
+		m.state = stateFetching
 	}
 	m.rechecking = m.maybeChanged
 	m.verifying = m.announced
@@ -340,9 +340,9 @@ func (m *machine) keepList(why error, now time.Time) []effect {
 }
 
 func (m *machine) becomeFetched() {
-	m.state = Fresh
+	m.state = stateFresh
 	if m.changed {
-		m.state = Stale
+		m.state = stateStale
 	}
 }
 
@@ -352,11 +352,11 @@ func (m *machine) becomeFetched() {
 func (m *machine) becomeFailed() {
 	switch {
 	case m.snapshot == nil:
-		m.state = Empty
-	case m.state == Refreshing && !m.rechecking && !m.maybeChanged:
-		m.state = Fresh
+		m.state = stateEmpty
+	case m.state == stateRefreshing && !m.rechecking && !m.maybeChanged:
+		m.state = stateFresh
 	default:
-		m.state = Stale
+		m.state = stateStale
 	}
 }
 
@@ -388,26 +388,26 @@ func (m *machine) failWaiting(why error) []effect {
 // with other tools, so the cached list is not served until it has been fetched again. The new session also needs its
 // own list_changed subscription.
 func (m *machine) onSessionOpened(epoch uint64, now time.Time) []effect {
-	if epoch < m.epoch || (epoch == m.epoch && m.state != Detached) {
+	if epoch < m.epoch || (epoch == m.epoch && m.state != stateDetached) {
 		return nil
 	}
 	effects := m.leaveSession()
 	m.epoch = epoch
 	m.closed = nil
 	m.watcher = watcher{}
-	m.state = Stale
+	m.state = stateStale
 	return append(effects, append(m.becomeFetching(now), openWatch{epoch: epoch})...)
 }
 
 // onSessionClosed detaches from the session and fails all waiting requests. A held request may still get the cached list.
 func (m *machine) onSessionClosed(epoch uint64, why error, now time.Time) []effect {
-	if epoch < m.epoch || m.state == Detached {
+	if epoch < m.epoch || m.state == stateDetached {
 		return nil
 	}
 	effects := m.finishHeld(why, now)
 	effects = append(effects, m.leaveSession()...)
 	m.epoch = epoch
-	m.state = Detached
+	m.state = stateDetached
 	m.closed = why
 	m.due = false
 	for asked := range m.waiting {
@@ -419,7 +419,7 @@ func (m *machine) onSessionClosed(epoch uint64, why error, now time.Time) []effe
 
 // leaveSession cancels the session's change stream and fetch.
 func (m *machine) leaveSession() []effect {
-	if m.state == Detached {
+	if m.state == stateDetached {
 		return nil
 	}
 	effects := []effect{closeWatch{}}

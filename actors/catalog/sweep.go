@@ -10,7 +10,7 @@ import "time"
 // scheduled.
 func (m *machine) onSweep(number uint64, now time.Time) []effect {
 	switch {
-	case m.state != Fresh || number != m.fetches:
+	case m.state != stateFresh || number != m.fetches:
 		return nil
 	case m.used:
 		m.used = false

@@ -22,13 +22,13 @@ type watcher struct {
 // A proxy may close an idle stream every minute, which would cause a fetch every minute for a list that no Run uses.
 // After a reconnect, such a list is therefore only marked stale, and the next request fetches it.
 func (m *machine) onWatchOpened(epoch uint64, now time.Time) []effect {
-	if epoch != m.epoch || m.state == Detached {
+	if epoch != m.epoch || m.state == stateDetached {
 		return nil
 	}
 	m.opened = now
 	if m.breaks > 0 && !m.usedSinceFetch && !m.inFlight() {
-		if m.state == Fresh {
-			m.state = Stale
+		if m.state == stateFresh {
+			m.state = stateStale
 		}
 		return nil
 	}
@@ -39,7 +39,7 @@ func (m *machine) onWatchOpened(epoch uint64, now time.Time) []effect {
 // minStableStream. If again is false, the server offers no stream, and the catalog makes no further attempt in this
 // session.
 func (m *machine) onWatchEnded(epoch uint64, again bool, now time.Time) []effect {
-	if epoch != m.epoch || m.state == Detached {
+	if epoch != m.epoch || m.state == stateDetached {
 		return nil
 	}
 	if !m.opened.IsZero() && now.Sub(m.opened) >= minStableStream {
@@ -57,7 +57,7 @@ func (m *machine) onWatchEnded(epoch uint64, again bool, now time.Time) []effect
 // responds to the request for a stream with 404 both if it offers none and if it has lost the session. So if the stream
 // was refused in the old session, the new one gets an attempt of its own.
 func (m *machine) onSessionReplaced() []effect {
-	if !m.refused || m.state == Detached {
+	if !m.refused || m.state == stateDetached {
 		return nil
 	}
 	m.refused = false

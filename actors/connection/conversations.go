@@ -47,7 +47,7 @@ func (m *machine) spares(held map[string]bool) (found []toolcall.SpareProcess) {
 		if name == "" {
 			unneeded = m.hasPrivateSession()
 		}
-		if unneeded && s.state == Ready && !held[name] && !m.hasCalls(name) {
+		if unneeded && s.state == stateReady && !held[name] && !m.hasCalls(name) {
 			found = append(found, toolcall.SpareProcess{Session: name, LastUsed: s.used})
 		}
 	}
@@ -99,7 +99,7 @@ func (c *connection) reportProcesses(ctx actor.Context) {
 	}
 	report := toolcall.Processes{Connection: c.id, Spare: c.spares()}
 	for _, s := range c.machine.slots {
-		if s.state == Ready {
+		if s.state == stateReady {
 			report.Running++
 		}
 	}

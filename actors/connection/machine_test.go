@@ -28,7 +28,7 @@ func ready(t testing.TB) *machine {
 	m := newMachine(limits{calls: 2, waiting: 3, callTime: time.Minute})
 	m.onGetCatalogue(asked("c"), &messages.GetCatalogue{Target: &messages.Target{Server: "crm"}}, begin)
 	m.onDialed("", m.slots[""].epoch, nil, begin)
-	if m.state() != Ready {
+	if m.state() != stateReady {
 		t.Fatalf("the slot is %s", m.state())
 	}
 	return m
@@ -145,7 +145,7 @@ func TestMachine_RotatedSecretSkipsBackoff(t *testing.T) {
 	m := newMachine(limits{calls: 1, waiting: 1, callTime: time.Minute})
 	m.onGetCatalogue(asked("c"), &messages.GetCatalogue{Target: &messages.Target{}}, begin)
 	m.onDialed("", m.slots[""].epoch, messages.ErrStaleKey, begin)
-	if m.state() != Idle {
+	if m.state() != stateIdle {
 		t.Errorf("the slot is %s", m.state())
 	}
 }

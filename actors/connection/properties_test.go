@@ -159,7 +159,7 @@ func (w *world) check(*rapid.T) {
 	for _, s := range m.slots {
 		queued += len(s.calls)
 		listings += len(s.catalogues)
-		if len(s.calls)+len(s.catalogues) > 0 && s.state != Connecting {
+		if len(s.calls)+len(s.catalogues) > 0 && s.state != stateConnecting {
 			w.Fatalf("requests wait for slot %q, which is %s", s.name, s.state)
 		}
 	}

@@ -49,7 +49,7 @@ func (m *machine) onRestarted(id string) {
 // the pool was already stopping the connection, as for an erasure, it records nothing.
 func (m *machine) onGaveUp(id string, now time.Time) {
 	connection, known := m.byID[id]
-	if !known || connection.state == Stopping {
+	if !known || connection.state == stateStopping {
 		return
 	}
 	m.becomeStopping(connection)

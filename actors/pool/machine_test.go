@@ -231,7 +231,7 @@ func TestDisconnect_RespondsAfterAllConnectionsTerminate(t *testing.T) {
 	expect(t, describe(d.onDisconnect(asked("all"), &messages.Disconnect{Tenant: "a"}), d.names), "stop a2")
 	expect(t, describe(d.onEnded(d.id("a1"), begin), d.names), "answer one: 1")
 	expect(t, describe(d.onEnded(d.id("a2"), begin), d.names), "answer all: 2")
-	if d.byID[d.id("b1")].state != Running {
+	if d.byID[d.id("b1")].state != stateRunning {
 		t.Error("another tenant's connection was stopped")
 	}
 }
@@ -299,7 +299,7 @@ func TestMachine_LimitsHoldUnderRandomEvents(t *testing.T) {
 					take(d.onIdle(d.id(name), found.routed, now))
 				}
 			case 3:
-				if known && found.state == Stopping {
+				if known && found.state == stateStopping {
 					delete(alive, found.id)
 					take(d.onEnded(found.id, now))
 				}
@@ -316,7 +316,7 @@ func TestMachine_LimitsHoldUnderRandomEvents(t *testing.T) {
 			}
 			running, tenants, waiting := 0, map[string]int{}, map[string]bool{}
 			for _, one := range d.entries {
-				if one.state == Running {
+				if one.state == stateRunning {
 					running++
 					tenants[one.key.Scope().Tenant]++
 				}

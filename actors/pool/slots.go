@@ -102,7 +102,7 @@ func (m *machine) victimFor(tenant string, unused []*entry) (best *entry) {
 	atQuota := m.running[tenant] >= m.maxPerTenant
 	for _, connection := range unused {
 		mayEvict := !atQuota || tenantOf(connection.key) == tenant
-		if connection.state != Running || !mayEvict {
+		if connection.state != stateRunning || !mayEvict {
 			continue
 		}
 		if best == nil || connection.evictsBefore(best, tenant) {
@@ -178,7 +178,7 @@ func (m *machine) toYield(has int, counts map[string]int, previous map[*entry]bo
 		hasSurplus := count >= has+2
 		givesFirstSlot := has <= 0 && !connection.status.GetOwnSession()
 		mayYield := hasSurplus || givesFirstSlot
-		if connection.state != Running || m.yielding[connection] || !mayYield {
+		if connection.state != stateRunning || m.yielding[connection] || !mayYield {
 			continue
 		}
 		// Prefer a connection without a private session, then one of the tenant that has the most, then one that is

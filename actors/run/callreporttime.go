@@ -9,7 +9,7 @@ import (
 // hasWaitedTooLong reports whether the Run has waited for an unavailable server until the time for its report, and has
 // sent none of its unfinished calls.
 func (c *callRunner) hasWaitedTooLong() bool {
-	hasWaited := c.state == Loading && c.waits.lastRetry.Dependency == journal.DependencyMCPServer
+	hasWaited := c.state == stateLoading && c.waits.lastRetry.Dependency == journal.DependencyMCPServer
 	if !hasWaited || !c.reportsEarly() || c.log.Settled() || c.journal.busy() || c.now().Before(c.timePlan().ReportAt()) {
 		return false
 	}

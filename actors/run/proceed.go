@@ -95,7 +95,7 @@ func (m *machine) proceed() {
 		// The Run is also thinking while its request is in flight. The next case would unload it before the response arrives.
 		m.turn.becomeThinking()
 
-	case m.waits.mustYield(Thinking):
+	case m.waits.mustYield(stateThinking):
 		// The results of the calls will need memory, so the Run yields before it sends them.
 		m.waits.yield()
 
@@ -136,7 +136,7 @@ func (m *machine) hasResponseWithoutCalls() bool { return m.log.Answered && len(
 // hasFinishedAwaitedRequest reports whether [FinishAnswers] has let the Run wait for a model request, and that request has ended,
 // with or without a response.
 func (m *machine) hasFinishedAwaitedRequest() bool {
-	return m.waits.awaitsResponse && (m.log.Answered || m.state != Thinking)
+	return m.waits.awaitsResponse && (m.log.Answered || m.state != stateThinking)
 }
 
 // isTooLarge reports whether the Run's records exceed the maximum size of a Run, if that limit applies.

@@ -36,7 +36,7 @@ var errLongOutage = failure.New(failure.KindMcpServerUnreachable, "down", backof
 // requireReport plays the Run to its end while its servers are down. Their tool lists may still be cached.
 func (w *world) requireReport(hasLists bool) {
 	const maxEvents = 1000
-	for n := 0; w.machine.state != Finished; n++ {
+	for n := 0; w.machine.state != stateFinished; n++ {
 		if n > maxEvents {
 			w.t.Fatal("the run retries without waiting")
 		}

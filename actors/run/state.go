@@ -6,21 +6,21 @@ import (
 	"slices"
 )
 
-// State is the state of a Run's actor.
-type State int
+// runState is the state of a Run's actor.
+type runState int
 
 // The states of a Run's actor. The package documentation describes them.
 const (
-	Loading State = iota
-	Resolving
-	Thinking
-	Acting
-	Resting
-	Finishing
-	Finished
+	stateLoading runState = iota
+	stateResolving
+	stateThinking
+	stateActing
+	stateResting
+	stateFinishing
+	stateFinished
 )
 
-func (s State) String() string {
+func (s runState) String() string {
 	return [...]string{"loading", "resolving", "thinking", "acting", "resting", "finishing", "finished"}[s]
 }
 
@@ -33,22 +33,22 @@ func (s State) String() string {
 //     arrived before the Run could suspend. The Run then claims itself again, as a new owner would.
 //   - From Thinking, because the model request has compacted the conversation and must be sent again.
 //   - From Finishing, because a message or a cancellation was stored before the Run's end; see [machine.reopen].
-var stateTransitions = map[State][]State{
-	Loading:   {Loading, Resolving, Thinking, Acting, Resting, Finishing, Finished},
-	Resolving: {Loading, Thinking, Acting, Resting, Finishing},
-	Thinking:  {Loading, Resolving, Acting, Resting, Finishing},
+var stateTransitions = map[runState][]runState{
+	stateLoading:   {stateLoading, stateResolving, stateThinking, stateActing, stateResting, stateFinishing, stateFinished},
+	stateResolving: {stateLoading, stateThinking, stateActing, stateResting, stateFinishing},
+	stateThinking:  {stateLoading, stateResolving, stateActing, stateResting, stateFinishing},
 	// The Run of a client goes from Acting straight to Finished, because its end shares an append with its call's outcome.
-	Acting: {Loading, Resolving, Resting, Finishing, Finished},
+	stateActing: {stateLoading, stateResolving, stateResting, stateFinishing, stateFinished},
 	// A cancelled Run that waits for the result of a claimed write can be handed over; see [journalWriter.awaitResult].
-	Finishing: {Loading, Resting, Finished},
+	stateFinishing: {stateLoading, stateResting, stateFinished},
 	// The actor stops in these states.
-	Resting:  nil,
-	Finished: nil,
+	stateResting:  nil,
+	stateFinished: nil,
 }
 
 // become changes the Run's state. If stateTransitions does not allow the change, become still makes it, and sets
 // m.illegal.
-func (m *machine) become(next State) {
+func (m *machine) become(next runState) {
 	if !slices.Contains(stateTransitions[m.state], next) {
 		m.illegal = fmt.Errorf("the run moved from state %s to %s", m.state, next)
 	}

@@ -20,7 +20,7 @@ func TestMachine_FailsRunWhoseStepDoesNotEnd(t *testing.T) {
 		w.restart()
 		await[sendCall](w)
 		m := w.machine
-		m.loop(func() bool { return m.pass() || m.state == Acting })
+		m.loop(func() bool { return m.pass() || m.state == stateActing })
 		if m.takeIllegal() == nil {
 			t.Fatal("the bug is not reported for the log")
 		}

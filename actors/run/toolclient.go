@@ -63,7 +63,7 @@ func (j *journalWriter) awaitsClaimedWrite() bool {
 func (j *journalWriter) awaitResult() {
 	switch {
 	case j.waits.handingOver:
-		j.become(Resting)
+		j.become(stateResting)
 		j.emit(stopWork{}, handedOver{})
 	case !j.polling:
 		j.polling = true
@@ -73,7 +73,7 @@ func (j *journalWriter) awaitResult() {
 
 // onResultPollDue handles the timer of [armResultPoll].
 func (j *journalWriter) onResultPollDue() {
-	j.polling = j.state == Finishing && len(j.writing) == 0
+	j.polling = j.state == stateFinishing && len(j.writing) == 0
 	if j.polling {
 		j.emit(readRecords{after: j.log.Seq})
 	}

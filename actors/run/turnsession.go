@@ -27,7 +27,7 @@ func (t *turnRunner) missingSessions() (warnings []model.Warning) {
 // onSessionListed receives the label of the session that has returned a tool list. It ignores a response that the turn no
 // longer waits for.
 func (t *turnRunner) onSessionListed(requestID, label string) {
-	if index, isAwaited := t.listings.awaiting(requestID); isAwaited && t.state == Resolving {
+	if index, isAwaited := t.listings.awaiting(requestID); isAwaited && t.state == stateResolving {
 		t.calls.sessions.ObserveListing(t.spec.MCPServers[index].Name, label)
 	}
 }

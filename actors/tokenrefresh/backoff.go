@@ -22,7 +22,7 @@ type backoffState struct {
 
 // becomeBackingOff makes requests fail immediately with the given error until a backoff ends.
 func (m *machine) becomeBackingOff(why error, now time.Time) []effect {
-	m.become(BackingOff)
+	m.become(stateBackingOff)
 	m.why = why
 	m.backoff.failures++
 	m.backoff.hasFailedCallers = true
@@ -43,11 +43,11 @@ func (m *machine) onBackoffEnded(number uint64, now time.Time) []effect {
 	switch {
 	case m.flight != nil || number != m.backoff.number:
 		return nil
-	case m.state == BackingOff && m.token.Version != 0:
-		m.become(Valid)
-	case m.state == BackingOff:
-		m.become(None)
-	case m.state == Valid:
+	case m.state == stateBackingOff && m.token.Version != 0:
+		m.become(stateValid)
+	case m.state == stateBackingOff:
+		m.become(stateNone)
+	case m.state == stateValid:
 		return m.onRefreshDue(m.token.Version, now)
 	}
 	return nil

@@ -40,7 +40,7 @@ func TestMachine_FailedBackgroundRefreshLeavesNextRequestItsAttempts(t *testing.
 				attempts++
 				m.onFlightDone(m.flight.number, Token{}, errUnavailable, expiry)
 			}
-			if attempts != test.wantAttempts || m.state != BackingOff {
+			if attempts != test.wantAttempts || m.state != stateBackingOff {
 				t.Errorf("the grant is %s after %d attempts, want backing-off after %d", m.state, attempts, test.wantAttempts)
 			}
 		})

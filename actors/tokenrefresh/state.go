@@ -5,20 +5,20 @@ import (
 	"slices"
 )
 
-// State is the status of a grant.
-type State int
+// grantState is the status of a grant.
+type grantState int
 
 // The states of a grant; see the package's documentation.
 const (
-	None State = iota
-	Acquiring
-	Valid
-	Refreshing
-	BackingOff
-	NeedsAuthorization
+	stateNone grantState = iota
+	stateAcquiring
+	stateValid
+	stateRefreshing
+	stateBackingOff
+	stateNeedsAuthorization
 )
 
-func (s State) String() string {
+func (s grantState) String() string {
 	return [...]string{"none", "acquiring", "valid", "refreshing", "backing-off", "needs-authorization"}[s]
 }
 
@@ -27,24 +27,24 @@ func (s State) String() string {
 // A grant usually goes from None through Acquiring to Valid, and then alternates between Valid and Refreshing. A consent
 // flow runs beside the other flights, and can end in any state. If it succeeds, the grant has a new pool key, and the state
 // becomes None. If it fails and the token is missing or has expired, the state may become NeedsAuthorization.
-var stateTransitions = map[State][]State{
-	None: {Acquiring, NeedsAuthorization},
+var stateTransitions = map[grantState][]grantState{
+	stateNone: {stateAcquiring, stateNeedsAuthorization},
 	// Acquiring also covers loading the stored grant. It returns to None if the store has none.
-	Acquiring: {None, Valid, BackingOff, NeedsAuthorization},
+	stateAcquiring: {stateNone, stateValid, stateBackingOff, stateNeedsAuthorization},
 	// A grant goes from Valid to Acquiring to get additional scopes, to replace a token that cannot be refreshed, or to
 	// reload the store. It backs off if the server keeps rejecting new tokens; see [machine.rejectedAgain].
-	Valid:      {None, Acquiring, Refreshing, BackingOff, NeedsAuthorization},
-	Refreshing: {None, Valid, BackingOff, NeedsAuthorization},
+	stateValid:      {stateNone, stateAcquiring, stateRefreshing, stateBackingOff, stateNeedsAuthorization},
+	stateRefreshing: {stateNone, stateValid, stateBackingOff, stateNeedsAuthorization},
 	// No token request starts during a backoff. Afterwards the state is Valid if there is a token, and otherwise None.
-	BackingOff: {None, Valid, NeedsAuthorization},
+	stateBackingOff: {stateNone, stateValid, stateNeedsAuthorization},
 	// The grant may still be stored, or have an expired token, so a later request may reload or refresh it. And if a consent flow
 	// has failed while another flight was running, that flight's result determines the next state.
-	NeedsAuthorization: {None, Acquiring, Valid, Refreshing, BackingOff},
+	stateNeedsAuthorization: {stateNone, stateAcquiring, stateValid, stateRefreshing, stateBackingOff},
 }
 
 // become changes the grant's state, unless it is next already. If stateTransitions does not allow the change, become still
 // makes it, and sets m.illegal.
-func (m *machine) become(next State) {
+func (m *machine) become(next grantState) {
 	if next != m.state && !slices.Contains(stateTransitions[m.state], next) {
 		m.illegal = fmt.Errorf("the grant moved from state %s to %s", m.state, next)
 	}

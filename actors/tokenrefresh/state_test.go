@@ -11,11 +11,11 @@ import (
 // A transition that is missing from the table is reported once, and must not keep the grant from working.
 func TestMachine_MakesAndReportsUnlistedTransition(t *testing.T) {
 	m := newMachine(rules{})
-	m.become(Refreshing)
-	if err := m.takeIllegal(); err == nil || m.state != Refreshing {
+	m.become(stateRefreshing)
+	if err := m.takeIllegal(); err == nil || m.state != stateRefreshing {
 		t.Errorf("the state is %s and the error is %v, want refreshing and an error", m.state, err)
 	}
-	m.become(Valid)
+	m.become(stateValid)
 	if err := m.takeIllegal(); err != nil {
 		t.Errorf("after a listed transition: %v", err)
 	}
@@ -35,13 +35,13 @@ func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
 	}
 	for _, test := range []struct {
 		events []func(*machine)
-		want   []State
+		want   []grantState
 	}{
-		{[]func(*machine){decline, request}, []State{NeedsAuthorization, Refreshing}},
-		{[]func(*machine){request, decline, succeed}, []State{Refreshing, NeedsAuthorization, Valid}},
+		{[]func(*machine){decline, request}, []grantState{stateNeedsAuthorization, stateRefreshing}},
+		{[]func(*machine){request, decline, succeed}, []grantState{stateRefreshing, stateNeedsAuthorization, stateValid}},
 		{
 			[]func(*machine){request, failWith(errRevoked), reload, failWith(errDenied), decline},
-			[]State{Refreshing, NeedsAuthorization, Acquiring, BackingOff, NeedsAuthorization},
+			[]grantState{stateRefreshing, stateNeedsAuthorization, stateAcquiring, stateBackingOff, stateNeedsAuthorization},
 		},
 	} {
 		m := newMachine(rules{interactive: true, reachable: true, scopes: func(challenge []string) []string { return challenge }})
@@ -49,7 +49,7 @@ func TestMachine_ListsTransitionsAroundFailedConsent(t *testing.T) {
 		m.onFlightDone(1, Token{Version: 1, Obtained: start, Expires: expiry, Renewable: true}, nil, start)
 		stepUp := tokenRequest{have: 1, refusal: Refusal{Status: forbidden, Challenge: []string{"write"}}}
 		m.onNeed(supervise.Asked{ID: "step-up"}, stepUp, start)
-		var got []State
+		var got []grantState
 		for _, event := range test.events {
 			event(m)
 			got = append(got, m.state)
