@@ -26,18 +26,18 @@ func (s runState) String() string {
 
 // stateTransitions maps each state to the states that may follow it.
 //
-// A Run returns to Loading when it abandons a step without stopping its actor, so that [machine.proceed] chooses the
+// A Run returns to loading when it abandons a step without stopping its actor, so that [machine.proceed] chooses the
 // next step from the journal again:
 //
-//   - From Resolving, Thinking or Acting, to wait briefly for a retry, or because a decision or a change of a child
+//   - From resolving, thinking or acting, to wait briefly for a retry, or because a decision or a change of a child
 //     arrived before the Run could suspend. The Run then claims itself again, as a new owner would.
-//   - From Thinking, because the model request has compacted the conversation and must be sent again.
-//   - From Finishing, because a message or a cancellation was stored before the Run's end; see [machine.reopen].
+//   - From thinking, because the model request has compacted the conversation and must be sent again.
+//   - From finishing, because a message or a cancellation was stored before the Run's end; see [machine.reopen].
 var stateTransitions = map[runState][]runState{
 	stateLoading:   {stateLoading, stateResolving, stateThinking, stateActing, stateResting, stateFinishing, stateFinished},
 	stateResolving: {stateLoading, stateThinking, stateActing, stateResting, stateFinishing},
 	stateThinking:  {stateLoading, stateResolving, stateActing, stateResting, stateFinishing},
-	// The Run of a client goes from Acting straight to Finished, because its end shares an append with its call's outcome.
+	// The Run of a client goes from acting straight to finished, because its end shares an append with its call's outcome.
 	stateActing: {stateLoading, stateResolving, stateResting, stateFinishing, stateFinished},
 	// A cancelled Run that waits for the result of a claimed write can be handed over; see [journalWriter.awaitResult].
 	stateFinishing: {stateLoading, stateResting, stateFinished},

@@ -24,18 +24,18 @@ func (s grantState) String() string {
 
 // stateTransitions maps each state to the other states that may follow it.
 //
-// A grant usually goes from None through Acquiring to Valid, and then alternates between Valid and Refreshing. A consent
+// A grant usually goes from none through acquiring to valid, and then alternates between valid and refreshing. A consent
 // flow runs beside the other flights, and can end in any state. If it succeeds, the grant has a new pool key, and the state
-// becomes None. If it fails and the token is missing or has expired, the state may become NeedsAuthorization.
+// becomes none. If it fails and the token is missing or has expired, the state may become needs-authorization.
 var stateTransitions = map[grantState][]grantState{
 	stateNone: {stateAcquiring, stateNeedsAuthorization},
-	// Acquiring also covers loading the stored grant. It returns to None if the store has none.
+	// This state also covers loading the stored grant. It returns to none if the store has none.
 	stateAcquiring: {stateNone, stateValid, stateBackingOff, stateNeedsAuthorization},
-	// A grant goes from Valid to Acquiring to get additional scopes, to replace a token that cannot be refreshed, or to
+	// A grant goes from valid to acquiring to get additional scopes, to replace a token that cannot be refreshed, or to
 	// reload the store. It backs off if the server keeps rejecting new tokens; see [machine.rejectedAgain].
 	stateValid:      {stateNone, stateAcquiring, stateRefreshing, stateBackingOff, stateNeedsAuthorization},
 	stateRefreshing: {stateNone, stateValid, stateBackingOff, stateNeedsAuthorization},
-	// No token request starts during a backoff. Afterwards the state is Valid if there is a token, and otherwise None.
+	// No token request starts during a backoff. Afterwards the state is valid if there is a token, and otherwise none.
 	stateBackingOff: {stateNone, stateValid, stateNeedsAuthorization},
 	// The grant may still be stored, or have an expired token, so a later request may reload or refresh it. And if a consent flow
 	// has failed while another flight was running, that flight's result determines the next state.

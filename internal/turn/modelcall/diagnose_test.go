@@ -48,12 +48,13 @@ func reasoning(text string) []model.Part {
 	return []model.Part{{Type: model.PartState, State: json.RawMessage(`"` + text + `"`), Origin: "o"}}
 }
 
-// sameContent reports whether two requests differ only in how the port retries them.
+// sameContent reports whether two requests differ only in how the port retries and reports them.
 func sameContent(a, b model.Request) bool {
 	for _, request := range []*model.Request{&a, &b} {
 		request.Attempts = 0
 		request.ServerErrors = 0
 		request.OnReset = nil
+		request.Extras = nil
 	}
 	return reflect.DeepEqual(a, b)
 }

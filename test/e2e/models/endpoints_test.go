@@ -10,11 +10,15 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"go.uber.org/zap"
+
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
 )
 
@@ -120,6 +124,29 @@ func TestTenantKeys_NeverFallBackToOperatorKey(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// rebuildingPort passes on a new request, which lacks the Extras of the Run's.
+type rebuildingPort struct{ model.Port }
+
+func (p rebuildingPort) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
+	return p.Port.Generate(ctx, model.Request{Model: request.Model, Messages: request.Messages}, onText)
+}
+
+func TestTenantKeys_ReachTheClientThroughAPortThatRebuildsTheRequest(t *testing.T) {
+	t.Parallel()
+	mock := mcptest.NewModel(t, mcptest.Say("Done."))
+	options := ownKeyOptions(mock, func(messages.Scope) (string, error) { return "sk-acme", nil })
+	connect := options.Model
+	options.Model = func(out *egress.Egress, logger *zap.Logger) (model.Port, error) {
+		port, err := connect(out, logger)
+		return rebuildingPort{port}, err
+	}
+	_, err := run(t, newModelRuntime(t, options), modelAcme, lookupAgent, "Go.")
+	check(t, err)
+	if key := mock.Requests()[0].Token(); key != "sk-acme" {
+		t.Errorf("the request was sent with the key %q", key)
 	}
 }
 

@@ -109,6 +109,7 @@ func (r *recorder) Generate(ctx context.Context, request model.Request, onText f
 	r.mu.Lock()
 	kept := request
 	kept.OnReset = nil
+	kept.Extras = nil
 	r.requests = append(r.requests, kept)
 	r.mu.Unlock()
 	return scripted.New(r.scripts[request.Model]...).Generate(ctx, request, onText)

@@ -20,7 +20,7 @@ import (
 // The rules of each API are private to its package, so this test reads their source.
 func TestRules_AreDeclaredLosslessOrHaveACode(t *testing.T) {
 	own, _ := filepath.Glob("*.go")
-	others, _ := filepath.Glob(testenv.Path("model", "*", "*.go"))
+	others, _ := filepath.Glob(testenv.Path("internal", "llm", "*", "*.go"))
 	rules := 0
 	for _, path := range slices.Concat(own, others) {
 		positions := token.NewFileSet()
