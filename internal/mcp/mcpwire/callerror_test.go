@@ -83,6 +83,12 @@ func TestCallTool_WriteMayHaveRunDespiteAToolError(t *testing.T) {
 		"Error calling tool 'write': Request timed out, rolled back":             false,
 		"Error calling tool 'write': no ticket has the title: Connection closed": false,
 		"Error calling tool 'write'":                                             false,
+		"Timed out after 30s waiting for 'tools/call'":                           true,
+		"Timed out after 30s waiting for 'button#submit'":                        false,
+		"Error executing tool write: Request 'REQ-17' timed out":                 false,
+		"Request 'orders/17' timed out":                                          false,
+		"Request timed out after 3 days without an approver":                     false,
+		"Connection closed by the customer":                                      false,
 		"The log has:\nConnection closed":                                        false,
 	} {
 		for _, isError := range []bool{true, false} {

@@ -16,10 +16,14 @@ const (
 	codePythonSDKTimeout    = http.StatusRequestTimeout
 )
 
+// quotedMethod matches the method that such an error names. A tool's own error may use the same words for something else,
+// as in "Request 'REQ-17' timed out".
+const quotedMethod = `'(initialize|ping|(server|tools|tasks|resources|prompts|elicitation|sampling|roots)/[\w/]+)'`
+
 // sdkLostResponse matches the messages of those errors.
-const sdkLostResponse = `Request ('[^']*' )?timed out|Connection closed|` +
+const sdkLostResponse = `Request (` + quotedMethod + ` )?timed out|Connection closed|` +
 	`SSE stream ended (without a response|and reconnection attempts were exhausted)|` +
-	`Timed out while waiting for response to \w+\. Waited \S+ seconds\.|Timed out after \S+ waiting for '[^']*'`
+	`Timed out while waiting for response to \w+\. Waited \S+ seconds\.|Timed out after \S+ waiting for ` + quotedMethod
 
 // fastMCPTimeout matches FastMCP's messages for a tool that it stopped waiting for, and for a timeout of the HTTP API behind
 // a tool.
