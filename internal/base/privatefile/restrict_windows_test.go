@@ -54,3 +54,23 @@ func TestRestrict_RemovesOnlyInheritedAccess(t *testing.T) {
 		t.Errorf("a file that was shared on purpose has %s", got)
 	}
 }
+
+func TestRestrictLike_SharesALogOnlyIfItsDatabaseIsShared(t *testing.T) {
+	for _, isShared := range []bool{false, true} {
+		dir := t.TempDir()
+		share(t, dir)
+		database := filepath.Join(dir, "psych.db")
+		log := database + "-wal"
+		testfail.On(t, os.WriteFile(database, nil, 0o600))
+		testfail.On(t, os.WriteFile(log, nil, 0o600))
+		if isShared {
+			share(t, database)
+		}
+
+		testfail.On(t, privatefile.Restrict(database))
+		testfail.On(t, privatefile.RestrictLike(log, database))
+		if got := permissions(t, log); strings.Contains(got, everyone) != isShared {
+			t.Errorf("the database has %s, and its log %s", permissions(t, database), got)
+		}
+	}
+}

@@ -20,7 +20,7 @@ const privateMode fs.FileMode = 0o600
 // prepare creates the database file before the driver does, because the driver would let other users read it.
 // It rejects anything but regular files. The driver gives the -wal and -shm files the database's mode.
 func (n storeName) prepare(path string) error {
-	if err := n.makePrivate(path); errors.Is(err, fs.ErrNotExist) {
+	if err := n.makePrivate(path, privatefile.Restrict); errors.Is(err, fs.ErrNotExist) {
 		if err := n.create(path); err != nil {
 			return err
 		}
@@ -30,10 +30,12 @@ func (n storeName) prepare(path string) error {
 	return n.makeLogsPrivate(path)
 }
 
-// makeLogsPrivate applies makePrivate to the files that SQLite keeps beside a database.
+// makeLogsPrivate applies makePrivate to the files that SQLite keeps beside a database. On Windows, they get the database's
+// permissions instead, because each account that shares the database must be able to open them.
 func (n storeName) makeLogsPrivate(path string) error {
 	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
-		if err := n.makePrivate(path + suffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		restrict := func(log string) error { return privatefile.RestrictLike(log, path) }
+		if err := n.makePrivate(path+suffix, restrict); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -44,7 +46,7 @@ func (n storeName) create(path string) error {
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, privateMode)
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		return n.makePrivate(path) // another process created it concurrently
+		return n.makePrivate(path, privatefile.Restrict) // another process created it concurrently
 	case errors.Is(err, fs.ErrNotExist):
 		return n.unusable(path, "its directory does not exist", err)
 	case err != nil:
@@ -59,9 +61,9 @@ func (n storeName) create(path string) error {
 	return nil
 }
 
-// makePrivate verifies that path is a regular file, and removes other users' access. It returns fs.ErrNotExist
-// for a missing file.
-func (n storeName) makePrivate(path string) error {
+// makePrivate verifies that path is a regular file, and removes other users' access. On Windows, restrict does that.
+// It returns fs.ErrNotExist for a missing file.
+func (n storeName) makePrivate(path string, restrict func(path string) error) error {
 	found, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -75,7 +77,7 @@ func (n storeName) makePrivate(path string) error {
 	case !found.Mode().IsRegular():
 		return n.unusable(path, "it is not a regular file", nil)
 	case runtime.GOOS == "windows":
-		err = privatefile.Restrict(path)
+		err = restrict(path)
 	case found.Mode().Perm()&^privateMode != 0:
 		err = os.Chmod(path, privateMode)
 	}
