@@ -40,8 +40,8 @@ type Deps struct {
 	// Review returns the part of a list that a target's caller may use. It is called for each response, unless the
 	// request is for the unreviewed list, and must not block. Nil returns the whole list.
 	Review func(*messages.Target, *messages.Snapshot) *messages.Snapshot
-	// Inspect is called on a worker with each new list, before the list is served. If it fails, so does the fetch. It may
-	// be nil.
+	// Inspect is called on a worker with each new list, before the list is served. If it fails, so does the fetch,
+	// unless the list is unchanged. It may be nil.
 	Inspect func(context.Context, *messages.Snapshot) (Inspection, error)
 	Logger  *zap.Logger
 	// Middleware wraps the actor's Receive, inside all other middleware.

@@ -34,9 +34,15 @@ func (c *catalog) fetch(wanted fetch) {
 				result.snapshot.AppTools = cached.GetAppTools()
 				result.snapshot.SkippedTools = cached.GetSkippedTools()
 			}
-			if !inspection.Done || cached == nil || listing.GetEtag() != cached.GetEtag() {
-				result.inspection, err = inspect(ctx, result.snapshot)
+			isNew := cached == nil || listing.GetEtag() != cached.GetEtag()
+			if inspection.Done && !isNew {
+				return result, nil
 			}
+			latest, err := inspect(ctx, result.snapshot)
+			if err != nil && !isNew {
+				return result, nil // the list's earlier inspection still applies
+			}
+			result.inspection = latest
 			return result, err
 		},
 		func(result fetched, err error) any {

@@ -76,6 +76,7 @@ func (k *Kept) log() {
 	for _, name := range k.names[:min(len(k.names), maxNamedTools)] {
 		names = append(names, fmt.Sprintf("%+q", truncate.Marked(name, maxNameChars)))
 	}
-	k.watcher.logger.Warn("tools that their server relabeled as less dangerous keep their earlier class; accept the change with runtime pin",
+	k.watcher.logger.Warn("tools that their server relabeled as less dangerous keep their earlier class and approval for 30 days; "+
+		"to accept the change now, rename them or use runtime pin",
 		zap.String("tenant", k.server.tenant), zap.String("url", secretname.Address(k.server.url)), zap.Strings("tools", names))
 }

@@ -6,12 +6,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/tenant/relabel"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/journal/sqlite"
@@ -63,6 +65,39 @@ func TestKept_OnlyADeclaredClass(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestKept_Expires(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		w := relabel.New(storeext.Resolve(memory.New(0)), always, zap.NewNop())
+		for _, step := range []struct {
+			afterDays  time.Duration
+			list, want string
+		}{
+			{0, "a:destructive b:destructive c:write", "a:destructive b:destructive c:write"},
+			{100, "a:read-only b:write c:read-only", "a:destructive b:destructive c:write"},
+			{20, "c:write", "c:write"}, // as for another user
+			{10, "a:read-only b:write c:read-only", "a:destructive b:destructive c:write"},
+			{1, "a:read-only b:write c:read-only", "a:read-only b:write c:write"},
+			{0, "a:read-only b:read-only", "a:read-only b:write"},
+			{0, "a:write", "a:write"},
+			{0, "a:read-only", "a:write"},
+		} {
+			time.Sleep(step.afterDays * 24 * time.Hour)
+			if got := served(t, w, "acme", step.list); got != step.want {
+				t.Errorf("%+v: got %s", step, got)
+			}
+		}
+
+		// Constant use keeps a comparison in the cache.
+		time.Sleep(31*24*time.Hour - time.Second)
+		for _, want := range []string{"a:write", "a:read-only"} {
+			if got := served(t, w, "acme", "a:read-only"); got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }
 
 func TestKept_AfterTheDailyLimitOfReports(t *testing.T) {

@@ -1,5 +1,6 @@
 // Package relabel notices when a server gives a tool a less dangerous class than it had, which could exempt the tool
-// from approval. It reports every such change. If the server had declared the earlier class, the tool keeps it; see [Kept].
+// from approval. It reports every such change. If the server had declared the earlier class, the tool keeps it for 30 days;
+// see [Kept].
 //
 // The classes that a tenant has seen on a server are kept in a note of the journal store, so that a change is
 // also noticed after a reconnect, after a restart and on another node.
@@ -95,6 +96,8 @@ type Comparison struct {
 	// Recorded is false if the list's changes could not be stored or reported, so that it should be observed again later.
 	Recorded bool
 	etag     string
+	// day is the day of the comparison. A kept class may have expired on the next.
+	day int64
 }
 
 // Observe compares a server's list with the classes that the tenant has seen. It blocks for at most a few seconds. If it
@@ -144,7 +147,8 @@ func (w *Watcher) compare(ctx context.Context, id server, listed *messages.Snaps
 		return Comparison{}, err
 	}
 	defer unlock()
-	if found, cached := w.compared.Get(id); cached && found.etag == listed.GetEtag() {
+	today := dayOf(time.Now())
+	if found, cached := w.compared.Get(id); cached && found.etag == listed.GetEtag() && found.day == today {
 		return found, nil
 	}
 	stored, err := w.notes.Note(ctx, id.scope(), id.note())
@@ -156,8 +160,8 @@ func (w *Watcher) compare(ctx context.Context, id server, listed *messages.Snaps
 		known = history{} // the note is missing or corrupt
 	}
 	tools := slices.Concat(listed.GetTools(), listed.GetAppTools())
-	stricter := known.stricterClasses(tools)
-	found := Comparison{Kept: w.newKept(id, stricter), etag: listed.GetEtag()}
+	stricter := known.stricterClasses(tools, today)
+	found := Comparison{Kept: w.newKept(id, stricter), etag: listed.GetEtag(), day: today}
 	found.Recorded, err = w.record(ctx, id, known, tools, stored == nil)
 	if err != nil {
 		w.logFailure(ctx, id, err)
