@@ -20,7 +20,7 @@ import (
 func TestKeycloak(t *testing.T) {
 	testenv.LargePeer(t, "needs Keycloak")
 	installation := installKeycloak(t)
-	npm.Install(t, "browser", os.DirFS(testenv.Path("mcptest", "browser"))) // while the registry can be reached
+	npm.Install(t, "browser", os.DirFS(testenv.Path("internal", "testutil", "browser"))) // while the registry can be reached
 	testenv.RuntimeBinary(t)
 	if !venv.Isolate(t) {
 		return

@@ -52,8 +52,8 @@ const emptyMemory = "[Memory is empty.]"
 func TestLargePeer_OpenWebUI(t *testing.T) {
 	testenv.LargePeer(t, "needs Open WebUI")
 	env := pythonEnv(t, "openwebui")
-	npm.Install(t, "browser", os.DirFS(testenv.Path("mcptest", "browser"))) // while the registry can be reached
-	npm.Install(t, "oidcprovider", os.DirFS(testenv.Path("mcptest", "oidcprovider")))
+	npm.Install(t, "browser", os.DirFS(testenv.Path("internal", "testutil", "browser"))) // while the registry can be reached
+	npm.Install(t, "oidcprovider", os.DirFS(testenv.Path("internal", "testutil", "oidcprovider")))
 	testenv.RuntimeBinary(t)
 	if !venv.Isolate(t) {
 		return
