@@ -26,7 +26,8 @@ func TestRefusal_OnlyInspectsBesideATooOldRelease(t *testing.T) {
 		id := old.start("refund")
 		old.await(id, "suspended")
 
-		// A named endpoint must make no difference to the commands for administration.
+		// The commands for administration start their runtime differently if there is a named endpoint. This
+		// configuration has one, and that of the release has none.
 		directory := configure(t, db, peers, "models: {other: {api: openai, base_url: "+peers.origin+"/v1}}")
 		for _, arguments := range []string{
 			"serve",
@@ -38,6 +39,7 @@ func TestRefusal_OnlyInspectsBesideATooOldRelease(t *testing.T) {
 		} {
 			executeFailing(t, directory, binary, arguments, "older release (0.15.0)", "only with "+version.Previous)
 		}
+		executeFailing(t, old.directory, binary, "admin tokens create acme/bob", "older release (0.15.0)")
 		for _, arguments := range []string{"runs ls", "runs show " + id, "admin tenants list", "tools specs/support.yaml --scope acme/ann"} {
 			execute(t, directory, binary, strings.Fields(arguments)...)
 		}

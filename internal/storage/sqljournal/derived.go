@@ -10,8 +10,8 @@ import (
 )
 
 // Tracked is the value that this version writes to the column records.tracked. It shows that the writer has also stored
-// the search data that schema 5 derives from a record. During an upgrade, older processes may still append records
-// without that data. Their records have a lower value or none, and a trigger then queues the Run for the backfill.
+// the search data that schema 5 derives from a record. For a record with a lower value or none, a trigger queues the
+// Run for the backfill.
 const Tracked = `2`
 
 // StartColumns lists the columns of the table runs that are derived from a Run's first record.
