@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
 )
@@ -156,10 +157,10 @@ func TestServe_WarnsAboutOlderProcessesAndSettingsThatNeedARestart(t *testing.T)
 		t.Fatal(err)
 	}
 	defer store.Close()
-	if _, err := store.Renew(t.Context(), "old_v0.6.0+dev", time.Hour); err != nil {
+	if _, err := store.Renew(t.Context(), "owner_old_v"+release.Previous, time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	const older = "warning: 1 process of an older release (0.7.0) still uses the store"
+	const older = "warning: 1 process of an older release (" + release.Previous + ") still uses the store"
 	s := launchServe(t, dir)
 	s.awaitLine(older)
 	s.awaitLine("serving")
@@ -171,7 +172,7 @@ func TestServe_WarnsAboutOlderProcessesAndSettingsThatNeedARestart(t *testing.T)
 	s.awaitLine("changes to serve.runs, specs take effect only after a restart")
 	s.awaitLine(older)
 
-	if err := cmp.Or(store.Leave(t.Context(), "old_v0.6.0+dev"), s.Process.Signal(syscall.SIGHUP)); err != nil {
+	if err := cmp.Or(store.Leave(t.Context(), "owner_old_v"+release.Previous), s.Process.Signal(syscall.SIGHUP)); err != nil {
 		t.Fatal(err)
 	}
 	s.awaitLine("changes to serve.runs, specs take effect only after a restart")
