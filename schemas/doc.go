@@ -1,4 +1,4 @@
 // Package schemas (plumbing) contains the JSON Schemas of Specs, configurations and evaluation cases, for editors. They
 // describe structure only; "runtime check" also validates the values. Embedders do not need this package: use package
-// spec and package config to validate those files.
+// spec to validate a Spec.
 package schemas

@@ -157,16 +157,16 @@ func TestTopLevel_HasNoNewDirectories(t *testing.T) {
 	}
 }
 
-// The exceptions were released, so they must stay. Do not add any.
+// The exceptions are opaque values that a program only passes on, and the dependencies of actors, which only the engine provides.
 func TestExportedAPI_MentionsNoInternalTypes(t *testing.T) {
-	released := strings.Fields(contentOf(t, "test/repo/testdata/internal-types.txt"))
+	exceptions := strings.Fields(contentOf(t, "test/repo/testdata/internal-types.txt"))
 	if !hasExportedMembers(parsePackage(t, "internal/core/storeext"), "Provider") {
-		released = append(released, "psych/journal/memory.provider") // a store embeds it, but callers can reach nothing through it
+		exceptions = append(exceptions, "psych/journal/memory.provider") // a store embeds it, but callers can reach nothing through it
 	}
 	for _, one := range publicPackages(t) {
 		found := signatures(parsePackage(t, one.Dir))
 		for _, name := range slices.Sorted(maps.Keys(found)) {
-			if qualified := path.Join("psych", one.name()) + "." + name; found[name] != "" && !slices.Contains(released, qualified) {
+			if qualified := path.Join("psych", one.name()) + "." + name; found[name] != "" && !slices.Contains(exceptions, qualified) {
 				t.Errorf("%s mentions the internal %s, which callers cannot name: unexport it, or use a public type", qualified, found[name])
 			}
 		}
