@@ -59,8 +59,7 @@ func (s *session) findSuspects(ctx context.Context, rejected *encoded, rejection
 	// When a request keeps failing, its Run sends further test requests and simpler requests with the same tools. If a
 	// search of these tools has already found nothing, do not repeat it for each of those requests.
 	searched := key{}.with("searched", s.request.Tenant, s.request.Model, fmt.Sprint(hashTools(rejected.request.Tools)))
-	isRecovery := s.extras.Purpose == provider.Probe || s.extras.Purpose == provider.AfterProbe
-	if isRecovery && s.fixes.get(searched).reason != "" {
+	if s.isRecovery && s.fixes.get(searched).reason != "" {
 		return nil
 	}
 	b := s.newBisection(rejected)

@@ -130,3 +130,22 @@ func TestGenerate_OmitsToolOnlyAfterSecondRejections(t *testing.T) {
 		}
 	}
 }
+
+// A search that finds nothing spares only the requests with which a Run recovers from that error. The endpoint may later
+// start to reject one of the same tools.
+func TestGenerate_SearchesAgainOnALaterFirstTry(t *testing.T) {
+	trigger := "hello"
+	s := serve(t, chat, func(w http.ResponseWriter, r *http.Request, body string) bool {
+		return rejects(trigger, "Bad request")(w, r, body)
+	})
+	request := withTools(`{"type":"strin","pattern":"^a$"}`, 4) // the client first guesses that the pattern is the cause
+	request = withExtras(request, provider.Extras{Purpose: provider.FirstTry})
+	if _, err := s.Generate(t.Context(), request, nil); err == nil {
+		t.Fatal("the endpoint accepted the message")
+	}
+	trigger = `"strin"`
+	response, err := s.Generate(t.Context(), request, nil)
+	if omitted := response.OmittedTools; err != nil || len(omitted) != 1 || omitted[0].Name != "t4" {
+		t.Errorf("omitted %v, error %v", omitted, err)
+	}
+}
