@@ -60,7 +60,7 @@ func (o observedModel) Generate(ctx context.Context, request model.Request, onTe
 	call := &modelCall{request: request, provider: o.telemetry.providers.of(request.Endpoint), start: time.Now()}
 	extras := provider.ExtrasOf(&request)
 	extras.Observer = call
-	request.Extras = &extras
+	provider.SetExtras(&request, extras)
 	response, err := o.Port.Generate(ctx, request, onText)
 	call.finish()
 	call.request = provider.AsSent(request, response.Sent)

@@ -5,11 +5,8 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// Extras is what a Run and a built-in client exchange besides the request and the response. [model.Request.Extras] holds a
-// pointer to it, so it passes through a program's own ports. The zero value is that of a request from outside a Run.
-//
-// Copies of a request share their Extras, so never modify one that a request holds. Change the result of [ExtrasOf]
-// instead, and store its address in the request.
+// Extras is what a Run and a built-in client exchange besides the request and the response. It travels in
+// [model.Request.Extras], so it passes through a program's own ports. The zero value is that of a request from outside a Run.
 type Extras struct {
 	Purpose Purpose
 	// SingleUse means that no later request repeats the prompt. The client then avoids the charge for writing it to the
@@ -32,10 +29,18 @@ type Extras struct {
 	Observer Observer
 }
 
+// SetExtras replaces a request's Extras. Earlier copies of the request keep theirs.
+//
+// A program's own port may log its requests with a printer that follows pointers. ScaledImages would lead that printer to
+// the whole store, with the data of all tenants. So the request holds a function, whose variables reflection cannot read.
+func SetExtras(request *model.Request, extras Extras) {
+	request.Extras = func() Extras { return extras }
+}
+
 // ExtrasOf returns a copy of a request's Extras, or the zero value if it has none.
 func ExtrasOf(request *model.Request) Extras {
-	if extras, ok := request.Extras.(*Extras); ok {
-		return *extras
+	if extras, ok := request.Extras.(func() Extras); ok {
+		return extras()
 	}
 	return Extras{}
 }

@@ -138,7 +138,7 @@ func (s *Step) send(ctx context.Context, f *flight, onText func(string)) (model.
 	}
 	extras := provider.ExtrasOf(&request)
 	extras.Bill = &f.bill
-	request.Extras = &extras
+	provider.SetExtras(&request, extras)
 	response, err := s.port.Generate(ctx, request, func(delta string) {
 		s.update(func() { f.delivered += len(delta) })
 		if onText != nil {

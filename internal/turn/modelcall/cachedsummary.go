@@ -154,7 +154,7 @@ func (a *attempt) sendUnseen(ctx context.Context, request model.Request) (model.
 	extras.Purpose = provider.Optional
 	extras.Inline = provider.Inline{Messages: a.step.withoutInlineReasoning, Answer: rules.answer}
 	extras.Reporter = rules.client
-	request.Extras = &extras
+	provider.SetExtras(&request, extras)
 	response, err := a.Port.Generate(ctx, request, func(string) {})
 	response.Text = rules.answer(&response)
 	return response, err

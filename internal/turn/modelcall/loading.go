@@ -48,7 +48,7 @@ func (l *Loading) Generate(ctx context.Context, request model.Request, onText fu
 	}
 	extras := provider.ExtrasOf(&request)
 	extras.ScaledImages = l.ScaledImages
-	request.Extras = &extras
+	provider.SetExtras(&request, extras)
 	response, err := l.Port.Generate(ctx, request, onText)
 	warning.Add(&response, warnings...)
 	return response, err

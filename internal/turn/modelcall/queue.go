@@ -155,7 +155,7 @@ func (q *Queue) send(ctx context.Context, permit ratelimit.Permit, request model
 	extras := provider.ExtrasOf(&request)
 	if extras.Reporter == nil { // a probe needs no other report
 		extras.Reporter = &provider.Reporter{}
-		request.Extras = &extras
+		provider.SetExtras(&request, extras)
 	}
 	reporter := extras.Reporter
 	before := provider.Queued{CallerRetries: true, Retry: provider.Retry{Attempts: q.current.retry.Attempts}}

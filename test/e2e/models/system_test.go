@@ -58,7 +58,7 @@ func (p unsplitStart) Generate(ctx context.Context, request model.Request, onTex
 	if len(request.Messages) == 1 {
 		extras := provider.ExtrasOf(&request)
 		extras.System = provider.SplitSystem{}
-		request.Extras = &extras
+		provider.SetExtras(&request, extras)
 	}
 	return p.Port.Generate(ctx, request, onText)
 }

@@ -67,7 +67,7 @@ func TestDescriptions_UseUpNoScriptedResponse(t *testing.T) {
 
 func TestDescriptions_MoveIntoTheSchemaBeforeAnythingIsLost(t *testing.T) {
 	request, contents := describedAtLength()
-	request.Extras = &provider.Extras{Purpose: provider.FirstTry}
+	provider.SetExtras(&request, provider.Extras{Purpose: provider.FirstTry})
 	for message, status := range map[string]int{
 		"Invalid 'tools[0].function.description': string too long": 400,
 		"'Does not support images' is too long":                    400,

@@ -37,7 +37,7 @@ func modelAt(t *testing.T, options openai.Options, status int, body string) *ope
 }
 
 func withExtras(request model.Request, extras provider.Extras) model.Request {
-	request.Extras = &extras
+	provider.SetExtras(&request, extras)
 	return request
 }
 

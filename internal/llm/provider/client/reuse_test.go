@@ -112,7 +112,7 @@ func TestClient_NeitherCopiesNorChangesMessages(t *testing.T) {
 		for i := range 4000 {
 			request.Messages = append(request.Messages, model.Message{Role: []model.Role{model.RoleUser, model.RoleAssistant}[i%2], Text: "a"})
 		}
-		request.Extras = &provider.Extras{Memo: &provider.Memo{}}
+		provider.SetExtras(&request, provider.Extras{Memo: &provider.Memo{}})
 		_, _ = port.Generate(t.Context(), request, nil)
 		server.discard = true
 		least := uint64(math.MaxUint64) // other goroutines can only add to the count

@@ -22,7 +22,7 @@ type splitPort struct {
 func (p splitPort) Generate(ctx context.Context, request model.Request, onText func(string)) (model.Response, error) {
 	extras := provider.ExtrasOf(&request)
 	extras.System = provider.SplitSystem{Whole: "whole", Parts: p.parts}
-	request.Extras = &extras
+	provider.SetExtras(&request, extras)
 	return p.Port.Generate(ctx, request, onText)
 }
 
