@@ -37,9 +37,9 @@ func (s *Store) Notify(ctx context.Context, payload string) error {
 func (s *Store) Listen(ctx context.Context, receive func(payload string)) error {
 	listening, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.open, cancel)()
+	defer context.AfterFunc(s.lifetime, cancel)()
 	switch err := s.listen(listening, receive); {
-	case s.open.Err() != nil:
+	case s.lifetime.Err() != nil:
 		return journal.ErrClosed
 	case errors.Is(err, errors.ErrUnsupported):
 		return err

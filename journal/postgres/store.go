@@ -28,13 +28,9 @@ type Store struct {
 	backfill *sqljournal.Backfill
 	watch    *sqljournal.LeaseWatch
 	renewals *atomic.Int64
-	open     *openness
-}
-
-// openness is a context that Close cancels, which ends the calls of Listen. A [Store] holds it by pointer to stay comparable.
-type openness struct {
-	context.Context
-	end context.CancelFunc
+	// Close cancels lifetime, which ends the calls of Listen.
+	lifetime context.Context
+	cancel   context.CancelFunc
 }
 
 var _ journal.Store = (*Store)(nil)
@@ -82,8 +78,7 @@ func open(ctx context.Context, url string, oldest int) (*Store, error) {
 	store.appends = newAppender(store.appending, store.features)
 	store.repeats = &repeats{latest: map[string]time.Time{}}
 	store.backfill = sqljournal.StartBackfill(ctx, store.features)
-	store.open = new(openness)
-	store.open.Context, store.open.end = context.WithCancel(context.WithoutCancel(ctx))
+	store.lifetime, store.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	sqljournal.Identify(store.features, store)
 	return store, nil
 }
@@ -179,7 +174,7 @@ func (s *Store) Durable() bool { return true }
 
 // Close implements [journal.Store]. It stops any wait for an unavailable server.
 func (s *Store) Close() error {
-	s.open.end()
+	s.cancel()
 	s.backfill.Stop()
 	s.database.End()
 	if s.appends.close() {
