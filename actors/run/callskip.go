@@ -31,8 +31,8 @@ const maxUnknownWrites = 3
 // alias.
 const everySequence = "*"
 
-// notSent returns the error of a call that the Run refuses for a reason outside the call itself. Package guard does not
-// count a refusal of this kind as a failure of the tool.
+// notSent returns the error of a call that the Run refuses for a reason outside the call itself. Package loopguard does
+// not count a refusal of this kind as a failure of the tool.
 func notSent(reason string) error {
 	return failure.New(failure.KindCancelled, "the call was not sent, because "+reason, nil)
 }

@@ -342,7 +342,7 @@ func (o *observed) decide(ctx context.Context, runtime *engine.Engine, runID str
 		if failure.KindOf(err) != failure.KindInvalidArguments {
 			return err
 		}
-		o.player.discard(id) // the answer is not among the config that the model offers now
+		o.player.discard(id) // the answer is not among the options that the model offers now
 	}
 	return record(agentrun.Decision{Action: waitkind.Decline})
 }

@@ -35,7 +35,7 @@
 //
 // Each node may have a limited number of open requests; the excess is rejected as busy. Unacknowledged
 // responses and the records of finished requests expire after five minutes, or sooner, oldest first, if there
-// are too many. Package pieces limits chunked messages.
+// are too many. Package chunks limits chunked messages.
 //
 // # What is lost on restart
 //

@@ -15,7 +15,7 @@ const (
 // Reason is why a write is stale.
 type Reason struct {
 	Rule string
-	// Err is what the model reads. Package guard does not count its kind as a failure of the tool.
+	// Err is what the model reads. Package loopguard does not count its kind as a failure of the tool.
 	Err error
 }
 

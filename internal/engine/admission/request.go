@@ -66,7 +66,7 @@ type Request struct {
 
 	// ClientThread is [journal.RunStarted.Thread]. If it is "", the Run has the thread of the Run that it follows.
 	ClientThread string
-	// BodyLabel, if set, is stored with Metadata under the key [bodylabel.Key].
+	// BodyLabel, if set, is stored with Metadata under the key [runmeta.BodyKey].
 	BodyLabel string
 	// Supersede, if not nil, cancels the unfinished Run that the new one replaces. [Admitter.Queue] calls it once the
 	// request has passed every check, and not for a repeated request.

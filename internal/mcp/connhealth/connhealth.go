@@ -51,7 +51,7 @@ func hasFailed(status *messages.ConnectionStatus) bool {
 func affected(status *messages.ConnectionStatus) (_ peers, isShared bool) {
 	target := status.GetTarget()
 	switch {
-	case status.GetCheckedUnixMs() == 0: // it has crashed, or is on a node of an older release
+	case status.GetCheckedUnixMs() == 0: // it has crashed, or is on a node of the previous release
 		return peers{}, false
 	case status.GetKey().GetTransport() == string(messages.TransportStdio): // each connection has its own process
 		return peers{}, false
