@@ -8,11 +8,14 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
@@ -187,6 +190,37 @@ func TestOIDC_NoRoleHasADefaultName(t *testing.T) {
 		}).Authenticate(t.Context(), token)
 		if err != nil || len(caller.Roles) != want {
 			t.Errorf("with the name %q for each role: got %v, %v; want %d roles", name, caller.Roles, err, want)
+		}
+	}
+}
+
+func TestOIDC_WarnsOnceOfARoleThatItIgnores(t *testing.T) {
+	p := newProvider(t)
+	for name, test := range map[string]struct {
+		operatorIs string
+		listed     []string
+		want       []string
+	}{
+		"no role is named":      {"", []string{"operator", "approver"}, []string{"'operator: operator'", "'approver: approver'"}},
+		"one role is named":     {"operator", []string{"operator", "approver"}, []string{"'approver: approver'"}},
+		"another name is given": {"psych-operator", []string{"operator"}, nil},
+		"unrelated groups":      {"", []string{"operators", "Approver", "admin"}, nil},
+	} {
+		core, logs := observer.New(zap.WarnLevel)
+		callers := access.NewOIDC(access.OIDCOptions{Issuer: p.URL, Audiences: []string{"psych"}, OperatorIs: test.operatorIs})
+		callers.SetLogger(zap.New(core))
+		token := p.sign(t, jose.SigningKey{}, map[string]any{"tenant": "acme", "roles": test.listed})
+		for range 2 {
+			if _, err := callers.Authenticate(t.Context(), token); err != nil {
+				t.Fatal(err)
+			}
+		}
+		hasRemedy := func(entry observer.LoggedEntry, line string) bool {
+			remedy, _ := entry.ContextMap()["remedy"].(string)
+			return strings.Contains(remedy, line)
+		}
+		if !slices.EqualFunc(logs.All(), test.want, hasRemedy) {
+			t.Errorf("%s: logged %v, want one warning for each of %q", name, logs.All(), test.want)
 		}
 	}
 }

@@ -108,7 +108,7 @@ func (d *Deployment) authenticators(settings config.HTTP, runtime *Runtime) (acc
 		if err != nil {
 			return nil, err
 		}
-		callers = append(callers, access.NewOIDC(access.OIDCOptions{
+		provider := access.NewOIDC(access.OIDCOptions{
 			Issuer:         o.Issuer,
 			Audiences:      o.Audiences,
 			Tenant:         o.Tenant,
@@ -123,7 +123,9 @@ func (d *Deployment) authenticators(settings config.HTTP, runtime *Runtime) (acc
 			MetricsIs:      o.Metrics,
 			SelfApproverIs: o.SelfApprover,
 			Transport:      transport,
-		}))
+		})
+		provider.SetLogger(runtime.logger)
+		callers = append(callers, provider)
 	}
 	return callers, nil
 }
