@@ -87,7 +87,12 @@ func TestCompare(t *testing.T) {
 			changes: []string{"Item }", "Item; Close() }"},
 			want:    "shop.Store: changed from type interface{Get} to type interface{Close, Get}",
 		},
-		"an intended change":      {changes: []string{"Store", "Shelf"}, intended: "# why\nshop.Store\nshop.Open\n"},
+		"an intended change": {changes: []string{"Store", "Shelf"}, intended: "# why\nshop.Store\nshop.Open\n"},
+		"an intended change to a type does not cover its members": {
+			changes:  []string{"ID int", "tags []string"},
+			intended: "shop.Item\n",
+			want:     "shop.Item.ID: removed",
+		},
 		"an intention is not met": {intended: "shop.Open\n", want: "shop.Open: is listed as intended, but has not changed"},
 	} {
 		t.Run(name, func(t *testing.T) {
