@@ -76,7 +76,7 @@ func check() error {
 	if problems := compare(released, current.describeAgain(released), parseAPI(string(intended))); len(problems) > 0 {
 		return fmt.Errorf("undo each incompatible change, or list its name in %s:\n%s", intendedFile, strings.Join(problems, "\n"))
 	}
-	fmt.Printf("the API is compatible with the %d names of the last release\n", len(released))
+	fmt.Fprintf(os.Stdout, "the API is compatible with the %d names of the last release\n", len(released))
 	return nil
 }
 

@@ -1,7 +1,5 @@
 package carrier
 
-// This file holds the message with which a draining node queries its carrier. Package carrier is public, and only the
-// runtime's own wiring sends this message.
 // IsDelivered asks whether the carrier could stop without losing the response to a tool call. That is so once no request is
 // open, and the routers have acknowledged those responses or have had time to do so. The response is a bool.
 type IsDelivered struct{}

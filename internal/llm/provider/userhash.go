@@ -10,8 +10,6 @@ import (
 	"github.com/psych-systems/psych-go/secret"
 )
 
-// This file derives the pseudonym under which model providers and traces know a user.
-
 // UserHash returns 32 hexadecimal digits that identify a Scope, and reveal nothing about it without the key. It returns "" if
 // the key is zero.
 //

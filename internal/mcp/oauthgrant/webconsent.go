@@ -6,7 +6,7 @@ import (
 )
 
 // This file holds the signals by which a login in a web application tells the actors that no request should wait
-// for it. They pass through the released interfaces between package grant/browser and those actors.
+// for it. They pass through the public interfaces between package grant/browser and those actors.
 //
 // On a terminal, the request that needs a login waits for the user. In a web application the user may leave the login
 // page open for minutes, while their other requests need a response.

@@ -2,7 +2,6 @@ package httppool
 
 import "net"
 
-// This file lets this module's tests restrict the sockets that package egress opens, independently of its policy.
-
-// AdjustDialer changes each new dialer. A test binary may replace it before its first test starts.
+// AdjustDialer changes each new dialer. A test binary may replace it before its first test starts, to restrict the
+// sockets that package egress opens, independently of its policy.
 var AdjustDialer = func(*net.Dialer) {}

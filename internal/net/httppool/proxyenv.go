@@ -5,8 +5,6 @@ import (
 	"os"
 )
 
-// This file explains that the runtime does not use the proxy that the environment names.
-
 // ProxyAdvice returns the text for an operator who has not configured a proxy, or "" if the environment names none either.
 // It omits the variable's value, which may have a password.
 func ProxyAdvice() string {

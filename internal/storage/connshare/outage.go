@@ -7,7 +7,7 @@ import (
 
 // This file distinguishes the callers that ride out a database outage, such as Runs, from those that need a
 // prompt error, such as new HTTP requests. The distinction travels in a context, because it passes through the
-// stores' released interfaces.
+// stores' public interfaces.
 
 // ErrDatabase is pgdatabase.ErrAway, for packages that must not link a database driver.
 var ErrDatabase = databaseError{}

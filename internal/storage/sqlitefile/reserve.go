@@ -5,6 +5,7 @@ package sqlitefile
 //
 // The reserve is a file next to the database. Its length is the intended size, and its allocated
 // blocks are the space that it holds. It needs Linux and a file system that supports fallocate.
+
 // ReserveSuffix is appended to the path of the database.
 const ReserveSuffix = "-reserve"
 

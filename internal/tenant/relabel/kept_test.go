@@ -71,7 +71,7 @@ func TestKept_Expires(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		w := relabel.New(storeext.Resolve(memory.New(0)), always, zap.NewNop())
 		for _, step := range []struct {
-			afterDays  time.Duration
+			afterDays  int
 			list, want string
 		}{
 			{0, "a:destructive b:destructive c:write", "a:destructive b:destructive c:write"},
@@ -83,7 +83,7 @@ func TestKept_Expires(t *testing.T) {
 			{0, "a:write", "a:write"},
 			{0, "a:read-only", "a:write"},
 		} {
-			time.Sleep(step.afterDays * 24 * time.Hour)
+			time.Sleep(time.Duration(step.afterDays) * 24 * time.Hour)
 			if got := served(t, w, "acme", step.list); got != step.want {
 				t.Errorf("%+v: got %s", step, got)
 			}
