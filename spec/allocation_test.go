@@ -89,3 +89,27 @@ func TestNew_FrontMatterIsCheapToParse(t *testing.T) {
 		}
 	}
 }
+
+func TestNew_NeverTakesAnAliasForASkillsDescription(t *testing.T) {
+	manyAliases := "more: [" + joined(12, "*d") + "]\n"
+	for fields, isRejected := range map[string]bool{
+		"description: *d\n":                        false,
+		"description: Says hello.\n" + manyAliases: false,
+		"description: *d\n" + manyAliases:          true,
+		"description: Says hello.\nhidden: &h {disable-model-invocation: true}\n<<: *h\n" + manyAliases: true,
+	} {
+		main := "---\nname: s\nx: &d Says hello.\n" + fields + "---\nSay hello."
+		version, err := spec.New(spec.Spec{
+			Name:   "s",
+			Model:  spec.Model{Model: "m"},
+			Skills: []spec.Skill{{Files: map[string]spec.SkillFile{"SKILL.md": {Text: main}}}},
+		})
+		if isRejected {
+			if err == nil || !strings.Contains(err.Error(), "without aliases") {
+				t.Errorf("%q: got the error %v", fields, err)
+			}
+		} else if err != nil || version.Spec().Skills[0].Description != "Says hello." {
+			t.Errorf("%q: got %s, %v", fields, version.Canonical(), err)
+		}
+	}
+}

@@ -73,6 +73,9 @@ func describe(directory, main string) (name, description string, warnings []stri
 		return "", "", nil, unusable(Main + " does not start with front matter between two lines of ---")
 	case len(front) > maxFrontMatterBytes:
 		return "", "", nil, unusable(Main + " has more than 64 KiB of front matter")
+	case aliasedField.MatchString(front) && !yamlinput.IsCheap(front):
+		// Such front matter is read key by key, and an alias would then be taken for text.
+		return "", "", nil, unusable(Main + " has too many aliases or values in its front matter to resolve them; write its fields without aliases")
 	}
 	value := fieldsOf(front)
 	written := oneLine(value("name"))
@@ -129,7 +132,9 @@ func fieldsOf(front string) func(key string) string {
 
 var (
 	blockHeader = regexp.MustCompile(`\A\s*[|>][+-]?[ \t]*\n`)
-	keyLine     = regexp.MustCompile(`\A[\w-]+[ \t]*:`)
+	// aliasedField matches a merge key, or a field that describe reads and whose value is an alias.
+	aliasedField = regexp.MustCompile(`(?m)^(<<|(name|description|disable-model-invocation)[ \t]*:\s*\*)`)
+	keyLine      = regexp.MustCompile(`\A[\w-]+[ \t]*:`)
 )
 
 // decode returns nil unless text is a valid YAML mapping that is cheap to parse.
