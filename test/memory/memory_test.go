@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"image"
 	"image/png"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -199,7 +201,10 @@ func testEndlessStream(t *testing.T, binary string) {
 }
 
 func testParallelResults(t *testing.T, binary string) {
-	p := newDeployment(t).serve(binary, smallCap)
+	d := newDeployment(t)
+	reader := fmt.Sprintf(`{name: reader, model: m, call_order: none, mcp_servers: [{name: files, url: "%s/mcp"}]}`, d.origin)
+	check(t, os.WriteFile(filepath.Join(d.directory, "specs", "reader.yaml"), []byte(reader), 0o600))
+	p := d.serve(binary, smallCap)
 	p.completed(tenant, p.start(tenant, task{Results: 30, Bytes: 8 * megabyte, Parallel: true}), 30, 0)
 	p.peak("30 parallel results of 8 MB")
 }

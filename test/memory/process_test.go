@@ -51,7 +51,7 @@ func newDeployment(t *testing.T) *deployment {
 	for name, content := range map[string]string{
 		"runtime.yaml":      fmt.Sprintf(configuration, d.origin),
 		"tokens.yaml":       tokens,
-		"specs/reader.yaml": fmt.Sprintf(`{name: reader, model: {model: m}, call_order: none, mcp_servers: [{name: files, url: "%s/mcp"}]}`, d.origin),
+		"specs/reader.yaml": fmt.Sprintf(`{name: reader, model: {model: m}, mcp_servers: [{name: files, url: "%s/mcp"}]}`, d.origin),
 	} {
 		check(t, os.WriteFile(filepath.Join(d.directory, name), []byte(content), 0o600))
 	}
