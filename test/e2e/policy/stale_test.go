@@ -251,16 +251,16 @@ func TestSteer_StopsAWriteThatWaitsForItsServer(t *testing.T) {
 			n := s.startExact(psych.Options{Store: harness.NewStore(t)}, dailyRefunds(250, "user", journal.VerdictDeny))
 			id := make(chan string, 1)
 			s.server.On(mcptest.CallOf("refund"), mcptest.Do("steer and reject", func(x *mcptest.Exchange) {
-				select {
-				case steered := <-id:
+				// The first call may arrive before Start has returned, so it waits for the ID.
+				if steered, isFirst := <-id; isFirst {
 					s.steer(n, steered, "Stop")
 					x.Writer().WriteHeader(http.StatusTooManyRequests)
-				default:
 				}
 			}))
 			run, err := n.runtime.Start(t.Context(), harness.Acme, s.version, input)
 			check(t, err)
 			id <- run.ID()
+			close(id)
 			n.finish(run.ID())
 			s.wantRefunds()
 			s.wantTotal(n, 0)
