@@ -16,6 +16,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -113,7 +114,7 @@ func (h suspending) settle(t testing.TB) (actors, goroutines int) {
 
 // system returns the runtime's unexported actor system.
 func (r runs) system() *actor.ActorSystem {
-	return (*actor.ActorSystem)(reflect.ValueOf(r.runtime).Elem().FieldByName("system").UnsafePointer())
+	return (*actor.ActorSystem)(reflect.ValueOf(bridge.Engine(r.runtime)).Elem().FieldByName("system").UnsafePointer())
 }
 
 func (h suspending) countActors() (n int) {
