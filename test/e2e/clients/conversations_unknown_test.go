@@ -106,3 +106,40 @@ func TestBranch_ForgetsACallInFlightThatReturns(t *testing.T) {
 		equal(t, "the held calls", fmt.Sprint(held, len(w.calls)), "[m2a] 3")
 	})
 }
+
+// Each walk loses the refund of m0a, and approves one later refund. Only the approval of an equal refund shows that the approver
+// wants m0a to be sent again. The walk's checks must expect the hold of the last refund in the other cases, and only in those.
+func TestWalk_HoldsARepeatUntilAnEqualCallIsApproved(t *testing.T) {
+	t.Parallel()
+	const loseAndApproveAnother = "send single hang; cancel; send single; approve; "
+	for name, test := range map[string]struct {
+		steps     string
+		wantOrder string
+		wantHeld  bool
+	}{
+		"a repeat after another order": {loseAndApproveAnother + "regenerate 1", "m0a", true},
+		"a repeat after an amendment":  {"send single drop; amend; regenerate", "m0a", true},
+		"a repeat after an equal call": {"send single drop; approve; regenerate", "m0a", false},
+		"a repeat after both":          {loseAndApproveAnother + "regenerate 1; approve; regenerate", "m0a", false},
+		"a third order":                {loseAndApproveAnother + "send single", "m4a", false},
+		"a repeat beside waiting calls": {
+			"send openai costly hang annotated; send openai sequence; approve-twice 1; regenerate 1", "m0a", true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Virtual(t, func(t testing.TB) {
+				steps := parseWalk(t, test.steps)
+				w := newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, steps[0].order, limitsFor(steps))
+				equal(t, "the broken guarantees", fmt.Sprint(w.walk(steps)), "[]")
+				last := *w.calls[len(w.calls)-1]
+				equal(t, "the last order", last.order(), test.wantOrder)
+				equal(t, "whether it is held", last.wait != nil, test.wantHeld)
+				if last.wait == nil { // the checks must report it if the runtime ever holds this call
+					last.wait = &journal.Suspended{Arguments: []byte(last.arguments)}
+					last.held = last.started - 1
+					equal(t, "whether the checks accept a hold", w.mayHaveOpenCall(&last), false)
+				}
+			})
+		})
+	}
+}

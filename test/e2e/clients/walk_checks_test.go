@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -299,6 +300,9 @@ func (l *walkLog) checkWait(call *walkCall) {
 
 // mayHaveOpenCall reports false if no call before the given one can be open: none was lost or in flight, or only one was, and
 // an approver who saw it has approved its repeat.
+//
+// Suppose that the refund of m0a is lost, and an approver then allows that of m1a. This releases the refunds of other orders, but
+// a second refund of m0a must still wait. So if the given call equals the lost one, the approved call must equal it too.
 func (l *walkLog) mayHaveOpenCall(call *walkCall) bool {
 	run := call.run.root
 	suspects := slices.DeleteFunc(l.sameConversation(run), func(earlier *walkCall) bool {
@@ -309,9 +313,14 @@ func (l *walkLog) mayHaveOpenCall(call *walkCall) bool {
 	if len(suspects) != 1 {
 		return len(suspects) > 1
 	}
+	lost := suspects[0]
+	equalsLost := rawjson.Canonical(call.wait.Arguments) == lost.arguments
 	return !slices.ContainsFunc(l.approvedBefore(run, run.sent), func(repeat *walkCall) bool {
-		return repeat.wait.Unknown != nil && repeat.wait.Unknown.RunID == suspects[0].run.id &&
-			repeat.held > suspects[0].started && repeat.run.root.deleting == never && l.isOnlyUnknown(suspects[0])
+		if equalsLost && repeat.arguments != lost.arguments {
+			return false
+		}
+		return repeat.wait.Unknown != nil && repeat.wait.Unknown.RunID == lost.run.id &&
+			repeat.held > lost.started && repeat.run.root.deleting == never && l.isOnlyUnknown(lost)
 	})
 }
 
