@@ -63,7 +63,8 @@ func Admit(ctx context.Context, data []byte) error {
 // keys and values, with few aliases.
 func IsCheap(text string) bool {
 	const (
-		maxMarks, maxBytes = 4096, 2 << 20
+		maxMarks = 4096
+		maxBytes = 2 << 20
 		// Each alias may double what the next one expands to.
 		maxAliases = 8
 	)
