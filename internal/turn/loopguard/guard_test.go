@@ -88,14 +88,15 @@ func TestLedger_WithholdsFailingTool(t *testing.T) {
 
 func TestLedger_WithheldNoteText(t *testing.T) {
 	var ledger loopguard.Ledger
-	away := uniqueCall("crm__find", loopguard.Error)
-	away.Kind, away.Error = failure.KindMcpServerUnreachable, "the server\n\"crm\" is away: "
+	unavailable := uniqueCall("crm__find", loopguard.Error)
+	unavailable.Kind = failure.KindMcpServerUnreachable
+	unavailable.Error = "the server\n\"crm\" is unavailable: "
 	for range 2 {
-		ledger.Settled([]loopguard.Call{away})
+		ledger.Settled([]loopguard.Call{unavailable})
 	}
-	notes := ledger.Settled([]loopguard.Call{uniqueCall("other", loopguard.OK), away, uniqueCall("other", loopguard.OK)})
+	notes := ledger.Settled([]loopguard.Call{uniqueCall("other", loopguard.OK), unavailable, uniqueCall("other", loopguard.OK)})
 	const want = `crm__find failed 3 times in a row and is withheld for the rest of this run. Use another tool, ` +
-		`or explain what cannot be done. Last error: the server "crm" is away`
+		`or explain what cannot be done. Last error: the server "crm" is unavailable`
 	if !slices.Equal(notes, []string{"", want, ""}) {
 		t.Errorf("the notes are %q", notes)
 	}
@@ -108,7 +109,7 @@ func TestLedger_WithheldNoteText(t *testing.T) {
 		}
 	}
 	const ends = `crm__find failed 3 times in a row and was withheld, but the model called it 2 more times; ` +
-		`the last failure was: the server "crm" is away`
+		`the last failure was: the server "crm" is unavailable`
 	if err := ledger.Exhausted(); failure.KindOf(err) != failure.KindMcpServerUnreachable || err.Error() != ends {
 		t.Errorf("the Run ends with %v", err)
 	}
