@@ -1,12 +1,15 @@
 package tokenrefresh
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // A background refresh fails after the token has expired, and a request then arrives.
@@ -69,6 +72,36 @@ func TestMachine_OnlyFirstRefreshOfOutageOutlastsItsAttempts(t *testing.T) {
 	inNextOutage := attemptsInOutage()
 	if first != 6 || second != maxAttempts || inNextOutage != 6 {
 		t.Errorf("the refreshes had %d, %d and %d attempts, want 6, %d and 6", first, second, inNextOutage, maxAttempts)
+	}
+}
+
+// The JWT names another account during one token request, and the grant's own account during the next.
+func TestMachine_OtherAccountFailsOnlyWaitingRequests(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	for wantState, stored := range map[grantState]Token{
+		stateNone:  {},
+		stateValid: {Version: 1, Expires: now, Renewable: true},
+	} {
+		t.Run(wantState.String(), func(t *testing.T) {
+			m := newMachine(rules{server: "crm", scopes: func([]string) []string { return nil }})
+			m.onStart()
+			m.onFlightDone(1, stored, nil, now)
+			wanted := tokenRequest{have: stored.Version}
+
+			waiting := supervise.Asked{ID: "waiting"}
+			m.onNeed(waiting, wanted, now)
+			effects := m.onFlightDone(2, Token{}, oauthgrant.ErrOtherAccount, now)
+			if !slices.Equal(effects, []effect{respondFailure{waiting, messages.ErrStaleKey}}) || m.state != wantState {
+				t.Fatalf("the grant is %s after %+v, want only a stale key", m.state, effects)
+			}
+
+			next := supervise.Asked{ID: "next"}
+			m.onNeed(next, wanted, now)
+			effects = m.onFlightDone(3, Token{Version: 2}, nil, now)
+			if !slices.Equal(effects, []effect{respondReady{next, 2}}) {
+				t.Errorf("the next request led to %+v, want the new token", effects)
+			}
+		})
 	}
 }
 

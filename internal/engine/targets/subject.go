@@ -7,12 +7,10 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"strings"
 
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/stable"
+	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -91,11 +89,7 @@ func (s accountSecrets) Resolve(ctx context.Context, scope messages.Scope, name 
 		return secret.Credential{}, err
 	}
 	if name == jwtCredential(s.config) && isOtherAccount(s.config, credential) {
-		// ErrStaleKey would end the grant for good, but the JWT may name the first account again later.
-		message := fmt.Sprintf("the JWT for server %q now names another account; retry", s.use.Server)
-		return secret.Credential{}, failure.New(failure.KindMcpServerUnreachable, message, messages.OwnFault(errOtherAccount))
+		return secret.Credential{}, oauthgrant.ErrOtherAccount
 	}
 	return credential, nil
 }
-
-var errOtherAccount = errors.New("the JWT names another account")

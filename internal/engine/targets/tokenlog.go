@@ -15,7 +15,7 @@ import (
 // warnOfTokenFailure logs a token request that has failed despite its retries, if the operator may have to act.
 func (k *keyDialer) warnOfTokenFailure(config *messages.Grant, server string, err error) {
 	isShutdown := failure.KindOf(err) == failure.KindCancelled
-	if isShutdown || errors.Is(err, errOtherAccount) || needsOnlyLogin(config, err) {
+	if isShutdown || needsOnlyLogin(config, err) {
 		return
 	}
 	url := k.key.URL()

@@ -8,8 +8,13 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/grant"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
 )
+
+// ErrOtherAccount is the error of [Options.Secrets] for a JWT that names another account than the pool key does. It wraps
+// [messages.ErrStaleKey]. Unlike a replaced consent, it does not end the grant: the JWT may name the key's account again.
+var ErrOtherAccount = fmt.Errorf("the JWT names another account: %w", messages.ErrStaleKey)
 
 // usesAssertion reports whether the grant is obtained by presenting a JWT.
 func (k *Keeper) usesAssertion() bool {

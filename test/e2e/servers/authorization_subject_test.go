@@ -17,10 +17,19 @@ import (
 )
 
 // jwtFile resolves every name to the JWT that was stored last.
-type jwtFile struct{ atomic.Pointer[string] }
+type jwtFile struct {
+	atomic.Pointer[string]
+	// next is stored when readsLeft reaches zero.
+	next      atomic.Pointer[string]
+	readsLeft atomic.Int64
+}
 
 func (f *jwtFile) Resolve(context.Context, messages.Scope, string) (secret.Credential, error) {
-	return harness.Identities.Of(*f.Load()), nil
+	jwt := *f.Load()
+	if f.readsLeft.Add(-1) == 0 {
+		f.Store(f.next.Load())
+	}
+	return harness.Identities.Of(jwt), nil
 }
 
 func unsignedJWT(issuer, subject string, serial int) string {
@@ -97,6 +106,29 @@ func TestJWTGrant_BackgroundRefreshKeepsItsAccount(t *testing.T) {
 		time.Sleep(65 * time.Second) // Ann's connection tries to renew its token
 		if got := call(ann); got != ann {
 			t.Errorf("Ann's call acted as %s", got)
+		}
+	})
+}
+
+// The JWT is read for the pool key, before each request, and for the token request. It changes after each of these in turn.
+func TestJWTGrant_RequestFollowsAChangeOfAccount(t *testing.T) {
+	withJWTGrants(t, func(t testing.TB, file *jwtFile, call func(string) string) {
+		for reads := int64(1); reads <= 4; reads++ {
+			ann := unsignedJWT("sso", fmt.Sprint("ann", reads), 1)
+			bob := unsignedJWT("sso", fmt.Sprint("bob", reads), 1)
+			file.next.Store(&bob)
+			file.readsLeft.Store(reads)
+			start := time.Now()
+			if got := call(ann); got != bob {
+				t.Errorf("after %d reads: the call acted as %s, want Bob", reads, got)
+			}
+			// A Run also recovers from a failed request, but only after a backoff. The clock is virtual.
+			if waited := time.Since(start); waited >= 200*time.Millisecond {
+				t.Errorf("after %d reads: the call waited %s for a retry", reads, waited)
+			}
+			if got := call(ann); got != ann {
+				t.Errorf("after %d reads: Ann's next call acted as %s", reads, got)
+			}
 		}
 	})
 }
