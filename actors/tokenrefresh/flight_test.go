@@ -105,4 +105,25 @@ func TestMachine_OtherAccountFailsOnlyWaitingRequests(t *testing.T) {
 	}
 }
 
+// A connection loads a token five seconds before it expires, and the refresh timer fires before the first request is sent.
+func TestMachine_RefreshesTokenThatIsFirstUsedShortlyBeforeExpiry(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	stored := Token{Version: 1, Obtained: now.Add(-time.Hour), Expires: now.Add(5 * time.Second), Renewable: true}
+	isUsed := false
+	m := newMachine(rules{server: "crm", used: func(uint64) bool { return isUsed }})
+	m.onStart()
+	m.onFlightDone(1, stored, nil, now)
+	effects := m.onRefreshDue(1, now)
+	if len(effects) != 1 || m.flight != nil {
+		t.Fatalf("the unused token led to %+v, want only a timer", effects)
+	}
+
+	isUsed = true
+	due := effects[0].(refreshAt).at
+	m.onRefreshDue(1, due)
+	if m.state != stateRefreshing || !due.Before(stored.Expires) {
+		t.Errorf("the grant is %s after %s, want refreshing before the token expires", m.state, due.Sub(now))
+	}
+}
+
 var errIssuerDown = failure.New(failure.KindMcpServerUnreachable, "status 503", &oauth.Temporary{Status: 503})
