@@ -222,6 +222,7 @@ func TestCarrier_RestartReportsLostResponsesWithoutRerunning(t *testing.T) {
 		slices.Sort(s.router.received)
 		s.router.mu.Unlock()
 		s.router.expect(t, "Answered 1 without content", "Answered 1 without content", "Answered 2 without content")
+		s.pool.expect(t, "CancelCall") // only the repeatable call
 		s.system.Root.Send(s.carrier, &messages.CallDone{CallId: "2"})
 		s.router.expect(t)
 		s.pool.expect(t)

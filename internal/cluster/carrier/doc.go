@@ -21,7 +21,7 @@
 // # Messages out
 //
 // messages.Taken, messages.Refused, messages.Answered, messages.Heard, messages.Piece and messages.PieceTaken
-// to routers; the accepted requests and messages.Retire to the pool.
+// to routers; the accepted requests, messages.CancelCall and messages.Retire to the pool.
 //
 // # At most once
 //
@@ -39,6 +39,6 @@
 //
 // # What is lost on restart
 //
-// The results of open requests; their routers are notified immediately. Incomplete chunked messages are sent
-// again.
+// The results of open requests; their routers are notified immediately. The repeatable calls among them are
+// cancelled, because their routers send them again. Incomplete chunked messages are sent again.
 package carrier

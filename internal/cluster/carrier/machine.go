@@ -46,6 +46,8 @@ type request struct {
 	haveEtag string
 	// view specifies which tools the caller may use.
 	view *messages.View
+	// repeatTarget is the target of a call that the router repeats if its response is lost, and nil for other requests.
+	repeatTarget *messages.Target
 	// files is the memory of the files that an open call sends.
 	files memory.FileCharge
 	// response is nil while the request is open.
@@ -140,6 +142,9 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 		files:    files,
 		haveEtag: carry.GetHaveEtag(),
 		view:     carry.GetGetCatalogue().GetView(),
+	}
+	if call := carry.GetCallTool(); call.GetRepeatable() {
+		m.requests[id].repeatTarget = call.GetTarget()
 	}
 	return []effect{
 		reply{sender, &messages.Taken{Id: id, By: m.deps.Self}},
@@ -319,13 +324,21 @@ func (m *machine) onSettled(ids []string, now time.Time) {
 
 // onRestart reports the responses of all open requests as lost, because the actor may have panicked while it
 // was handling one of those responses.
+//
+// The pool still has the other calls, and their routers will send the repeatable ones again under new IDs. The pool could
+// then send the first copy after the second has finished, which would undo a later write. So onRestart cancels the
+// repeatable calls. It leaves the rest to finish, because no repeat would complete a write that was stopped halfway.
 func (m *machine) onRestart(now time.Time) []effect {
 	var effects []effect
 	for id, request := range m.requests {
-		if request.response == nil {
-			m.forget(id, now)
-			effects = append(effects, reply{request.sender, m.finished.byID[id].reply(id, m.deps.Self)})
+		if request.response != nil {
+			continue
 		}
+		if request.repeatTarget != nil {
+			effects = append(effects, sendToPool{&messages.CancelCall{CallId: id, Target: request.repeatTarget}, 0})
+		}
+		m.forget(id, now)
+		effects = append(effects, reply{request.sender, m.finished.byID[id].reply(id, m.deps.Self)})
 	}
 	return effects
 }

@@ -213,6 +213,20 @@ func settled(d *fixture) []string {
 	return nil
 }
 
+// The router repeats the call under a new ID. A first copy that stayed in the pool could reach the server after that repeat.
+func TestMachine_RestartCancelsCallThatRouterRepeats(t *testing.T) {
+	d := newFixture(t, 10)
+	repeatable := d.call("1")
+	repeatable.GetCallTool().Repeatable = true
+	d.carry(repeatable)
+	effects := d.onRestart(begin)
+	expect(t, describe(effects), "ask cancel 1 0s", unknownEnd)
+	cancel := effects[0].(sendToPool).message.(*messages.CancelCall)
+	if cancel.GetTarget() != repeatable.GetCallTool().GetTarget() {
+		t.Errorf("the cancellation has the target %v, so the pool cannot route it", cancel.GetTarget())
+	}
+}
+
 func TestMachine_RejectsRequestForAnotherInstance(t *testing.T) {
 	d := newFixture(t, 10)
 	other := d.call("1")
