@@ -107,10 +107,19 @@ func (c *Client) asModelResponse(turn int, log *journal.State) journal.Entry {
 
 // withReasonsForModel returns a copy of offered in which the reasons of unavailable servers are worded for a model. The
 // gateway puts these reasons into tool results, which the client's model reads. offered[i] describes servers[i].
+//
+// If all servers are available, it returns offered itself. [journal.Encoder] recognizes that slice, and so does not
+// encode the list of tools again for each call.
 func withReasonsForModel(offered []journal.OfferedServer, servers []offer.Server) []journal.OfferedServer {
+	hasFailed := func(server offer.Server) bool {
+		return server.Unreachable != nil && !ondemand.IsLeftOut(server.Unreachable)
+	}
+	if !slices.ContainsFunc(servers, hasFailed) {
+		return offered
+	}
 	offered = slices.Clone(offered)
 	for i, server := range servers {
-		if server.Unreachable != nil && !ondemand.IsLeftOut(server.Unreachable) {
+		if hasFailed(server) {
 			offered[i].Reason = modeltext.Of(server.Unreachable)
 		}
 	}
