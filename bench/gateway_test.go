@@ -28,7 +28,9 @@ var _ = registerGroup("gateway", measureGateway)
 type gatewayLoad struct{ size, callers, calls int }
 
 // gatewayLoads lists the loads to measure. A load with one caller goes in the details of the load before it.
-var gatewayLoads = []gatewayLoad{{smallResult, 32, 2560}, {smallResult, 1, 240}, {largeResult, 32, 480}, {largeResult, 1, 120}}
+//
+// A shared machine's speed changes within seconds. The rounds are therefore short and many, so that each side meets the same speeds.
+var gatewayLoads = []gatewayLoad{{smallResult, 32, 640}, {smallResult, 1, 60}, {largeResult, 32, 128}, {largeResult, 1, 30}}
 
 // runtimeBinary returns the binary of the flag -runtime, or else that of the working tree.
 func runtimeBinary(t testing.TB) string {
@@ -49,7 +51,7 @@ func measureGateway(t testing.TB, e effort) (rows []row) {
 		startGateway(t, binary, upstream, fewTools), startGateway(t, released, upstream, fewTools), startGateway(t, binary, upstream, manyTools),
 		startProxy(t, upstream), startProxy(t, upstream, "pooled"),
 	}
-	e.rounds = sized(1, 7)
+	e.rounds = sized(1, 35)
 	for _, load := range gatewayLoads {
 		load.calls = sized(load.callers, load.calls)
 		var sides []func() []float64
@@ -108,7 +110,7 @@ func TestGateway_Profile(t *testing.T) {
 			gateway := startGateway(t, binary, upstream, manyTools)
 			gateway.cpuPerCall(t, gatewayLoad{load.size, load.callers, load.callers})
 			kilobytes, baseline := gateway.allocationPerCall(t, load), proxy.cpuPerCall(t, load)
-			load.calls *= 2
+			load.calls *= 8
 			gateway.request(t, filepath.Join(dir, name))
 			t.Logf("%.0f µs and %.1f KB per call; proxy %.0f µs", gateway.cpuPerCall(t, load), kilobytes, baseline)
 			gateway.request(t)
