@@ -113,3 +113,28 @@ func TestNew_NeverTakesAnAliasForASkillsDescription(t *testing.T) {
 		}
 	}
 }
+
+func TestNew_TakesAnAsteriskWithoutAnAnchorForText(t *testing.T) {
+	globs := "paths: [" + joined(12, "*.go") + "]\n"
+	for _, description := range []string{
+		"**Always** use this for R&D.",
+		"*Always* use this.",
+		joined(12, "*.go") + " files",
+		"Runs cat\n<<EOF",
+	} {
+		main := "---\nname: s\ndescription: " + description + "\n" + globs + "---\nSay hello."
+		version, err := spec.New(spec.Spec{
+			Name:   "s",
+			Model:  spec.Model{Model: "m"},
+			Skills: []spec.Skill{{Files: map[string]spec.SkillFile{"SKILL.md": {Text: main}}}},
+		})
+		if err != nil {
+			t.Errorf("%q: %v", description, err)
+			continue
+		}
+		want := strings.ReplaceAll(description, "\n", " ")
+		if got := version.Spec().Skills[0].Description; got != want {
+			t.Errorf("got the description %q, want %q", got, want)
+		}
+	}
+}

@@ -73,7 +73,7 @@ func describe(directory, main string) (name, description string, warnings []stri
 		return "", "", nil, unusable(Main + " does not start with front matter between two lines of ---")
 	case len(front) > maxFrontMatterBytes:
 		return "", "", nil, unusable(Main + " has more than 64 KiB of front matter")
-	case aliasedField.MatchString(front) && !yamlinput.IsCheap(front):
+	case hasAliasedField(front) && !yamlinput.IsCheap(front):
 		// Such front matter is read key by key, and an alias would then be taken for text.
 		return "", "", nil, unusable(Main + " has too many aliases or values in its front matter to resolve them; write its fields without aliases")
 	}
@@ -132,10 +132,22 @@ func fieldsOf(front string) func(key string) string {
 
 var (
 	blockHeader = regexp.MustCompile(`\A\s*[|>][+-]?[ \t]*\n`)
-	// aliasedField matches a merge key, or a field that describe reads and whose value is an alias.
-	aliasedField = regexp.MustCompile(`(?m)^(<<|(name|description|disable-model-invocation)[ \t]*:\s*\*)`)
-	keyLine      = regexp.MustCompile(`\A[\w-]+[ \t]*:`)
+	keyLine     = regexp.MustCompile(`\A[\w-]+[ \t]*:`)
+	mergeKey    = regexp.MustCompile(`(?m)^<<[ \t]*:`)
+	aliasValue  = regexp.MustCompile(`\A\s*\*(\S+)`)
 )
+
+// hasAliasedField reports whether front matter has a merge key, or gives a field that describe reads by an alias. A value
+// may also start with an asterisk as Markdown or as a file pattern, so it is an alias only if an anchor has its name.
+func hasAliasedField(front string) bool {
+	for _, key := range []string{"name", "description", "disable-model-invocation"} {
+		alias := aliasValue.FindStringSubmatch(entry(front, key))
+		if alias != nil && strings.Contains(front, "&"+alias[1]) {
+			return true
+		}
+	}
+	return mergeKey.MatchString(front)
+}
 
 // decode returns nil unless text is a valid YAML mapping that is cheap to parse.
 func decode(text string) (fields map[string]any) {
