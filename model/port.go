@@ -75,7 +75,7 @@ type Request struct {
 	// Extras is opaque. It lets the runtime and a built-in client exchange what the other fields do not express, such as
 	// the usage of a broken response. A port that wraps a built-in client keeps it by passing on a copy of the request,
 	// rather than a new one. Any other port ignores it.
-	Extras any `json:"-"`
+	Extras func() any `json:"-"`
 }
 
 // Role identifies the author of a message.

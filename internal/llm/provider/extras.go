@@ -33,14 +33,18 @@ type Extras struct {
 //
 // A program's own port may log its requests with a printer that follows pointers. ScaledImages would lead that printer to
 // the whole store, with the data of all tenants. So the request holds a function, whose variables reflection cannot read.
+// The field itself has a function type, so encoding/gob skips it.
 func SetExtras(request *model.Request, extras Extras) {
-	request.Extras = func() Extras { return extras }
+	request.Extras = func() any { return &extras }
 }
 
 // ExtrasOf returns a copy of a request's Extras, or the zero value if it has none.
 func ExtrasOf(request *model.Request) Extras {
-	if extras, ok := request.Extras.(func() Extras); ok {
-		return extras()
+	if request.Extras == nil {
+		return Extras{}
+	}
+	if extras, ok := request.Extras().(*Extras); ok {
+		return *extras
 	}
 	return Extras{}
 }

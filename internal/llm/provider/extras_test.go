@@ -1,6 +1,8 @@
 package provider
 
 import (
+	"encoding/gob"
+	"io"
 	"reflect"
 	"testing"
 
@@ -15,5 +17,14 @@ func TestSetExtras_HidesThemFromReflection(t *testing.T) {
 	}
 	if !ExtrasOf(&request).SingleUse {
 		t.Error("the request has lost its Extras")
+	}
+}
+
+// A program's own port may send its requests to another process with net/rpc, or encode them for the key of a cache.
+func TestSetExtras_KeepsARequestEncodableWithGob(t *testing.T) {
+	request := model.Request{Model: "m"}
+	SetExtras(&request, Extras{SingleUse: true})
+	if err := gob.NewEncoder(io.Discard).Encode(request); err != nil {
+		t.Fatal(err)
 	}
 }
