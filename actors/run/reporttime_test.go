@@ -98,6 +98,29 @@ func TestWrapUp_ServerIsDownWhenTheUserAnswers(t *testing.T) {
 	}
 }
 
+// The report calls no tool, so the user need not log in to a server to get it.
+func TestWrapUp_DoesNotWaitForALogin(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := reportingWorld(t, model.ToolCall{ID: "c", Name: "a__find"})
+		w.complete(await[sendCall](w))
+		await[getCatalogue](w)
+		w.setTime(w.now.Add(reportDeadline - time.Second))
+		w.restart()
+		for w.machine.state != stateFinished && !w.stopped {
+			switch e := w.next().(type) {
+			case getCatalogue:
+				w.machine.turn.onCatalogue(e.requestID, nil, errConsent)
+				w.take()
+			default:
+				w.complete(e)
+			}
+		}
+		if end := w.state().Finished; end == nil || end.Text != "done" {
+			t.Fatalf("the run has no report: %+v", end)
+		}
+	})
+}
+
 func TestWrapUp_ListingFailsJustAfterTheTimeForTheReport(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := reportingWorld(t, model.ToolCall{ID: "c", Name: "a__find"})
