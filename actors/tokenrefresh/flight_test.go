@@ -126,4 +126,39 @@ func TestMachine_RefreshesTokenThatIsFirstUsedShortlyBeforeExpiry(t *testing.T) 
 	}
 }
 
+// The actor restarts during a refresh and loads version 1. That refresh then stores version 2, which the server rejects.
+func TestMachine_ReloadsGrantIfCallerHasNewerToken(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	token := func(version uint64) Token { return Token{Version: version, Renewable: true} }
+	caller := supervise.Asked{ID: "caller"}
+	reload := func(t *testing.T) *machine {
+		m := newMachine(rules{server: "crm", interactive: true})
+		m.onStart()
+		m.onFlightDone(1, token(1), nil, now)
+		effects := m.onNeed(caller, tokenRequest{have: 2, refusal: Refusal{Status: unauthorized}}, now)
+		if m.flight == nil || m.flight.kind != restore {
+			t.Fatalf("the request led to %+v, want a reload", effects)
+		}
+		return m
+	}
+
+	t.Run("the store has that token", func(t *testing.T) {
+		m := reload(t)
+		effects := m.onFlightDone(2, token(2), nil, now)
+		if m.flight == nil || m.flight.kind != renew || m.flight.have != 2 {
+			t.Fatalf("the reload led to %+v, want a refresh of version 2", effects)
+		}
+		effects = m.onFlightDone(3, token(3), nil, now)
+		if !slices.Equal(effects, []effect{respondReady{caller, 3}}) {
+			t.Errorf("the refresh led to %+v, want the new token", effects)
+		}
+	})
+	t.Run("the token comes from another store", func(t *testing.T) {
+		effects := reload(t).onFlightDone(2, token(1), nil, now)
+		if !slices.Equal(effects, []effect{respondReady{caller, 1}}) {
+			t.Errorf("the reload led to %+v, want the stored token", effects)
+		}
+	})
+}
+
 var errIssuerDown = failure.New(failure.KindMcpServerUnreachable, "status 503", &oauth.Temporary{Status: 503})
