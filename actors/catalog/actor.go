@@ -120,6 +120,9 @@ func (c *catalog) receiveOwn(ctx actor.Context, own any) {
 		c.onWatchChanged(ctx, message)
 	case watchEnded:
 		c.deps.Logger.Debug("tool change stream closed", zap.Bool("again", message.again), zap.Error(message.err))
+		if failure.KindOf(message.err) == failure.KindAuthorizationRequired {
+			c.machine.onWatchNeedsLogin(message.epoch)
+		}
 		c.apply(ctx, c.machine.onWatchEnded(message.epoch, message.again, time.Now()))
 		c.checkReplaced(ctx)
 	}

@@ -33,6 +33,8 @@ type source struct {
 	streams []stream
 	opened  int
 	offers  bool
+	// watchErr, if set, keeps a stream from opening.
+	watchErr error
 }
 
 type stream struct {
@@ -76,6 +78,11 @@ func (s *source) ListTools(ctx context.Context, previous string, _ bool) (*messa
 func (s *source) Watch(ctx context.Context, opened, changed func()) (bool, error) {
 	if !s.offers {
 		return false, nil
+	}
+	var err error
+	s.set(func() { err = s.watchErr })
+	if err != nil {
+		return true, err
 	}
 	own, end := context.WithCancel(ctx)
 	defer end()
@@ -214,6 +221,40 @@ func TestCatalog_NeverServesStaleListAfterNotification(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The stream ends and cannot reopen, and the tools then change.
+func TestCatalog_FetchesListOnceIfStreamNeedsLogin(t *testing.T) {
+	needsLogin := failure.New(failure.KindAuthorizationRequired, "the grant has ended", nil)
+	for title, test := range map[string]struct {
+		before, after error
+		want          string
+	}{
+		"the grant ends":          {nil, needsLogin, "list1"},
+		"the server is down":      {nil, failure.New(failure.KindMcpServerUnreachable, "status 503", nil), "list0"},
+		"the stream never opened": {needsLogin, needsLogin, "list0"},
+	} {
+		t.Run(title, func(t *testing.T) {
+			s := &source{offers: true, watchErr: test.before}
+			withCatalog(t, s, catalog.Deps{TTL: 24 * time.Hour}, func(t *testing.T, ask func(bool) *messages.Catalogue) {
+				time.Sleep(time.Minute)
+				s.set(func() {
+					s.watchErr = test.after
+					for _, open := range s.streams {
+						open.end()
+					}
+					s.streams = nil
+				})
+				for range 2 {
+					s.change()
+					time.Sleep(5 * time.Minute)
+					if got := name(ask(false)); got != test.want {
+						t.Errorf("got %s, want %s", got, test.want)
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestCatalog_CachesListForClampedServerTTL(t *testing.T) {

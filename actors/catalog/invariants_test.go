@@ -125,6 +125,9 @@ func TestMachine_InvariantsHoldUnderRandomEvents(t *testing.T) {
 			case 9:
 				if watching {
 					watching = false
+					if rapid.Bool().Draw(t, "needs login") {
+						m.onWatchNeedsLogin(epoch)
+					}
 					take(m.onWatchEnded(epoch, rapid.Bool().Draw(t, "again"), now))
 				}
 			case 10:

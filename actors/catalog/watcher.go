@@ -14,6 +14,8 @@ type watcher struct {
 	breaks int
 	// refused is true if the server seems to offer no stream, so no attempt to open one is in flight or scheduled.
 	refused bool
+	// hasOpened is true if the stream has opened in this session, and has not needed a login since.
+	hasOpened bool
 }
 
 // onWatchOpened handles the opening of the change stream. The server could not send list_changed while the stream was
@@ -26,6 +28,7 @@ func (m *machine) onWatchOpened(epoch uint64, now time.Time) []effect {
 		return nil
 	}
 	m.opened = now
+	m.hasOpened = true
 	if m.breaks > 0 && !m.usedSinceFetch && !m.inFlight() {
 		if m.state == stateFresh {
 			m.state = stateStale
@@ -33,6 +36,25 @@ func (m *machine) onWatchOpened(epoch uint64, now time.Time) []effect {
 		return nil
 	}
 	return m.onPossibleChange(now)
+}
+
+// onWatchNeedsLogin handles a change stream that cannot reopen until the user logs in. Only a caller's fetch may prompt
+// them, so while the cached list is served, the stream stays closed and every change is missed. The list is therefore
+// marked stale.
+//
+// A server may list its tools without a login and demand one only for the stream. Its list stays cached, because this
+// happens only once for each time that the stream has opened.
+func (m *machine) onWatchNeedsLogin(epoch uint64) {
+	if epoch != m.epoch || !m.hasOpened {
+		return
+	}
+	m.hasOpened = false
+	switch m.state {
+	case stateFresh:
+		m.state = stateStale
+	case stateRefreshing:
+		m.state = stateFetching
+	}
 }
 
 // onWatchEnded reopens the change stream after a backoff, which grows each time that the stream ends within
