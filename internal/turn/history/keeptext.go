@@ -30,6 +30,7 @@ func (h History) ShortenTaskAttachments() journal.Compaction {
 // short messages before those can then stay in the request too.
 func (h History) SqueezeAndShorten(room int, summarize Summarizer) (journal.Compaction, error) {
 	h.Compaction = h.limitHugeFiles(room * maxFileRequests)
+	h.shortensCovered = true
 	squeezed, err := h.Squeeze(room, summarize)
 	if err != nil {
 		return h.Compaction, err
