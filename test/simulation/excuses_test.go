@@ -3,10 +3,12 @@
 package simulation
 
 import (
+	"errors"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -18,6 +20,8 @@ type finding struct {
 	request  *request
 	grant    *grant
 	exchange *exchange
+	// err is the error with which the request has failed.
+	err error
 }
 
 func (f finding) grants() []*grant { return f.server.issuer.grantsOf(f.user, f.server) }
@@ -113,6 +117,18 @@ var unsentExcuses = []excuse{
 		return f.hasNewCredential() || slices.ContainsFunc(rejections[first:], func(r rejection) bool {
 			return r.status == http.StatusUnauthorized || r.sessionID != rejections[first].sessionID
 		})
+	}},
+	// Two processes prompt the user for a login, and then both for more scopes. Each login changes the pool key, and a request
+	// follows only messages.MaxRekeys such changes.
+	{"too many logins", func(f finding) bool {
+		firstAttempt := f.request.deadline.Add(-f.request.timeout)
+		logins := 0
+		for _, g := range f.grants() {
+			if g.key == nil && g.issuedAt.After(firstAttempt) {
+				logins++
+			}
+		}
+		return errors.Is(f.err, messages.ErrStaleKey) && logins > messages.MaxRekeys
 	}},
 	// If the server rejects a new token, another refresh would not help, so the connection backs off.
 	{"backoff after a rejected new token", func(f finding) bool {
