@@ -196,7 +196,7 @@ func (c *caller) checkOutcome(call *request, done *messages.CallDone, err error)
 
 // checkFailure checks that a fault explains the failure of a request.
 func (c *caller) checkFailure(r *request, err error) {
-	found := finding{user: c.user, server: c.server, request: r}
+	found := finding{user: c.user, server: c.server, request: r, err: err}
 	switch failure.KindOf(err) {
 	case failure.KindOutcomeUnknown:
 		c.violateUnlessExcused(outcomeUnknown, found, "%s: %v", r.id, err)
