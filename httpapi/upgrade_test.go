@@ -49,9 +49,9 @@ func TestPutTenant_RejectsWhatAnOlderProcessCannotRead(t *testing.T) {
 		policy     object
 		unreadable string
 	}{
-		{object{"approvals": object{"series": object{"tools": []string{"crm__read"}}}}, "approvals.series, approvals.series.tools"},
-		{object{"allow": object{"*": []string{"*"}}}, `allow: {"*": ["*"]}`},
-		{rule("when", "size(unknown_args) > 0 && size(unknown_args) < 9"), "unknown_args"},
+		{object{"approvals": object{"series": object{"tools": []string{"crm__read"}}}}, ""},
+		{object{"allow": object{"*": []string{"*"}}}, ""},
+		{rule("when", "size(unknown_args) > 0 && size(unknown_args) < 9"), ""},
 		{object{"approvals": object{"by_other": false}}, ""},
 		{object{"allow": object{"crm": []string{"*"}}}, ""},
 		{total("args.amounts.sum()"), ""},

@@ -9,12 +9,15 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 )
 
-func init() { gate.ExpressionAdditions = additionsIn }
+func init() {
+	gate.ExpressionAdditions = func(expression string) ([]string, error) { return usedIn(expression, additions) }
+}
 
 // additions lists the variables and functions that the previous release lacks. A function's name ends in "()".
-var additions = []string{"unknown_args"}
+var additions []string
 
-func additionsIn(expression string) ([]string, error) {
+// usedIn returns each use of one of the names in an expression.
+func usedIn(expression string, names []string) ([]string, error) {
 	env, err := environment()
 	if err != nil {
 		return nil, err
@@ -32,7 +35,7 @@ func additionsIn(expression string) ([]string, error) {
 		case e.Kind() == ast.IdentKind && !isLoopVariable(e):
 			name = strings.TrimPrefix(e.AsIdent(), ".")
 		}
-		if slices.Contains(additions, name) {
+		if slices.Contains(names, name) {
 			found = append(found, name)
 		}
 	}

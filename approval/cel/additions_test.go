@@ -8,7 +8,8 @@ import (
 
 // These are the names of the previous release. A new name belongs in additions until it has been released.
 const (
-	oldVariables = `args labels metadata scope.principal scope.tenant skills tool tool.class tool.kind tool.name tool.server unknown`
+	oldVariables = `args labels metadata scope.principal scope.tenant skills tool tool.class tool.kind tool.name tool.server unknown
+		unknown_args`
 	oldFunctions = `!_ -_ _!=_ _%_ _&&_ _*_ _+_ _-_ _/_ _<=_ _<_ _==_ _>=_ _>_ _?._ _?_:_ _[?_] _[_] __not_strictly_false__ _in_ _||_ bool
 		bytes contains double duration dyn endsWith first getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getHours
 		getMilliseconds getMinutes getMonth getSeconds hasValue in int last matches optional.none optional.of
@@ -35,12 +36,12 @@ func TestAdditions_CoverEveryNewName(t *testing.T) {
 	}
 	for _, macro := range env.Macros() {
 		if !isIn(oldMacros, macro.Function()) {
-			t.Errorf("an older process cannot read the macro %s; make additionsIn find the calls of macros", macro.Function())
+			t.Errorf("an older process cannot read the macro %s; make usedIn find the calls of macros", macro.Function())
 		}
 	}
 }
 
-func TestAdditionsIn_FindsOnlyRealUses(t *testing.T) {
+func TestUsedIn_FindsOnlyRealUses(t *testing.T) {
 	for expression, want := range map[string]string{
 		`size(unknown_args) > 0`:                                     "unknown_args",
 		`args.lines.map(l, l.amount).sum() > 5 && size(unknown) > 0`: "",
@@ -49,7 +50,7 @@ func TestAdditionsIn_FindsOnlyRealUses(t *testing.T) {
 		`labels.exists(unknown_args, unknown_args == "a")`:           "",
 		`args.unknown_args == "unknown_args" // unknown_args`:        "",
 	} {
-		found, err := additionsIn(expression)
+		found, err := usedIn(expression, []string{"unknown_args"})
 		if got := strings.Join(found, " "); err != nil || got != want {
 			t.Errorf("%s: got %q, %v, want %q", expression, got, err, want)
 		}

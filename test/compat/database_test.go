@@ -31,6 +31,8 @@ type database struct {
 	copied bool
 	// tokenKey encrypts the stored secrets and grants. "" selects the default one.
 	tokenKey string
+	// selectors lists the classes of tools for which the processes on the database require approval.
+	selectors string
 }
 
 func eachDatabase(t *testing.T, test func(*testing.T, *database)) {
@@ -112,6 +114,7 @@ func (d *database) save(r release) {
 
 func (d *database) restore(r release) {
 	d.tokenKey = r.tokenKey()
+	d.selectors = r.selectors()
 	if d.server != nil {
 		d.server.Do(path.Base(d.url), readCompressed(d.t, d.fixture(r, "sql.gz")))
 	} else {

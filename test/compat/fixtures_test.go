@@ -26,6 +26,7 @@ import (
 func generateFixture(t *testing.T, db *database, r release) {
 	peers := startPeers(t, r.address, "first-token")
 	db.tokenKey = r.tokenKey()
+	db.selectors = r.selectors()
 	old := serve(t, r.binary(t), db, peers, r.settings()...)
 	old.authorize()
 	if r.format >= 2 {
@@ -64,6 +65,9 @@ func generateFixture(t *testing.T, db *database, r release) {
 	if r.format >= 15 {
 		generateLobby(old, db, r, peers)
 	}
+	if r.format >= 17 {
+		generateWorkshop(old, db, r, peers)
+	}
 	if r.format >= 3 {
 		old = generateTeam(old, db, r, peers)
 	}
@@ -96,7 +100,7 @@ func moveToPresent(db *database, r release) {
 	age := db.age()
 	for _, stored := range column[[]byte](db, `SELECT body FROM records`) {
 		body := journalformat.Expand(stored)
-		for _, member := range []string{"expires_at", "retry_at", "parent.deadline"} {
+		for _, member := range []string{"expires_at", "retry_at", "parent.deadline", "series.expires_at", "series.0.expires_at"} {
 			if at := gjson.GetBytes(body, member); at.Exists() {
 				moved := bytes.Replace(body, []byte(at.Str), []byte(at.Time().Add(age).Format(time.RFC3339Nano)), 1)
 				db.exec(`UPDATE records SET body = $1 WHERE body = $2`, moved, stored)
@@ -216,6 +220,9 @@ func testFixture(t *testing.T, r release) {
 		}
 		if r.format >= 15 {
 			checkLobby(current, db, r)
+		}
+		if r.format >= 17 {
+			checkWorkshop(current, db, r)
 		}
 	}
 	eachDatabase(t, func(t *testing.T, db *database) {

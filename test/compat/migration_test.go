@@ -50,21 +50,22 @@ func TestMigration_IsNotRunByCommandsThatReadOrDecide(t *testing.T) {
 	t.Parallel()
 	binary := testenv.RuntimeBinary(t)
 	for r, schema := range map[release]int{
-		firstRelease:      2,
-		thirdRelease:      4,
-		fourthRelease:     5,
-		fifthRelease:      5,
-		sixthRelease:      5,
-		seventhRelease:    6,
-		eighthRelease:     6,
-		ninthRelease:      6,
-		tenthRelease:      6,
-		eleventhRelease:   6,
-		twelfthRelease:    6,
-		thirteenthRelease: 6,
-		fourteenthRelease: 6,
-		fifteenthRelease:  6,
-		sixteenthRelease:  6,
+		firstRelease:       2,
+		thirdRelease:       4,
+		fourthRelease:      5,
+		fifthRelease:       5,
+		sixthRelease:       5,
+		seventhRelease:     6,
+		eighthRelease:      6,
+		ninthRelease:       6,
+		tenthRelease:       6,
+		eleventhRelease:    6,
+		twelfthRelease:     6,
+		thirteenthRelease:  6,
+		fourteenthRelease:  6,
+		fifteenthRelease:   6,
+		sixteenthRelease:   6,
+		seventeenthRelease: 6,
 	} {
 		t.Run(r.commit, func(t *testing.T) {
 			r.skipUnlessInTier(t)

@@ -59,6 +59,7 @@ const reasonedText = "<think>Let me see.</think>It is decided."
 // peers are a model (see respond), an A2A agent, the OAuth-protected MCP server "shop", the open MCP server "tickets",
 // the MCP server "notes", whose login is optional, the MCP server "bank", which loses the responses of "wire", and a receiver of webhooks.
 // The MCP servers "browser" and "mail" have sessions, "scanner" returns a large PDF, and "down" is unavailable.
+// The MCP server "bench" has a tool for series, and one that returns its bound argument.
 // The authorization server is stateless, so that it accepts the refresh token in the fixtures.
 type peers struct {
 	model   *mcptest.Model
@@ -115,6 +116,10 @@ func startPeers(t *testing.T, address, accessToken string, extra ...mcptest.Tool
 	))
 	p.bank.On(mcptest.CallOf("wire"), mcptest.Close())
 	mux.Handle("/bank", p.bank)
+	mux.Handle("/bench", mcptest.NewServer(t, mcptest.Tools(
+		mcptest.Tool{Name: "scrap", Annotations: `{"destructiveHint": true}`, Call: p.call},
+		mcptest.Tool{Name: "whose", InputSchema: `{"type": "object", "properties": {"account": {"type": "string"}}}`, Call: p.call},
+	)))
 	mux.HandleFunc("/hook", func(w http.ResponseWriter, r *http.Request) {
 		if body, err := io.ReadAll(r.Body); err == nil {
 			p.event.Store(new(string(body)))
@@ -164,6 +169,8 @@ func (p *peers) call(ctx context.Context, call mcptest.Call) mcptest.Result {
 		return mcptest.Text(largeResult)
 	case "owner":
 		return mcptest.Text(ticketOwner)
+	case "whose":
+		return mcptest.Text(gjson.GetBytes(call.Arguments, "account").Str)
 	case "caller":
 		if call.Token != "" {
 			return mcptest.Text(identified)

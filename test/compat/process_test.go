@@ -38,23 +38,24 @@ type release struct {
 }
 
 var (
-	firstRelease      = release{"a953923", 1, "127.0.0.1:23923"}
-	secondRelease     = release{"193c643", 2, "127.0.0.1:23643"}
-	thirdRelease      = release{"f066085e", 3, "127.0.0.1:23085"}
-	fourthRelease     = release{"5ce99fbd", 4, "127.0.0.1:23599"}
-	fifthRelease      = release{"f6f57809", 5, "127.0.0.1:23578"}
-	sixthRelease      = release{"0d03c707", 6, "127.0.0.1:23707"}
-	seventhRelease    = release{"afeed101", 7, "127.0.0.1:23101"}
-	eighthRelease     = release{"19cf74f0", 8, "127.0.0.1:23974"}
-	ninthRelease      = release{"bc486e96", 9, "127.0.0.1:23486"}
-	tenthRelease      = release{"778700f2", 10, "127.0.0.1:23778"}
-	eleventhRelease   = release{"2dcf42c6", 11, "127.0.0.1:23426"}
-	twelfthRelease    = release{"d1ac78ab", 12, "127.0.0.1:23178"}
-	thirteenthRelease = release{"2258bcce", 13, "127.0.0.1:23258"}
-	fourteenthRelease = release{"ffdc1bb9", 14, "127.0.0.1:23419"}
-	fifteenthRelease  = release{"53302bd1", 15, "127.0.0.1:23302"}
-	sixteenthRelease  = release{testenv.LastRelease, 16, "127.0.0.1:23932"}
-	lastRelease       = sixteenthRelease
+	firstRelease       = release{"a953923", 1, "127.0.0.1:23923"}
+	secondRelease      = release{"193c643", 2, "127.0.0.1:23643"}
+	thirdRelease       = release{"f066085e", 3, "127.0.0.1:23085"}
+	fourthRelease      = release{"5ce99fbd", 4, "127.0.0.1:23599"}
+	fifthRelease       = release{"f6f57809", 5, "127.0.0.1:23578"}
+	sixthRelease       = release{"0d03c707", 6, "127.0.0.1:23707"}
+	seventhRelease     = release{"afeed101", 7, "127.0.0.1:23101"}
+	eighthRelease      = release{"19cf74f0", 8, "127.0.0.1:23974"}
+	ninthRelease       = release{"bc486e96", 9, "127.0.0.1:23486"}
+	tenthRelease       = release{"778700f2", 10, "127.0.0.1:23778"}
+	eleventhRelease    = release{"2dcf42c6", 11, "127.0.0.1:23426"}
+	twelfthRelease     = release{"d1ac78ab", 12, "127.0.0.1:23178"}
+	thirteenthRelease  = release{"2258bcce", 13, "127.0.0.1:23258"}
+	fourteenthRelease  = release{"ffdc1bb9", 14, "127.0.0.1:23419"}
+	fifteenthRelease   = release{"53302bd1", 15, "127.0.0.1:23302"}
+	sixteenthRelease   = release{"fada93a2", 16, "127.0.0.1:23932"}
+	seventeenthRelease = release{testenv.LastRelease, 17, "127.0.0.1:23929"}
+	lastRelease        = seventeenthRelease
 )
 
 // releases lists all releases, oldest first.
@@ -62,7 +63,7 @@ var releases = []release{
 	firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease,
 	sixthRelease, seventhRelease, eighthRelease, ninthRelease, tenthRelease,
 	eleventhRelease, twelfthRelease, thirteenthRelease, fourteenthRelease, fifteenthRelease,
-	sixteenthRelease,
+	sixteenthRelease, seventeenthRelease,
 }
 
 // releasesSince returns first and all later releases.
@@ -96,6 +97,14 @@ func (r release) fixture(name string) string { return filepath.Join("testdata", 
 func (r release) tokenKey() string {
 	if r.format >= 6 {
 		return signingKey
+	}
+	return ""
+}
+
+// selectors returns the classes of tools that need approval in the release's fixtures.
+func (r release) selectors() string {
+	if r.format >= 17 {
+		return `"@destructive"` // a series lifts only the hold by class
 	}
 	return ""
 }
@@ -159,7 +168,7 @@ token_store: %q
 model: {api: openai, base_url: %q}
 secrets: {file: secrets.yaml, identity_key: identity, token_key: tokens}
 specs: specs
-approvals: {selectors: [], always: [shop__refund], never: [shop__lookup, shop__slow, shop__large]}
+approvals: {selectors: [%s], always: [shop__refund], never: [shop__lookup, shop__slow, shop__large]}
 egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
 http: {listen: "127.0.0.1:0", public_url: "https://agents.example.com", tokens: tokens.yaml}
 serve: {runs: 4, runs_per_tenant: 4}
@@ -172,7 +181,7 @@ func configure(t *testing.T, db *database, peers *peers, settings ...string) str
 	t.Helper()
 	directory := t.TempDir()
 	for name, content := range map[string]string{
-		"runtime.yaml":       fmt.Sprintf(configuration, db.url, db.url, peers.origin+"/v1") + strings.Join(settings, "\n"),
+		"runtime.yaml":       fmt.Sprintf(configuration, db.url, db.url, peers.origin+"/v1", db.selectors) + strings.Join(settings, "\n"),
 		"secrets.yaml":       fmt.Sprintf(secrets, cmp.Or(db.tokenKey, "token key of the fixtures")),
 		"tokens.yaml":        fmt.Sprintf("- {sha256: %x, tenant: acme, principal: ann, roles: [approver]}", sha256.Sum256([]byte(apiToken))),
 		"specs/support.yaml": peers.spec(),

@@ -43,9 +43,8 @@ func TestPrograms_OfTheLastReleaseStillBuild(t *testing.T) {
 	}
 }
 
-// privateHelper matches the import of a package that only the repository's own tests use. In 0.16.0, the driver of the
-// browser was not yet in an internal directory.
-var privateHelper = regexp.MustCompile(`psych-go/(internal/|mcptest/browser")`)
+// privateHelper matches the import of a package that only the repository's own tests use.
+var privateHelper = regexp.MustCompile(`psych-go/internal/`)
 
 // copyExamples copies the directory examples. It omits the tests of an example if they use a private helper.
 func copyExamples(t *testing.T, released, module string) {

@@ -8,8 +8,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 )
 
-// The last release records all open waits in each suspension, and this build only some. Each must read and decide the
-// other's waits. Both keep running, because the last release does not poll for a Run that this build has executed.
+// The last release and this build must each read and decide the other's waits. Both keep running, because the last
+// release does not poll for a Run that this build has executed.
 func TestRollingUpgrade_ProcessesTakeTurnsDecidingWaits(t *testing.T) {
 	t.Parallel()
 	binaries := []string{testenv.RuntimeBinary(t), lastRelease.binary(t)}

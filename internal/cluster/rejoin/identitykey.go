@@ -29,7 +29,7 @@ func MemberID(unique, fingerprint string) string {
 // keyOf returns the fingerprint of a member's identity key, or "" if the member advertises none.
 func keyOf(memberID string) string {
 	_, fingerprint, _ := strings.Cut(memberID, keySeparator)
-	return strings.TrimSuffix(fingerprint, ".p2") // release 0.16.0 appends that
+	return fingerprint
 }
 
 // start starts a membership, unless a member has a different identity key. Nodes with different keys derive different

@@ -31,7 +31,6 @@ func TestJoin_ComparesIdentityKeys(t *testing.T) {
 		concurrent, killed, reject bool
 	}{
 		"same key":                {first: "a1", second: "a1"},
-		"same key, on 0.16.0":     {first: "a1.p2", second: "a1"},
 		"other key":               {first: "a1", second: "b2", reject: true},
 		"other key, concurrently": {first: "a1", second: "b2", concurrent: true, reject: true},
 		"other key, after a kill": {first: "a1", second: "b2", killed: true},

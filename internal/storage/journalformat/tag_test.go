@@ -26,11 +26,12 @@ func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 	files := []journal.File{{Path: "/files/a", Digest: "d", MediaType: "text/plain", Labels: fileLabels, RunID: "r", Attached: true, Deleted: true}}
 	warnings := []model.Warning{{Code: "other", Subject: "s", Text: "t"}}
 	unknown := []journal.UnknownCall{{RunID: "r", CallID: "c", Name: "n"}}
+	series := journal.Series{ID: "s", ByTenant: "t", DecidedBy: "d", Decider: "user", Labels: []string{"l"}}
 	large := strings.Repeat("x", 1<<20)
 	excerpts := []model.Message{{Role: model.RoleTool, Text: large}}
 	withSpec := func(definition string) journal.Entry { return journal.RunStarted{Definition: []byte(definition)} }
 	for tag, entries := range map[string][]journal.Entry{
-		"@16": {
+		"@17": {
 			withSpec(`{"name":"a","model":{"model":"m"},"mcp_servers":[{"name":"s","oauth":{}}]}`),
 			withSpec(`{"mcp_servers":[{"name":"conversation","session":"shared"},{"session":"run"}]}`),
 			journal.RunStarted{Unknown: []journal.UnknownWrite{{Name: "n"}}}, journal.Suspended{Unknown: &journal.UnknownWrite{Name: "n"}},
@@ -115,8 +116,12 @@ func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 			journal.Suspended{SentFiles: []journal.File{{Digest: "d"}}}, journal.Resumed{SentFiles: []journal.File{{Attached: true}}},
 			journal.ToolCallStarted{Replay: 2},
 			journal.ToolCallStarted{Replay: 3},
+			journal.RunStarted{Requires: "conditions bind policy"}, journal.MessageReceived{Labels: labels},
+			journal.RunStarted{Series: []journal.Series{series}}, journal.HistoryJoined{Series: []journal.Series{series}},
+			journal.Resumed{Series: &series, Covered: true}, journal.Suspended{Series: &journal.SeriesLimits{Calls: 1, Seconds: 1}},
+			journal.ToolCallStarted{CoveredBy: &journal.Cover{Series: "s", By: "b", ByTenant: "t", DecidedBy: "d"}},
 		},
-		"@17": {
+		"@18": {
 			journal.ToolCallStarted{Replay: 4},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
@@ -158,14 +163,14 @@ func TestTag_UsesCurrentFormatForUnlistedFields(t *testing.T) {
 		`{"labels":[{"invented":1}]}`:            journal.ChildFinished{},
 		`{"invented":1}`:                         journal.RetryScheduled{},
 	} {
-		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@17"; got != want {
+		if got, want := journalformat.Tag(entry, []byte(body)), string(entry.Type())+"@18"; got != want {
 			t.Errorf("Tag(%s) = %q, want %q", body, got, want)
 		}
 	}
 }
 
 func TestUntag_ReadsTheTagsOfEveryRelease(t *testing.T) {
-	for _, stored := range []journal.Type{"resumed", "resumed@2", "resumed@15", "resumed@16", "resumed@17"} {
+	for _, stored := range []journal.Type{"resumed", "resumed@2", "resumed@16", "resumed@17", "resumed@18"} {
 		rows := []journal.StoredAt{{Stored: journal.Stored{Type: stored}}}
 		if err := journalformat.Untag("run", rows); err != nil || rows[0].Type != journal.TypeResumed {
 			t.Errorf("Untag(%q) = %q, %v", stored, rows[0].Type, err)
@@ -179,9 +184,9 @@ func TestColumn_LeavesAFinishedRunToThePreviousRelease(t *testing.T) {
 		tags   []string
 		want   int
 	}{
-		{journal.StatusRunning, []string{"run_continued@16"}, 17},
-		{journal.Status(journal.StateAborted), []string{"cancel_requested@16", "run_finished@16"}, 16},
-		{journal.Status(journal.StateAborted), []string{"tool_call_finished@17", "run_finished@16"}, 17},
+		{journal.StatusRunning, []string{"run_continued@17"}, 18},
+		{journal.Status(journal.StateAborted), []string{"cancel_requested@17", "run_finished@17"}, 17},
+		{journal.Status(journal.StateAborted), []string{"tool_call_finished@18", "run_finished@17"}, 18},
 	} {
 		if got := journalformat.Column(test.status, test.tags); got != test.want {
 			t.Errorf("Column(%s, %q) = %d, want %d", test.status, test.tags, got, test.want)
@@ -192,8 +197,8 @@ func TestColumn_LeavesAFinishedRunToThePreviousRelease(t *testing.T) {
 func TestTag_DoesNotScanRawResult(t *testing.T) {
 	const unterminated = `{"text`
 	got := journalformat.Tag(journal.ToolCallFinished{Raw: []byte(unterminated)}, []byte(`{"call_id":"a","raw":`+unterminated+"}"))
-	if got != "tool_call_finished@16" {
-		t.Errorf("Tag = %q, want format 16", got)
+	if got != "tool_call_finished@17" {
+		t.Errorf("Tag = %q, want format 17", got)
 	}
 }
 

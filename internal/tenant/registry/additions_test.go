@@ -17,7 +17,8 @@ const releasedFields = `allow budget budget.daily budget.daily.max_cost budget.d
 	retention.runs rules rules.*.name rules.*.reason rules.*.then rules.*.tools rules.*.total.max rules.*.total.of
 	rules.*.total.per rules.*.total.period rules.*.when servers specs webhooks webhooks.*.credential webhooks.*.events
 	webhooks.*.former_credentials webhooks.*.gateway_calls webhooks.*.metadata webhooks.*.url
-	approvals approvals.by_other budget.per_user identity_urls rules.*.total`
+	approvals approvals.by_other budget.per_user identity_urls rules.*.total
+	approvals.series approvals.series.tools bind bind.*.arguments bind.*.except bind.*.tools`
 
 func TestAddedFields_CoverEveryNewField(t *testing.T) {
 	fields := fieldsOf("", reflect.TypeFor[config.Tenant]())

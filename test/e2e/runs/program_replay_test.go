@@ -153,6 +153,7 @@ func TestProgram_ReplaysAcrossAnUpgrade(t *testing.T) {
 		"ffdc1bb9": "display.max_columns display.width display.precision",
 		"53302bd1": "display.max_columns display.width display.precision display.float_format",
 		"fada93a2": "display.max_columns display.width display.precision display.float_format",
+		"ea929c29": "display.max_columns display.width display.precision display.float_format",
 	} {
 		t.Run(commit, func(t *testing.T) { replayAcrossUpgrade(t, testenv.ReleasedBinary(t, commit), options) })
 	}
