@@ -28,14 +28,16 @@ type Result struct {
 	// Seq is the sequence number of the last record. Pass it to [Seen] when deciding.
 	Seq int64
 	// Text is the model's final response, if the Run completed or that response crossed a limit of tokens or cost. If the Run
-	// failed at a limit, Text is the report that limits.wrap_up requests, or else has those of finished sub-agents. A report
-	// that the model wrote beside its last call precedes the response.
+	// failed at a limit, Text is the report that limits.wrap_up requests, or else has those of finished sub-agents.
 	Text string
 	// IncompleteText is what the model had written of its response when a cancellation, an interrupt or the deadline ended it.
 	IncompleteText string
 	// EarlierAnswers lists the responses that would have been final if a steering message had not arrived, in order. Show
 	// them before Text: after "thanks" during a report, Text may be only "You are welcome."
 	EarlierAnswers []string
+	// Unread is the number of the Run's messages that its model has not read. They are the last ones of its input and its
+	// steering messages; see [Exchange]. If the Run has finished, offer the user to send them again.
+	Unread int
 	// Output is the JSON value of Text, if that matches the Spec's output_schema. A Run that failed at a limit may have one
 	// too, so check State, or use the function [Output].
 	Output journal.JSON
@@ -68,6 +70,7 @@ type Result struct {
 func resultOf(run *runlog.Summary) (Result, error) {
 	result := Result{
 		Seq:            run.Seq,
+		Unread:         run.UnreadCount(),
 		Warnings:       run.Warnings,
 		WarningDetails: run.WarningDetails,
 		UnknownCalls:   run.UnknownCalls,

@@ -173,7 +173,7 @@ def tagged_events(schema: Schema) -> list[str]:
 def synchronous(source: str) -> str:
     for old, new in {"async ": "", "await ": "", "Async": "", "asyncio": "time", "__aen": "__en", "__aex": "__ex"}.items():
         source = source.replace(old, new)
-    return re.sub(r"\ba(close|closing|read|iter_bytes)\b", r"\1", source)
+    return re.sub(r"\ba(close|closing|read|iter_bytes|send|throw)\b", r"\1", source)
 
 
 def modules() -> dict[str, str]:

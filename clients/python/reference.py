@@ -30,7 +30,7 @@ ALIASES = {"RunFile": "File", "Event": "RunEvent", "WaitEvent": "Event", "Schema
 GROUPS = (_sync.Runs, _sync.Conversations, _sync.Schedules, _sync.Memory)
 SECTIONS = {
     "Client": ["Client", "ClientOptions", "MessageOptions", "attachment", "verify_webhook", "types", "components", "operations", "paths"],
-    "Runs and events": ["Run", "Result", "File", "Event", "WaitEvent", "RunEvent"],
+    "Runs and events": ["Run", "TextStream", "Result", "File", "Event", "WaitEvent", "RunEvent"],
     "Functions": ["tool", "Tool", "ToolOptions", "StandardSchema", "ToolCall", "ToolError"],
     "Testing": ["serve", "ServeOptions", "ServedClient"],
 }
@@ -54,7 +54,8 @@ def parameters_of(function: Any) -> str:
 def methods_of(owner: str, cls: type, prefix: str = "") -> Iterator[Entry]:
     for name, member in vars(cls).items():
         function = member.fget if isinstance(member, property) else member
-        if name.startswith("_") or not inspect.isfunction(function):
+        is_inherited = any(hasattr(base, name) for base in cls.__bases__)  # such as the methods of every generator
+        if name.startswith("_") or is_inherited or not inspect.isfunction(function):
             continue
         returned = typing.get_type_hints(function).get("return")
         if function is member:

@@ -1,4 +1,5 @@
 import type { components } from "./schema.js";
+import { unreadOf } from "./unread.js";
 
 /** The base of all errors in this package. */
 export class PsychError extends Error {
@@ -35,10 +36,13 @@ export class UnavailableError extends APIError {}
 /** The Run failed, was cancelled or was abandoned. */
 export class RunFailed extends PsychError {
   readonly kind: string;
+  /** The Run's messages that its model has not read. */
+  readonly unread: string[];
 
   constructor(readonly run: components["schemas"]["Run"]) {
     super(`run ${run.run_id} is ${run.status}${run.error ? `: ${run.error.message}` : ""}`);
     this.kind = run.error?.kind ?? "";
+    this.unread = unreadOf(run);
   }
 }
 

@@ -3,6 +3,7 @@ import { Delivery } from "./delivery.js";
 import { NotFoundError, RunFailed } from "./errors.js";
 import type { Tool } from "./tools.js";
 import { isFinished, pause, type Schemas, type Transport } from "./transport.js";
+import { unreadOf } from "./unread.js";
 
 /** The longest time between two reads of a queued Run. */
 const queuePollMs = 1000;
@@ -59,6 +60,17 @@ export interface Result {
   files: RunFile[];
   waits: WaitEvent[];
   data: Schemas["Run"];
+  /** The Run's messages that its model has not read. */
+  unread: string[];
+}
+
+/**
+ * The chunks of a Run's text. Once it has stopped, either completed is true, or waits has the decisions that it stopped for.
+ * Another process may have made those decisions since. Call streamText again in any case, to get the rest of the text.
+ */
+export interface TextStream extends AsyncGenerator<string> {
+  readonly completed: boolean;
+  readonly waits: WaitEvent[];
 }
 
 /** Reports whether a Run has waits and nothing else to do. After one call's result, it runs briefly and is suspended again. */
@@ -126,17 +138,27 @@ export class Run {
 
   /**
    * Yields the Run's text in chunks, until it finishes or needs a decision, and executes the calls of the handle's tools.
+   * The returned TextStream then shows why it has stopped.
    * It repeats nothing: another call on this handle continues where the last one stopped, or else after the given record.
    * If a retry replaces text that it has yielded, it yields withdrawn, and then the new response.
    * It throws RunFailed if the Run finishes without completing.
    */
-  async *streamText({ after, withdrawn = withdrawnNotice, signal }: { after?: number; withdrawn?: string; signal?: AbortSignal } = {}): AsyncGenerator<string> {
+  streamText({ after, withdrawn = withdrawnNotice, signal }: { after?: number; withdrawn?: string; signal?: AbortSignal } = {}): TextStream {
+    const chunks = this.#streamText(after, withdrawn, signal, ({ status, waits }) => {
+      stream.completed = status === "completed";
+      stream.waits = waits;
+    });
+    const stream = Object.assign(chunks, { completed: false as boolean, waits: [] as WaitEvent[] });
+    return stream;
+  }
+
+  async *#streamText(after: number | undefined, withdrawn: string, signal: AbortSignal | undefined, onStop: (result: Result) => void): AsyncGenerator<string> {
     if (after !== undefined) this.#delivery = new Delivery(after);
     const delivery = this.#delivery;
     const [first, blocker] = await this.#leaveQueue(signal);
     let run = first;
     const hasReachedWait = () => needsDecision(run) && delivery.after >= run.seq;
-    if (blocker || hasReachedWait()) return;
+    if (blocker || hasReachedWait()) return onStop(this.#resultOf(run, blocker));
     let text = "";
     for await (const event of this.#transport.events(this.id, delivery.after, signal)) {
       // A new connection sends the response from its start.
@@ -147,9 +169,9 @@ export class Run {
       if (chunk) yield chunk;
       const mayWait = event.type === "suspended" || event.type === "retry_scheduled";
       if (mayWait && event.seq > run.seq) run = await this.#executeCalls(signal);
-      if (hasReachedWait()) return;
+      if (hasReachedWait()) return onStop(this.#resultOf(run));
     }
-    await this.result({ signal });
+    onStop(await this.result({ signal }));
   }
 
   /** Waits until the Run finishes or needs a decision, and executes the calls of the handle's tools. It throws RunFailed if the Run finishes without completing. */
@@ -162,10 +184,14 @@ export class Run {
       [run, blocker] = await this.#leaveQueue(signal);
     }
     if (isFinished(run) && run.status !== "completed") throw new RunFailed(run);
+    return this.#resultOf(run, blocker);
+  }
+
+  #resultOf(run: Schemas["Run"], blocker?: Schemas["Run"]): Result {
     const files = (run.files ?? []).map((file) => this.#file(file));
     const waiting = blocker ?? run;
     const waits = waiting.waits.map((wait) => this.#wait(waiting.run_id, wait, waiting.seq));
-    return { status: run.status, text: run.text, output: run.output, files, waits, data: run };
+    return { status: run.status, text: run.text, output: run.output, files, waits, unread: unreadOf(run), data: run };
   }
 
   async cancel(): Promise<void> {

@@ -1,7 +1,7 @@
 """A client for the HTTP API of Psych for Go."""
 
 from . import types
-from ._async import AsyncClient, AsyncEvent, AsyncFile, AsyncResult, AsyncRun, AsyncRunEvent, AsyncWaitEvent
+from ._async import AsyncClient, AsyncEvent, AsyncFile, AsyncResult, AsyncRun, AsyncRunEvent, AsyncTextStream, AsyncWaitEvent
 from ._errors import (
     APIError,
     AuthenticationError,
@@ -15,7 +15,7 @@ from ._errors import (
     UnavailableError,
     WebhookError,
 )
-from ._sync import Client, Event, File, Result, Run, RunEvent, WaitEvent
+from ._sync import Client, Event, File, Result, Run, RunEvent, TextStream, WaitEvent
 from ._toolcall import ToolCall
 from ._tools import Tool, ToolError, tool
 from ._webhooks import verify_webhook
@@ -29,6 +29,7 @@ __all__ = [
     "AsyncResult",
     "AsyncRun",
     "AsyncRunEvent",
+    "AsyncTextStream",
     "AsyncWaitEvent",
     "AuthenticationError",
     "Client",
@@ -44,6 +45,7 @@ __all__ = [
     "Run",
     "RunEvent",
     "RunFailed",
+    "TextStream",
     "Tool",
     "ToolCall",
     "ToolError",

@@ -54,13 +54,20 @@ class UnavailableError(APIError):
     """429 or 503, after all retries."""
 
 
+def unread_of(run: types.Run) -> list[str]:
+    """Returns the texts of the messages that the server has marked as unread, in order."""
+    steering = [message["input"] for message in run.get("messages", []) if message.get("unread")]
+    return [run["input"], *steering] if run.get("unread") else steering
+
+
 class RunFailed(PsychError):
-    """The Run failed, was cancelled or was abandoned."""
+    """The Run failed, was cancelled or was abandoned. unread has the messages that its model has not read."""
 
     def __init__(self, run: types.Run) -> None:
         error = run["error"]
         super().__init__(f"run {run['run_id']} is {run['status']}" + (f": {error['message']}" if error else ""))
         self.run, self.kind = run, error["kind"] if error else ""
+        self.unread = unread_of(run)
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), (self.run,), self.__dict__

@@ -453,6 +453,7 @@ class RunMessagesItem(TypedDict):
     input: str
     typed_from: NotRequired[TypedFrom]
     relayed: NotRequired[bool]
+    unread: NotRequired[bool]
     attachments: NotRequired[list[Part]]
 
 
@@ -689,6 +690,7 @@ class Run(TypedDict):
     draft: NotRequired[bool]
     seq: int
     input: str
+    unread: NotRequired[bool]
     attachments: NotRequired[list[Part]]
     delegate: NotRequired[str]
     by_other: NotRequired[bool]
@@ -911,6 +913,7 @@ HistoryJoined = TypedDict("HistoryJoined", {
     "at": str,
     "type": Literal["history_joined"],
     "from": NotRequired[str],
+    "note": NotRequired[str],
     "skills": NotRequired[list[str]],
     "compaction": NotRequired[Compaction],
     "labels": NotRequired[list[Label]],
