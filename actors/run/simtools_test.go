@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"strings"
 	"time"
 
@@ -144,4 +145,25 @@ func (a *simActor) stopChildren(e stopChildren, since time.Time) {
 		}
 		a.m.children.onStopped(stopped)
 	})
+}
+
+// checkMemory checks that the shared file has each successful edit once, and no other.
+func (s *simulation) checkMemory() {
+	notes := s.readNotes()
+	for _, r := range s.runs {
+		for _, truth := range r.truths {
+			if truth.name != "edit_file" {
+				continue
+			}
+			want := 0
+			if truth.outcome.Outcome == journal.OutcomeOK {
+				want = 1
+			}
+			var edit struct{ New string }
+			must(json.Unmarshal([]byte(truth.arguments), &edit))
+			if strings.Count(notes, strings.TrimSuffix(edit.New, "END")) != want {
+				violate("the memory does not match the outcome of an edit", "%s: %s", r.describe(truth), notes)
+			}
+		}
+	}
 }
