@@ -17,8 +17,13 @@ import (
 // or the test ends, and must then exit without an error.
 func StartCommand(t testing.TB, isReady func(output string) bool, arguments ...string) (stop func()) {
 	t.Helper()
+	return startBinary(t, testenv.RuntimeBinary(t), isReady, arguments...)
+}
+
+func startBinary(t testing.TB, binary string, isReady func(output string) bool, arguments ...string) (stop func()) {
+	t.Helper()
 	var output testenv.Output
-	command := exec.Command(testenv.RuntimeBinary(t), arguments...)
+	command := exec.Command(binary, arguments...)
 	command.Stdout = &output
 	command.Stderr = &output
 	testfail.On(t, command.Start())
@@ -48,11 +53,17 @@ func StartCommand(t testing.TB, isReady func(output string) bool, arguments ...s
 // Serve starts "runtime serve" with a configuration file whose HTTP server listens on address. See [StartCommand].
 func Serve(t testing.TB, configuration, address string) (stop func()) {
 	t.Helper()
+	return ServeBinary(t, testenv.RuntimeBinary(t), configuration, address)
+}
+
+// ServeBinary is like [Serve] for any build of the command, such as a release's.
+func ServeBinary(t testing.TB, binary, configuration, address string) (stop func()) {
+	t.Helper()
 	isListening := func(string) bool {
 		connection, err := net.Dial("tcp", address)
 		return err == nil && connection.Close() == nil
 	}
-	return StartCommand(t, isListening, "serve", "--config", configuration)
+	return startBinary(t, binary, isListening, "serve", "--config", configuration)
 }
 
 // ServeModel lets another process call a model, and returns the base URL. The model gets only the messages of a request.

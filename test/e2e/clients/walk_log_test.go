@@ -64,6 +64,8 @@ type walkRun struct {
 	id    string
 	start journal.RunStarted
 	root  *walkRun
+	// recorded is what the count of hindrances needs.
+	recorded recordedRun
 	// previous is the Run whose history this one continues, or nil.
 	previous *walkRun
 	// messages holds the IDs of the Run's own messages. Its current turn shows the first shown of them.
@@ -314,6 +316,9 @@ func (l *walkLog) stored(records []journal.Record) {
 			l.apply(run, record.Entry)
 			l.checkOrder(run, record.Entry)
 			l.checkReport(run, record.Entry)
+		}
+		if run := l.runs[record.RunID]; run != nil {
+			run.recorded.apply(record)
 		}
 	}
 }

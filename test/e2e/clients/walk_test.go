@@ -31,6 +31,8 @@ import (
 //   - logins: the actions that concern a server with on_demand.
 //   - chatlogin: a login that a chat's request needs before its first turn.
 //   - briefing: what an approver must be shown after any step, and the actions that depend on it.
+//   - hindrances: the counts of how often users were hindered.
+//   - quiet: walks without faults, which have their own steps and invariants.
 
 const (
 	walkLength = 12
@@ -41,13 +43,15 @@ const (
 )
 
 // walker takes the steps in a new world, and returns the broken guarantees.
-type walker func(t *testing.T, steps []walkStep) []string
+type walker func(t *testing.T, steps []walkStep) (broken []string, counts hindrances)
 
-func walkInVirtualTime(t *testing.T, steps []walkStep) (broken []string) {
+func walkInVirtualTime(t *testing.T, steps []walkStep) (broken []string, counts hindrances) {
 	harness.Virtual(t, func(t testing.TB) {
-		broken = newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, steps[0].order, limitsFor(steps)).walk(steps)
+		world := newOrderedWalkWorld(t, harness.NewStore(t), walkQuiet, steps[0].order, limitsFor(steps))
+		broken = world.walk(steps)
+		counts = world.hindrances()
 	})
-	return broken
+	return broken, counts
 }
 
 // TestWalk_Random takes random sequences of a user's actions and crashes, through the HTTP API and the chat protocols, with a
@@ -61,7 +65,7 @@ func TestWalk_Random(t *testing.T) {
 func TestWalk_RandomOnPostgres(t *testing.T) {
 	testenv.LargePeer(t, "walks in real time")
 	server := postgrestest.Start(t)
-	onPostgres := func(t *testing.T, steps []walkStep) (broken []string) {
+	onPostgres := func(t *testing.T, steps []walkStep) (broken []string, counts hindrances) {
 		t.Run("walk", func(t *testing.T) {
 			store, err := postgres.Open(t.Context(), server.Database())
 			check(t, err)
@@ -73,8 +77,9 @@ func TestWalk_RandomOnPostgres(t *testing.T) {
 				world.stranded = time.Second
 			}
 			broken = world.walk(steps)
+			counts = world.hindrances()
 		})
-		return broken
+		return broken, counts
 	}
 	walkRandomly(t, onPostgres, countOfWalks(t, 25)/10)
 }
@@ -132,8 +137,9 @@ func TestWalk_KnownFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			for _, broken := range walkInVirtualTime(t, parseWalk(t, steps)) {
-				t.Error(broken)
+			broken, _ := walkInVirtualTime(t, parseWalk(t, steps))
+			for _, guarantee := range broken {
+				t.Error(guarantee)
 			}
 		})
 	}
@@ -175,14 +181,18 @@ func countOfWalks(t *testing.T, usual int) int {
 
 func walkRandomly(t *testing.T, walk walker, count int) {
 	first := harness.Seed(t)
+	var total hindrances
 	for i := range count {
 		seed := first + uint64(i)
 		steps := randomWalk(rand.New(rand.NewPCG(seed, 0)))
-		if broken := walk(t, steps); len(broken) > 0 {
+		broken, counts := walk(t, steps)
+		if len(broken) > 0 {
 			steps, broken = shortestWalk(t, walk, steps, broken)
 			t.Fatalf("with %s=%d, these steps:\n\t%s\nbreak:\n\t%s", harness.ChaosSeed, seed, formatWalk(steps), strings.Join(broken, "\n\t"))
 		}
+		total.add(counts)
 	}
+	t.Logf("walks with faults: %v", &total)
 }
 
 // shortestWalk removes steps from a walk for as long as it still breaks a guarantee.
@@ -192,7 +202,7 @@ func shortestWalk(t *testing.T, walk walker, steps []walkStep, broken []string) 
 		if i > 0 && !steps[i].withNext {
 			shorter[i-1].withNext = false
 		}
-		if stillBroken := walk(t, shorter); len(stillBroken) > 0 {
+		if stillBroken, _ := walk(t, shorter); len(stillBroken) > 0 {
 			steps = shorter
 			broken = stillBroken
 			i = len(steps)
