@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/totals"
 	"github.com/psych-systems/psych-go/internal/core/trust"
@@ -37,6 +38,8 @@ type call struct {
 	files []journal.File
 	// unannotated is as in [gate.Tool]. Only the record of a call's start has it.
 	unannotated bool
+	// isFunction means that the tool is a backend's function.
+	isFunction bool
 	// shown holds the earlier calls that the call's wait has shown. They may belong to other conversations.
 	shown *journal.UnknownWrite
 	// input holds what the rules know of the call's conversation.
@@ -146,6 +149,7 @@ func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
 		List:       r.offered.list,
 	}
 	c.offered = r.offered
+	c.isFunction = runlog.ClientTool(r.state.ClientContext().Tools, c.tool.Name).Claimable
 	c.laterLabels = labels
 	c.turn = r.state.Turn
 	c.position = trust.PositionOf(&r.state, c.program)
@@ -292,6 +296,9 @@ func (r *replay) decide(ctx context.Context, c *call, class narrow.Class) Exampl
 	input := c.input.Of(r.gateTool(c.tool, class), c.arguments)
 	input, unbound := r.bind(c, input)
 	input.Tool.Unannotated = c.unannotated
+	if c.isFunction {
+		input.Tool = input.Tool.AsFunction()
+	}
 	input = withLostWrite(c, input)
 	input = r.rules.WithSentFiles(input, r.relabelSent(c.files))
 	input.RawSchema = c.offered.schemaOf(input.Tool)
