@@ -6,6 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -39,7 +40,22 @@ type inheritance struct {
 // it leaves the queue. A Run that starts a thread's conversation, or replaces a first message, gets no messages, only a
 // list of the earlier tool calls that may have changed something. If a gateway client sent the message, that client's
 // labels are added.
+//
+// A cancelled Run on another branch may still have a write in flight, as after Stop or an edit. The new Run would inherit
+// that write as unknown, and hold every call of its tool. So inherit waits for the outcome, and then reads again.
 func (a *Admitter) inherit(ctx context.Context, c *Checked) error {
+	refund := memory.Mark(ctx)
+	if err := a.readInheritance(ctx, c); err != nil {
+		return err
+	}
+	if !runstore.AwaitStoppedWrites(ctx, a.Store, c.inherited.history.Unknown) {
+		return nil
+	}
+	refund()
+	return a.readInheritance(ctx, c)
+}
+
+func (a *Admitter) readInheritance(ctx context.Context, c *Checked) error {
 	c.inherited = c.retry.inherited
 	var err error
 	if c.Position.Queued {
