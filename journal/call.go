@@ -26,6 +26,8 @@ type Call struct {
 	Decision *Resumed
 	// SeenSeq is the [Resumed.Seen] of the call's latest approval. Unlike Decision, it outlasts a later wait.
 	SeenSeq int64
+	// RepeatOnly is the [Resumed.RepeatOnly] of that approval.
+	RepeatOnly bool
 	// Claim is the latest claim on a call of a client's tool, or nil. Claims counts all of them, including renewals.
 	Claim  *CallClaimed
 	Claims int

@@ -33,9 +33,13 @@ func Notice(run string, waits []Wait, mayRegenerate bool) string {
 	if slices.ContainsFunc(waits, func(wait Wait) bool { return wait.Link() != "" }) {
 		lines = append(lines, AfterLogin(mayRegenerate))
 	}
+	if asksToRepeat(waits) {
+		lines = append(lines, `Reply "yes" or "no".`)
+	}
 	// The user's next message is taken as the answer only if the client's copy of the notice equals the Run's current
 	// notice. The agent may ask the same question twice, so add a reference that makes the two notices differ.
-	if len(waits) == 1 && waits[0].Kind == waitkind.Question {
+	isQuestion := len(waits) == 1 && waits[0].Kind == waitkind.Question
+	if isQuestion || asksToRepeat(waits) {
 		lines = append(lines, "(Reference "+strconv.FormatInt(waits[0].Seq, 10)+")")
 	}
 	return strings.Join(append(lines, "Run "+run+" is waiting for "+string(waits[0].Reason)+"."), "\n")

@@ -80,7 +80,10 @@ func (s Service) Open(ctx context.Context, r *Request) (Cursor, error) {
 	if err := a.findAnchor(ctx); err != nil {
 		return Cursor{}, err
 	}
-	at, err := a.atNotice(ctx)
+	at, err := a.decideRepeats(ctx)
+	if err == nil && at.Run == "" {
+		at, err = a.atNotice(ctx)
+	}
 	if err == nil && at.Run == "" {
 		at, err = a.open(ctx)
 	}
