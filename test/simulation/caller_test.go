@@ -42,6 +42,8 @@ type request struct {
 	timeout  time.Duration
 	deadline time.Time
 	response chan any
+	// withdrawnAt is when the caller withdrew the call, or zero.
+	withdrawnAt time.Time
 
 	responses  int
 	executions int
@@ -140,6 +142,8 @@ func (c *caller) call(tool string, timeout time.Duration) (*request, error) {
 		if c.sometimes(cancellations, 5) {
 			time.Sleep(c.upTo(300 * time.Millisecond))
 			c.root.RequestWithCustomSender(c.pool, &messages.CancelCall{CallId: r.id, Target: r.target}, c.inbox)
+		} else if tool != toolRead && c.sometimes(withdrawals, 3) {
+			c.withdraw(r)
 		}
 		done, ok := c.await(r).(*messages.CallDone)
 		if !ok {
@@ -152,6 +156,15 @@ func (c *caller) call(tool string, timeout time.Duration) (*request, error) {
 		c.locked(func() { c.checkOutcome(r, done, err) })
 		return err
 	})
+}
+
+// withdraw cancels a call after a moment, unless it has been written to its server by then.
+func (c *caller) withdraw(r *request) {
+	time.Sleep(c.upTo(pick(c.world, time.Millisecond, 30*time.Millisecond, 300*time.Millisecond)))
+	c.log("%s: %s is withdrawn", c.process, r.id)
+	c.count("withdrawals")
+	c.locked(func() { r.withdrawnAt = time.Now() })
+	c.root.RequestWithCustomSender(c.pool, &messages.CancelCall{CallId: r.id, Target: r.target, OnlyUnsent: true}, c.inbox)
 }
 
 // listing describes a request for the tool list.

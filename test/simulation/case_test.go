@@ -63,6 +63,8 @@ var (
 	continuedWrites = routine("continued writes")
 	// The erasure of one tenant must not affect the other.
 	erasure = routine("erasure")
+	// A user presses Stop, so the Run withdraws its write unless that has been sent.
+	withdrawals = routine("withdrawals")
 )
 
 var (

@@ -94,6 +94,8 @@ func (d *deployment) checkUnknown(call *scriptedCall) {
 	case d.hasAny(severeClusterFaults...):
 	case expiredBetweenRounds(call):
 		d.noteExcuse("token expires between rounds")
+	case cancelledByStop(call):
+		d.noteExcuse("Stop cancels the call")
 	default:
 		d.violate(outcomeUnknown, "%s: %v", call.id, call.outcome.Error.Err())
 	}
@@ -123,6 +125,7 @@ func (d *deployment) checkEntry(n *node, h *history, entry journal.Entry) {
 	case journal.ToolCallStarted:
 		if call := h.calls[entry.CallID]; call != nil {
 			call.isStarted = true
+			call.startedAt = time.Now()
 			d.checkRepeat(h, call, entry)
 			d.offerVictim(n)
 		}
@@ -131,6 +134,9 @@ func (d *deployment) checkEntry(n *node, h *history, entry journal.Entry) {
 			call.outcome = &entry
 			call.finishedAt = time.Now()
 			d.checkOutcome(call)
+			if h.Cancelled != nil && call.tool != toolRead && entry.Outcome == journal.OutcomeOK {
+				d.count("writes that finished after Stop")
+			}
 		}
 	case journal.RetryScheduled:
 		for _, id := range entry.Unsent {
@@ -150,21 +156,22 @@ func (d *deployment) checkRequests(h *history, response journal.ModelCallFinishe
 		if call == nil {
 			continue
 		}
-		if call.isRequested {
+		if call.run != nil {
 			d.violate(requestedTwice, "%s", call.id)
 		}
-		call.isRequested = true
+		call.run = h
 		h.calls[requested.CallID] = call
 	}
 }
 
-// checkRunResult checks that a Run has completed, unless the case has a severe fault.
+// checkRunResult checks that a Run has completed, unless its user has stopped it or the case has a severe fault.
 func (d *deployment) checkRunResult(h *history, finished journal.RunFinished) {
 	d.count(fmt.Sprintf("Runs that are %s", finished.State))
 	if finished.State == journal.StateFailed {
 		d.count(fmt.Sprintf("Runs that failed: %.80s", finished.Error.Message))
 	}
-	if finished.State != journal.StateCompleted && !d.hasAny(severeClusterFaults...) {
+	isStopped := finished.State == journal.StateAborted && h.Cancelled != nil && d.has[withdrawals]
+	if finished.State != journal.StateCompleted && !isStopped && !d.hasAny(severeClusterFaults...) {
 		d.violate(needlessFailure, "%s: %v", shortID(h.RunID), finished.Error.Err())
 	}
 }

@@ -56,7 +56,7 @@ func (d *deployment) checkOutcomes() {
 	defer d.mu.Unlock()
 	for _, call := range d.calls {
 		switch {
-		case !call.isRequested: // its Run has ended earlier
+		case call.run == nil: // its Run has ended earlier
 		case call.outcome == nil:
 			d.violate(outcomeMissing, "%s", call.id)
 		case call.outcome.Outcome == journal.OutcomeUnknown && call.executions == 0:

@@ -38,14 +38,14 @@ const (
 )
 
 var (
-	routineClusterFaults = []fault{joins, drains, slowLinks, largeResults, fewSlots, polling, slowActors, slowStore, slowServer}
+	routineClusterFaults = []fault{joins, drains, slowLinks, largeResults, fewSlots, polling, slowActors, slowStore, slowServer, withdrawals}
 	// Only this simulation can lose a node. A fault that a list has three times is chosen more often.
 	nodeLosses          = slices.Repeat([]fault{kills, pauses, partitions, storePartitions}, 3)
 	severeClusterFaults = slices.Concat(nodeLosses, []fault{
 		brokenLinks, storeDown, storeErrors, lostStoreResponse, lateCommits,
 		runPanics, runsPanics, schedulerPanics, routerPanics, carrierPanics, poolPanics, connectionPanics,
 		earlyExpiry, revocations, slowIssuer, lostSessions, serverDown, serverErrors, hangingServer, lostResponse,
-		rejectedRounds, rejectedRounds, cancellations,
+		rejectedRounds, rejectedRounds,
 	})
 	// clusterEvents lists the faults that [deployment.inject] applies. The others occur while an operation is handled.
 	clusterEvents = slices.Concat(nodeLosses, []fault{

@@ -21,9 +21,11 @@ type scriptedCall struct {
 	// wasApproved means that the user has sent an approval.
 	wasApproved bool
 
-	isRequested, isStarted bool
-	outcome                *journal.ToolCallFinished
-	finishedAt             time.Time
+	// run is the Run that has requested the call, or nil.
+	run                   *history
+	isStarted             bool
+	outcome               *journal.ToolCallFinished
+	startedAt, finishedAt time.Time
 
 	executions int
 	// token is the access token of the latest execution's first round. It is nil before that, and with an API key.

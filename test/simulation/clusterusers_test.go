@@ -74,7 +74,7 @@ func (d *deployment) writeCall(u *user, session string) string {
 // after an error.
 func (d *deployment) converse(u *user) {
 	runID := d.admit(u)
-	if d.sometimes(cancellations, 2) {
+	if d.sometimes(withdrawals, 2) {
 		d.operations.Go(func() { d.cancelLater(u, runID) })
 	}
 	for !d.hasFailed() && !d.hasFinished(runID) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -98,6 +99,9 @@ var (
 
 // These faults fail a request before it is sent.
 var unsentExcuses = []excuse{
+	{"withdrawal", func(f finding) bool {
+		return !f.request.withdrawnAt.IsZero() && f.request.executions == 0 && failure.KindOf(f.err) == failure.KindCancelled
+	}},
 	{"child actor fails", hasAnyOf(childFaults...)},
 	{"no token in time", hasAnyOf(tokenFaults...)},
 	{"final outage of the issuer", func(f finding) bool { return f.server.issuer.finalOutage != nil }},
@@ -195,7 +199,7 @@ func hasAnyOf(wanted ...fault) func(finding) bool {
 	return func(f finding) bool { return f.server.hasAny(wanted...) }
 }
 
-// expiredBetweenRounds is the only excuse in the simulation of a cluster. A write has started in its first round, and that
+// expiredBetweenRounds is an excuse in the simulation of a cluster. A write has started in its first round, and that
 // round's token has expired before the next one. The runtime does not wait for a new token within a call, so the outcome
 // is unknown.
 func expiredBetweenRounds(call *scriptedCall) bool {
@@ -205,4 +209,12 @@ func expiredBetweenRounds(call *scriptedCall) bool {
 	// The runtime may count the token's lifetime from the start of its request, which is slightly before the issuer does.
 	const issuerLatency = 100 * time.Millisecond
 	return call.token.expiresAt.Before(call.finishedAt.Add(issuerLatency))
+}
+
+// cancelledByStop is the other excuse in the simulation of a cluster. Stop immediately cancels a read, a call that needed
+// approval and a write that is older than five seconds. It lets any other write finish, unless that reaches this age.
+func cancelledByStop(call *scriptedCall) bool {
+	const grace = 5 * time.Second
+	isOld := call.finishedAt.Sub(call.startedAt) >= grace
+	return call.run.Cancelled != nil && (call.tool == toolRead || call.wasApproved || isOld)
 }

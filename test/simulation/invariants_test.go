@@ -34,12 +34,13 @@ const (
 	impossibleLogin       invariant = "a user must log in for a grant that has no user"
 	needlessLogin         invariant = "a user must log in although their grant works"
 
-	responseMissing  invariant = "a request got no response"
-	secondResponse   invariant = "a request got a second response"
-	executedTooOften invariant = "a call was executed too often"
-	executionHidden  invariant = "an executed write was reported as not executed"
-	outcomeUnknown   invariant = "an outcome is unknown without a fault"
-	needlessFailure  invariant = "a request failed without a fault"
+	responseMissing   invariant = "a request got no response"
+	secondResponse    invariant = "a request got a second response"
+	executedTooOften  invariant = "a call was executed too often"
+	executionHidden   invariant = "an executed write was reported as not executed"
+	withdrawnCallSent invariant = "a call was sent after it had been withdrawn"
+	outcomeUnknown    invariant = "an outcome is unknown without a fault"
+	needlessFailure   invariant = "a request failed without a fault"
 
 	wrongRevision       invariant = "a list names another revision than its server speaks"
 	freshListOutdated   invariant = "a fresh list is older than its request"
@@ -171,6 +172,11 @@ func (w *world) checkExecution(call *request) {
 	}
 	if call.seemsUnexecuted {
 		w.violate(executionHidden, "%s runs after its response", call.id)
+	}
+	// An actor that panics may lose the withdrawal.
+	isWithdrawn := !call.withdrawnAt.IsZero() && time.Since(call.withdrawnAt) > w.maxDelay()
+	if isWithdrawn && !w.hasAny(poolPanics, connectionPanics) {
+		w.violate(withdrawnCallSent, "%s, after %s", call.id, time.Since(call.withdrawnAt))
 	}
 }
 
