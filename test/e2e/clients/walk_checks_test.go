@@ -293,9 +293,18 @@ func (l *walkLog) checkWait(call *walkCall) {
 			l.fail("the approver of %s is shown the arguments of a deleted Run: %s", call, shown.Raw)
 		}
 	}
-	if call.wait.Rule == "after-unknown" && !l.mayHaveOpenCall(call) {
+	if call.wait.Rule == "after-unknown" && !l.mayHaveOpenCall(call) && !l.repeatsStoppedWrite(call) {
 		l.fail("%s was held, although no earlier call is open: %s", call, call.wait.Because)
 	}
+}
+
+// repeatsStoppedWrite reports whether a held call equals a write that was in flight when its Run was cancelled.
+func (l *walkLog) repeatsStoppedWrite(call *walkCall) bool {
+	return slices.ContainsFunc(l.sameConversation(call.run), func(earlier *walkCall) bool {
+		stop := earlier.run.stopped
+		wasStopped := earlier.started < stop && stop < earlier.finished && stop < call.held
+		return wasStopped && earlier.arguments == rawjson.Canonical(call.wait.Arguments)
+	})
 }
 
 // mayHaveOpenCall reports false if no call before the given one can be open: none was lost or in flight, or only one was, and

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -33,6 +34,8 @@ type walkLog struct {
 	// fates and released tell the server what to do with the next writes, and when to respond to those that hang.
 	fates    []string
 	released chan struct{}
+	// hangingSince is when the latest write with the fate "hang" arrived.
+	hangingSince time.Time
 	// restarts counts the restarts, each from the start of its moment. isOver means that the user has taken the last step.
 	restarts int
 	isOver   bool
@@ -286,7 +289,17 @@ func (l *walkLog) receive(arguments, workspace string) (fate string, released <-
 		fate = l.fates[0]
 		l.fates = l.fates[1:]
 	}
+	if fate == "hang" {
+		l.hangingSince = time.Now()
+	}
 	return fate, l.released
+}
+
+// graceLeft returns how long Stop would still wait for a write that hangs.
+func (l *walkLog) graceLeft() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Until(l.hangingSince.Add(toolcall.WriteGrace))
 }
 
 // lockCommits returns the function that unlocks the commits of a Run's tree. A commit is visible in the store before the log

@@ -92,6 +92,9 @@ func TestWalk_KnownFaults(t *testing.T) {
 		"an interrupted program":               "send program respond hang; interrupt single",
 		"a retried program":                    "send program respond hang; cancel; retry",
 		"a program in a crash":                 "send program respond hang; restart",
+		"a write that outlasts Stop":           "send annotated single slow; cancel; release; regenerate; approve; send single",
+		"a write that Stop waits for in vain":  "send program respond slow; cancel; interrupt single; edit ai-sdk single",
+		"a crash while Stop waits":             "send annotated delegate slow; cancel; restart; send single",
 		"a stopped response":                   "send stream; cancel; send chat; send ai-sdk chat",
 		"an interrupted response":              "send report; steer chat; interrupt stream; send ag-ui chat",
 		"a retry of a stopped response":        "send stream; cancel; send stream; cancel; retry; cancel; retry; release; send chat",
@@ -230,7 +233,9 @@ type walkStep struct {
 
 var (
 	walkProtocols = []string{"api", "ai-sdk", "ag-ui", "openai"}
-	walkFates     = []string{"respond", "drop", "hang"}
+	// After "hang" and "slow", the server responds at the next release. The user lets a write that hangs grow so old that Stop
+	// cancels it immediately, but continues during a slow one.
+	walkFates = []string{"respond", "drop", "hang", "slow"}
 )
 
 func randomWalk(random *rand.Rand) []walkStep {

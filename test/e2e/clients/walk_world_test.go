@@ -121,7 +121,7 @@ func (w *walkWorld) refund(x *mcptest.Exchange) {
 	switch fate {
 	case "drop":
 		panic(http.ErrAbortHandler)
-	case "hang":
+	case "hang", "slow":
 		select {
 		case <-released:
 		case <-x.Context().Done():
@@ -225,6 +225,10 @@ func (w *walkWorld) walk(steps []walkStep) []string {
 		}
 		moment.Wait()
 		w.settle()
+		for w.graceLeft() > 0 {
+			time.Sleep(w.graceLeft())
+			w.settle()
+		}
 		w.checkBriefings()
 		w.checkLogins()
 	}
