@@ -51,13 +51,21 @@ type quietStep struct {
 func TestWalk_RandomQuiet(t *testing.T) {
 	t.Parallel()
 	walks := randomQuietWalks(harness.Seed(t), countOfWalks(t, 36))
+	var total quietResult
+	for share := range slices.Chunk(walks, 3*quietUsers) { // a world gets slower with each Run that it stores
+		total.merge(walkQuietlyInVirtualTime(t, share))
+	}
+	t.Logf("quiet walks: %v", &total.hindrances)
+	total.requireUnbroken(t)
+}
+
+func walkQuietlyInVirtualTime(t *testing.T, walks []quietWalk) (result quietResult) {
 	harness.Virtual(t, func(t testing.TB) {
 		w := newQuietWorld(t, walks)
 		w.serveInProcess()
-		result := w.walkAll()
-		t.Logf("quiet walks: %v", &result.hindrances)
-		result.requireUnbroken(t)
+		result = w.walkAll()
 	})
+	return result
 }
 
 // TestWalk_QuietAgainstTheLastRelease takes the same walks with this tree's binary and with the last release's, in real time.
@@ -65,12 +73,12 @@ func TestWalk_RandomQuiet(t *testing.T) {
 func TestWalk_QuietAgainstTheLastRelease(t *testing.T) {
 	testenv.LargePeer(t, "walks in real time")
 	walks := randomQuietWalks(harness.Seed(t), countOfWalks(t, 36))
-	walkWith := func(t *testing.T, binary string) quietResult {
+	walkWith := func(t *testing.T, binary string) *quietResult {
 		w := newQuietWorld(t, walks)
 		w.serveBinary(binary)
 		result := w.walkAll()
 		t.Log(&result.hindrances)
-		return result
+		return &result
 	}
 	t.Run("last release", func(t *testing.T) { walkWith(t, testenv.ReleasedBinary(t, testenv.LastRelease)) })
 	t.Run("this tree", func(t *testing.T) { walkWith(t, testenv.RuntimeBinary(t)).requireUnbroken(t) })
@@ -100,15 +108,11 @@ func TestWalk_QuietSituations(t *testing.T) {
 			for i, via := range quietProtocols {
 				walks = append(walks, quietWalk{seed: uint64(i), via: via, steps: parseQuietSteps(t, situation.steps)})
 			}
-			harness.Virtual(t, func(t testing.TB) {
-				w := newQuietWorld(t, walks)
-				w.serveInProcess()
-				result := w.walkAll()
-				result.requireUnbroken(t)
-				equal(t, "the writes that Stop has met", result.stoppedWrites, situation.stopped*len(walks))
-				equal(t, "the holds", result.holds, situation.holds*len(walks))
-				equal(t, "the logins", result.logins, situation.logins*len(walks))
-			})
+			result := walkQuietlyInVirtualTime(t, walks)
+			result.requireUnbroken(t)
+			equal(t, "the writes that Stop has met", result.stoppedWrites, situation.stopped*len(walks))
+			equal(t, "the holds", result.holds, situation.holds*len(walks))
+			equal(t, "the logins", result.logins, situation.logins*len(walks))
 		})
 	}
 }
@@ -123,7 +127,13 @@ type quietResult struct {
 	broken []string
 }
 
-func (r quietResult) requireUnbroken(t testing.TB) {
+func (r *quietResult) merge(other quietResult) {
+	r.add(other.hindrances)
+	r.stoppedWrites += other.stoppedWrites
+	r.broken = append(r.broken, other.broken...)
+}
+
+func (r *quietResult) requireUnbroken(t testing.TB) {
 	t.Helper()
 	const maxShown = 5
 	if len(r.broken) > 0 {
@@ -144,9 +154,7 @@ func (w *quietWorld) walkAll() (total quietResult) {
 	}
 	users.Wait()
 	for _, result := range results {
-		total.add(result.hindrances)
-		total.stoppedWrites += result.stoppedWrites
-		total.broken = append(total.broken, result.broken...)
+		total.merge(result)
 	}
 	return total
 }
