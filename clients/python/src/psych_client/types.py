@@ -549,6 +549,7 @@ class EarlierCall(TypedDict):
     at: NotRequired[str]
     arguments: NotRequired[str]
     in_flight: NotRequired[bool]
+    made: NotRequired[bool]
     cleared: NotRequired[bool]
     holds_equal: NotRequired[bool]
 
@@ -614,6 +615,7 @@ Wait = TypedDict("Wait", {
     "definition": NotRequired[str],
     "canonical_definition": NotRequired[str],
     "consent": NotRequired[str],
+    "user_may_approve": NotRequired[bool],
     "deniable": NotRequired[bool],
     "webhooks": NotRequired[Webhooks],
     "expires_at": str,
@@ -1280,6 +1282,7 @@ Suspended = TypedDict("Suspended", {
     "definition": NotRequired[str],
     "canonical_definition": NotRequired[str],
     "consent": NotRequired[str],
+    "user_may_approve": NotRequired[bool],
     "deniable": NotRequired[bool],
     "webhooks": NotRequired[Webhooks],
     "expires_at": str,
@@ -1331,6 +1334,7 @@ class Resumed(TypedDict):
     decided_by: NotRequired[str]
     sent_files: NotRequired[list[FileChange]]
     decider: NotRequired[Literal["user", "other"]]
+    repeat_only: NotRequired[bool]
     seen: NotRequired[int]
     why: NotRequired[str]
     answer: NotRequired[Any]
