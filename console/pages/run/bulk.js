@@ -110,7 +110,7 @@ function CallList({ loaded, caller, close, setOpen }) {
   const ordinary = waits.filter((wait) => warningsOf(run, wait).length === 0);
   const reasonsToSkip = waits.flatMap((wait) => warningsOf(run, wait).slice(0, 1));
   const reminders = [...messageReminders(run), ...unknownReminders(run, waits), ...countWarnings(selected.flatMap((wait) => warningsOf(run, wait)))];
-  const obstacle = whyNotApprove(run, caller);
+  const obstacle = whyNotApprove(run, caller, selected.length > 0 ? selected : waits);
 
   /** @param {"approve" | "deny"} operation */
   async function decide(operation) {

@@ -58,8 +58,17 @@ function writeList(run, waits, writes, relation) {
     h("ul", { class: "stack" }, repeatedFirst.map(show)));
 }
 
-/** @param {NonNullable<Wait["unknown"]>} unknown @returns {EarlierCall[]} */
-const listedCalls = (unknown) => unknown.calls ?? [unknown];
+/**
+ * Returns the listed calls without a response.
+ * @param {NonNullable<Wait["unknown"]>} unknown @returns {EarlierCall[]}
+ */
+const listedCalls = (unknown) => unknown.calls?.filter((call) => !call.made) ?? [unknown];
+
+/**
+ * Reports whether an equal call has succeeded although its Run was stopped.
+ * @param {Wait} wait
+ */
+export const wasMade = ({ unknown }) => unknown?.calls?.some((call) => call.made) ?? false;
 
 /**
  * Counts the calls without a response that no approval has cleared.
@@ -76,6 +85,7 @@ export function unknownCalls({ unknown }) {
   if (!unknown) return null;
   const calls = listedCalls(unknown);
   const unlisted = (unknown.unlisted_open ?? 0) + (unknown.unlisted_cleared ?? 0);
+  if (calls.length + unlisted === 0) return null;
   /** @type {(call: EarlierCall, i: number) => Children} */
   const show = ({ run_id: id, arguments: sent, cleared }, i) => h("li", { class: "stack" },
     h("h3", { class: "label" }, calls.length > 1 ? `Earlier call ${i + 1}` : "Earlier call", cleared && ", whose repeat was approved"),

@@ -3,7 +3,7 @@ import { comparisonKey } from "../exact.js";
 import { number, plural } from "../format.js";
 import { h } from "../lib/preact.js";
 import { notice } from "../ui/layout.js";
-import { countOf, countOpen, countUncompared, writesRepeatedBy } from "./earlier.js";
+import { countOf, countOpen, countUncompared, wasMade, writesRepeatedBy } from "./earlier.js";
 import { classOf } from "./held.js";
 
 /**
@@ -14,11 +14,17 @@ import { classOf } from "./held.js";
 
 /** @param {Run} run @param {Wait} wait @returns {Warning[]} */
 export function warningsOf(run, wait) {
-  return [repeated(run, wait), duplicate(run, wait), uncompared(run, wait), unanswered(wait)].filter((warning) => warning !== null);
+  return [made(wait), repeated(run, wait), duplicate(run, wait), uncompared(run, wait), unanswered(wait)].filter((warning) => warning !== null);
 }
 
 /** @param {Warning} warning */
 export const showWarning = ({ lead, rest }) => notice(h("strong", null, lead), rest);
+
+/** @param {Wait} wait @returns {Warning | null} */
+function made(wait) {
+  if (!wasMade(wait)) return null;
+  return { lead: "This call was already made", rest: ". Its Run was stopped, but the call had been sent and succeeded.", short: "already made" };
+}
 
 /** @param {Run} run @param {Wait} wait @returns {Warning | null} */
 function repeated(run, wait) {
@@ -76,6 +82,7 @@ function unanswered({ unknown }) {
   if (!unknown) return null;
   const short = "after a call with no response";
   const count = countOpen(unknown);
+  if (count === 0) return null;
   if (count > 1) {
     return {
       lead: `${count} earlier calls of this tool got no response`,
