@@ -35,7 +35,7 @@ func withCopy(t *testing.T, r release, test func(*testing.T, *database)) {
 	file := filepath.Join(t.TempDir(), "psych.db")
 	source := &database{t: t, url: "sqlite:" + file, file: file}
 	source.restore(r)
-	target := &database{t: t, url: server.Database(), server: server, copied: true, tokenKey: r.tokenKey()}
+	target := &database{t: t, url: server.Database(), server: server, copied: true, tokenKey: r.tokenKey(), selectors: r.selectors()}
 	var err error
 	target.DB, err = sql.Open("pgx", target.url+"?search_path=psych_journal")
 	check(t, err)

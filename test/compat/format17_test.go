@@ -13,7 +13,7 @@ import (
 const workshopPolicy = `{"allow": {"*": ["*"]}, "approvals": {"series": {"tools": ["bench__scrap"]}},
 	"bind": [{"tools": ["bench__whose"], "arguments": {"account": "'W-7'"}}]}`
 
-// workshop holds what clients of the tenant "wayne" obtained while they stored the data of format 17.
+// workshop holds what clients of the tenant "sirius" obtained while they stored the data of format 17.
 type workshop struct {
 	Token string
 	// Bound has called a tool with a bound argument.
@@ -26,18 +26,18 @@ type workshop struct {
 	Lost string
 }
 
-// storeWorkshop has a process store the tenant "wayne" and its Runs and notes.
+// storeWorkshop has a process store the tenant "sirius" and its Runs and notes.
 func storeWorkshop(p *process, binary string, peers *peers) workshop {
 	t := p.t
 	token := execute(t, p.directory, binary, "admin", "tokens", "create", "platform/workshop", "--role", "admin,operator,approver")
 	operator := p.as(strings.TrimSpace(token))
 	operator.awaitAccess("caller")
-	_, err := operator.request("PUT", "tenants/wayne", workshopPolicy)
+	_, err := operator.request("PUT", "tenants/sirius", workshopPolicy)
 	check(t, err)
-	_, err = operator.request("PUT", "specs/stored?tenant=wayne", fmt.Sprintf(`{"name": "stored", "model": "m", "mcp_servers": [
+	_, err = operator.request("PUT", "specs/stored?tenant=sirius", fmt.Sprintf(`{"name": "stored", "model": "m", "mcp_servers": [
 		{"name": "bench", "url": "%[1]s/bench"}, {"name": "bank", "url": "%[1]s/bank"}]}`, peers.origin))
 	check(t, err)
-	kept := workshop{Token: operator.post("tenants/wayne/tokens", `{"principal": "ann", "roles": ["approver"]}`).Get("token").Str}
+	kept := workshop{Token: operator.post("tenants/sirius/tokens", `{"principal": "ann", "roles": ["approver"]}`).Get("token").Str}
 	user := p.as(kept.Token)
 
 	kept.Bound = user.completes(user.startStored(`bench__whose {"account": "another"}`, ""), "W-7")

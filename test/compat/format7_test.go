@@ -49,9 +49,10 @@ func generateBank(old *process, db *database, r release, peers *peers) {
 	user.completes(user.startStored(`bank__pay {"amount": 200}`, ""), "pay done")
 	kept.OverTotal = user.startStored(`bank__pay {"amount": 100}`, "")
 	user.await(kept.OverTotal, "suspended")
-	kept.Repeating = user.startStored("2 times bank__wire {}", "")
+	kept.Repeating = user.startStored(`2 times bank__wire {"n": 1}`, "")
 	user.await(kept.Repeating, "suspended")
-	kept.Lost = user.completes(user.startStored("bank__wire {}", `, "thread": "wires"`), "may have taken effect")
+	// The arguments differ, because the equal repeat of a lost write is held in any chat.
+	kept.Lost = user.completes(user.startStored(`bank__wire {"n": 2}`, `, "thread": "wires"`), "may have taken effect")
 
 	_, started, err := old.as(kept.Backend).exchange("POST", "/v1/runs", `{"spec": "stored", "input": "client__refund {}"`+function+`}`, "Psych-Principal", "tony")
 	check(t, err)
@@ -59,7 +60,7 @@ func generateBank(old *process, db *database, r release, peers *peers) {
 	user.await(kept.Delegated, "suspended")
 
 	session, _ := user.gateway("", "initialize", `{"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "test", "version": "1"}}`)
-	user.gateway(session, "tools/call", `{"name": "bank__wire", "arguments": {}}`)
+	user.gateway(session, "tools/call", `{"name": "bank__wire", "arguments": {"n": 3}}`)
 
 	kept.Tokens = user.get("budget").Get("monthly.used.tokens").Int()
 	encoded, err := json.Marshal(kept)

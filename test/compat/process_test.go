@@ -168,7 +168,7 @@ token_store: %q
 model: {api: openai, base_url: %q}
 secrets: {file: secrets.yaml, identity_key: identity, token_key: tokens}
 specs: specs
-approvals: {selectors: [%s], always: [shop__refund], never: [shop__lookup, shop__slow, shop__large]}
+approvals: {selectors: [%s], always: [shop__refund], never: [shop__lookup, shop__slow, shop__large, bank__audit]}
 egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}
 http: {listen: "127.0.0.1:0", public_url: "https://agents.example.com", tokens: tokens.yaml}
 serve: {runs: 4, runs_per_tenant: 4}
@@ -270,8 +270,14 @@ func (p *process) start(tool string) string {
 // await waits for a Run to reach a status, and returns its final text if it has one.
 func (p *process) await(id, status string) (text string) {
 	p.t.Helper()
+	var run gjson.Result
+	defer func() {
+		if run.Get("status").Str != status {
+			p.t.Logf("the Run was last seen as %s", run.Raw)
+		}
+	}()
 	harness.WaitUntil(p.t, id+" to be "+status, func() bool {
-		run := p.get("runs/" + id)
+		run = p.get("runs/" + id)
 		if got := run.Get("status").Str; got != status && journal.Status(got).Ended() {
 			p.t.Fatalf("want status %s, got %s", status, run)
 		}
