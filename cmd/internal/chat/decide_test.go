@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/cmd/internal/chat"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/mcptest"
 )
 
 // waitingRun is a Run that calls the tool drop in two turns, and waits for the approval of the first call.
@@ -98,4 +100,39 @@ func TestPrompt_LateApprovalDoesNotReachNextCall(t *testing.T) {
 		t.Errorf("the notes are %s", notes)
 	}
 	w.wantOneDenial(t)
+}
+
+func TestPrompt_AsksWhetherToRunALostCallAgain(t *testing.T) {
+	ledger := harness.NewLedger(t)
+	ledger.Server.On(mcptest.CallOf("drop"), mcptest.Execute().Then(mcptest.Close()).Once())
+	runtime := harness.Start(t, psych.Options{
+		Store:     harness.NewStore(t),
+		Model:     psych.UseModel(harness.ScriptFollower{}),
+		MCP:       &psych.MCP{},
+		Approvals: approval.Rules{Selectors: []string{}},
+	})
+	version := harness.Agent(t, nil, harness.ServerSpec(ledger.Server))
+	run, err := runtime.Start(t.Context(), harness.Acme, version, harness.Steps("crm__drop {}", "crm__drop {}"))
+	testfail.On(t, err)
+	shown, err := run.Wait(t.Context())
+	testfail.On(t, err)
+	var question string
+	decider := chat.Decider{
+		Recorder: agentrun.NewRecorder(bridge.Engine(runtime), harness.Acme.Principal),
+		RunID:    run.ID(),
+		Seq:      shown.Seq,
+		Screen:   chat.Screen{Notes: &strings.Builder{}, Width: func() int { return 400 }},
+		Ask: func(_ context.Context, label string) (string, error) {
+			question = label
+			return "y", nil
+		},
+	}
+	testfail.On(t, decider.Decide(t.Context(), shown.Waits[0]))
+	run, err = runtime.Resume(t.Context(), run.ID())
+	testfail.On(t, err)
+	_, err = run.Wait(t.Context())
+	testfail.On(t, err)
+	if !strings.HasPrefix(question, "This may already have run. Run crm__drop again?") || ledger.Ran() != [3]int32{0, 0, 2} {
+		t.Errorf("the question is %q, and the executions are %v", question, ledger.Ran())
+	}
 }
