@@ -45,6 +45,8 @@ type listed struct {
 	err      error
 	// seemedConnected means that the server has on_demand, and that the stores had the user's grant or secret for it.
 	seemedConnected bool
+	// isRemoved means that the turn has none of the server's tools because of toolcall.ErrServerRemoved.
+	isRemoved bool
 	// process is the target of a stdio server for which the turn books a slot, or nil; see processes.go.
 	process *messages.Target
 }
@@ -104,6 +106,8 @@ func (l *listings) awaiting(requestID string) (index int, found bool) {
 func (l *listings) noteConnected(index int, connected bool) {
 	l.entries[index].seemedConnected = connected
 }
+
+func (l *listings) noteRemoved(index int) { l.entries[index].isRemoved = true }
 
 // finish stores a server's tools, or the reason why the turn has none.
 func (l *listings) finish(index int, snapshot *messages.Snapshot, err error) {

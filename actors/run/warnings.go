@@ -7,10 +7,15 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
-// staleLists returns a warning for each server whose tools in this turn are those of an earlier list.
-func (t *turnRunner) staleLists() (warnings []model.Warning) {
+// listingWarnings returns a warning for each server that was removed from the published Spec, or whose tools in this turn
+// are those of an earlier list.
+func (t *turnRunner) listingWarnings() (warnings []model.Warning) {
 	for _, found := range t.listings.results {
-		if server := found.server.Name; found.snapshot.GetStale() {
+		switch server := found.server.Name; {
+		case found.isRemoved:
+			warnings = append(warnings, warning.ServerUnavailable.New(server,
+				"a turn ran without the server %s, because the published Spec lacks it and gives its secret to another host", server))
+		case found.snapshot.GetStale():
 			warnings = append(warnings, warning.ToolListStale.New(server,
 				"the server %s sent a malformed tool list, so the model was offered the tools of its previous list", server))
 		}

@@ -33,6 +33,10 @@ func BriefWait(onDemand bool) time.Duration {
 // DNS lookup.
 var ErrForbiddenURL = errors.New("the egress policy forbids the server's URL")
 
+// ErrServerRemoved is a cause of the error for a server that a Run's Version has, but the published Version lacks, if its
+// secret now belongs to other hosts. Such a server gets no request.
+var ErrServerRemoved = errors.New("the server is not in the published Spec")
+
 // IsServerFailure reports whether a listing failed because the server is unreachable or responded with something other
 // than its tools, such as a maintenance page. A turn then continues without an optional server.
 //

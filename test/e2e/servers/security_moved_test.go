@@ -34,11 +34,16 @@ func TestMovedServer_DoesNotGetTheNewKey(t *testing.T) {
 		isCopy   bool
 		servers  func(old, other string) []spec.Server
 		isDenied bool
+		// isDropped means that the Run continues without the server.
+		isDropped bool
 	}{
 		"a tenant's Spec": {source: "acme", servers: moved, isDenied: true},
 		"a shared Spec":   {source: "*", servers: moved, isDenied: true},
 		"a file":          {source: "file", servers: moved, isDenied: true},
 		"an edited copy":  {source: "acme", servers: moved, isCopy: true},
+		"another name and host": {source: "acme", isDropped: true, servers: func(_, other string) []spec.Server {
+			return []spec.Server{entry("sales", other, "key")}
+		}},
 		"another path": {source: "acme", servers: func(old, _ string) []spec.Server {
 			return []spec.Server{entry("crm", old+"/v2", "key")}
 		}},
@@ -99,9 +104,49 @@ func TestMovedServer_DoesNotGetTheNewKey(t *testing.T) {
 				return r.Header.Get("Authorization") == "Bearer "+newKey
 			})
 			outcome := fmt.Sprint(result.Text, err)
-			if gotNewKey == test.isDenied || strings.Contains(outcome, denial) != test.isDenied {
+			if test.isDropped && (err != nil || len(result.Warnings) != 1) {
+				t.Errorf("the outcome is %s, with the warnings %q", outcome, result.Warnings)
+			}
+			if gotNewKey == (test.isDenied || test.isDropped) || strings.Contains(outcome, denial) != test.isDenied {
 				t.Errorf("the old host got the new key: %v; the outcome is %s", gotNewKey, outcome)
 			}
 		})
 	}
+}
+
+// Two servers share a key. One of them is missing from the Spec that is published between two writes of a Run. A node whose
+// file does not have a new server yet is in the same situation.
+func TestRemovedServer_DoesNotFailTheRun(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		kept := harness.NewLedger(t)
+		removed := harness.NewLedger(t)
+		shop := spec.Server{Name: "shop", URL: kept.URL(), Credential: "key"}
+		crm := spec.Server{Name: "crm", URL: removed.URL(), Credential: "key"}
+		version := harness.Agent(t, nil, shop, crm)
+		var published atomic.Pointer[spec.Version]
+		published.Store(&version)
+		kept.On(mcptest.CallOf("write"), mcptest.Do("publish", func(*mcptest.Exchange) {
+			published.Store(new(harness.Agent(t, nil, shop)))
+		}))
+		runtime := harness.Start(t, psych.Options{
+			Store:     harness.NewStore(t),
+			Model:     psych.UseModel(harness.ScriptFollower{}),
+			MCP:       &psych.MCP{Secrets: harness.Secrets{"acme": {"key": "the-shared-key"}}},
+			Approvals: harness.NoApprovals,
+		})
+		runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version {
+			return map[string]spec.Version{"agent": *published.Load()}
+		}})
+
+		run, err := runtime.Start(t.Context(), harness.Acme, version, harness.Steps("shop__write {}", "crm__write {}", "shop__write {}"))
+		check(t, err)
+		result, err := run.Wait(t.Context())
+		check(t, err)
+		if kept.Writes.Load() != 2 || removed.Writes.Load() != 0 {
+			t.Errorf("the kept server made %d writes, and the removed one %d", kept.Writes.Load(), removed.Writes.Load())
+		}
+		if warnings := result.WarningDetails; len(warnings) != 1 || warnings[0].Code != "server_unavailable" || warnings[0].Subject != "crm" {
+			t.Errorf("got the warnings %+v", warnings)
+		}
+	})
 }
