@@ -81,6 +81,7 @@ func TestStep_ChargesWhatAnUnfinishedResponseUsed(t *testing.T) {
 	output := strings.Repeat("word", 10_000)
 	const (
 		start      = `{"type":"message_start","message":{"usage":{"input_tokens":20,"cache_read_input_tokens":100000,"output_tokens":1}}}`
+		emptyBlock = `{"type":"content_block_start","index":0,"content_block":{"type":"text","text":""}}`
 		overloaded = `{"type":"error","error":{"type":"overloaded_error","message":"Overloaded"}}`
 		cached     = "20 in, 100000 cached, 10000 out, $0.18, estimated"
 		uncached   = "100000 in, 0 cached, 10000 out, $0.45, estimated"
@@ -150,6 +151,22 @@ func TestStep_ChargesWhatAnUnfinishedResponseUsed(t *testing.T) {
 			want:     []string{"20 in, 0 cached, 1 out, $0.60"},
 		},
 		{name: "overloaded before output", api: "messages", streams: streams{{[]string{start, overloaded}, false}}},
+		{name: "overloaded after an empty block", api: "messages", streams: streams{{[]string{start, emptyBlock, overloaded}, false}}},
+		{
+			name: "overloaded after an empty item",
+			api:  "responses",
+			streams: streams{{[]string{
+				`{"type":"response.output_item.added","output_index":0,"item":{"type":"reasoning","id":"rs_1","summary":[]}}`,
+				`{"type":"error","code":"server_is_overloaded","message":"Our servers are currently overloaded."}`,
+			}, false}},
+		},
+		{name: "overloaded after output", api: "messages", streams: streams{{[]string{start, text, overloaded}, false}}, want: []string{cached}},
+		{
+			name:    "broken after an empty block",
+			api:     "messages",
+			streams: streams{{[]string{start, emptyBlock}, false}},
+			want:    []string{"20 in, 100000 cached, 1 out, $0.03"},
+		},
 		{name: "stopped between rejected attempts"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
