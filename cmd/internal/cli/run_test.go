@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -148,19 +149,25 @@ func TestRun_DoesNotNoteAPipeThatTheShellReads(t *testing.T) {
 	}
 }
 
-func TestRun_WarnsOfAKeyWithoutAStore(t *testing.T) {
+func TestIdempotencyKey_NeedsAStore(t *testing.T) {
 	t.Parallel()
-	for _, test := range []struct {
-		store, key string
-		warns      bool
-	}{
-		{"memory", "k", true},
-		{"memory", "", false},
-		{"sqlite:" + filepath.Join(t.TempDir(), "psych.db"), "k", false},
-	} {
-		printed := standardErrorOf(t, strings.NewReader(""), append(runArguments(t, test.store, ""), "--input", "Hi", "--idempotency-key", test.key))
-		if strings.Contains(printed, "warning: --idempotency-key has no effect") != test.warns {
-			t.Errorf("%+v prints %s", test, printed)
+	for _, command := range [][]string{{"run", "--input", "Hi"}, {"chat"}} {
+		for _, test := range []struct {
+			store, key     string
+			code, requests int
+		}{
+			{"memory", "k", 2, 0},
+			{"memory", "", 0, 1},
+			{"sqlite:" + filepath.Join(t.TempDir(), "psych.db"), "k", 0, 1},
+		} {
+			endpoint := mcptest.NewModel(t, mcptest.Say("done"))
+			files := runArgumentsAt(t, endpoint.URL(), test.store, "")[1:]
+			var errs bytes.Buffer
+			code := execute(slices.Concat(command, files, []string{"--idempotency-key", test.key}), strings.NewReader("Hi\n"), io.Discard, &errs)
+			isRejected := strings.Contains(errs.String(), "--idempotency-key needs a store")
+			if code != test.code || isRejected != (code != 0) || len(endpoint.Requests()) != test.requests {
+				t.Errorf("%s with %+v exits with %d after %d requests: %s", command[0], test, code, len(endpoint.Requests()), &errs)
+			}
 		}
 	}
 }
@@ -179,7 +186,7 @@ func TestRun_PrintsWarningsBeforeTheLastJSONRecord(t *testing.T) {
 	merged, err := os.Create(filepath.Join(t.TempDir(), "merged"))
 	testfail.On(t, err)
 	defer merged.Close()
-	execute(append(arguments(), "--idempotency-key", "k"), strings.NewReader(""), merged, merged)
+	execute(arguments(), strings.NewReader(""), merged, merged)
 	printed, err := os.ReadFile(merged.Name())
 	testfail.On(t, err)
 	lines := strings.Split(strings.TrimSpace(string(printed)), "\n")
