@@ -3,6 +3,7 @@ package scaffold
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +45,49 @@ func TestWrite_IgnoresFilesWithKeys(t *testing.T) {
 			if want := start + private + ignored; string(got) != want {
 				t.Errorf("%s, after %q: got %q, want %q", server, existing, got, want)
 			}
+		}
+	}
+}
+
+func TestImport_IgnoresASpecWhoseURLGetsAKeyFromAVariable(t *testing.T) {
+	for name, value := range map[string]string{
+		"SHOP_API_KEY": "hunter2",
+		"SHOP_PAT":     "hunter2",
+		"MCP_API_KEY":  "hunter2",
+		"SHOP":         "hunter2",
+		"SHOP_ACCESS":  "shop-4711-0815-live",
+		"SHOP_URL":     "https://example.com/s/shop-4711-0815-live/mcp",
+		"AUTH_HOST":    "auth.example.com",
+		"KEYCLOAK_URL": "https://example.com",
+		"REGION":       "eu-west-1",
+		"NO_TOKEN":     "",
+	} {
+		t.Setenv(name, value)
+	}
+	for address, isIgnored := range map[string]bool{
+		"https://example.com/${SHOP_API_KEY}/mcp":           true,
+		"https://example.com/mcp?k=${env:SHOP_PAT}":         true,
+		"https://example.com/${input:api-key}/mcp":          true,
+		"https://example.com/mcp?region=eu&api_key=${SHOP}": true,
+		"https://example.com/${SHOP_ACCESS}/mcp":            true,
+		"${SHOP_URL}":                                       true,
+		"https://example.com/s/Shop4711live0815/mcp":        true,
+
+		"https://${AUTH_HOST}/mcp":                      false,
+		"${KEYCLOAK_URL}/mcp":                           false,
+		"https://example.com/${UNSET_PART:-oauth}/mcp":  false,
+		"https://example.com/mcp?region=${REGION}":      false,
+		"https://example.com/mcp?token=${NO_TOKEN}":     false,
+		"https://${AUTH_HOST}/release-2026-07-28/mcp":   false,
+		"https://example.com/customer-support-desk/mcp": false,
+	} {
+		p := &Project{Model: "m", Tenant: "local", Provider: providers[0]}
+		testfail.On(t, p.Import(".mcp.json", []byte(`{"mcpServers": {"shop": {"url": "`+address+`"}}}`)))
+		if slices.Contains(p.privateFiles(), "/"+SpecFile) != isIgnored {
+			t.Errorf("%s: git ignores %q", address, p.privateFiles())
+		}
+		if notes := strings.Join(p.Notes, "\n"); strings.Contains(notes, "git will ignore") != isIgnored || strings.Contains(notes, "hunter2") {
+			t.Errorf("%s: the notes are %q", address, notes)
 		}
 	}
 }
