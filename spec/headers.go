@@ -22,14 +22,16 @@ const (
 
 const literalSecretProblem = "cannot be a literal, because a Spec holds no secret; use {credential: NAME}"
 
-// HeaderValue is the value of a request header. Exactly one field is set. In a file it is
-// a string, or {credential: NAME}.
+// HeaderValue is the value of a request header. Either Value or Credential is set. In a file it is
+// a string, {value: TEXT, public: true} or {credential: NAME}.
 type HeaderValue struct {
 	// Value is a literal. It is stored with every Run, so a value of 16 or more bytes is rejected if the header has a
 	// secret's name, such as X-API-Key.
 	Value string `yaml:"value"`
 	// Credential names the secret that is sent as the whole value.
 	Credential string `yaml:"credential"`
+	// Public declares that the literal is no secret, so that it is accepted under a name such as X-Project-Key.
+	Public bool `yaml:"public"`
 }
 
 // SetShorthand implements [document.Shorthand].
@@ -62,9 +64,13 @@ func (s Server) putHeaders(o object) {
 	headers := object{}
 	for name, value := range s.Headers {
 		name = textproto.CanonicalMIMEHeaderKey(name)
-		headers[name] = value.Value
-		if value.Credential != "" {
+		switch {
+		case value.Credential != "":
 			headers[name] = object{"credential": value.Credential}
+		case value.Public:
+			headers[name] = object{"value": value.Value, "public": true}
+		default:
+			headers[name] = value.Value
 		}
 	}
 	if len(headers) > 0 {
@@ -157,6 +163,8 @@ func (v HeaderValue) problem(header string) string {
 	switch {
 	case (v.Value == "") == (v.Credential == ""):
 		return "must be either a non-empty string or {credential: NAME}"
+	case v.Credential != "" && v.Public:
+		return "has a credential, which cannot be public; write {value: TEXT, public: true}"
 	case v.Credential != "":
 		if fault := CredentialFault(v.Credential); fault != "" {
 			return "has an invalid credential: it " + fault

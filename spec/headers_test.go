@@ -83,3 +83,31 @@ func TestHeaders_LiteralSecretIsRejectedUnlessItIsStored(t *testing.T) {
 		t.Errorf("the stored Spec is %s: %v", version.Canonical(), err)
 	}
 }
+
+func TestHeaders_PublicLiteralIsAccepted(t *testing.T) {
+	const project = "customer-support-2026"
+	version, err := spec.Parse("f", []byte(serverWith("headers: {X-Project-Key: {value: "+project+", public: true}}")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// An admin edits the stored form, and need not mark the header again.
+	stored, err := spec.Parse("stored", version.Canonical())
+	if err != nil || stored.Hash() != version.Hash() {
+		t.Fatalf("the stored Spec is %s: %v", stored.Canonical(), err)
+	}
+	edited := stored.Spec()
+	edited.Instructions = "Be brief."
+	if _, err := spec.New(edited); err != nil || edited.MCPServers[0].Headers["X-Project-Key"].Value != project {
+		t.Errorf("the edited Spec has the headers %v: %v", edited.MCPServers[0].Headers, err)
+	}
+
+	for header, want := range map[string]string{
+		"X-Project-Key: " + project:                      "or {value: TEXT, public: true} if it is no secret",
+		"X-Project-Key: {credential: key, public: true}": "cannot be public",
+		"Authorization: {value: Bearer x, public: true}": "cannot be a literal",
+	} {
+		if _, err := spec.Parse("f", []byte(serverWith("headers: {"+header+"}"))); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error = %v", header, err)
+		}
+	}
+}

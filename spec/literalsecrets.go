@@ -15,8 +15,9 @@ import (
 func findLiteralSecrets(path string, written Spec, found *document.Problems) {
 	check := func(at string, headers map[string]HeaderValue) {
 		for _, name := range slices.Sorted(maps.Keys(headers)) {
-			if secretname.IsSecretSetting(name, headers[name].Value) {
-				found.Add(document.Join(at+".headers", name), "header %s %s", name, literalSecretProblem)
+			if !headers[name].Public && secretname.IsSecretSetting(name, headers[name].Value) {
+				found.Add(document.Join(at+".headers", name),
+					"header %s %s, or {value: TEXT, public: true} if it is no secret", name, literalSecretProblem)
 			}
 		}
 	}

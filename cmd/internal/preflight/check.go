@@ -29,7 +29,7 @@ type Result struct {
 	Err error
 	// Conflicts lists why a valid Spec cannot work with the configuration.
 	Conflicts []string
-	// Notes lists what individual tenants do not permit.
+	// Notes lists what individual tenants do not permit in a Spec, or what a configuration redacts.
 	Notes []string
 }
 
@@ -118,7 +118,11 @@ func (c *checker) checkConfigs(inputs []input, configFile string) *deployment.De
 	for _, in := range inputs {
 		if in.kind == deployment.ConfigFile && c.visit(in.path) {
 			deployed, err := c.checkConfig(in.path)
-			c.Results = append(c.Results, Result{Path: in.path, Err: err})
+			result := Result{Path: in.path, Err: err}
+			if deployed != nil && !c.onlySpecs() {
+				result.Notes = redactionNotes(deployed.Config)
+			}
+			c.Results = append(c.Results, result)
 			deployments = append(deployments, deployed)
 		}
 	}
@@ -307,6 +311,18 @@ func LauncherWarnings(deployed config.Config) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// redactionNotes names the variables of each launcher whose values are redacted. Whether a literal is a secret is a guess,
+// and a wrong one would otherwise show only as "[redacted]" in a result.
+func redactionNotes(deployed config.Config) (notes []string) {
+	for _, name := range keys(deployed.Launchers) {
+		if variables := stdio.RedactedVariables(deployed.Launchers[name]); len(variables) > 0 {
+			notes = append(notes, fmt.Sprintf("launcher %q: results show [redacted] for %s; set redact: false on a value that is no secret",
+				name, strings.Join(variables, ", ")))
+		}
+	}
+	return notes
 }
 
 // StorageWarnings names the directories of stdio servers that all nodes of a cluster must share.

@@ -44,6 +44,7 @@ func TestIsSecretSetting(t *testing.T) {
 	}
 	for _, name := range []string{
 		"X-Region", "X-Workspace-Id", "Idempotency-Key", "X-Key-Id", "TOKEN_URL", "PUBLIC_KEY", "MAX_TOKENS", "MONKEY", "X-Auth-User", "PWD", "PATH", "KEYCLOAK_REALM",
+		"S3_KEY_PREFIX",
 	} {
 		if secretname.IsSecretSetting(name, long) {
 			t.Errorf("%s is taken for a secret", name)

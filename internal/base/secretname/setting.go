@@ -15,7 +15,7 @@ var (
 	secretWord = regexp.MustCompile(`(^|_)((api|access|secret|private)?key|pat|pass|credentials?|cookie|dsn)(_|$)|` +
 		`(token|secret|password|passwd|passphrase)(_|$)|(^|_)(auth|authorization)$|_pwd$`)
 	// publicWord matches the names that have such a word, but describe a secret or hold a key that is not one.
-	publicWord = regexp.MustCompile(`_(file|path|dir|url|uri|endpoint|host|id|name|type|header|scopes?)$|` +
+	publicWord = regexp.MustCompile(`_(file|path|dir|url|uri|endpoint|host|id|name|type|header|prefix|scopes?)$|` +
 		`(^|_)(idempotency|public|publishable|partition|cache)_key(_|$)`)
 	filePath = regexp.MustCompile(`^(\.{0,2}/|~/|[A-Za-z]:\\)`)
 )
