@@ -21,6 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/narrow"
 )
 
 // maxPages limits the pages of one tool list, so that a server whose pagination never ends causes an error.
@@ -72,6 +73,7 @@ func (s *Session) list(ctx context.Context, credential, previousEtag string) (li
 	// The session remembers the digest of the raw pages that it parsed last, together with the etag that they produced.
 	// If the server has sent the same bytes and the caller has that etag, the list is unchanged and need not be parsed.
 	if s.params.hasEtag(l.rawDigest() + previousEtag) {
+		s.noteUnchangedClasses(l.label)
 		return listing, false, nil
 	}
 	l.replaces = previousEtag
@@ -104,6 +106,8 @@ type listing struct {
 	missingArray bool
 	// replaces is the etag of the caller's current tool list, or "" if the caller has none.
 	replaces string
+	// label is that of the Streamable HTTP session that sent the first page, or "".
+	label string
 }
 
 func newListing() *listing { return &listing{digest: sha256.New()} }
@@ -127,6 +131,9 @@ func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Faul
 				return l, nil
 			}
 			return nil, fault
+		}
+		if cursor == nil {
+			l.label = reply.label
 		}
 		next, fault := l.add(s.options, reply.Result)
 		if fault != nil {
@@ -321,6 +328,7 @@ func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
 		list = s.options.Lists.loadOrStore(name, list)
 		shared = list
 	}
+	s.classes.Store(&listedClasses{label: l.label, byName: list.classes})
 	s.taskSupport.Store(new(list.taskSupport))
 	s.params.set(name.etag+list.etag, list.bindings, shared)
 	return list, nil
@@ -337,7 +345,11 @@ func etagOf(definitions map[rawjson.Digest]int) string {
 }
 
 func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
-	list := &toolList{bindings: make(map[string][]paramBinding), taskSupport: map[string]string{}}
+	list := &toolList{
+		bindings:    map[string][]paramBinding{},
+		classes:     map[string]narrow.Class{},
+		taskSupport: map[string]string{},
+	}
 	listed := make(map[rawjson.Digest]int)
 	var hasher rawjson.Hasher
 	for number, page := range pages {
@@ -368,6 +380,9 @@ func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 			}
 			if len(bound) > 0 {
 				list.bindings[tool.GetName()] = bound
+			}
+			if class := narrow.Class(tool.GetClass()); class != narrow.ReadOnly {
+				list.classes[tool.GetName()] = class
 			}
 			if !s.modern {
 				if support := gjson.GetBytes(raw, "execution.taskSupport").Str; support != "" && support != "forbidden" {

@@ -2,6 +2,7 @@ package mcpwire
 
 import (
 	"bytes"
+	"context"
 	"strconv"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
@@ -76,6 +77,9 @@ type callParams struct {
 	sendBy int64
 	// fence is checked immediately before the call is written. It may be nil.
 	fence toolcall.Fence
+	// checkClass is [Session.checkClass], or nil if the message is not a tool call. A transport that replaces its session
+	// must call it before each attempt.
+	checkClass func(ctx context.Context, m *Message, label string) *Fault
 	// asTask asks the server to run the call as a task that the client polls (revision 2025-11-25).
 	asTask bool
 	// held is the background request that receives the elicitation requests which arrive on this call's response

@@ -6,6 +6,7 @@ import (
 	"weak"
 
 	"github.com/psych-systems/psych-go/messages"
+	"github.com/psych-systems/psych-go/narrow"
 )
 
 // ToolLists keeps one copy of a tool list for all sessions that received identical bytes marked as public (MCP
@@ -31,6 +32,8 @@ type toolList struct {
 	etag     string
 	tools    []*messages.Tool
 	bindings map[string][]paramBinding
+	// classes maps the name of each tool that is not read-only to its class.
+	classes map[string]narrow.Class
 	// appTools holds the tools that only the server's pages may call.
 	appTools []*messages.Tool
 	// taskSupport maps the name of each tool that can run as a task to its execution.taskSupport, such as "optional" or
