@@ -7,6 +7,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -17,14 +18,14 @@ func TestPythonServer_ToolThatBecameDestructiveNeedsApproval(t *testing.T) {
 	server := servePython(t, "mcp1", "shop_server.py", "http", upgrade)
 	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(harness.ScriptFollower{}), Store: harness.NewStore(t), MCP: &psych.MCP{}})
 	version := harness.Agent(t, nil, spec.Server{Name: "shop", URL: server.Origin() + "/mcp"})
-	tidyTwice := func() psych.State {
+	tidyTwice := func() journal.RunState {
 		run, err := runtime.Start(t.Context(), harness.Acme, version, harness.Steps("shop__tidy {}", "shop__tidy {}"))
 		must(t, err)
 		result, err := run.Wait(t.Context())
 		must(t, err)
 		return result.State
 	}
-	if state := tidyTwice(); state != psych.StateCompleted {
+	if state := tidyTwice(); state != journal.StateCompleted {
 		t.Fatalf("before the restart, the Run is %s", state)
 	}
 

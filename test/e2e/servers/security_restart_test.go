@@ -37,7 +37,7 @@ func TestRestartedServer_ToolThatBecameDestructiveNeedsApproval(t *testing.T) {
 		write       = `{"destructiveHint":false}`
 		destructive = `{"destructiveHint":true}`
 	)
-	for transport, option := range map[string]mcptest.Option{
+	for transport, option := range map[messages.Transport]mcptest.Option{
 		messages.TransportHTTP: mcptest.Legacy("2025-11-25"),
 		messages.TransportSSE:  mcptest.HTTPSSE(),
 	} {
@@ -46,16 +46,16 @@ func TestRestartedServer_ToolThatBecameDestructiveNeedsApproval(t *testing.T) {
 			// listingFails makes the restarted server fail to list its tools for ten seconds.
 			listingFails bool
 			calls        int
-			state        psych.State
+			state        journal.RunState
 		}{
 			"read-only to destructive": {before: readOnly, after: destructive, state: psych.StateSuspended},
 			"write to destructive":     {before: write, after: destructive, state: psych.StateSuspended},
 			"a failed listing":         {before: readOnly, after: destructive, listingFails: true, state: psych.StateSuspended},
-			"an unchanged read":        {before: readOnly, after: readOnly, calls: 3, state: psych.StateCompleted},
-			"an unchanged write":       {before: write, after: write, calls: 3, state: psych.StateCompleted},
-			"write to read-only":       {before: write, after: readOnly, calls: 3, state: psych.StateCompleted},
+			"an unchanged read":        {before: readOnly, after: readOnly, calls: 3, state: journal.StateCompleted},
+			"an unchanged write":       {before: write, after: write, calls: 3, state: journal.StateCompleted},
+			"write to read-only":       {before: write, after: readOnly, calls: 3, state: journal.StateCompleted},
 		} {
-			t.Run(transport+"/"+name, func(t *testing.T) {
+			t.Run(string(transport)+"/"+name, func(t *testing.T) {
 				harness.Virtual(t, func(t testing.TB) {
 					executed := make(chan struct{}, 3)
 					tidy := mcptest.Tool{Name: "tidy", Annotations: test.before, Call: func(context.Context, mcptest.Call) mcptest.Result {
