@@ -261,23 +261,18 @@ async def renews_while_the_loop_is_blocked() -> None:
 async def finishes_a_write_whose_caller_is_cancelled(how: str) -> None:
     steps: list[str] = []
     debited = asyncio.Event()
-    read_stopped = asyncio.Event()
 
     @tool(lease=LEASE)
     async def transfer(call: ToolCall) -> str:
         steps.append("debit")
         debited.set()
-        await read_stopped.wait()
-        await asyncio.sleep(LONGER_THAN_LEASE if how == "anyio" else 0.05)  # the claim must still be renewed
+        await asyncio.sleep(LONGER_THAN_LEASE if how == "anyio" else 0.5)  # the claim must still be renewed
         steps.append(f"credit {call.cancelled}")
         return "transferred"
 
     @tool(read_only=True)
     async def watch() -> None:
-        try:
-            await asyncio.Event().wait()
-        finally:
-            read_stopped.set()
+        steps.append("watch")
 
     run = client.runs.start("agent", calls(("transfer", {}), ("watch", {})), tools=[transfer, watch])
     next(event for event in client.runs.get(run.id).events() if event.type == "wait" and event.data["kind"] == "approval").approve()
@@ -311,6 +306,50 @@ async def finishes_a_write_whose_caller_is_cancelled(how: str) -> None:
     assert "c0" not in [wait["call_id"] for wait in run.read()["waits"]], "the cancellation was raised before the result was recorded"
     run.cancel()
     assert outcomes(run.id)[0] == "ok"
+
+
+async def stops_a_read_whose_caller_is_cancelled() -> None:
+    started = asyncio.Event()
+    stopped = asyncio.Event()
+
+    @tool(read_only=True)
+    async def watch() -> None:
+        started.set()
+        try:
+            await asyncio.Event().wait()
+        finally:
+            stopped.set()
+
+    async with psych_client.AsyncClient(URL, TOKEN) as asynchronous:
+        run = await asynchronous.runs.start("agent", calls(("watch", {})), tools=[watch])
+        task = asyncio.create_task(run.result())
+        await started.wait()
+        task.cancel()
+        await asyncio.wait([task])
+        assert task.cancelled() and stopped.is_set()
+        await run.cancel()
+
+
+async def orders_writes_and_overlaps_reads() -> None:
+    steps: list[str] = []
+    both_reads = asyncio.Barrier(2)
+
+    @tool(read_only=True)
+    async def meet(number: int) -> None:
+        await both_reads.wait()
+        steps.append("read")
+
+    async def write(name: str, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+        steps.append(name)
+
+    writes = [("write", {"name": "create", "seconds": 0.3}), ("write", {"name": "pay", "seconds": 0})]
+    run = client.runs.start("agent", calls(*writes, ("meet", {"number": 1}), ("meet", {"number": 2})), tools=[write, meet])
+    for wait in client.runs.get(run.id).result().waits:
+        wait.approve()
+    async with psych_client.AsyncClient(URL, TOKEN) as asynchronous:
+        await asynchronous.runs.get(run.id, tools=[write, meet]).result()
+    assert steps == ["create", "pay", "read", "read"], steps
 
 
 async def finishes_a_write_whose_claim_is_in_flight() -> None:
@@ -414,6 +453,8 @@ else:
     with ThreadPoolExecutor() as pool:  # two of these outlast a lease
         cancelled = map(finishes_a_write_whose_caller_is_cancelled, ("asyncio", "anyio"))
         list(pool.map(asyncio.run, [renews_while_the_loop_is_blocked(), *cancelled]))
+    asyncio.run(stops_a_read_whose_caller_is_cancelled())
+    asyncio.run(orders_writes_and_overlaps_reads())
     asyncio.run(finishes_a_write_whose_claim_is_in_flight())
     reports_a_write_whose_loop_is_closed()
     notices_mistakes_in_a_result()

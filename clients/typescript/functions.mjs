@@ -2,8 +2,9 @@
 // The model makes the calls that its input lists, and then repeats their results.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { createServer } from "node:net";
+import { setTimeout } from "node:timers/promises";
 import { Client, RunFailed, tool, ToolError } from "psych-client";
 
 const { PSYCH_URL = "", OTHER_URL = "", PSYCH_TOKEN = "" } = process.env;
@@ -232,6 +233,26 @@ async function reportsErrors() {
   assert.deepEqual(await outcomes(run.id), ["error", "error", "unknown", "unknown", "error", ...Array(3 * lost.length).fill("unknown")]);
 }
 
+async function ordersWritesAndOverlapsReads() {
+  /** @type {unknown[]} */
+  const steps = [];
+  const reads = new EventEmitter();
+  const meet = tool({
+    name: "meet",
+    readOnly: true,
+    async execute() {
+      if (!reads.emit("second")) await once(reads, "second");
+      steps.push("read");
+    },
+  });
+  const write = tool({ name: "write", execute: async ({ name, ms }) => steps.push(await setTimeout(Number(ms), name)) });
+  const input = calls(["write", { name: "create", ms: 300 }], ["write", { name: "pay", ms: 0 }], ["meet", { number: 1 }], ["meet", { number: 2 }]);
+  const run = await client.runs.start("agent", input, { tools: [write, meet] });
+  for (const wait of (await run.result()).waits) await wait.approve();
+  await run.result();
+  assert.deepEqual(steps, ["create", "pay", "read", "read"]);
+}
+
 async function runsABlockingWriteOnce() {
   const id = await approved(await client.runs.start("agent", calls(["pay", { seconds: 1.5 * leaseSeconds }]), { tools: [pay] }));
   const results = await Promise.all([client, other, client].map((one) => one.runs.get(id, { tools: [pay] }).result()));
@@ -258,7 +279,7 @@ if (killedRun) {
   for (const scenario of [
     usesAStandardSchema, changesNoValue, knowsItsUser, isSuspendedAfterAReadBesideAHeldWrite, signalsACancellation,
     omitsWhatHasOnlyGetters, finishesAWriteWhoseCallerAborts, reportsErrors, runsABlockingWriteOnce, continuesAfterKill,
-    passesTheCallersSignalOnlyToARead,
+    passesTheCallersSignalOnlyToARead, ordersWritesAndOverlapsReads,
   ]) {
     executed.length = 0;
     await scenario();

@@ -5,6 +5,19 @@ import { returned, type Outcome } from "./results.js";
 import { checkTools, ToolError, type Tool, type ToolCall } from "./tools.js";
 import { either, isFinished, type Schemas, type Transport } from "./transport.js";
 
+/** A call that a Run waits for. */
+interface Offered {
+  tool: Tool;
+  callId: string;
+}
+
+/** The calls of one response that this process has yet to claim. */
+interface Queue {
+  pending: Offered[];
+  /** The server has made a call wait, so a claim beside a write would be in vain. */
+  isOrdered: boolean;
+}
+
 /** A call that this process has claimed. */
 interface Held {
   tool: Tool;
@@ -53,40 +66,63 @@ export class Executor {
     return found;
   }
 
-  /** Executes the calls concurrently. It returns false if the Run waits for none. Otherwise the caller must read the Run again. */
+  /**
+   * Executes the calls in order, and concurrently those that the server lets overlap. It returns false if the Run waits for
+   * none. Otherwise the caller must read the Run again.
+   */
   async execute(run: Schemas["Run"], signal?: AbortSignal): Promise<boolean> {
-    const calls = (isFinished(run) || run.status === "cancelling" ? [] : run.waits).flatMap((wait) => {
+    const pending = (isFinished(run) || run.status === "cancelling" ? [] : run.waits).flatMap((wait) => {
       const tool = this.find(wait);
       return tool ? [{ tool, callId: wait.call_id }] : [];
     });
-    if (calls.length === 0) return false;
+    if (pending.length === 0) return false;
     await startRenewer(); // before any lease starts
-    // A function may block the event loop, so none starts before every lease is being renewed.
-    const claims = await Promise.allSettled(calls.map(({ tool, callId }) => this.#claim(tool, run, callId, signal)));
-    const held = claims.flatMap((claim) => (claim.status === "fulfilled" && claim.value ? [claim.value] : []));
-    const executions = await Promise.allSettled(held.map((one) => this.#execute(one, signal)));
-    for (const settled of [...claims, ...executions]) {
-      if (settled.status === "rejected") throw settled.reason;
-    }
-    if (held.length === 0) await new Promise((resolve) => setTimeout(resolve, pollMs));
+    const queue = { pending, isOrdered: false };
+    let hasExecuted = false;
+    while (pending.length > 0 && (await this.#executeNext(run, queue, signal))) hasExecuted = true;
+    if (!hasExecuted) await new Promise((resolve) => setTimeout(resolve, pollMs));
     return true;
   }
 
-  /** Returns undefined if another process has the call. */
-  async #claim(tool: Tool, run: Schemas["Run"], callId: string, signal?: AbortSignal): Promise<Held | undefined> {
+  /** Takes calls from the queue until one must wait, and executes them concurrently. It returns false if it could claim none. */
+  async #executeNext(run: Schemas["Run"], queue: Queue, signal?: AbortSignal): Promise<boolean> {
+    const held: Held[] = [];
+    // A function may block the event loop, so none starts before every lease is being renewed.
+    const claiming = await Promise.allSettled([this.#claimNext(run, queue, held, signal)]);
+    const executions = await Promise.allSettled(held.map((one) => this.#execute(one, signal)));
+    for (const settled of [...claiming, ...executions]) {
+      if (settled.status === "rejected") throw settled.reason;
+    }
+    return held.length > 0;
+  }
+
+  /** Moves calls from the queue to held until one must wait. The calls in held must be executed even if it throws. */
+  async #claimNext(run: Schemas["Run"], queue: Queue, held: Held[], signal?: AbortSignal): Promise<void> {
+    while (queue.pending.length > 0) {
+      const [next] = queue.pending;
+      const hasWrite = [...held, next].some(({ tool }) => !tool.definition.read_only);
+      if (queue.isOrdered && held.length > 0 && hasWrite) return;
+      try {
+        held.push(await this.#claim(next, run, signal));
+      } catch (error) {
+        if (!isTaken(error)) throw error;
+        if ((error as ConflictError).code === "not_claimant") { // that call or an earlier one is running
+          queue.isOrdered = true;
+          return;
+        }
+      }
+      queue.pending.shift();
+    }
+  }
+
+  async #claim({ tool, callId }: Offered, run: Schemas["Run"], signal?: AbortSignal): Promise<Held> {
     const claimant = crypto.getRandomValues(new Uint32Array(4)).join("-");
     const claim: Claim = { call_id: callId, claimant, lease_seconds: tool.leaseSeconds };
     const request = { path: { run: run.run_id }, body: claim };
     const send = (until?: AbortSignal) => this.#transport.send("post", "/v1/runs/{run}/claim", { ...request, signal: until });
-    let response: Response;
-    try {
-      signal?.throwIfAborted();
-      // The server may have recorded a claim whose response is in flight. Abandoning that of a write would make its outcome unknown.
-      response = await (tool.definition.read_only ? send(signal) : withGrace(signal, send));
-    } catch (error) {
-      if (isTaken(error)) return undefined;
-      throw error;
-    }
+    signal?.throwIfAborted();
+    // The server may have recorded a claim whose response is in flight. Abandoning that of a write would make its outcome unknown.
+    const response = await (tool.definition.read_only ? send(signal) : withGrace(signal, send));
     const lease = await response.text();
     const cancellation = new AbortController();
     const cancelled = new Promise<undefined>((resolve) => cancellation.signal.addEventListener("abort", () => resolve(undefined)));

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -21,7 +22,7 @@ func BlockedBy(run *journal.State, callID string) (blocked []BlockedCall) {
 	if !run.Resting {
 		return nil
 	}
-	if blocker := firstBlocker(run.Calls); blocker == nil || blocker.CallID != callID {
+	if blocker := firstBlocker(run); blocker == nil || blocker.CallID != callID {
 		return nil
 	}
 	for _, call := range run.Calls {
@@ -33,16 +34,17 @@ func BlockedBy(run *journal.State, callID string) (blocked []BlockedCall) {
 }
 
 // firstBlocker returns the waiting call that has to finish before any queued call can start, or nil. No call overtakes one
-// that its server has already received, as when the server has requested input. Without such a call, it is usually the
-// first undecided one. The waits of sub-agents and of built-in tools block nothing.
-func firstBlocker(calls []journal.Call) *journal.Call {
+// that a backend may be executing, or that its server has already received, as when the server has requested input. Without
+// such a call, it is usually the first undecided one. The waits of sub-agents and of built-in tools block nothing.
+func firstBlocker(run *journal.State) *journal.Call {
+	calls := run.Calls
 	var undecided *journal.Call
 	for i := range calls {
 		call := &calls[i]
 		if call.Wait == nil || call.Decision != nil || call.Delegated() {
 			continue
 		}
-		if call.Started != nil && call.Started.Server != "" {
+		if call.Started != nil && (call.Started.Server != "" || runlog.IsClaimable(run, *call.Wait)) {
 			return call
 		}
 		_, builtIn := toolkind.BuiltIn(call.Wait.Name)

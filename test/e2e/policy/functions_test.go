@@ -142,6 +142,7 @@ func checkCancelledWrite(t testing.TB, want journal.Outcome, lease time.Duration
 	message.Version = harness.Agent(t, func(s *spec.Spec) {
 		s.ClientTools = true
 		s.Tools = []string{"hang"}
+		s.CallOrder = spec.CallOrderNone
 	})
 	message.Input = "Pay"
 	message.ClientTools = []journal.ClientTool{{Name: "pay", InputSchema: []byte(`{"type":"object"}`), Claimable: true}}

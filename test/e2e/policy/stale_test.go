@@ -271,7 +271,10 @@ func TestSteer_StopsAWriteThatWaitsForItsServer(t *testing.T) {
 func TestSteer_RefusesTheClaimOfAClientsWrite(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		s := newTill(t, false)
-		s.version = harness.Agent(t, func(agent *spec.Spec) { agent.ClientTools = true })
+		s.version = harness.Agent(t, func(agent *spec.Spec) {
+			agent.ClientTools = true
+			agent.CallOrder = spec.CallOrderNone
+		})
 		store := harness.NewStore(t)
 		n := s.startExact(psych.Options{Store: store})
 		var message conversation.Message

@@ -8,9 +8,10 @@ import sys
 import threading
 import time
 import uuid
+from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Literal
 
 import httpx
 
@@ -148,9 +149,14 @@ def _claims(run: types.Run, functions: Functions) -> list[_Claim]:
     return [_Claim(run, wait["call_id"], function) for wait, function in found if function]
 
 
-def _raise_unless_taken(error: ConflictError) -> None:
+def _must_wait(error: ConflictError) -> bool:
+    """Reports whether a claim was rejected because that call or an earlier one is running. The later calls then wait too.
+
+    It returns False if the Run no longer waits for the call, and raises any other error.
+    """
     if error.code not in _TAKEN:
         raise error
+    return error.code == "not_claimant"
 
 
 def _lease_of(response: httpx.Response) -> types.Lease:
@@ -167,18 +173,23 @@ class Executor:
 
     def execute(self, run: types.Run) -> bool:
         """Returns False if the Run waits for none of the functions. Otherwise the caller must read it again."""
-        executed = [self._execute(claim) for claim in _claims(run, self._functions)]
-        if executed and not any(executed):
+        claims = _claims(run, self._functions)
+        has_executed = False
+        for claim in claims:
+            try:
+                lease = _lease_of(self._client._send("POST", _CLAIM, path=claim.path, body=claim.request))
+            except ConflictError as error:
+                if _must_wait(error):
+                    break
+                continue
+            self._execute(claim, lease)
+            has_executed = True
+        if claims and not has_executed:
             time.sleep(_POLL)
-        return bool(executed)
+        return bool(claims)
 
-    def _execute(self, claim: _Claim) -> bool:
+    def _execute(self, claim: _Claim, lease: types.Lease) -> None:
         api = self._client.api
-        try:
-            lease = _lease_of(self._client._send("POST", _CLAIM, path=claim.path, body=claim.request))
-        except ConflictError as error:
-            _raise_unless_taken(error)
-            return False
         with claim.renewed_by_thread(lambda request: api.claim_call(claim.call.run_id, request)):
             try:
                 value = claim.function.bind(lease["arguments"], claim.call)()
@@ -193,7 +204,6 @@ class Executor:
             if claim.is_wanted():
                 with claim.returning():
                     self._client.api.return_result(claim.call.run_id, claim.result(outcome))
-        return True
 
     def _report_interruption(self, claim: _Claim, error: BaseException) -> None:
         if claim.function.read_only:
@@ -210,29 +220,54 @@ class Executor:
 
 
 class AsyncExecutor:
-    """Executes calls concurrently. A plain function runs in a thread."""
+    """Executes calls in order, and concurrently those that the server lets overlap. A plain function runs in a thread."""
 
     def __init__(self, client: "AsyncClient", functions: Functions) -> None:
         self._client = client
         self._functions = functions
+        self._is_ordered = False  # the server has made a call wait, so a claim beside a write would be in vain
 
     async def execute(self, run: types.Run) -> bool:
         """Returns False if the Run waits for none of the functions. Otherwise the caller must read it again.
 
-        If the caller is cancelled, as when a browser disconnects, each write still finishes and returns its result. Only
-        then is the cancellation raised.
+        If the caller is cancelled, as when a browser disconnects, each claimed write still finishes and returns its result.
+        Only then is the cancellation raised.
         """
-        claims = _claims(run, self._functions)
+        pending = deque(_claims(run, self._functions))
+        if not pending:
+            return False
+        has_executed = False
+        while pending and await self._execute_next(run, pending):
+            has_executed = True
+        if not has_executed:
+            await asyncio.sleep(_POLL)
+        return True
+
+    async def _execute_next(self, run: types.Run, pending: deque[_Claim]) -> bool:
+        """Takes calls from pending until one must wait, and executes them concurrently. Returns False if it could claim none."""
         cancellation = PostponedCancellation()
+        held: list[tuple[_Claim, types.Lease]] = []
+        results: list[Any] = []
         with ExitStack() as renewals:
-            # A function may block the event loop, so none starts before every lease is being renewed. The server may have
-            # recorded a claim whose response is in flight. Abandoning that of a write would make its outcome unknown.
-            requests = [Work(self._claim(claim, renewals), 0 if claim.function.read_only else _LAST_REPORT) for claim in claims]
-            leases = await cancellation.gather(requests)
-            held = [(claim, cast(types.Lease, one)) for claim, one in zip(claims, leases, strict=True) if isinstance(one, dict)]
-            calls = [Work(self._execute(claim, lease), 0 if claim.function.read_only else None) for claim, lease in held]
-            results = await cancellation.gather(calls)
-        errors = [error for error in (*leases, *results) if isinstance(error, BaseException)]
+            # A function may block the event loop, so none starts before every lease is being renewed.
+            while pending and not cancellation.error:
+                claim = pending[0]
+                if held and self._is_ordered and not (held[-1][0].function.read_only and claim.function.read_only):
+                    break
+                # The server may have recorded a claim whose response is in flight. Abandoning that of a write would make its
+                # outcome unknown.
+                [lease] = await cancellation.gather([Work(self._claim(claim, renewals), 0 if claim.function.read_only else _LAST_REPORT)])
+                if isinstance(lease, BaseException):
+                    results.append(lease)
+                    break
+                if lease == "wait":
+                    self._is_ordered = True
+                    break
+                pending.popleft()
+                if lease != "skip":
+                    held.append((claim, lease))
+            results += await cancellation.gather([Work(self._execute(claim, lease), 0 if claim.function.read_only else None) for claim, lease in held])
+        errors = [error for error in results if isinstance(error, BaseException)]
         if cancellation.error:
             for error in errors:
                 if isinstance(error, Exception):
@@ -240,16 +275,13 @@ class AsyncExecutor:
             raise cancellation.error
         if errors:
             raise errors[0]
-        if claims and not calls:
-            await asyncio.sleep(_POLL)
-        return bool(claims)
+        return bool(held)
 
-    async def _claim(self, claim: _Claim, renewals: ExitStack) -> types.Lease | None:
+    async def _claim(self, claim: _Claim, renewals: ExitStack) -> types.Lease | Literal["wait", "skip"]:
         try:
             lease = _lease_of(await self._client._send("POST", _CLAIM, path=claim.path, body=claim.request))
         except ConflictError as error:
-            _raise_unless_taken(error)
-            return None
+            return "wait" if _must_wait(error) else "skip"
         renewals.enter_context(self._renewed(claim))
         return lease
 
