@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	celgo "cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
@@ -19,18 +20,19 @@ import (
 	"github.com/psych-systems/psych-go/messages"
 )
 
-const (
-	// maxValueCost limits one evaluation of a bound argument. It is low because a Run's actor waits for the result.
-	maxValueCost = 10_000
-	// maxValueBytes limits the JSON text of a bound argument.
-	maxValueBytes = 4096
-)
+// maxValueCost limits one evaluation of a bound argument. It is low because a Run's actor waits for the result.
+const maxValueCost = 10_000
 
-// valueEnvironment has only the Scope. The caller or the model chooses every other variable of a condition.
+// tenantVariable holds the tenant's values.
+const tenantVariable = "tenant"
+
+// valueEnvironment has only the Scope and the tenant's values. The caller or the model chooses every other variable of a
+// condition.
 var valueEnvironment = sync.OnceValues(func() (*celgo.Env, error) {
 	return celgo.NewEnv(append(meterFunctions(),
 		celgo.Variable("scope.tenant", celgo.StringType),
 		celgo.Variable("scope.principal", celgo.StringType),
+		celgo.Variable(tenantVariable, celgo.MapType(celgo.StringType, celgo.DynType)),
 		celgo.OptionalTypes(),
 		celgo.ParserExpressionSizeLimit(maxExpressionLength))...)
 })
@@ -41,6 +43,7 @@ var valueKinds = []types.Kind{types.StringKind, types.IntKind, types.UintKind, t
 type boundValue struct {
 	program    celgo.Program
 	complexity int
+	needs      []string
 }
 
 func compileValue(expression string) (gate.Value, error) {
@@ -63,16 +66,36 @@ func compileValue(expression string) (gate.Value, error) {
 	if result := checked.OutputType(); !slices.Contains(valueKinds, result.Kind()) {
 		return nil, unsupportedType(result.String())
 	}
+	needs, err := tenantValuesIn(checked.NativeRep())
+	if err != nil {
+		return nil, err
+	}
 	if err := addMeter(checked.NativeRep()); err != nil {
 		return nil, err
 	}
 	program, err := env.Program(checked)
-	return &boundValue{program, complexity + len(expression)/textBytesPerUnit}, err
+	return &boundValue{program, complexity + len(expression)/textBytesPerUnit, needs}, err
+}
+
+// tenantValuesIn returns the names of the tenant's values that an expression reads. It accepts only the form tenant.NAME, so
+// that a missing value is known before any call, and no default can hide it.
+func tenantValuesIn(checked *ast.AST) (names []string, _ error) {
+	for _, e := range ast.MatchDescendants(ast.NavigateAST(checked), ast.KindMatcher(ast.IdentKind)) {
+		if strings.TrimPrefix(e.AsIdent(), ".") != tenantVariable || isLoopVariable(e) {
+			continue
+		}
+		parent, hasParent := e.Parent()
+		if !hasParent || parent.Kind() != ast.SelectKind || parent.AsSelect().IsTestOnly() {
+			return nil, errors.New("the expression must read a tenant's value as tenant.NAME; a tenant that lacks it is not offered the tool")
+		}
+		names = append(names, parent.AsSelect().FieldName())
+	}
+	return names, nil
 }
 
 func invalidValue(issue *celgo.Error) error {
 	message, _, _ := strings.Cut(issue.Message, " (in container")
-	return fmt.Errorf(`the expression is invalid: %s; the variables are scope.tenant and scope.principal, `+
+	return fmt.Errorf(`the expression is invalid: %s; the variables are scope.tenant, scope.principal and tenant.NAME, `+
 		`and a constant text needs quotes of its own, as in "'acme'"`, message)
 }
 
@@ -82,13 +105,29 @@ func unsupportedType(name string) error {
 
 func (v *boundValue) Complexity() int { return v.complexity }
 
-func (v *boundValue) JSON(scope messages.Scope) ([]byte, error) {
+func (v *boundValue) Needs() []string { return v.needs }
+
+// valueVariables adds the tenant's values to those of the Scope.
+type valueVariables struct {
+	partialVariables
+	tenant map[string]any
+}
+
+func (v *valueVariables) ResolveName(name string) (any, bool) {
+	if name == tenantVariable {
+		return v.tenant, true
+	}
+	return v.partialVariables.ResolveName(name)
+}
+
+func (v *boundValue) JSON(scope messages.Scope, tenant map[string]any) ([]byte, error) {
 	// For a Run without a user, scope.principal stays unknown. Otherwise all such Runs would share a value such as "user-".
 	known := map[string]string{"scope.tenant": scope.Tenant}
 	if scope.Principal != "" {
 		known["scope.principal"] = scope.Principal
 	}
-	result, _, err := v.program.Eval(&partialVariables{known: known, meter: meter{Val: types.NullValue, left: maxValueCost}})
+	ofScope := partialVariables{known: known, meter: meter{Val: types.NullValue, left: maxValueCost}}
+	result, _, err := v.program.Eval(&valueVariables{ofScope, tenant})
 	if err != nil {
 		return nil, err
 	}
@@ -97,8 +136,8 @@ func (v *boundValue) JSON(scope messages.Scope) ([]byte, error) {
 		return nil, err
 	}
 	encoded, err := json.Marshal(native)
-	if len(encoded) > maxValueBytes {
-		return nil, fmt.Errorf("the value has more than %d bytes", maxValueBytes)
+	if len(encoded) > gate.MaxValueBytes {
+		return nil, fmt.Errorf("the value has more than %d bytes", gate.MaxValueBytes)
 	}
 	return encoded, err
 }

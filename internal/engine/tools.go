@@ -40,7 +40,7 @@ func (e *Engine) Tools(ctx context.Context, scope messages.Scope, version spec.V
 }
 
 // ToolWarnings describes the probable mistakes in a result of [Engine.Tools], such as a rule that matches no tool.
-func (e *Engine) ToolWarnings(tenant string, resolved *offer.Offer, servers []offer.Server) []string {
+func (e *Engine) ToolWarnings(scope messages.Scope, resolved *offer.Offer, servers []offer.Server) []string {
 	isHostTool := func(name string) bool { return len(e.hosts.Offered([]string{name})) > 0 }
 	list := func() (tools []gate.Tool) {
 		for _, tool := range slices.Concat(resolved.Explain(), resolved.AppTools()) {
@@ -48,9 +48,16 @@ func (e *Engine) ToolWarnings(tenant string, resolved *offer.Offer, servers []of
 		}
 		return tools
 	}
-	warnings := e.gate(tenant).Unmatched(gate.KnownTools{Servers: resolved.Servers, IsHostTool: isHostTool, List: list})
+	rules := e.gate(scope.Tenant)
+	warnings := rules.Unmatched(gate.KnownTools{Servers: resolved.Servers, IsHostTool: isHostTool, List: list})
 	for _, tool := range resolved.Unbound() {
 		warnings = append(warnings, tool.Name+" is withheld: "+tool.Why)
+	}
+	for _, tool := range resolved.BoundTools() {
+		gated := gate.NewTool(tool.Public, tool.Server, tool.Name, tool.Class).As(tool.Kind)
+		if err := rules.Bindings().CheckCallable(scope, gated, tool.InputSchema); err != nil {
+			warnings = append(warnings, err.Error())
+		}
 	}
 	for _, server := range servers {
 		warnings = append(warnings, server.Warnings()...)

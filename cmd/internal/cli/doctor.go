@@ -116,15 +116,15 @@ func (p *program) doctor(ctx context.Context) error {
 	return p.reportDiagnosis(found, "missing")
 }
 
-// describePolicies returns a warning for each tenant whose policy omits a restriction of the tenant "*".
+// describePolicies returns the warnings about the tenants' policies.
 func describePolicies(ctx context.Context, d *deployment.Deployment) (steps []diagnosisStep) {
 	ctx, cancel := context.WithTimeout(ctx, policyCheckTimeout)
 	defer cancel()
-	lifted, err := preflight.LiftedRestrictions(ctx, d)
+	warnings, err := preflight.PolicyWarnings(ctx, d)
 	if err != nil {
 		return []diagnosisStep{{"policies", true, "warning: cannot check the policies: " + err.Error()}}
 	}
-	for _, text := range lifted {
+	for _, text := range warnings {
 		steps = append(steps, diagnosisStep{"policies", true, "warning: " + text})
 	}
 	return steps

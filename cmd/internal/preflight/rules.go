@@ -70,6 +70,7 @@ func (c *checker) warnAboutRules(deployed config.Config, found stored) {
 		c.warnUnmatched("tenants."+name+".models", deployed.Tenants[name].Models, "model endpoint", matchesAny(endpoints))
 	}
 	c.Warnings = append(c.Warnings, ruleWarnings(deployed, c.roots, found)...)
+	c.Warnings = append(c.Warnings, valueWarnings(deployed, c.roots, found)...)
 	for _, tenant := range keys(found.specs) {
 		for _, version := range found.specs[tenant] {
 			c.warnAboutWebSearch("the stored Spec "+version.Name()+" of "+tenant, version, deployed)
@@ -158,5 +159,5 @@ func ruleWarnings(deployed config.Config, files []spec.Version, found stored) []
 			warnings = append(warnings, rulecheck.Tenant(field, name, settings, process, specsOf(name))...)
 		}
 	}
-	return warnings
+	return slices.Concat(warnings, storedBindWarnings(deployed, found))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -23,6 +24,8 @@ type stored struct {
 	// policies holds the policy documents, and specs the Specs, by tenant.
 	policies map[string][]byte
 	specs    map[string][]spec.Version
+	// tokenTenants holds the tenant of each token.
+	tokenTenants []string
 }
 
 // checkStore returns what the deployment has stored. A store that cannot be read is an error only if connect is set.
@@ -37,20 +40,34 @@ func (c *checker) checkStore(ctx context.Context, d *deployment.Deployment, conn
 	return found
 }
 
-// LiftedRestrictions describes each policy that lifts a restriction of the tenant "*" by omitting it. Such a policy was
-// stored before the restriction or by an earlier release, or it is in the file while "*" is in the store.
-func LiftedRestrictions(ctx context.Context, d *deployment.Deployment) ([]string, error) {
+// PolicyWarnings describes the tenants' policies that lift a restriction by omission, have bindings of their own, or lack a
+// value that a binding reads.
+func PolicyWarnings(ctx context.Context, d *deployment.Deployment) ([]string, error) {
 	configured, err := d.Policy()
 	if err != nil {
 		return nil, err
 	}
 	found, err := readStored(ctx, d, true)
 	if old, ok := errors.AsType[*schemaversion.TooOld](err); ok && old.Stored == 0 {
-		return nil, nil // the database has no tables yet
+		err = nil // the database has no tables yet
 	}
 	if err != nil {
 		return nil, err
 	}
+	var published []spec.Version
+	if d.Config.Specs != "" && len(d.Config.Bind) > 0 {
+		_, _ = d.LoadSpecs(func(version spec.Version) error { // "runtime check" reports the invalid ones
+			published = append(published, version)
+			return nil
+		})
+	}
+	lifted := liftedRestrictions(configured, d, found)
+	return slices.Concat(lifted, storedBindWarnings(d.Config, found), valueWarnings(d.Config, published, found)), nil
+}
+
+// liftedRestrictions describes each policy that lifts a restriction of the tenant "*" by omitting it. Such a policy was
+// stored before the restriction or by an earlier release, or it is in the file while "*" is in the store.
+func liftedRestrictions(configured *policy.Policy, d *deployment.Deployment, found stored) []string {
 	update := configured.Update(false)
 	tenants := map[string]policy.Tenant{}
 	for name, data := range found.policies {
@@ -70,13 +87,13 @@ func LiftedRestrictions(ctx context.Context, d *deployment.Deployment) ([]string
 			lifted = append(lifted, policy.DescribeOmissions(name, omissions))
 		}
 	}
-	return lifted, nil
+	return lifted
 }
 
 // readStored reads an existing SQLite store. It reads PostgreSQL only if connect is set, because that needs the network.
 // It never migrates a store, after which the processes of the previous release could not restart.
 func readStored(ctx context.Context, d *deployment.Deployment, connect bool) (stored, error) {
-	found := stored{map[string][]byte{}, map[string][]spec.Version{}}
+	found := stored{policies: map[string][]byte{}, specs: map[string][]spec.Version{}}
 	kind := d.Config.Store.Kind
 	inMemory := kind == config.Memory && !d.Config.StoreUnnamed
 	if inMemory || (kind == config.Postgres && !connect) {
@@ -97,6 +114,9 @@ func readStored(ctx context.Context, d *deployment.Deployment, connect bool) (st
 	}
 	for _, entry := range replica.ListAll(registry.KindTenant) {
 		found.policies[entry.Tenant] = entry.Data
+	}
+	for _, entry := range replica.ListAll(registry.KindToken) {
+		found.tokenTenants = append(found.tokenTenants, entry.Tenant)
 	}
 	for _, entry := range replica.ListAll(registry.KindSpec) {
 		if version, err := entry.Spec(); err == nil {

@@ -67,13 +67,16 @@ func (s *Schema) ExplainToUser(data []byte) error {
 	return errors.New(strings.Join(reasons, "; "))
 }
 
-// RejectsMember reports whether the named member of an object is invalid, whatever the other members are.
-func (s *Schema) RejectsMember(data []byte, name string) bool {
-	var object map[string]any
-	if json.Unmarshal(data, &object) != nil {
+// RejectsMember reports whether the member of an object at a path of names is invalid, whatever the other members are.
+func (s *Schema) RejectsMember(data []byte, path ...string) bool {
+	var single any
+	if json.Unmarshal(rawjson.Member(data, path...), &single) != nil {
 		return false
 	}
-	errs := s.validateAlone([]any{map[string]any{name: object[name]}}, false)
+	for _, name := range slices.Backward(path) {
+		single = map[string]any{name: single}
+	}
+	errs := s.validateAlone([]any{single}, len(path) > 1)
 	return len(errs) > 0 && errs[0] != nil
 }
 

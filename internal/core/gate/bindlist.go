@@ -4,13 +4,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -23,8 +21,10 @@ const (
 
 // Value is the compiled expression of a bound argument. It is safe for concurrent use.
 type Value interface {
-	// JSON evaluates the expression for a Scope. It fails if the result is null or empty.
-	JSON(scope messages.Scope) ([]byte, error)
+	// JSON evaluates the expression for a Scope and its tenant's values. It fails if the result is null or empty.
+	JSON(scope messages.Scope, tenant map[string]any) ([]byte, error)
+	// Needs returns the names of the tenant's values that the expression reads.
+	Needs() []string
 	// Complexity is as in [Condition].
 	Complexity() int
 }
@@ -96,8 +96,9 @@ func CompileBindingsLater(bindings []approval.Binding, report func(rule string, 
 // brokenValue takes the place of an expression that does not compile.
 type brokenValue struct{ err error }
 
-func (v brokenValue) JSON(messages.Scope) ([]byte, error) { return nil, v.err }
-func (v brokenValue) Complexity() int                     { return 0 }
+func (v brokenValue) JSON(messages.Scope, map[string]any) ([]byte, error) { return nil, v.err }
+func (v brokenValue) Needs() []string                                     { return nil }
+func (v brokenValue) Complexity() int                                     { return 0 }
 
 func compileBindings(path string, bindings []approval.Binding, compile func(string) (Value, error)) (list *BindList, found document.Problems) {
 	if len(bindings) == 0 {
@@ -149,8 +150,8 @@ func checkBoundTools(path string, source approval.Binding, found *document.Probl
 	checkPatterns(path+".tools", "bind", source.Tools, found)
 	checkPatterns(path+".except", "bind", source.Except, found)
 	for i, pattern := range source.Tools {
-		if toolkind.Reserved(pattern) || strings.HasPrefix(pattern, journal.ClientToolPrefix) {
-			found.Add(document.Index(path+".tools", i), "bind: the arguments of %.80s cannot be bound; list the tools of servers, or host tools", pattern)
+		if toolkind.Reserved(pattern) {
+			found.Add(document.Index(path+".tools", i), "bind: the arguments of %.80s cannot be bound; list the tools of servers, host tools or functions", pattern)
 		}
 	}
 }

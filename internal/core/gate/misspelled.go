@@ -73,7 +73,7 @@ func (r Rules) restrictions(yield func(restriction) bool) {
 		}
 	}
 	for _, name := range r.Process.labels {
-		if !yield(restriction{name: "labels." + name, patterns: r.Process.settings.Labels[name]}) {
+		if !yield(restriction{name: "labels." + name, patterns: LabelledTools(r.Process.settings.Labels[name])}) {
 			return
 		}
 	}

@@ -78,7 +78,7 @@ func validateLabels(labels map[string][]string, found *document.Problems) {
 		return
 	}
 	for name, patterns := range labels {
-		validatePublicPatterns(document.Join("$.labels", name), patterns, found)
+		validatePublicPatterns(document.Join("$.labels", name), gate.LabelledTools(patterns), found)
 	}
 }
 

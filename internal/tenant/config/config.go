@@ -52,10 +52,11 @@ type Config struct {
 	Approvals Approvals
 	// Rules allow, hold or deny calls by their tool, arguments and labels. The strictest match wins.
 	Rules []approval.Rule
-	// Bind lists the arguments that the runtime fills in from the Scope, so that the model neither sees nor chooses them.
+	// Bind lists the arguments that the runtime fills in from the Scope and the tenant's values, so that the model neither
+	// sees nor chooses them.
 	Bind []approval.Binding
 	// Labels lists public tool names by label. A conversation has a label once it contains a result of one of
-	// these tools.
+	// these tools. The entry "@attachments" stands for the files and images of a user's message.
 	Labels map[string][]string
 	// TrustedTools lists the public names of the tools whose successful results vouch for a value in trusted(x).
 	TrustedTools []string

@@ -14,6 +14,7 @@ func TestSchema_IsCurrent(t *testing.T) {
 		"Rule":          {"required": []string{"name", "then"}},
 		"Rule.Then":     {"enum": []string{"allow", "ask", "deny"}},
 		"Binding":       {"required": []string{"tools", "arguments"}},
+		"Tenant.Bind":   {"deprecated": true},
 		"Total":         {"required": []string{"max", "per", "period"}},
 		"Total.Of":      {"type": []string{"string", "number"}},
 		"Total.Per":     {"examples": []string{"user", "tenant"}},

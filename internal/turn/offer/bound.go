@@ -3,20 +3,21 @@ package offer
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
 // The operator may bind arguments, which the runtime then fills in. An offer hides those arguments, and
-// withholds the tools that lack them. It holds no values, so all tenants get the same definitions.
+// withholds the tools for which they cannot be filled in. It shows no values, so tenants get the same definitions.
 
 // Bindings describes the bound arguments. Its dynamic type must be comparable, and two values must differ if their bindings do.
 type Bindings interface {
 	// IsEmpty reports whether there are no bindings.
 	IsEmpty() bool
-	// BoundFor returns the sorted names of a tool's bound arguments, or the reason why the tool is withheld.
-	BoundFor(public, server, name string, kind narrow.Kind, schema []byte) (names []string, whyWithheld string)
+	// BoundFor returns the paths of a tool's bound arguments, or the reason why the tool is withheld.
+	BoundFor(public, server, name string, kind narrow.Kind, schema []byte) (paths [][]string, whyWithheld string)
 }
 
 // ShownSchema returns the input schema that a model, a program or a client of the gateway reads. It is InputSchema without
@@ -28,7 +29,7 @@ func (t Tool) ShownSchema() json.RawMessage {
 	return t.InputSchema
 }
 
-func (o *Offer) boundNames(tool Tool) (names []string, whyWithheld string) {
+func (o *Offer) boundPaths(tool Tool) (paths [][]string, whyWithheld string) {
 	if o.bound == nil {
 		return nil, ""
 	}
@@ -37,20 +38,20 @@ func (o *Offer) boundNames(tool Tool) (names []string, whyWithheld string) {
 
 // hideBound returns a tool whose [Tool.ShownSchema] lacks the bound arguments.
 func (o *Offer) hideBound(tool Tool) Tool {
-	if names, _ := o.boundNames(tool); len(names) > 0 {
-		tool.withoutBound = tooldefs.WithoutArguments(tool.InputSchema, names)
+	if paths, _ := o.boundPaths(tool); len(paths) > 0 {
+		tool.withoutBound = tooldefs.WithoutArguments(tool.InputSchema, paths)
 	}
 	return tool
 }
 
-// unboundIn returns the tools of a server that are withheld because they lack a bound argument. The result maps each
+// unboundIn returns the tools of a server that a binding withholds. The result maps each
 // tool's name to the reason, and is nil if there are none.
 func (o *Offer) unboundIn(server Server) (unbound map[string]string) {
 	if o.bound == nil {
 		return nil
 	}
 	for _, listed := range server.allTools() {
-		if _, why := o.boundNames(toolOf(server, listed)); why != "" && !listed.GetNarrowed() {
+		if _, why := o.boundPaths(toolOf(server, listed)); why != "" && !listed.GetNarrowed() {
 			if unbound == nil {
 				unbound = map[string]string{}
 			}
@@ -60,16 +61,16 @@ func (o *Offer) unboundIn(server Server) (unbound map[string]string) {
 	return unbound
 }
 
-// addHost appends a tool of no server to tools, unless it is withheld because it lacks a bound argument.
+// addHost appends a tool of no server to tools, unless a binding withholds it.
 func (o *Offer) addHost(tools []Tool, host Tool) []Tool {
-	if _, why := o.boundNames(host); why != "" {
+	if _, why := o.boundPaths(host); why != "" {
 		o.unboundHosts = append(o.unboundHosts, narrow.Explained{Name: host.Public, Class: string(host.Class), ExcludedBy: narrow.PlaneBind, Why: why})
 		return tools
 	}
 	return append(tools, o.hideBound(host))
 }
 
-// Unbound returns the rows of [Offer.Explain] for the tools that are withheld because they lack a bound argument.
+// Unbound returns the rows of [Offer.Explain] for the tools that a binding withholds.
 func (o *Offer) Unbound() []narrow.Explained {
 	if o.bound == nil {
 		return nil
@@ -81,11 +82,22 @@ func (o *Offer) Unbound() []narrow.Explained {
 func (o *Offer) BoundArguments() map[string][]string {
 	bound := map[string][]string{}
 	for _, tool := range o.callable() {
-		if names, _ := o.boundNames(tool); len(names) > 0 {
-			bound[tool.Public] = names
+		paths, _ := o.boundPaths(tool)
+		for _, path := range paths {
+			bound[tool.Public] = append(bound[tool.Public], strings.Join(path, "."))
 		}
 	}
 	return bound
+}
+
+// BoundTools returns the callable tools that have a bound argument.
+func (o *Offer) BoundTools() (tools []Tool) {
+	for _, tool := range o.callable() {
+		if tool.withoutBound != nil {
+			tools = append(tools, tool)
+		}
+	}
+	return tools
 }
 
 // fullSchema returns the tool's own input schema if it differs from the shown one, and otherwise nil.

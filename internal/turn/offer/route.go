@@ -248,7 +248,7 @@ func denied(public string, plane narrow.Plane) error {
 		narrow.PlaneTenant:      "the tenant does not permit it",
 		narrow.PlaneSpec:        "the Spec does not grant it",
 		narrow.PlanePins:        "it is new or has changed since its server was pinned, and an operator must review it",
-		narrow.PlaneBind:        "it lacks an argument that the operator has bound",
+		narrow.PlaneBind:        "an argument that the operator has bound cannot be filled in",
 		narrow.PlaneUnreachable: "its server cannot be reached",
 		narrow.PlaneWithheld:    "it is withheld for now",
 	}[plane]

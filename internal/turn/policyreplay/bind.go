@@ -6,16 +6,16 @@ import (
 
 // bindSchema returns the schema against which a call's arguments are bound. Most calls of gateway clients have no recorded
 // schema, so the arguments then show what the tool declares.
-func (c *call) bindSchema(tool gate.Tool) (schema []byte, isRecorded bool) {
+func (r *replay) bindSchema(c *call, tool gate.Tool) (schema []byte, isRecorded bool) {
 	if schema := c.offered.schemaOf(tool); schema != nil {
 		return schema, true
 	}
-	return gate.SchemaOf(c.arguments), false
+	return r.rules.Bindings().SchemaOf(tool, c.arguments), false
 }
 
 // bind returns input with the bound arguments that the new rules would set.
 func (r *replay) bind(c *call, input gate.Call) (gate.Call, error) {
-	schema, _ := c.bindSchema(input.Tool)
+	schema, _ := r.bindSchema(c, input.Tool)
 	bound, err := r.rules.Bindings().Apply(input.Scope, input.Tool, schema, input.Arguments)
 	if err == nil {
 		input.Arguments = bound
@@ -26,7 +26,7 @@ func (r *replay) bind(c *call, input gate.Call) (gate.Call, error) {
 // needsSchema reports whether only the tool's schema, which was not recorded, could show that a binding does not withhold it.
 func (r *replay) needsSchema(c *call) bool {
 	tool := r.gateTool(c.tool, "")
-	schema, isRecorded := c.bindSchema(tool)
+	schema, isRecorded := r.bindSchema(c, tool)
 	_, whyWithheld := r.rules.Bindings().Bound(tool, schema)
 	return !isRecorded && whyWithheld != "" && tool.CanBind()
 }

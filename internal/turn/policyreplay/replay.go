@@ -95,9 +95,11 @@ func (r *replay) start(ctx context.Context, record journal.Record, started journ
 	if started.Imported > 0 {
 		started.Labels = r.rules.ImportedLabels(record.RunID)
 	}
-	if started.TypedFrom > 0 {
-		started.Labels = journal.AddLabels(started.Labels, r.rules.QuotedLabels(record.RunID)...)
+	attachments := len(started.Attachments)
+	if started.Parent != nil { // those are files of its parent
+		attachments = 0
 	}
+	started.Labels = journal.AddLabels(started.Labels, r.rules.MessageLabels(record.RunID, started.TypedFrom, attachments)...)
 	if started.Client == "" && started.Parent == nil && started.Retries == "" {
 		started.Labels = r.withClientLabels(ctx, &started, started.Labels, record.RunID, "")
 	}
@@ -147,8 +149,8 @@ func (r *replay) relabel(entry journal.Entry) journal.Entry {
 		return entry
 	case journal.MessageReceived:
 		entry.Labels = nil
-		if entry.TypedFrom > 0 && r.state.Started != nil {
-			entry.Labels = r.rules.QuotedLabels(r.state.RunID)
+		if r.state.Started != nil {
+			entry.Labels = r.rules.MessageLabels(r.state.RunID, entry.TypedFrom, len(entry.Attachments))
 		}
 		return entry
 	case journal.TurnStarted:

@@ -26,7 +26,33 @@ func TestWithoutArguments(t *testing.T) {
 			`{"properties":{},"anyOf":[{"required":["a"]},true],"dependentRequired":{},"examples":[{"a":1}]}`,
 		},
 	} {
-		if got := string(WithoutArguments([]byte(test.schema), []string{"id"})); got != test.want {
+		if got := string(WithoutArguments([]byte(test.schema), [][]string{{"id"}})); got != test.want {
+			t.Errorf("%s:\ngot  %s\nwant %s", name, got, test.want)
+		}
+	}
+}
+
+func TestWithoutArguments_Nested(t *testing.T) {
+	for name, test := range map[string]struct{ schema, want string }{
+		"a reference, and an enum of all customers": {
+			`{"$defs":{"C":{"enum":["acme"]},"P":{"properties":{"id":{"$ref":"#/$defs/C"},"a":{}},"required":["id","a"]}},` +
+				`"properties":{"p":{"$ref":"#/$defs/P"}},"required":["p"]}`,
+			`{"$defs":{"P":{"properties":{"a":{}},"required":["a"]}},"properties":{"p":{"$ref":"#/$defs/P"}},"required":["p"]}`,
+		},
+		"an optional object, and examples": {
+			`{"properties":{"p":{"anyOf":[{"properties":{"id":{}}},{"type":"null"}],"default":{"id":"acme"}}},"examples":[{"p":{"id":"acme","a":1}}]}`,
+			`{"properties":{"p":{"anyOf":[{"properties":{}},{"type":"null"}],"default":{}}},"examples":[{"p":{"a":1}}]}`,
+		},
+		"a reference to the argument": {
+			`{"properties":{"p":{"properties":{"id":{"type":"string"},"a":{"$ref":"#/properties/p/properties/id"}}}}}`,
+			`{"properties":{"p":{"properties":{"a":{"$ref":"#/$defs/_shared0"}}}},"$defs":{"_shared0":{"type":"string"}}}`,
+		},
+		"a reference to itself": {
+			`{"$ref":"#/$defs/A","$defs":{"A":{"$ref":"#/$defs/A","properties":{"p":{"properties":{"id":{}}}}}}}`,
+			`{"$ref":"#/$defs/A","$defs":{"A":{"$ref":"#/$defs/A","properties":{"p":{"properties":{}}}}}}`,
+		},
+	} {
+		if got := string(WithoutArguments([]byte(test.schema), [][]string{{"p", "id"}})); got != test.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, got, test.want)
 		}
 	}

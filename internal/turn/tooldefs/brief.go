@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 )
 
@@ -99,7 +100,7 @@ func members(object gjson.Result) func(yield func(name, value gjson.Result) bool
 
 // target returns the subschema that the $ref of schema names, and reports whether it is in the same document.
 func (b *brief) target(schema gjson.Result) (gjson.Result, bool) {
-	path, isLocal := pointerPath(schema.Get("$ref").Str)
+	path, isLocal := rawjson.PointerPath(schema.Get("$ref").Str)
 	found := b.root
 	for _, name := range path {
 		found = found.Get(gjson.Escape(name))

@@ -2,9 +2,7 @@ package tooldefs
 
 import (
 	"encoding/json"
-	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
@@ -79,7 +77,7 @@ func (u *usage) visit(value any) {
 }
 
 func (u *usage) follow(reference string) {
-	path, isLocal := pointerPath(reference)
+	path, isLocal := rawjson.PointerPath(reference)
 	if !isLocal || (len(path) == 1 && slices.Contains(sections, path[0])) {
 		u.uncertain = true
 		return
@@ -106,22 +104,4 @@ func (u *usage) used(section string, defined []byte) []byte {
 		return nil
 	}
 	return append(out, '}')
-}
-
-var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
-
-// pointerPath returns the names in a reference such as "#/$defs/user". It reports false if the reference is not a JSON
-// pointer into its own document.
-func pointerPath(reference string) (path []string, ok bool) {
-	if reference == "#" {
-		return nil, true
-	}
-	pointer, err := url.PathUnescape(reference)
-	if err != nil || !strings.HasPrefix(pointer, "#/") {
-		return nil, false
-	}
-	for name := range strings.SplitSeq(pointer[len("#/"):], "/") {
-		path = append(path, pointerEscapes.Replace(name))
-	}
-	return path, true
 }

@@ -8,15 +8,11 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
-	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/eval"
-	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
-	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -29,62 +25,14 @@ func TestBind_RejectsInvalidConfiguration(t *testing.T) {
 		`{tools: [a__b], arguments: {id: args.id}}`:                    "undeclared reference",
 		`{tools: [a__b], arguments: {id: "{'a': 1}"}}`:                 "must be a string",
 		`{tools: [call_tool], arguments: {id: scope.tenant}}`:          "cannot be bound",
-		`{tools: ["client__*"], arguments: {id: scope.tenant}}`:        "cannot be bound",
+		`{tools: [a__b], arguments: {id: "tenant.?id.orValue('1')"}}`:  "as tenant.NAME",
+		`{tools: [a__b], arguments: {id: "has(tenant.id)"}}`:           "as tenant.NAME",
 		`{tools: [a__b], arguments: {id: scope.tenant}, except: [.a]}`: "public name",
 	} {
-		for _, file := range []string{"bind: [%s]", "tenants: {acme: {bind: [%s]}}"} {
-			_, err := config.Parse("runtime.yaml", fmt.Appendf(nil, file, binding))
-			if err == nil || !strings.Contains(err.Error(), "runtime.yaml:1") || !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: got %v, want %q", binding, err, want)
-			}
+		_, err := config.Parse("runtime.yaml", fmt.Appendf(nil, "bind: [%s]", binding))
+		if err == nil || !strings.Contains(err.Error(), "runtime.yaml:1") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", binding, err, want)
 		}
-	}
-}
-
-func TestBind_InATenantsPolicy(t *testing.T) {
-	c := newCRM(t, false)
-	c.configure("{}")
-	operator := c.runtime.Admin()
-	tenantAdmin := operator.As(access.Caller{Scope: harness.Acme, Roles: []access.Role{access.Admin}})
-	put := func(by admin.Client, tenant, policy, etag string) error {
-		_, err := by.PutTenant(t.Context(), tenant, []byte(policy), etag)
-		return err
-	}
-	const constant = `bind: [{tools: ["crm__*"], arguments: {customer_id: "'C-42'"}}]` + "\n"
-	check(t, put(operator, "*", bindCustomer, ""))
-	if err := put(operator, "acme", "{}", ""); err == nil || !strings.Contains(err.Error(), "bind: []") {
-		t.Errorf("a policy that omits bind got %v", err)
-	}
-	check(t, put(operator, "acme", constant, ""))
-	id := c.run(c.script("direct", "orders", foreignCall))
-	c.wantCustomers("C-42")
-	if started := only[journal.RunStarted](c.node, id); journalformat.Tag(started, []byte("{}")) != "run_started@17" {
-		t.Errorf("an older release could execute a Run that requires %q", started.Requires)
-	}
-
-	for _, policy := range []string{
-		"bind: []",
-		strings.Replace(constant, "42", "43", 1),
-		strings.Replace(constant, "}}]", "}, except: [crm__export]}]", 1),
-		strings.Replace(constant, "}}]", `}}, {tools: [lookup], arguments: {customer_id: "'globex'"}}]`, 1),
-	} {
-		if err := put(tenantAdmin, "acme", policy, admin.AnyETag); failure.KindOf(err) != failure.KindAccessDenied {
-			t.Errorf("the tenant's admin stored %s: %v", policy, err)
-		}
-	}
-	check(t, put(tenantAdmin, "acme", constant+"delete_runs: admin", admin.AnyETag))
-
-	c.configure(bindCustomer)
-	if got := c.decision(c.run(c.script("direct", "orders", "{}"))); got != "deny "+gate.ByBind {
-		t.Errorf("with two values for one argument, the decision is %q", got)
-	}
-
-	check(t, put(operator, "acme", "bind: []", admin.AnyETag))
-	records, _, err := operator.Audit(t.Context(), "acme", admin.Page{})
-	check(t, err)
-	const widened = "widened: bind: the argument customer_id of crm__* was removed or changed"
-	if !slices.ContainsFunc(records, func(record journal.AuditRecord) bool { return strings.Contains(record.Detail, widened) }) {
-		t.Errorf("the audit log is %+v", records)
 	}
 }
 
@@ -170,25 +118,6 @@ func TestBind_AdminCannotBorrowAnotherServersAlias(t *testing.T) {
 			c.run(borrowed, harness.Steps(test.call))
 			c.wantCustomers(test.want)
 		})
-	}
-}
-
-func TestBind_ExceptDoesNotUnbindAComposedSchema(t *testing.T) {
-	list, problems := gate.CompileBindings("$", []approval.Binding{
-		{Tools: []string{"crm__*"}, Arguments: map[string]string{"id": "scope.tenant"}, Except: []string{"crm__list*"}},
-	})
-	check(t, gate.FirstError(problems))
-	for schema, isWithheld := range map[string]bool{
-		`{"$ref":"#/$defs/A","$defs":{"A":{"properties":{"id":{}}}}}`:                     true,
-		`{"allOf":[{"anyOf":[{},{"properties":{"id":{}}}]}]}`:                             true,
-		`{"$ref":"#/$defs/A","$defs":{"A":{"$ref":"#/$defs/A"}}}`:                         true,
-		`{"allOf":[{"properties":{"name":{}}}],"$defs":{"A":{"properties":{"id":{}}}}}`:   false,
-		`{"properties":{"a":{"$ref":"#/$defs/A"}},"$defs":{"A":{"properties":{"id":1}}}}`: false,
-	} {
-		_, why := gate.Bindings{Process: list}.Bound(gate.NewTool("crm__list", "crm", "list", ""), []byte(schema))
-		if (why != "") != isWithheld {
-			t.Errorf("%s: the reason for withholding it is %q", schema, why)
-		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
+	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 	"github.com/psych-systems/psych-go/model"
@@ -32,6 +33,7 @@ type crm struct {
 
 	options psych.Options
 	url     string
+	server  *mcp.Server
 	// specs holds the published Specs. Each reaches the server in another way.
 	specs map[string]spec.Version
 
@@ -52,6 +54,7 @@ func newCRM(t *testing.T, withPrograms bool) *crm {
 	}
 	front := nettest.NewServer(t, mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{Stateless: true}))
 	t.Cleanup(front.Close)
+	c.server = server
 	c.url = front.URL + "/mcp"
 
 	shown := spec.Server{Name: "crm", URL: c.url, Preload: new(true)}
@@ -76,12 +79,16 @@ func newCRM(t *testing.T, withPrograms bool) *crm {
 	return c
 }
 
-// configure replaces the top-level settings with those of a configuration file.
+// configure replaces the top-level settings and the tenants with those of a configuration file.
 func (c *crm) configure(file string) approval.Rules {
 	c.t.Helper()
 	parsed, err := config.Parse("runtime.yaml", []byte(file))
 	check(c.t, err)
-	check(c.t, c.runtime.Reload(nil, parsed.ApprovalRules(), harness.Loopback))
+	tenants := map[string]psych.Tenant{}
+	for name, tenant := range parsed.Tenants {
+		tenants[name] = psych.Tenant(registry.TenantSettings(tenant))
+	}
+	check(c.t, c.runtime.Reload(tenants, parsed.ApprovalRules(), harness.Loopback))
 	return parsed.ApprovalRules()
 }
 

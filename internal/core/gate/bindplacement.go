@@ -1,0 +1,114 @@
+package gate
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+)
+
+// placement describes where one input schema has some bound arguments. It is immutable, and holds no tenant's values.
+type placement struct {
+	// paths holds the places of each bound argument that the schema declares, by the argument's name in bind.
+	paths map[string][][]string
+	// spellings maps each result of [foldName] that stands for a bound argument to that argument's name.
+	spellings map[string]string
+	// demands holds what the schema requires of the value at each of paths, by the path with dots.
+	demands map[string]demands
+	// conflict is the reason why the model could still choose a bound value, or "".
+	conflict string
+}
+
+// allPaths returns the paths in the order of their arguments' names.
+func (p *placement) allPaths() (paths [][]string) {
+	for _, name := range slices.Sorted(maps.Keys(p.paths)) {
+		paths = append(paths, p.paths[name]...)
+	}
+	return paths
+}
+
+// maxPlacements limits the cached placements. A typical one takes 1 KiB.
+const maxPlacements = 8192
+
+// placements caches the results of [place], so that a definition is searched once and not for each call. A key is a digest
+// of all that the result depends on, so no entry gets stale, and tenants can share them.
+var placements = struct {
+	sync.Mutex
+	byDigest map[[sha256.Size]byte]*placement
+}{byDigest: map[[sha256.Size]byte]*placement{}}
+
+// placementOf is [place] with a cache.
+func placementOf(schema []byte, names []string) *placement {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q%s", names, schema))
+	placements.Lock()
+	found := placements.byDigest[digest]
+	placements.Unlock()
+	if found != nil {
+		return found
+	}
+	found = place(schema, names)
+	placements.Lock()
+	defer placements.Unlock()
+	for random := range placements.byDigest {
+		if len(placements.byDigest) < maxPlacements {
+			break
+		}
+		delete(placements.byDigest, random)
+	}
+	placements.byDigest[digest] = found
+	return found
+}
+
+// demands names what a schema requires of a value. It has none of the schema's own values, such as an enum of all customers.
+type demands struct{ types, keywords []string }
+
+// with returns d with the demands of another subschema.
+func (d demands) with(keywords map[string]any) demands {
+	for _, name := range typesOf(keywords) {
+		if name != "null" && !slices.Contains(d.types, name) {
+			d.types = append(d.types, name)
+		}
+	}
+	for _, name := range [...]string{
+		"const", "enum", "pattern", "minLength", "maxLength", "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "items", "minItems", "maxItems",
+	} {
+		if keywords[name] != nil && !slices.Contains(d.keywords, name) {
+			d.keywords = append(d.keywords, name)
+		}
+	}
+	return d
+}
+
+// explain returns why the schema has rejected a value.
+func (d demands) explain(value []byte) string {
+	actual := typeOfValue(value)
+	hasType := slices.Contains(d.types, actual) || (actual == "integer" && slices.Contains(d.types, "number"))
+	switch {
+	case len(d.types) > 0 && !hasType:
+		return fmt.Sprintf("has the type %s, but the tool's schema requires %s", actual, strings.Join(d.types, " or "))
+	case len(d.keywords) > 0:
+		return "does not satisfy the " + strings.Join(d.keywords, " or ") + " in the tool's schema"
+	default:
+		return "does not match the tool's schema"
+	}
+}
+
+// typeOfValue returns the type of a bound value, as JSON Schema names it.
+func typeOfValue(value []byte) string {
+	switch rawjson.FirstByte(value) {
+	case '"':
+		return "string"
+	case '[':
+		return "array"
+	case 't', 'f':
+		return "boolean"
+	}
+	if strings.ContainsAny(string(value), ".e") {
+		return "number"
+	}
+	return "integer"
+}

@@ -1,0 +1,156 @@
+package policy_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/approval"
+	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+)
+
+// pydanticSchema is what pydantic 2.13 writes for a tool whose only parameter is a model.
+const pydanticSchema = `{"$defs":{"Order":{"properties":{"customer_id":{"title":"Customer Id","type":"string"},` +
+	`"note":{"anyOf":[{"type":"string"},{"type":"null"}],"default":null,"title":"Note"}},"required":["customer_id"],"title":"Order","type":"object"}},` +
+	`"properties":{"params":{"$ref":"#/$defs/Order"}},"required":["params"],"title":"findArguments","type":"object"}`
+
+var listTool = gate.NewTool("crm__list", "crm", "list", "")
+
+// bindNames binds the arguments of crm__* to the tenant's name. crm__list may lack them.
+func bindNames(t *testing.T, names ...string) gate.Bindings {
+	t.Helper()
+	arguments := map[string]string{}
+	for _, name := range names {
+		arguments[name] = "scope.tenant"
+	}
+	list, problems := gate.CompileBindings("$", []approval.Binding{{Tools: []string{"crm__*"}, Arguments: arguments, Except: []string{"crm__list"}}})
+	check(t, gate.FirstError(problems))
+	return gate.Bindings{Process: list}
+}
+
+func TestBind_WithholdsToolWithAnotherWayToTheArgument(t *testing.T) {
+	for _, test := range []struct{ name, schema, want string }{
+		{"customer_id", `{"properties":{"customer_id":{},"filter":{"properties":{"customer_id":{}}}}}`, "set filter.customer_id"},
+		{"customer_id", `{"properties":{"customerId":{}}}`, "set customerId"},
+		{"customer_id", `{"properties":{"customerId":{},"customer_id":{}}}`, "set customerId"},
+		{"customer_id", `{"properties":{"customer":{"$ref":"#/$defs/A"},"a":{"$ref":"#/$defs/A"}},"$defs":{"A":{"properties":{"id":{}}}}}`, "set customer.id"},
+		{"customer_id", `{"properties":{"rows":{"items":{"properties":{"customer_id":{}}}}}}`, "set rows.*.customer_id"},
+		{"customer_id", `{"properties":{"customer_id":{},"or":{"items":{"$ref":"#"}}}}`, "set or.*.customer_id"},
+		{"customer_id", `{"properties":{"a":{"$ref":"urn:a"}},"$defs":{"A":{"$id":"urn:a","properties":{"customer_id":{}}}}}`, "set *.customer_id"},
+		{"customer_id", `{"$anchor":"top","properties":{"customer_id":{},"or":{"$ref":"#top"}}}`, "set or.customer_id"},
+		{"customer_id", `{"allOf":[{"anyOf":[{},{"properties":{"customer_id":{}}}]}]}`, "only some alternatives"},
+		{"customer_id", pydanticSchema, "set params.customer_id"},
+		{"params.customer_id", `{"properties":{"customer_id":{}}}`, "set customer_id"},
+		{"params.customer_id", strings.Replace(pydanticSchema, `"params":`, `"other":{"$ref":"#/$defs/Order"},"params":`, 1), "set other.customer_id"},
+		{"params.customer_id", strings.Replace(pydanticSchema, `"params":`, `"Params":{},"params":`, 1), "set Params"},
+		{"customer_id", `{"anyOf":[` + strings.Repeat("{},", 50_000) + `{}]}`, "too large"},
+	} {
+		if _, why := bindNames(t, test.name).Bound(listTool, []byte(test.schema)); !strings.Contains(why, test.want) {
+			t.Errorf("%s in %.200s: the reason is %q, want %q", test.name, test.schema, why, test.want)
+		}
+	}
+}
+
+func TestBind_SetsTheArgumentWhereTheSchemaHasIt(t *testing.T) {
+	const flat, nested = `{"customer_id":"acme"}`, `{"params":{"customer_id":"acme"}}`
+	for _, test := range []struct{ names, schema, arguments, want string }{
+		{"params.customer_id", pydanticSchema, `{}`, nested},
+		{"params.customer_id", pydanticSchema, `{"params":null}`, nested},
+		{"params.customer_id", pydanticSchema, `{"Params":{"customer_id":"x"},"customer_id":"x","params.customer_id":"x","params":{"customerId":"x"}}`, nested},
+		{"params.customer_id", pydanticSchema, `{"params":{"customer_id":"x"},"params":{"customer_id":"y"}}`, nested},
+		{"params.customer_id", pydanticSchema, `{"params":{"note":"n","customer_id":"x"}}`, `{"params":{"customer_id":"acme","note":"n"}}`},
+		{"params.customer_id", `{"properties":{"params":{"anyOf":[{"properties":{"customer_id":{}}},{"type":"null"}]}}}`, `{}`, nested},
+		{"params.customer_id", `{"properties":{"params":{}}}`, `{"params":{"customer_id":"x"}}`, `{"params":{}}`},
+		{"customer_id", `{"$ref":"#/$defs/A","$defs":{"A":{"$ref":"#/$defs/A","properties":{"customer_id":{}}}}}`, `{}`, flat},
+		{"customer_id", `{"oneOf":[{"properties":{"customer_id":{}}},{"allOf":[{"properties":{"customer_id":{}}}]}]}`, `{}`, flat},
+		{
+			"customer_id filter.customer_id", `{"properties":{"customer_id":{},"filter":{"properties":{"customer_id":{}}}}}`,
+			`{}`, `{"customer_id":"acme","filter":{"customer_id":"acme"}}`,
+		},
+		{"owner.id", `{"properties":{"owner.id":{},"id":{}}}`, `{"id":1}`, `{"owner.id":"acme","id":1}`},
+
+		// These only look as if the model could choose the value.
+		{"customer_id", `{"properties":{"customer_id":{}},"$defs":{"Unused":{"properties":{"customer_id":{}}}}}`, `{}`, flat},
+		{"customer_id", `{"properties":{"customer_id":{},"a":{"default":{"properties":{"customer_id":1}}}}}`, `{}`, flat},
+		{"customer_id", `{"properties":{"customer_id":{},"properties":{"type":"object"},"customer_id_type":{},"id":{}}}`, `{}`, flat},
+		{"customer_id", `{"properties":{"customer_id":{}},"if":{"properties":{"customer_id":{"const":1}}}}`, `{}`, flat},
+		{"customer_id", `{"properties":{"customer_id":{},"a":{"$ref":"#/$defs/Missing"},"b":{"$ref":"#/properties/customer_id"}}}`, `{}`, flat},
+		{"title", `{"properties":{"a":{"title":"A"}}}`, `{"a":{"title":1}}`, `{"a":{"title":1}}`},
+	} {
+		got, err := bindNames(t, strings.Fields(test.names)...).Apply(harness.Acme, listTool, []byte(test.schema), []byte(test.arguments))
+		if string(got) != test.want {
+			t.Errorf("%s in %s with %s: got %s, %v; want %s", test.names, test.schema, test.arguments, got, err, test.want)
+		}
+	}
+
+	// A Python server would decode the string.
+	_, err := bindNames(t, "params.customer_id").Apply(harness.Acme, listTool, []byte(pydanticSchema), []byte(`{"params":"{\"customer_id\":\"x\"}"}`))
+	if failure.KindOf(err) != failure.KindInvalidArguments {
+		t.Errorf("a string in place of the object got %v", err)
+	}
+}
+
+func TestBind_OneSpellingIsEnough(t *testing.T) {
+	orders := gate.NewTool("crm__orders", "crm", "orders", "")
+	bindings := bindNames(t, "customer_id", "customerId", "params.customer_id")
+	for schema, want := range map[string]string{
+		crmSchema:                          "[[customer_id]]",
+		pydanticSchema:                     "[[params customer_id]]",
+		`{"properties":{"customerId":{}}}`: "[[customerId]]",
+		`{}`:                               "[]",
+	} {
+		if paths, why := bindings.Bound(orders, []byte(schema)); fmt.Sprint(paths) != want || (why == "") == (paths == nil) {
+			t.Errorf("%s: got %v, %q", schema, paths, why)
+		}
+	}
+}
+
+func TestBind_SearchesADefinitionOnce(t *testing.T) {
+	bindings := bindNames(t, "customer_id")
+	schema := []byte(`{"properties":{"customer_id":{}},"anyOf":[` + strings.Repeat(`{"type":"object"},`, 2000) + `{}]}`)
+	allocations := testing.AllocsPerRun(5, func() { must(bindings.Apply(harness.Acme, listTool, schema, []byte("{}")))(t) })
+	if allocations > 1000 {
+		t.Errorf("a call makes %.0f allocations, so it decodes the schema again", allocations)
+	}
+}
+
+func TestBind_RealCatalogues(t *testing.T) {
+	root := os.Getenv("PSYCH_TESTDATA")
+	if root == "" {
+		t.Skip("PSYCH_TESTDATA is not set")
+	}
+	for _, test := range []struct {
+		file, name string
+		withheld   []string
+	}{
+		{"github", "owner", nil},
+		{"github", "repo", nil},
+		{"notion", "user_id", nil},
+		{"notion", "page_id", []string{"API-post-page", "API-create-a-comment", "API-create-a-data-source", "API-move-page"}}, // parent.page_id
+		{"playwright", "url", nil},
+	} {
+		var catalogue struct {
+			Tools []struct {
+				Name        string
+				InputSchema json.RawMessage
+			}
+		}
+		check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(root, "catalogues", test.file+".json")))(t), &catalogue))
+		var withheld []string
+		for _, tool := range catalogue.Tools {
+			if _, why := bindNames(t, test.name).Bound(listTool, tool.InputSchema); why != "" {
+				t.Log(tool.Name, why)
+				withheld = append(withheld, tool.Name)
+			}
+		}
+		if !slices.Equal(withheld, test.withheld) {
+			t.Errorf("%s in %s withholds %q, want %q", test.name, test.file, withheld, test.withheld)
+		}
+	}
+}
