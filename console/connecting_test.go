@@ -57,7 +57,7 @@ func TestConnect_ExplainsACancelledLogin(t *testing.T) {
 	playConnecting(t, s.signIn("ann", drive.Look{}), "cancelLogin")
 }
 
-func TestChat_InterruptsARunThatAsksToConnect(t *testing.T) {
+func TestChat_MessageEndsARequestToConnect(t *testing.T) {
 	s := newAssistant(t)
 	playConnecting(t, s.signIn("ann", drive.Look{}), "writeInstead")
 	s.checkCalled("find")

@@ -21,7 +21,7 @@ func (m *machine) addUnreadReports(entries []journal.Entry) {
 	}
 	results := map[string]string{}
 	for _, message := range m.log.Conversation[last+1:] {
-		if isFromUser(message) && m.log.Turn <= 1 { // the response is that of an earlier Run
+		if message.Role == model.RoleUser && m.log.Turn <= 1 { // the response is that of an earlier Run
 			return
 		}
 		if message.Role == model.RoleTool && !message.Failed {
@@ -47,4 +47,14 @@ func (m *machine) addUnreadReports(entries []journal.Entry) {
 	}
 	end.Text = strings.Join(reports, "\n\n")
 	entries[len(entries)-1] = end
+}
+
+// lastResponseAt returns the index of the model's last response, or -1.
+func lastResponseAt(conversation []model.Message) int {
+	for i, message := range slices.Backward(conversation) {
+		if message.Role == model.RoleAssistant {
+			return i
+		}
+	}
+	return -1
 }

@@ -8,7 +8,7 @@ import pickle
 import socket
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -168,6 +168,32 @@ def check_stream_text() -> None:
         assert streamed(script) == want, script
 
 
+def check_stream_text_is_a_generator() -> None:
+    """A caller may close it, or leave it in a loop. Its connection then closes without waiting for the garbage collector."""
+    closed = []
+
+    class Body(httpx.SyncByteStream):
+        def __iter__(self) -> Iterator[bytes]:
+            yield b'data: {"type": "text_delta", "text": "a"}\n\n'
+            raise AssertionError("the stream was read to its end")
+
+        def close(self) -> None:
+            closed.append(True)
+
+    def respond(request: httpx.Request) -> httpx.Response:
+        if request.url.path.endswith("/events"):
+            return httpx.Response(200, headers={"Content-Type": "text/event-stream"}, stream=Body())
+        return httpx.Response(200, json={"run_id": "r", "status": "running", "seq": 2, "waits": []})
+
+    stream = mocked(respond).runs.get("r").stream_text()
+    assert next(stream) == "a"
+    stream.close()
+    assert len(closed) == 1 and list(stream) == [] and not stream.completed
+    for _ in mocked(respond).runs.get("r").stream_text():
+        break
+    assert len(closed) == 2
+
+
 def check_reasoning() -> None:
     """The first connection ends in the middle of the reasoning."""
     connections = [
@@ -294,6 +320,7 @@ check_unreached_server()
 check_timeout()
 check_run_text()
 check_stream_text()
+check_stream_text_is_a_generator()
 check_reasoning()
 check_datetime()
 check_lists()

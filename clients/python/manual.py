@@ -180,6 +180,18 @@ def serves_the_backend() -> None:
             until(lambda: run.read()["status"] == "completed")
         assert refunds[2:] == [("bob", 9, 500)], refunds
 
+    # The browser stays. The stream and the webhook both approve a small refund, and neither approves a large one.
+    for cents, end in ((500, "Refunded."), (90000, "[This needs approval.]")):
+        listener = socket.create_server(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}"
+        config = {"tenants": {"test": {"webhooks": {"backend": {"url": url + "/webhook", "credential": "signing"}}}}}
+        with serve(SPEC, [*refund_turns(10, cents), {"text": "Refunded."}], config=config, secrets={"signing": SECRET}) as client:
+            os.environ |= {"PSYCH_URL": client.url, "PSYCH_TOKEN": client.token}
+            with serving(importlib.reload(backend).app, listener):
+                text = httpx.post(url + "/chat", params={"text": "Refund it"}, trust_env=False, timeout=60).text
+        assert text == "Let me see.\n\n" + end, text
+        assert refunds[3:] == [("ann", 10, 500)], refunds
+
     # The scripted model fails this Run before any text.
     with serve(SPEC, [{"expect": "something else", "text": "Done."}]) as client:
         os.environ |= {"PSYCH_URL": client.url, "PSYCH_TOKEN": client.token}

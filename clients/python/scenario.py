@@ -48,7 +48,8 @@ result = run.result()
 assert killed and len(decided) == 3, decided
 assert shown == result.text == "All\u2028done, 李明.", (shown, result.text)
 assert draft.startswith("Draft") and "".join(run.stream_text(withdrawn="[x]")) == "[x]\n\n" + result.text
-assert list(run.stream_text()) == [] and list(client.runs.get(run.id).stream_text()) == [result.text]
+assert list(run.stream_text()) == [] and list(stream := client.runs.get(run.id).stream_text()) == [result.text]
+assert stream.completed and stream.waits == [] and result.unread == []
 assert result.data["scope"]["principal"] == "李明" and result.data["attachments"][0]["name"] == "note.txt"
 assert [file.read() for file in result.files] == [b"order,7\n"]
 assert raised(psych_client.ConflictError, run.cancel).code == "run_finished"
@@ -68,15 +69,19 @@ raised(psych_client.WebhookError, lambda: psych_client.verify_webhook(SECRET, ho
 raised(psych_client.WebhookError, lambda: psych_client.verify_webhook(SECRET, hook.headers, hook.content, tolerance=-1))
 
 held = client.conversations.send(run.id, "Refund order 999")
-assert list(held.stream_text()) == list(held.stream_text()) == []
+for stream in (held.stream_text(), held.stream_text()):
+    assert list(stream) == [] and not stream.completed and [wait.wait["name"] for wait in stream.waits] == ["shop__refund"]
 assert [wait.wait["name"] for wait in held.result().waits] == ["shop__refund"]
 typed = client.conversations.send(run.id, "Yes, do it")
 assert [wait.wait["run_id"] for wait in typed.result().waits] == [held.id]
-assert list(typed.stream_text()) == []
+assert list(stream := typed.stream_text()) == [] and [wait.wait["run_id"] for wait in stream.waits] == [held.id]
+assert typed.result().unread == ["Yes, do it"]
+assert client.conversations.send(run.id, "Hello?", mode="steer").result().unread == ["Hello?"]
 typed.cancel()
 held.cancel()
 assert raised(psych_client.RunFailed, lambda: list(held.stream_text())).kind == "Cancelled"
 assert raised(psych_client.RunFailed, held.result).kind == "Cancelled"
+assert raised(psych_client.RunFailed, held.result).unread == ["Hello?"]
 assert [one["run_id"] for one in client.runs.list(limit=1)] == [typed.id, held.id, run.id]
 assert [one["run_id"] for one in client.runs.list(metadata={"ticket": "7"})] == [run.id]
 client.conversations.set_title(run.id, "Refunds")

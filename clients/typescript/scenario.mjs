@@ -44,7 +44,9 @@ const result = await run.result();
 assert.deepEqual([killed, decided.length, shown, result.text], [true, 3, "All\u2028done, 李明.", "All\u2028done, 李明."]);
 assert.match(draft, /^Draft/);
 assert.equal((await all(run.streamText({ withdrawn: "[x]" }))).join(""), `[x]\n\n${result.text}`);
-assert.deepEqual([await all(run.streamText()), await all(client.runs.get(run.id).streamText())], [[], [result.text]]);
+const whole = client.runs.get(run.id).streamText();
+assert.deepEqual([await all(run.streamText()), await all(whole)], [[], [result.text]]);
+assert.deepEqual([whole.completed, whole.waits, result.unread], [true, [], []]);
 assert.deepEqual([result.data.scope.principal, result.data.attachments?.[0].name], ["李明", "note.txt"]);
 assert.equal(new TextDecoder().decode(await result.files[0].read()), "order,7\n");
 await assert.rejects(run.cancel(), { name: "ConflictError", code: "run_finished" });
@@ -67,15 +69,20 @@ await assert.rejects(verifyWebhook(secret, hook.headers, `${body} `), WebhookErr
 await assert.rejects(verifyWebhook(secret, hook.headers, body, { toleranceMs: -1 }), WebhookError);
 
 const held = await client.conversations.send(run.id, "Refund order 999");
-assert.deepEqual([await all(held.streamText()), await all(held.streamText())], [[], []]);
+for (const stream of [held.streamText(), held.streamText()]) {
+  assert.deepEqual([await all(stream), stream.completed, stream.waits.map((wait) => wait.data.name)], [[], false, ["shop__refund"]]);
+}
 assert.deepEqual((await held.result()).waits.map((wait) => wait.data.name), ["shop__refund"]);
 const typed = await client.conversations.send(run.id, "Yes, do it");
 assert.deepEqual((await typed.result()).waits.map((wait) => wait.runId), [held.id]);
-assert.deepEqual(await all(typed.streamText()), []);
+const blocked = typed.streamText();
+assert.deepEqual([await all(blocked), blocked.waits.map((wait) => wait.runId)], [[], [held.id]]);
+assert.deepEqual((await typed.result()).unread, ["Yes, do it"]);
+assert.deepEqual((await (await client.conversations.send(run.id, "Hello?", { mode: "steer" })).result()).unread, ["Hello?"]);
 await typed.cancel();
 await held.cancel();
 await assert.rejects(all(held.streamText()), { name: "RunFailed", kind: "Cancelled" });
-await assert.rejects(held.result(), { name: "RunFailed", kind: "Cancelled" });
+await assert.rejects(held.result(), { name: "RunFailed", kind: "Cancelled", unread: ["Hello?"] });
 assert.deepEqual((await all(client.runs.list({ limit: 1 }))).map((one) => one.run_id), [typed.id, held.id, run.id]);
 assert.deepEqual((await all(client.runs.list({ metadata: { ticket: "7" } }))).map((one) => one.run_id), [run.id]);
 await client.conversations.setTitle(run.id, "Refunds");

@@ -69,9 +69,10 @@ export async function writeInstead(page, given) {
   await see(page, "Connect crm?");
   await say(page, "Never mind");
   await see(page, "I read: Never mind");
-  await see(page, "declined");
+  await see(page, "skipped");
   await capture(page, given, "never-mind");
-  assert.equal(await page.getByText("Next I call").count(), 0);
+  assert.equal(await page.locator(".exchange").count(), 1); // the message has steered the Run
+  assert.equal(await page.getByText("Connect crm?").count(), 0);
 }
 
 /** @type {Scenario} */

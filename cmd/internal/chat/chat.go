@@ -26,6 +26,7 @@ const Help = `/attach FILE     attach an image or file to the next message
 /steer TEXT      show TEXT to the working agent before its next write; the default
 /queue TEXT      send TEXT when the agent has finished
 /interrupt TEXT  stop the working agent, and send the queued messages with TEXT
+/resend          send the messages that the agent has not read again
 /new             start a new conversation
 /exit            leave when the agent has finished; Ctrl-D also works
 Ctrl-C stops a response and drops the queued messages.`
@@ -55,6 +56,8 @@ type Session struct {
 	attached []string
 	// pending holds the unfinished Runs in the order in which they execute.
 	pending []message
+	// sent holds the messages since the agent was last idle, and unread those that /resend sends.
+	sent, unread []sent
 	// question is the prompt for a message, and interrupts receives Ctrl-C while no prompt is open.
 	question   terminal.Question
 	interrupts chan os.Signal
@@ -102,6 +105,9 @@ func (s *Session) Run(ctx context.Context) error {
 			s.stop(ctx)
 		default:
 			s.Screen.note("error: " + err.Error())
+		}
+		if len(s.pending) == 0 {
+			s.offerUnread(ctx)
 		}
 	}
 	return nil
@@ -156,7 +162,10 @@ func (s *Session) command(ctx context.Context, line string) (isCommand bool, err
 		}
 		s.LastRun = ""
 		s.attached = nil
+		s.unread = nil
 		s.Screen.note("started a new conversation")
+	case "/resend":
+		err = s.resend(ctx)
 	case "/attach":
 		err = s.attach(strings.Trim(argument, `'"`))
 	case string(queue), string(steer), string(interrupt):
@@ -203,8 +212,9 @@ func (s *Session) send(ctx context.Context, input string, how mode) error {
 	if !utf8.ValidString(input) {
 		return errors.New("the message is not UTF-8 text")
 	}
-	attachments, err := s.ReadFiles(s.attached)
+	paths := s.attached
 	s.attached = nil
+	attachments, err := s.ReadFiles(paths)
 	if err != nil {
 		return err
 	}
@@ -213,6 +223,8 @@ func (s *Session) send(ctx context.Context, input string, how mode) error {
 		run, err := s.Runtime.Start(ctx, s.Scope, s.Version, input, append(options, psych.Following(s.LastRun))...)
 		if err == nil {
 			s.pending = append(s.pending, message{runID: run.ID()})
+			s.sent = append(s.sent, sent{runID: run.ID(), text: input, attached: paths})
+			s.unread = nil
 			s.FirstOptions = nil
 		}
 		return err
@@ -231,6 +243,7 @@ func (s *Session) send(ctx context.Context, input string, how mode) error {
 	if err != nil {
 		return err
 	}
+	s.sent = append(s.sent, sent{runID: id, text: input, attached: paths})
 	for i := range s.pending {
 		s.pending[i].interrupted = s.pending[i].interrupted || how == interrupt
 	}
@@ -244,14 +257,14 @@ func (s *Session) send(ctx context.Context, input string, how mode) error {
 	return nil
 }
 
-// stop cancels the pending Runs and reports the messages that no model will see.
+// stop cancels the pending Runs.
 func (s *Session) stop(ctx context.Context) {
-	dropped := s.pending[min(1, len(s.pending)):]
+	queued := s.pending[min(1, len(s.pending)):]
+	for i, m := range s.sent {
+		s.sent[i].dropped = slices.ContainsFunc(queued, func(run message) bool { return run.runID == m.runID })
+	}
 	s.abort(ctx)
 	s.Screen.note("stopped")
-	for _, m := range dropped {
-		s.Screen.note("not sent: " + m.text)
-	}
 }
 
 // abort cancels the pending Runs. It starts with the last one, because a finished Run starts its successor.

@@ -86,8 +86,11 @@ func (s *Session) logIn(ctx context.Context, scope psych.Scope, server spec.Serv
 	}
 }
 
+// errWroteMessage ends the prompt for a request to connect a server without a decision.
+var errWroteMessage = errors.New("the user has written a message instead")
+
 // connectPrompt reads the answers to the requests of one suspended Run to connect servers. The user may write their next
-// message instead, which declines that request and the remaining ones.
+// message instead. That request and the remaining ones then fail with errWroteMessage.
 type connectPrompt struct {
 	read func(ctx context.Context, label string) (string, error)
 	// message is that message, or "". The caller sends it.
@@ -96,7 +99,7 @@ type connectPrompt struct {
 
 func (p *connectPrompt) ask(ctx context.Context, label string) (string, error) {
 	if p.message != "" {
-		return "no", nil
+		return "", errWroteMessage
 	}
 	line, err := p.read(ctx, label)
 	if err != nil {
@@ -111,5 +114,5 @@ func (p *connectPrompt) ask(ctx context.Context, label string) (string, error) {
 		return line, nil
 	}
 	p.message = line
-	return "no", nil
+	return "", errWroteMessage
 }

@@ -19,8 +19,8 @@ import (
 // maxEcho limits the text that identifies a queued message when its Run starts.
 const maxEcho = 60
 
-// errCancelled ends the prompts of a Run that the user has interrupted in the meantime.
-var errCancelled = errors.New("the run was cancelled")
+// errNotWaiting ends the prompts of a Run that the user has interrupted in the meantime, or whose waits their message has ended.
+var errNotWaiting = errors.New("the run no longer waits")
 
 // followNext shows the first pending Run until it has finished. If the user stops or leaves, the Run stays pending for
 // the caller to cancel. After another error it is cancelled here, because later messages wait for it.
@@ -160,21 +160,15 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 		}
 		view.print(view.transcript.Lines(journal.Record{Entry: wait}))
 		err := decider.Decide(ctx, wait)
-		if errors.Is(err, errCancelled) {
-			break // resuming finishes the Run
+		if errors.Is(err, errNotWaiting) {
+			break
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, errWroteMessage) {
 			return err
 		}
 	}
 	if connecting.message != "" {
-		// The message may need the server too. This Run cannot ask for it again, so the message interrupts it and gets a Run
-		// of its own. That would discard the user's other decisions, if there were any.
-		how := steer
-		if runstore.WaitsOnlyToConnect(&state.State) {
-			how = interrupt
-		}
-		s.report(s.send(ctx, connecting.message, how))
+		s.report(s.send(ctx, connecting.message, steer))
 	}
 	// Busy means that a serving process on the same store has claimed the Run.
 	if _, err := s.Runtime.Resume(ctx, s.LastRun); failure.KindOf(err) != failure.KindBusy {
@@ -210,9 +204,13 @@ func (s *Session) ask(ctx context.Context, label string, seen *int64) (string, e
 		}
 		state, err := runstore.Summarize(ctx, s.Runtime.Runs().Store(), s.LastRun)
 		if err != nil || state.Cancelled != nil || state.Finished != nil {
-			return "", cmp.Or(err, errCancelled)
+			return "", cmp.Or(err, errNotWaiting)
 		}
-		if s.steered > steeredBefore && state.Seq == *seen+1 {
+		hasSteered := s.steered > steeredBefore
+		if hasSteered && (!state.Resting || state.ReadTo() > *seen) {
+			return "", errNotWaiting
+		}
+		if hasSteered && state.Seq == *seen+1 {
 			*seen = state.Seq
 		}
 	}

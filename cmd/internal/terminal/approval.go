@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -108,6 +109,8 @@ func (s *Transcript) decision(entry journal.Resumed) []string {
 	label := "denied"
 	colour := s.paint.bad
 	switch {
+	case entry.Rule == stale.ByMessage:
+		return nil // no user has decided, and the call's outcome gives the reason
 	case entry.Approved && entry.Reason == journal.ReasonInput:
 		label = "answered"
 		colour = s.paint.Good

@@ -42,16 +42,22 @@ import { loadWrites, useRepeats, writeList } from "./writes.js";
  * Returns the message that started a Run and those that steered it. A replacement takes the place of them all.
  * @param {Run} run
  */
-const messagesOf = (run) => [run, ...run.messages ?? []];
+export const messagesOf = (run) => [run, ...run.messages ?? []];
 
 /**
  * Reads the user's files of a Run again, to send them with its replacement.
  * @param {Run} run @param {Part[]} parts @returns {Promise<Upload[]>}
  */
-const uploadsOf = (run, parts) => Promise.all(parts.map(async ({ digest, name, media_type }) => {
+export const uploadsOf = (run, parts) => Promise.all(parts.map(async ({ digest, name, media_type }) => {
   const response = await request("GET", path`/runs/${run.run_id}/parts/${digest}`);
   return { ...await encode(await response.blob(), name), media_type };
 }));
+
+/**
+ * Reports whether the chat offers to try a Run again.
+ * @param {Run} run
+ */
+export const hasFailed = (run) => (run.status === "failed" && !run.reached_length_limit) || run.status === "abandoned";
 
 /** @typedef {{input: string, parts: Part[]}} Said */
 
@@ -93,8 +99,7 @@ export function Exchange({ run, caller, files, isDraft, detailed, replace, retry
   const prompt = (started) => !isRetry && h("div", { class: "prompt" }, firstMessage(run, started),
     resend && isIdle && h("button", { ref: editButton, type: "button", class: "quiet small", "aria-label": "Edit", title: "Edit", onClick: edit }, icon("pencil")));
   // Regenerating starts from the user's message, so the model may repeat calls that have already succeeded. A retry keeps their results.
-  const hasFailed = (run.status === "failed" && !run.reached_length_limit) || run.status === "abandoned";
-  const mayRegenerate = resend && isIdle && isLast && !hasFailed;
+  const mayRegenerate = resend && isIdle && isLast && !hasFailed(run);
   const answer = run.text || run.incomplete_text;
   return h("div", { ref: exchange, class: "stack exchange" },
     wasDetailed ? h(LiveMessages, { listed: run, caller, files, prompt, otherVersions }) : [prompt(), answers(run, { files })],
@@ -106,7 +111,7 @@ export function Exchange({ run, caller, files, isDraft, detailed, replace, retry
       isFinished(run) && h(Rating, { run, caller }),
       mayRegenerate && !step && h(Button, { class: "quiet small", action: regenerate }, icon("refresh-cw"), "Regenerate"),
       proceed && isLast && run.reached_length_limit && h(Button, { class: "small", action: proceed }, icon("chevron-right"), "Continue"),
-      retry && isLast && hasFailed && h(Button, { class: "small", action: retry }, icon("refresh-cw"), "Try again"),
+      retry && isLast && hasFailed(run) && h(Button, { class: "small", action: retry }, icon("refresh-cw"), "Try again"),
       !wasDetailed && isFinished(run) && h("button", { type: "button", class: "quiet small", onClick: () => setDetailed(true) }, "Show the steps"),
       h("a", { class: "button quiet small", href: runLink(run.run_id) }, icon("list"), "Trace")));
 }

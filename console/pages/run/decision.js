@@ -5,6 +5,7 @@ import { h } from "../lib/preact.js";
 import { exactJSON } from "../ui/json.js";
 import { person } from "../ui/person.js";
 import { block, text } from "../ui/text.js";
+import { endedByMessage } from "./trace.js";
 
 /**
  * Names the author of a record. Two tenants can have users with the same ID, so a display name is looked up only if the
@@ -35,6 +36,7 @@ export function seriesSuffix({ series, covered }) {
  */
 export function decisionNote(record, run) {
   if (record.reason !== "approval") return null;
+  if (endedByMessage(record)) return h("div", { class: "stack decision-note" }, h("p", { class: "muted" }, "Not approved in time"));
   return h("div", { class: "stack decision-note" },
     h("p", { class: "muted" }, record.approved ? "Approved by " : "Denied by ", decider(record, run.scope.tenant),
       seriesSuffix(record), record.arguments && " with edited arguments", record.why && [": ", text(record.why)]),

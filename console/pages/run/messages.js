@@ -10,6 +10,7 @@ import { badge, runBadge } from "../ui/status.js";
 import { block, code, facts, text, time } from "../ui/text.js";
 import { attachments, producedFiles } from "./parts.js";
 import { callRows, pendingRows } from "./rows.js";
+import { endedByMessage } from "./trace.js";
 
 /** @import { Files } from "./parts.js" */
 /** @import { LiveRun } from "./stream.js" */
@@ -163,9 +164,12 @@ function connectionRequest(finished, records) {
   const turn = earlier.slice(earlier.findLastIndex((record) => record.type === "model_call_finished") + 1); // call IDs can repeat
   const wait = turn.find((record) => record.type === "suspended" && record.call_id === finished.call_id && record.deniable);
   if (wait?.type !== "suspended") return undefined;
-  const isDeclined = turn.some((record) => record.type === "resumed" && record.call_id === finished.call_id && !record.approved);
+  const end = turn.findLast((record) => record.type === "resumed" && record.call_id === finished.call_id);
+  const title = `Connect ${wait.server}`;
+  if (end?.type === "resumed" && endedByMessage(end)) return { title, status: "skipped", hasExcerpt: false };
+  const isDeclined = end?.type === "resumed" && !end.approved;
   const isInterrupted = finished.outcome === "refused" && turn.some((record) => record.type === "cancel_requested");
-  return { title: `Connect ${wait.server}`, status: isDeclined || isInterrupted ? "declined" : finished.outcome, hasExcerpt: false };
+  return { title, status: isDeclined || isInterrupted ? "declined" : finished.outcome, hasExcerpt: false };
 }
 
 // A Run that waits for a server writes these between its attempts.

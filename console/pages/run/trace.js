@@ -24,6 +24,18 @@ import { totalTokens } from "../format.js";
  * @property {Span[]} children The calls that a program made.
  */
 
+/**
+ * Reports whether a wait has ended without a decision, so that the Run can read a message.
+ * @param {Entries["resumed"]} record
+ */
+export const endedByMessage = (record) => record.rule === "@message";
+
+/** @param {RecordOf<"resumed">} record */
+function waitStatus(record) {
+  if (endedByMessage(record)) return "refused";
+  return record.approved ? "ok" : "denied";
+}
+
 /** @typedef {{name: string, arguments?: string, decisions: RecordOf<"resumed">[]}} DecidedCall */
 
 /**
@@ -157,7 +169,7 @@ export class Trace {
         // A series that ends a wait may not cover the call after all, so only the call's start counts as its approval.
         if (record.reason === "approval" && !record.covered) this.#noteDecision(record);
         this.#open.get("wait " + record.call_id)?.records.push(record);
-        this.#close("wait " + record.call_id, record, record.approved ? "ok" : "denied");
+        this.#close("wait " + record.call_id, record, waitStatus(record));
         break;
       case "retry_scheduled":
         this.#retry(record);

@@ -13,7 +13,7 @@ import { decider, seriesSuffix } from "./decision.js";
 import { findGaps } from "./gaps.js";
 import { attachments } from "./parts.js";
 import { timeScale } from "./scale.js";
-import { isForClient } from "./trace.js";
+import { endedByMessage, isForClient } from "./trace.js";
 import { whyHeld } from "./held.js";
 
 /** @import { Span, Trace } from "./trace.js" */
@@ -98,6 +98,7 @@ function note({ kind, records, children, child, tenant = "" }) {
         children.length > 0 && h("p", null, `${plural(children.length, "call")} from this program`),
       ];
     case "resumed": {
+      if (endedByMessage(last)) return h("p", null, "A new message ended the wait for ", subject, " without a decision");
       const answered = first.type === "suspended" && isForClient(first) ? "returned the result of" : "answered";
       const [yes, no] = last.reason === "input" ? [answered, "declined"] : ["approved", "denied"];
       return h("p", null, decider(last, tenant), ` ${last.approved ? yes : no} `, subject, seriesSuffix(last),

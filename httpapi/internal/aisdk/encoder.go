@@ -10,6 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/httpapi/internal/chat"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -225,6 +226,10 @@ func (e *encoder) ReportProgress(progress chat.Progress) {
 // to represent a question, or an approval that cannot be attached to a real call. Without a result, the client would
 // show the placeholder as pending forever.
 func (e *encoder) Decided(wait chat.ID, decision journal.Resumed) {
+	if decision.Rule == stale.ByMessage {
+		e.Result(chat.Result{Call: wait, Text: "Not decided: the agent continues with a new message", Failed: true})
+		return
+	}
 	verb := "Denied"
 	switch {
 	case decision.Reason == journal.ReasonInput:

@@ -125,7 +125,7 @@ func (a *alignment) findAnchor(ctx context.Context) error {
 //
 // While the Run waits, a user message after the notice is reported as dropped, unless the notice shows a question that
 // is the Run's only wait. The message is then recorded as the answer. If the Run waits only for servers to be connected,
-// the message is sent as usual, which declines them. If the Run waits for a login that it cannot do without, the message
+// the message is sent as usual, which ends those waits. If the Run waits for a login that it cannot do without, the message
 // interrupts the Run, as in a thread, even if the notice shows an earlier wait. It may be "Never mind", so a later login
 // must not continue that Run.
 func (a *alignment) atNotice(ctx context.Context) (Cursor, error) {

@@ -106,8 +106,18 @@ func escapeInvisible(encoded string) string {
 	return text.String()
 }
 
-// Follows reports whether the text of a message starts with input and a context.
+const overtakenOpening = "<order of messages, added by the runtime>\n"
+
+// Overtaken returns the note for a queued message that the model reads after later ones. later is those, as a JSON array.
+func Overtaken(later string) string {
+	return overtakenOpening +
+		"The message above was waiting in a queue. The user sent it before the following messages, which appear earlier in this " +
+		"conversation. They are newer, so if they stop or change its request, follow them. Do not repeat what is already done.\n" +
+		later + "\n</order>"
+}
+
+// Follows reports whether the text of a message starts with input, and then a context or the note of [Overtaken].
 func Follows(text, input string) bool {
 	rest, ok := strings.CutPrefix(text, input)
-	return ok && strings.HasPrefix(rest, "\n\n"+opening)
+	return ok && (strings.HasPrefix(rest, "\n\n"+opening) || strings.HasPrefix(rest, "\n\n"+overtakenOpening))
 }

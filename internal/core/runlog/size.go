@@ -20,7 +20,7 @@ func Size(record journal.Record) int64 {
 		size += writesSize(entry.BranchWrites) + unknownSize(entry.Unknown...) + metadataSize(entry.Metadata)
 	case journal.HistoryJoined:
 		size += len(entry.Compaction.Summary) + MessagesSize(entry.History) + filesSize(entry.Files) + writesSize(entry.BranchWrites)
-		size += unknownSize(entry.Unknown...)
+		size += unknownSize(entry.Unknown...) + len(entry.Note)
 	case journal.TurnStarted:
 		if entry.Memory != nil {
 			size += len(entry.Memory.Text)

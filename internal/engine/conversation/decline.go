@@ -7,9 +7,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
-// A user who is asked to connect a server may ignore the request and write again. That message would get no response for
-// as long as the Run waits, so it declines the request. A message that steers that Run does so in its own append. This
-// file handles one that is queued behind it.
+// A user who is asked to connect a server may ignore the request and write again. A queued message would get no response
+// for as long as the Run waits, so it declines the request. Its own Run may ask again. For a message that steers the waiting
+// Run, see [runstore.EndsByMessage].
 
 // noteConnecting is called for each Run that the message passes on the way to its position. An interrupt cancels the Run
 // in progress, so it has nothing to decline.

@@ -224,14 +224,6 @@ func TestOnDemand_AnswersANewMessageInEveryProtocol(t *testing.T) {
 	contains(t, a.answer(), "denied the call")
 }
 
-func TestOnDemand_MessageDeclinesNothingIfAnotherCallWaits(t *testing.T) {
-	t.Parallel()
-	a := newAssistant(t, "wiki").start()
-	a.send(harness.Script([]string{connectCall("wiki"), `ask_user {"question":"Which?"}`})).asksFor("wiki")
-	contains(t, a.post("/v1/conversations/"+a.run+"/messages", object{"input": "hello", "mode": "steer"}).Raw, a.run)
-	equal(t, "the waits", len(a.rest(psych.StateSuspended).Waits), 2)
-}
-
 func TestOnDemand_WaitOutlastsAnotherLogin(t *testing.T) {
 	t.Parallel()
 	a := newAssistant(t, "wiki", "crm").start()

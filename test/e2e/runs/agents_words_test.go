@@ -20,7 +20,7 @@ func (f respondFunc) Generate(_ context.Context, request model.Request, _ func(s
 	return f(request)
 }
 
-func TestText_HasAReportBesideTheLastCallButNoRemark(t *testing.T) {
+func TestText_IsTheFinalResponse(t *testing.T) {
 	report := strings.Repeat("Sales rose. ", 50) + "That is all."
 	beside := func(text, id string) model.Response {
 		return model.Response{Text: text, ToolCalls: []model.ToolCall{harness.Call(id, "crm__read", "{}")}}
@@ -29,7 +29,7 @@ func TestText_HasAReportBesideTheLastCallButNoRemark(t *testing.T) {
 		responses []model.Response
 		want      string
 	}{
-		"a report":          {[]model.Response{beside(report, "a"), {Text: "Saved."}}, report + "\n\nSaved."},
+		"a report":          {[]model.Response{beside(report, "a"), {Text: "Saved."}}, "Saved."},
 		"a remark":          {[]model.Response{beside("Let me look that up.", "a"), {Text: "7"}}, "7"},
 		"an earlier plan":   {[]model.Response{beside(report, "a"), beside("", "b"), {Text: "7"}}, "7"},
 		"a repeated report": {[]model.Response{beside(report, "a"), {Text: report}}, report},

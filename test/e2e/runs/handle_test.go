@@ -226,12 +226,14 @@ func TestUser_AnswersCancelsRetriesAndReadsAConversation(t *testing.T) {
 		d := newHandleDesk(t, psych.Options{})
 		ann := d.runtime.As(harness.Acme)
 		first, _, _ := d.run(ann, questionScript)
-		_, err := ann.Send(t.Context(), first, d.version, "be brief", psych.Steer())
-		check(t, err)
 		check(t, ann.Answer(t.Context(), first, "", json.RawMessage(handleAnswer)))
 		d.finish(ann, first)
+		steered, _, _ := d.run(ann, questionScript, psych.Following(first))
+		_, err := ann.Send(t.Context(), first, d.version, "be brief", psych.Steer())
+		check(t, err)
+		d.finish(ann, steered)
 
-		failed, _, err := d.run(ann, "fail", psych.Following(first))
+		failed, _, err := d.run(ann, "fail", psych.Following(steered))
 		wantFailureOf(t, err, failure.KindAccessDenied)
 		d.recovered.Store(true)
 		retry, err := ann.Retry(t.Context(), failed, psych.Version{})
@@ -249,7 +251,8 @@ func TestUser_AnswersCancelsRetriesAndReadsAConversation(t *testing.T) {
 			check(t, err)
 			got = append(got, fmt.Sprint(exchange.Input, exchange.Steering, " ", exchange.Result.State, " ", failure.KindOf(exchange.Err)))
 		}
-		wantSteps(t, got, questionScript+"[be brief] completed ", "fail[] failed AccessDenied", "[] completed ", "hang[] aborted Cancelled")
+		wantSteps(t, got, questionScript+"[] completed ", questionScript+"[be brief] completed ",
+			"fail[] failed AccessDenied", "[] completed ", "hang[] aborted Cancelled")
 	})
 }
 

@@ -1,0 +1,41 @@
+package commands_test
+
+import (
+	"testing"
+
+	"github.com/psych-systems/psych-go/mcptest"
+)
+
+func TestChat_OffersToSendUnreadMessagesAgain(t *testing.T) {
+	t.Parallel()
+	p := newDesk(t)
+	model := p.useModel(call("desk__visit", "{}"), mcptest.Say("last reply"))
+	s := p.onTerminal("chat")
+	s.answer(idlePrompt, "first")
+	s.answer(approvePrompt, "/steer second")
+	s.answer(`next turn\).*`+approvePrompt, "/queue third")
+	s.expect(`\(queued.*` + approvePrompt + "$")
+	s.press(ctrlC)
+	s.answer(`\(/resend sends the following again\)\n\(not read: second\)\n\(not sent: third\)`+idlePrompt, "/resend")
+	s.answer("last reply"+idlePrompt, "/resend")
+	s.answer("no unread message.*"+idlePrompt, "/exit")
+	s.exit(0)
+	if got := userMessages(model); got != "first|second|second\n\nthird" {
+		t.Errorf("the model saw %q", got)
+	}
+}
+
+func TestChat_SteeringEndsThePromptOfAQuestion(t *testing.T) {
+	t.Parallel()
+	p := newDesk(t)
+	p.write("agent.yaml", p.read("agent.yaml")+"ask_user: true\n")
+	model := p.useModel(call("ask_user", `{"question": "Which size?"}`), mcptest.Say("last reply"))
+	s := p.onTerminal("chat")
+	s.answer(idlePrompt, "first")
+	s.answer(`Answer \(empty to decline\):`, "/steer never mind")
+	s.answer("last reply"+idlePrompt, "/exit")
+	omits(t, s.exit(0), "error", "/resend")
+	if got := userMessages(model); got != "first|never mind" {
+		t.Errorf("the model saw %q", got)
+	}
+}
