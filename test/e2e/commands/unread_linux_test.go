@@ -34,7 +34,9 @@ func TestChat_SteeringEndsThePromptOfAQuestion(t *testing.T) {
 	s.answer(idlePrompt, "first")
 	s.answer(`Answer \(empty to decline\):`, "/steer never mind")
 	s.answer("last reply"+idlePrompt, "/exit")
-	omits(t, s.exit(0), "error", "/resend")
+	screen := s.exit(0)
+	omits(t, screen, "error")
+	omits(t, screen, "/resend")
 	if got := userMessages(model); got != "first|never mind" {
 		t.Errorf("the model saw %q", got)
 	}
