@@ -60,7 +60,7 @@ func TestLabels_Attachments(t *testing.T) {
 			n = startNode(t, options, nil)
 			bank := mcptest.NewServer(t, mcptest.Tools(withAnyArguments(harness.Tool("pay", nil))))
 			message.Scope = harness.Acme
-			message.Version = harness.Agent(t, func(s *spec.Spec) { s.Tools = []string{"wait"} }, spec.Server{Name: "bank", URL: bank.URL})
+			message.Version = harness.Agent(t, func(s *spec.Spec) { s.Tools = []string{"wait"} }, spec.Server{Name: "bank", URL: bank.URL()})
 			message.Input = test.input
 			message.Thread = "t"
 			if !test.steers {
