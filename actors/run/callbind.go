@@ -94,7 +94,7 @@ func (r *programRunner) boundArguments(name string, arguments []byte) []byte {
 	return bound
 }
 
-// unboundTools returns a warning for each tool that is withheld because it lacks a bound argument.
+// unboundTools returns a warning for each tool that a binding withholds.
 func (t *turnRunner) unboundTools() (warnings []model.Warning) {
 	for _, tool := range t.offer.Unbound() {
 		warnings = append(warnings, warning.ToolUnbound.New(tool.Name, "%s is withheld: %s", tool.Name, tool.Why))
