@@ -52,10 +52,9 @@ func readSubject(jwt secret.Text) (issuer, subject string) {
 	return issuer, subject
 }
 
-// isOtherAccount reports whether a JWT names another account than the grant's pool key does. A node of release 0.16.0
-// puts no account in the key.
+// isOtherAccount reports whether a JWT names another account than the grant's pool key does.
 func isOtherAccount(config *messages.Grant, jwt secret.Credential) bool {
-	return config.GetConsent() != "" && accountOf(jwt) != config.GetConsent()
+	return accountOf(jwt) != config.GetConsent()
 }
 
 // checkAccount is called before each request with an OAuth token. If the grant's JWT has been replaced by that of
