@@ -30,7 +30,7 @@ var (
 	ownerOnly        = statuses{401, yes, 404, 403, 404, 404, 404, 403, 403, 403, 404}
 	ownerOrOperator  = statuses{401, yes, 404, 403, 404, 404, 404, yes, yes, 403, 404}
 	ownerOrAdmin     = statuses{401, yes, 404, 403, yes, 404, 404, 403, yes, 403, 404}
-	approvers        = statuses{401, 403, 404, yes, 404, 404, 404, 403, yes, 403, 404}
+	ownerOrApprover  = statuses{401, yes, 404, yes, 404, 404, 404, 403, yes, 403, 404}
 	ownMemory        = statuses{401, yes, 404, 404, 404, 404, 404, 404, 404, 403, 404}
 	scheduleReaders  = statuses{401, yes, 404, yes, yes, 404, 404, yes, yes, 403, 404}
 	scheduleOwner    = statuses{401, yes, 404, 403, 403, 404, 404, 403, 403, 403, 404}
@@ -122,7 +122,8 @@ var matrix = []struct {
 	{pattern: "GET /v1/runs/{run}/feedback", want: viewers},
 	{pattern: "DELETE /v1/runs/{run}/feedback", want: viewers},
 	{pattern: "DELETE /v1/runs/{run}/series", want: viewers},
-	{pattern: "POST /v1/runs/{run}/approve", want: approvers, permitted: 409},
+	// Whether the owner may approve depends on the wait, which this Run lacks. They may only confirm their own repeat.
+	{pattern: "POST /v1/runs/{run}/approve", want: ownerOrApprover, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/deny", want: viewers, permitted: 409},
 	{pattern: "POST /v1/runs/{run}/answer", want: viewers, permitted: 409, body: `{"decline":true}`},
 	{pattern: "POST /v1/runs/{run}/claim", want: ownerOnly, permitted: 409, body: `{"call_id":"c","claimant":"a-claimant-of-this-test"}`},
