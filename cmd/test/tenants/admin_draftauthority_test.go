@@ -75,8 +75,11 @@ func TestDraft_RejectsFormerOperator(t *testing.T) {
 			n.want(403, former, "POST /v1/conversations/"+id+"/messages", encode(object{"input": "steer", "mode": mode}))
 		}
 		n.want(403, former, "POST /v1/runs/"+id+"/answer", draftAnswer)
+		if tenant == "*" { // either request ends the question, so each Run takes only one
+			n.want(200, "root", "POST /v1/runs/"+id+"/answer", draftAnswer)
+			continue
+		}
 		n.want(202, "root", route, draftBody(harmless, "steer", object{"conversation": id, "mode": "steer", "wait": false}))
-		n.want(200, "root", "POST /v1/runs/"+id+"/answer", draftAnswer)
 	}
 	n.want(400, former, "POST /v1/specs/desk/drafts", draftBody(harmless, "Hello", object{"metadata": object{"psych.draft_owner": "acme"}}))
 }

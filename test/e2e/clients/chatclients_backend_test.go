@@ -19,16 +19,17 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // newBackendFixture adds the tokens of two delegates, and ann's with the approver role.
-func newBackendFixture(t *testing.T) *chatFixture {
+func newBackendFixture(t *testing.T, change ...func(*httpapi.Options)) *chatFixture {
 	callers := maps.Clone(chatCallers)
 	for _, name := range []string{"backend", "worker"} {
 		callers[name] = access.Caller{Scope: psych.Scope{Tenant: "acme", Principal: name}, Roles: []access.Role{access.Delegate}}
 	}
 	callers["approving ann"] = access.Caller{Scope: chatCallers["ann"].Scope, Roles: []access.Role{access.Approver}}
-	return newChatFixture(t, func(o *httpapi.Options) { o.Access = callers })
+	return newChatFixture(t, append(change, func(o *httpapi.Options) { o.Access = callers })...)
 }
 
 // forAnn sends a request as a delegate that acts for ann, or with any other token as that token's owner.
@@ -218,7 +219,13 @@ func TestBackendFunction_IsOnlyForDelegates(t *testing.T) {
 }
 
 func TestBackendFunction_CancelledBeforeClaimWasNotSent(t *testing.T) {
-	f := newBackendFixture(t)
+	f := newBackendFixture(t, func(o *httpapi.Options) {
+		unordered := o.Specs()["support"].Spec()
+		unordered.CallOrder = spec.CallOrderNone // so that a function can wait beside another call
+		version, err := spec.New(unordered)
+		check(t, err)
+		o.Specs = func() map[string]spec.Version { return map[string]spec.Version{"support": version} }
+	})
 	cancel := func(run string) {
 		equal(t, "cancel", f.do("ann", "POST /v1/runs/"+run+"/cancel", "{}").status, http.StatusOK)
 	}
