@@ -14,7 +14,7 @@ import (
 )
 
 // With useBind, the tools of all servers have the bound argument customer, for which models and programs often send another
-// customer's ID. With faultRebind, the operator changes or removes the binding at any moment.
+// customer's ID. With faultRebind, the operator changes or removes the binding or the tenant's value at any moment.
 var (
 	useBind     = feature("bind")
 	faultRebind = fault("changed binding")
@@ -23,17 +23,35 @@ var (
 // simBinding is one state of the operator's configuration. customer is the value that it sets, or "" if it sets none.
 type simBinding struct {
 	customer string
-	list     *gate.BindList
+	// lacksValue means that the binding reads a value which the tenant does not have.
+	lacksValue bool
+	rules      gate.Rules
 }
 
-var simBindings = []simBinding{newSimBinding("scope.tenant", "t"), newSimBinding("'t2'", "t2"), {}}
+var (
+	noBinding   = simBinding{rules: gate.Rules{Process: &gate.Settings{}}}
+	fromValue   = bindCustomer("tenant.customer")
+	simBindings = []simBinding{
+		{customer: "t", rules: gate.Rules{Process: bindCustomer("scope.tenant")}},
+		{customer: "t2", rules: gate.Rules{Process: fromValue, TenantValues: customerValue("t2")}},
+		{customer: "t3", rules: gate.Rules{Process: fromValue, TenantValues: customerValue("t3")}},
+		{lacksValue: true, rules: gate.Rules{Process: fromValue}},
+		noBinding,
+	}
+)
 
-func newSimBinding(expression, customer string) simBinding {
-	list, problems := gate.CompileBindings("$", []approval.Binding{
+func bindCustomer(expression string) *gate.Settings {
+	settings, err := gate.Compile(approval.Rules{Bind: []approval.Binding{
 		{Tools: []string{"a__*", "b__*", "c__*", "d__*"}, Arguments: map[string]string{"customer": expression}},
-	})
+	}})
+	must(err)
+	return settings
+}
+
+func customerValue(customer string) *gate.Values {
+	values, problems := gate.CompileValues("$", map[string]any{"customer": customer})
 	must(gate.FirstError(problems))
-	return simBinding{customer, list}
+	return values
 }
 
 // simBind is the simulation's state for bound arguments.
@@ -45,7 +63,7 @@ type simBind struct {
 
 func (s *simulation) binding() simBinding {
 	if !s.has[useBind] {
-		return simBinding{}
+		return noBinding
 	}
 	return simBindings[s.bind.current]
 }
@@ -54,7 +72,7 @@ func (s *simulation) binding() simBinding {
 func (s *simulation) maybeRebind() {
 	if s.has[useBind] && s.sometimes(faultRebind, 40) {
 		s.bind = simBind{current: s.rng.IntN(len(simBindings)), hasChanged: true}
-		s.log("the operator binds the customer %q", s.binding().customer)
+		s.log("the operator binds the customer %q (value is missing: %t)", s.binding().customer, s.binding().lacksValue)
 	}
 }
 
@@ -91,8 +109,13 @@ func (s *simulation) approveEdit(edit string, shown []byte) {
 
 func (a *simActor) checkBound(e sendCall) {
 	want := a.binding().customer
-	isBound := want != "" && e.task == nil && e.target.GetServer() != "peer"
-	if isBound && (rawjson.Text(e.arguments, "customer") != want || bytes.Contains(e.arguments, []byte("foreign"))) {
+	if e.task != nil || e.target.GetServer() == "peer" {
+		return
+	}
+	if a.binding().lacksValue {
+		violate("a call was sent although the tenant lacks its value", "%s %s %s", a.id, e.callID, e.arguments)
+	}
+	if want != "" && (rawjson.Text(e.arguments, "customer") != want || bytes.Contains(e.arguments, []byte("foreign"))) {
 		violate("a call was sent without the bound value", "%s %s %s", a.id, e.callID, e.arguments)
 	}
 }
