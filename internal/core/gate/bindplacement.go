@@ -19,6 +19,8 @@ type placement struct {
 	spellings map[string]string
 	// demands holds what the schema requires of the value at each of paths, by the path with dots.
 	demands map[string]demands
+	// required holds the top-level objects that enclose a bound argument, and that the schema requires.
+	required []string
 	// conflict is the reason why the model could still choose a bound value, or "".
 	conflict string
 }
@@ -29,6 +31,24 @@ func (p *placement) allPaths() (paths [][]string) {
 		paths = append(paths, p.paths[name]...)
 	}
 	return paths
+}
+
+// checkRequired fails if a call omits a required object, and has other arguments. A model often forgets to nest its arguments
+// in params. If the object were added for the bound value, the call would pass validation, and the server would ignore them.
+func (p *placement) checkRequired(arguments []byte) error {
+	for _, name := range p.required {
+		if !rawjson.Absent(rawjson.Member(arguments, name)) {
+			continue
+		}
+		hasOthers := false
+		_ = rawjson.EachMember(arguments, func(member, _ []byte) { // [slot.fill] rejects what is no object
+			hasOthers = hasOthers || (string(member) != name && p.spellings[foldName(string(member))] == "")
+		})
+		if hasOthers {
+			return fmt.Errorf("the required object %s is missing; nest the arguments as the tool's schema shows", name)
+		}
+	}
+	return nil
 }
 
 // maxPlacements limits the cached placements. A typical one takes 1 KiB.

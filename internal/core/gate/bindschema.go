@@ -88,6 +88,12 @@ func place(schema []byte, names []string) *placement {
 			result.spellings[foldName(lastName(name))] = name
 		}
 	}
+	keywords, _ := s.root.(map[string]any)
+	for _, path := range top.ahead {
+		if len(path) > 1 && slices.Contains(listAt(keywords, "required"), any(path[0])) {
+			result.required = append(result.required, path[0])
+		}
+	}
 	s.visit(s.root, top)
 	for i := 0; s.isLost && i < len(s.definitions); i++ { // visit may add more
 		s.visit(s.definitions[i], top.member(anyMember))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"regexp"
 	"slices"
@@ -19,6 +20,8 @@ const (
 	maxTenantValues = 100
 	// MaxValueBytes limits the JSON text of a tenant's value, and of a bound argument.
 	MaxValueBytes = 4096
+	// maxExactInteger is the largest integer that a float64 can tell from its neighbours.
+	maxExactInteger = 1<<53 - 1
 )
 
 var valueName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
@@ -88,14 +91,14 @@ func scalarValue(decoded any) (any, error) {
 			return decoded, nil
 		}
 	case json.Number:
+		// A client in JavaScript, such as the console, would round a long ID to another customer's when it edits the policy.
+		if number, err := decoded.Float64(); err != nil || math.Abs(number) > maxExactInteger {
+			return nil, errors.New("is so large that it could be rounded; write it as a string, and bind int(tenant.NAME) if the tool needs a number")
+		}
 		if typeOfValue([]byte(decoded)) == "number" {
 			return decoded.Float64()
 		}
-		integer, err := decoded.Int64()
-		if err != nil { // as a float, it would be rounded to another customer's ID
-			return nil, errors.New("is too large for an integer; write it as a string")
-		}
-		return integer, nil
+		return decoded.Int64()
 	}
 	return nil, errValueType
 }

@@ -62,6 +62,8 @@ func TestBind_SetsTheArgumentWhereTheSchemaHasIt(t *testing.T) {
 	for _, test := range []struct{ names, schema, arguments, want string }{
 		{"params.customer_id", pydanticSchema, `{}`, nested},
 		{"params.customer_id", pydanticSchema, `{"params":null}`, nested},
+		{"params.customer_id", pydanticSchema, `{"customer_id":"x"}`, nested},
+		{"params.customer_id", `{"properties":{"a":{},"params":{"properties":{"customer_id":{}}}},"required":["a"]}`, `{"a":1}`, `{"params":{"customer_id":"acme"},"a":1}`},
 		{"params.customer_id", pydanticSchema, `{"Params":{"customer_id":"x"},"customer_id":"x","params.customer_id":"x","params":{"customerId":"x"}}`, nested},
 		{"params.customer_id", pydanticSchema, `{"params":{"customer_id":"x"},"params":{"customer_id":"y"}}`, nested},
 		{"params.customer_id", pydanticSchema, `{"params":{"note":"n","customer_id":"x"}}`, `{"params":{"customer_id":"acme","note":"n"}}`},
@@ -89,10 +91,12 @@ func TestBind_SetsTheArgumentWhereTheSchemaHasIt(t *testing.T) {
 		}
 	}
 
-	// A Python server would decode the string.
-	_, err := bindNames(t, "params.customer_id").Apply(harness.Acme, listTool, []byte(pydanticSchema), []byte(`{"params":"{\"customer_id\":\"x\"}"}`))
-	if failure.KindOf(err) != failure.KindInvalidArguments {
-		t.Errorf("a string in place of the object got %v", err)
+	// A Python server would decode the string, and would ignore a note that is not in params.
+	for _, arguments := range []string{`{"params":"{\"customer_id\":\"x\"}"}`, `{"note":"n"}`, `{"params":null,"input":{"note":"n"}}`, `{"Params":{"note":"n"}}`} {
+		_, err := bindNames(t, "params.customer_id").Apply(harness.Acme, listTool, []byte(pydanticSchema), []byte(arguments))
+		if failure.KindOf(err) != failure.KindInvalidArguments {
+			t.Errorf("%s got %v", arguments, err)
+		}
 	}
 }
 

@@ -136,6 +136,8 @@ func TestBind_RejectsInvalidValues(t *testing.T) {
 		`{a: null}`:                              "values.a",
 		`{a: {b: 1}}`:                            "must be a string",
 		`{a: [[1]]}`:                             "must be a string",
+		`{a: 9007199254740992}`:                  "write it as a string",
+		`{a: [-9007199254740993]}`:               "write it as a string",
 		`{account-id: 1}`:                        "letters, digits",
 		`{a: ` + strings.Repeat("x", 5000) + `}`: "more than 4096 bytes",
 	} {
@@ -143,6 +145,17 @@ func TestBind_RejectsInvalidValues(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "runtime.yaml:1") || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: got %v, want %q", values, err, want)
 		}
+	}
+}
+
+func TestBind_LongIDReachesTheToolExactly(t *testing.T) {
+	c := newCRM(t, false)
+	const schema = `{"type":"object","properties":{"id":{"type":"integer"}}}`
+	c.server.AddTool(&mcp.Tool{Name: "find", InputSchema: json.RawMessage(schema), Annotations: &mcp.ToolAnnotations{ReadOnlyHint: true}}, c.serve)
+	c.configure(`bind: [{tools: [crm__find], arguments: {id: int(tenant.id)}}]` + "\n" + `tenants: {acme: {values: {id: "9007199254740993"}}}`)
+	c.callAs("ann", "direct", "find", "{}")
+	if calls, _ := c.take(); len(calls) != 1 || calls[0].arguments != `{"id":9007199254740993}` {
+		t.Errorf("the server got %+v", calls)
 	}
 }
 
