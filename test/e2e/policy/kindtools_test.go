@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"testing"
 
 	"github.com/tidwall/gjson"
 
@@ -87,19 +88,23 @@ func (w *world) server(alias string, preload bool) spec.Server {
 	return server
 }
 
-// peer starts an A2A agent that responds with a message.
 func (w *world) peer(alias string) spec.Peer {
-	server := nettest.NewServer(w.t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+	return spec.Peer{Name: alias, URL: newPeerServer(w.t, w.respond), Credential: "token"}
+}
+
+// newPeerServer starts an A2A agent that responds with a message, and returns its URL.
+func newPeerServer(t testing.TB, respond func(ctx context.Context, task string) string) string {
+	server := nettest.NewServer(t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet {
 			fmt.Fprintf(out, `{"name":"n","supportedInterfaces":[{"url":"http://%s/rpc","protocolBinding":"JSONRPC","protocolVersion":"1.0"}]}`, r.Host)
 			return
 		}
 		body, _ := io.ReadAll(r.Body)
 		fmt.Fprintf(out, `{"jsonrpc":"2.0","id":%s,"result":{"message":{"parts":[{"text":%q}]}}}`,
-			gjson.GetBytes(body, "id").Raw, w.respond(r.Context(), gjson.GetBytes(body, "params.message.parts.0.text").Str))
+			gjson.GetBytes(body, "id").Raw, respond(r.Context(), gjson.GetBytes(body, "params.message.parts.0.text").Str))
 	}))
-	w.t.Cleanup(server.Close)
-	return spec.Peer{Name: alias, URL: server.URL, Credential: "token"}
+	t.Cleanup(server.Close)
+	return server.URL
 }
 
 // step is one call of a plan.

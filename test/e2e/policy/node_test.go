@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -75,8 +76,17 @@ type response struct {
 // post sends a request with additional headers, given as names and values in turn.
 func (n *node) post(token, path, body string, headers ...string) response {
 	n.t.Helper()
-	request, err := http.NewRequestWithContext(n.t.Context(), http.MethodPost, n.url+path, strings.NewReader(body))
+	got, err := n.postContext(n.t.Context(), token, path, body, headers...)
 	check(n.t, err)
+	return got
+}
+
+// postContext is like [node.post], but disconnects when ctx is done.
+func (n *node) postContext(ctx context.Context, token, path, body string, headers ...string) (response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, n.url+path, strings.NewReader(body))
+	if err != nil {
+		return response{}, err
+	}
 	request.Header = http.Header{
 		"Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}, "Authorization": {"Bearer " + token},
 	}
@@ -84,11 +94,12 @@ func (n *node) post(token, path, body string, headers ...string) response {
 		request.Header.Set(pair[0], pair[1])
 	}
 	got, err := n.transport.RoundTrip(request)
-	check(n.t, err)
+	if err != nil {
+		return response{}, err
+	}
 	defer got.Body.Close()
 	content, err := io.ReadAll(got.Body)
-	check(n.t, err)
-	return response{got.StatusCode, got.Header, string(content)}
+	return response{got.StatusCode, got.Header, string(content)}, err
 }
 
 // client is a gateway client. Without a session it uses revision 2026-07-28 and supports elicitation.
@@ -105,16 +116,22 @@ func (n *node) connect(token, spec string) client {
 	return client{token, spec, got.header.Get("Mcp-Session-Id")}
 }
 
-// call calls a tool through the gateway and returns the result.
-func (n *node) call(c client, tool, arguments string) gjson.Result {
-	n.t.Helper()
+// postCall sends tools/call to the gateway. params has the request's members other than name and _meta.
+func (n *node) postCall(ctx context.Context, c client, tool, params string) (response, error) {
 	meta, headers := "{}", []string{"Mcp-Protocol-Version", "2025-11-25", "Mcp-Session-Id", c.session}
 	if c.session == "" {
 		meta = `{"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{"elicitation":{}}}`
 		headers = []string{"Mcp-Protocol-Version", "2026-07-28", "Mcp-Method", "tools/call", "Mcp-Name", tool}
 	}
-	got := n.post(c.token, "/mcp/"+c.spec, fmt.Sprintf(
-		`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":%q,"arguments":%s,"_meta":%s}}`, tool, arguments, meta), headers...)
+	return n.postContext(ctx, c.token, "/mcp/"+c.spec, fmt.Sprintf(
+		`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":%q,%s,"_meta":%s}}`, tool, params, meta), headers...)
+}
+
+// call calls a tool through the gateway and returns the result.
+func (n *node) call(c client, tool, arguments string) gjson.Result {
+	n.t.Helper()
+	got, err := n.postCall(n.t.Context(), c, tool, `"arguments":`+arguments)
+	check(n.t, err)
 	result := gjson.Get(got.body, "result") // gjson skips the prefix of an event stream
 	if !result.Exists() {
 		n.t.Fatalf("the gateway responded with %d %s", got.status, got.body)
