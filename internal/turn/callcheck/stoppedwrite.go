@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -23,11 +24,11 @@ func isStop(record journal.Record) bool {
 // noteStoppedWrites updates the notes of a Run's writes for its latest record, for which [isStop] is true. It ignores errors,
 // because they must not prevent a cancellation.
 func (o Outcomes) noteStoppedWrites(ctx context.Context, run *runlog.Summary, at time.Time) {
-	if run.Started.Client != "" || run.Cancelled == nil { // a gateway client's cancelled call gets no time to finish
+	if run.Cancelled == nil {
 		return
 	}
 	for _, call := range run.All() {
-		if !isDeclaredServerWrite(&call) {
+		if !isDeclaredWrite(&call) {
 			continue
 		}
 		isInFlight := call.Finished == nil && call.Wait == nil && !call.Unsent
@@ -38,10 +39,11 @@ func (o Outcomes) noteStoppedWrites(ctx context.Context, run *runlog.Summary, at
 	}
 }
 
-// isDeclaredServerWrite reports whether a call has started, and its server has declared that the tool writes.
-func isDeclaredServerWrite(call *journal.Call) bool {
+// isDeclaredWrite reports whether a call has started, and its tool is known to write. A client's tool is not, and neither is a
+// server's without annotations: either may be a lookup that its author has not marked.
+func isDeclaredWrite(call *journal.Call) bool {
 	started := call.Started
-	if started == nil || started.Server == "" || started.Unannotated || started.Atomic {
+	if started == nil || started.Unannotated || started.Atomic || toolkind.OfInput(started.Server, started.Name) == toolkind.Client {
 		return false
 	}
 	_, isWrite := (&journal.Call{Started: started}).Write() // whatever its outcome is

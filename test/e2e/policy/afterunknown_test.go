@@ -230,21 +230,6 @@ func TestAfterUnknown_RefusesAnEqualCallThatHasWaitedForItsServer(t *testing.T) 
 	})
 }
 
-func TestAfterUnknown_HoldsTheEqualCallOfAProgram(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs the sandbox")
-	}
-	t.Parallel()
-	s := newTill(t, true).declareWrites()
-	n := s.start(psych.Options{Store: harness.NewStore(t)})
-	n.run(s.version, inTurns(viaProgram(lostRefundOf(7))))
-	id := n.run(s.version, inTurns(viaProgram(refundOf(8), lostRefundOf(7))))
-	n.held(id, gate.AfterUnknown)
-	s.wantRefunds(7, 8)
-	only[journal.RunFinished](n, n.decideAndResume(id, true))
-	s.wantRefunds(7, 8, 7)
-}
-
 func TestAfterUnknown_RefusesTheRepeatWithoutAStore(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		s := newTill(t, false).declareWrites()

@@ -54,7 +54,7 @@ func init() {
 		instead: isNeverCalled,
 	}, {
 		guarantee: everyGuarantee, tools: slices.Concat(ofClients, ofGo), ways: []string{"call_tool"},
-		page: "reference/tools.md", quote: "of a server's definitions",
+		page: "reference/tools.md", quote: "`call_tool` reaches only the tools of servers and peers",
 		instead: isNeverCalled,
 	}, {
 		guarantee: "series", ways: []string{"sub-agent", "gateway", "gateway-agent"},
@@ -81,7 +81,7 @@ func init() {
 		page: "reference/rules.md", quote: "It never holds another call of the same response, a [front end's tool]",
 		instead: repeatsALostWrite,
 	}, {
-		guarantee: "hold", tools: []string{"unannotated-server", "peer"}, ways: []string{"gateway"},
+		guarantee: "hold", tools: []string{"unannotated-server"}, ways: []string{"gateway"},
 		page: "reference/rules.md", quote: "An equal one, except a gateway client's",
 		instead: repeatsALostWrite,
 	}, {
@@ -93,8 +93,8 @@ func init() {
 		page: "reference/gateway.md", quote: "gets no time to finish",
 		instead: isCancelledByStop,
 	}, {
-		guarantee: "Stop", tools: []string{"unannotated-server", "peer", "function"},
-		page: "guides/durable.md", quote: "if that finished and its tool has no annotations",
+		guarantee: "Stop", tools: []string{"unannotated-server", "function"},
+		page: "guides/durable.md", quote: "if that finished and its tool is a function or has no annotations",
 		instead: repeatsAStoppedWrite,
 	}, {
 		guarantee: "Stop", tools: []string{"front-end-tool"},

@@ -246,7 +246,7 @@ func (x *trial) outcomes(runIDs []string) (outcomes []journal.Outcome) {
 	for _, id := range runIDs {
 		for _, call := range entries[journal.ToolCallFinished](x.node, id) {
 			x.t.Logf("%s is %s: %.200s", call.Name, call.Outcome, call.Result)
-			if call.Name == x.tool.public || call.Name == narrow.CallTool {
+			if call.Name != narrow.RunCode && call.Name != "helper" {
 				outcomes = append(outcomes, call.Outcome)
 			}
 		}
