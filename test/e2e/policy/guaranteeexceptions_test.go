@@ -62,7 +62,7 @@ func init() {
 		instead: isOfferedNoSeries,
 	}, {
 		guarantee: "bind", tools: []string{"peer"},
-		page: "guides/bind.md", quote: "Lacks the argument",
+		page: "guides/bind.md", quote: "Lacks the argument, as a peer does",
 		instead: isWithheldByBind,
 	}, {
 		guarantee: "order", tools: []string{"peer", "front-end-tool"},

@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -82,7 +83,7 @@ func (x *trial) start(rules approval.Rules) {
 		}
 	})
 	x.node = startNode(x.t, psych.Options{
-		Store:     harness.NewStore(x.t),
+		Store:     x.newStore(rules),
 		Model:     psych.UseModel(harness.ScriptFollower{}),
 		MCP:       &psych.MCP{},
 		Sandbox:   scriptSandbox{},
@@ -90,6 +91,15 @@ func (x *trial) start(rules approval.Rules) {
 		Approvals: rules,
 		Tenants:   map[string]psych.Tenant{"acme": {Values: map[string]any{"account": acmeAccount}}},
 	}, map[string]spec.Version{"agent": x.version}).serve()
+}
+
+// newStore returns a SQLite journal. Opening one takes most of a cell's time, so the quick tier uses memory unless the rules have a
+// series, which needs a built-in durable store.
+func (x *trial) newStore(rules approval.Rules) journal.Store {
+	if testing.Short() && rules.Series.Tools == nil {
+		return suspendable{memory.New(100)}
+	}
+	return harness.NewStore(x.t)
 }
 
 func (x *trial) ruleFor(amount int, then journal.Verdict) approval.Rule {
