@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/stable"
 )
 
 // placement describes where one input schema has some bound arguments. It is immutable, and holds no tenant's values.
@@ -63,7 +64,7 @@ var placements = struct {
 
 // placementOf is [place] with a cache.
 func placementOf(schema []byte, names []string) *placement {
-	digest := sha256.Sum256(fmt.Appendf(nil, "%q%s", names, schema))
+	digest := sha256.Sum256(stable.Format("%q%s", names, schema))
 	placements.Lock()
 	found := placements.byDigest[digest]
 	placements.Unlock()
