@@ -869,6 +869,7 @@ class RunStarted(TypedDict):
     instructions: NotRequired[str]
     context: NotRequired[str]
     time_zone: NotRequired[str]
+    catch_up_until: NotRequired[str]
     draft: NotRequired[bool]
     options_digest: NotRequired[str]
     relayed: NotRequired[bool]
@@ -1372,6 +1373,7 @@ class CancelRequested(TypedDict):
     by: str
     by_tenant: NotRequired[str]
     provider_stop: NotRequired[str]
+    answered: NotRequired[bool]
 
 
 class TakeoverStarted(TypedDict):
