@@ -28,6 +28,8 @@ type Call struct {
 	SeenSeq int64
 	// RepeatOnly is the [Resumed.RepeatOnly] of that approval.
 	RepeatOnly bool
+	// SeriesID identifies the [Series] that was given with that approval, or is "".
+	SeriesID string
 	// Claim is the latest claim on a call of a client's tool, or nil. Claims counts all of them, including renewals.
 	Claim  *CallClaimed
 	Claims int

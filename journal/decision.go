@@ -23,7 +23,7 @@ type Resumed struct {
 	// again if any other check holds it by the time it would be sent.
 	RepeatOnly bool `json:"repeat_only,omitempty"`
 	// Seen is set for an approval if the root Run has messages that its model has not read. It is the sequence number of the root's
-	// last record that the approver had read.
+	// last record that the approver had read. It is absent if the approval did not state that.
 	Seen int64 `json:"seen,omitempty"`
 	// Why is the decider's reason, which the model reads.
 	Why string `json:"why,omitempty"`

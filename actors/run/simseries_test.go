@@ -1,12 +1,16 @@
 package run
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/stale"
 	"github.com/psych-systems/psych-go/journal"
+	"github.com/psych-systems/psych-go/messages"
 )
 
 // This file has the invariant that every executed write has an approval that covers it: its own, or a series. It follows each
@@ -28,6 +32,9 @@ type simSeries struct {
 	expiresAt time.Time
 	// isEnded means that the root has stored something that ends it. isWithdrawn means that the user has ended it.
 	isEnded, isWithdrawn bool
+	// givenTo is the ID of the approved call, and waitSeq the record with which its wait started.
+	givenTo string
+	waitSeq int64
 }
 
 // seriesTruth describes a call when the gate last checked it.
@@ -36,6 +43,8 @@ type seriesTruth struct {
 	description string
 	labels      []journal.Label
 	policyAsks  bool
+	// deniedAt is the root's record that had last denied a call of the same tool.
+	deniedAt int64
 	// uncovered says why the series that the call's start names does not cover it, or is "".
 	uncovered string
 }
@@ -48,9 +57,34 @@ func (s *simulation) chooseSeries(decision *approval.Decision, wait *journal.Sus
 	limits := journal.SeriesLimits{Calls: pick(s, 1, 1, 2, 20), Seconds: pick(s, 1, 60, 3600, 3600)}
 	decision.Series = &limits
 	id := journal.SeriesID(simRoot, s.run(simRoot).state.Seq+1)
+	waitSeq := s.run(simRoot).state.Call(wait.CallID).WaitSeq
 	return func() {
-		s.series[id] = &simSeries{shown: wait, callsLeft: limits.Calls, expiresAt: time.Now().Add(time.Duration(limits.Seconds) * time.Second)}
+		root := s.run(simRoot)
+		series := &simSeries{
+			shown:     wait,
+			callsLeft: limits.Calls,
+			expiresAt: time.Now().Add(time.Duration(limits.Seconds) * time.Second),
+			givenTo:   wait.CallID,
+			waitSeq:   waitSeq,
+		}
+		series.isEnded = root.messages.stored > max(root.messages.read, root.truth(wait.CallID).seenMessages)
+		s.series[id] = series
 	}
+}
+
+// simClaimStore adds the notes with which the user has ended series. A claim needs no other method of NoteStore.
+type simClaimStore struct {
+	*simulation
+	journal.NoteStore
+}
+
+func (s simClaimStore) Note(_ context.Context, _ messages.Scope, name string) ([]byte, error) {
+	for id, series := range s.series {
+		if series.isWithdrawn && name == inventory.Series.Name("ended", id) {
+			return []byte("ended"), nil
+		}
+	}
+	return nil, nil
 }
 
 func (s *simulation) withdrawSeries() {
@@ -60,10 +94,10 @@ func (s *simulation) withdrawSeries() {
 	}
 }
 
-// prepareSeries notes what the gate sees of a call. Like package callcheck, it removes a series that the user has ended.
+// prepareSeries notes what the gate sees of a call. Like package callcheck, it reads whether the user has ended its series.
 func (a *simActor) prepareSeries(e *prepareCall, policy approval.Action) {
-	if e.Series != nil && a.series[e.Series.ID].isWithdrawn {
-		e.Series = nil
+	if e.Series != nil {
+		e.Series.NotEnded = !a.series[e.Series.Series.ID].isWithdrawn
 	}
 	if call, isChecked := a.m.table.find(e.CallID, phasePreparing); isChecked {
 		a.truth(e.CallID).seriesTruth = seriesTruth{
@@ -71,6 +105,7 @@ func (a *simActor) prepareSeries(e *prepareCall, policy approval.Action) {
 			description: call.route.Tool.Description,
 			labels:      e.Labels,
 			policyAsks:  policy == approval.Ask,
+			deniedAt:    a.lastDenialOf(e.Tool.Public),
 		}
 	}
 }
@@ -81,11 +116,26 @@ func (r *simRun) observeForSeries(entry journal.Entry) {
 	switch entry := entry.(type) {
 	case journal.ToolCallFinished:
 		isEnd = entry.Outcome == journal.OutcomeUnknown
+		for _, series := range r.series {
+			isItsApproval := r.id == simRoot && series.givenTo == entry.CallID && series.waitSeq == r.truth(entry.CallID).decidedWait
+			series.isEnded = series.isEnded || (isItsApproval && entry.Rule == stale.ByMessage)
+		}
+	case journal.CallClaimed:
+		r.checkSeriesAtClaim(entry.CallID)
 	case journal.ChildFinished:
 		isEnd = len(entry.UnknownCalls) > 0
 	case journal.Resumed:
 		if entry.Covered { // it replaces the user's earlier decision, and lasts only as long as its series
 			r.truth(entry.CallID).decided = nil
+		}
+		isEnd = entry.Unknown
+		if call := r.state.Call(entry.CallID); r.id == simRoot && entry.Reason == journal.ReasonApproval {
+			truth := r.truth(entry.CallID)
+			truth.decidedWait = call.WaitSeq
+			if !entry.Approved && !truth.isRejected { // otherwise a handover has recorded it again
+				truth.deniedTool = call.Wait.Name
+				truth.denialSeq = r.state.Seq
+			}
 		}
 	case journal.ToolCallStarted:
 		if entry.CoveredBy != nil {
@@ -115,7 +165,9 @@ func (r *simRun) spendSeries(started journal.ToolCallStarted) string {
 	case !truth.checkedAt.Before(series.expiresAt):
 		return "the time is over"
 	case series.isEnded:
-		return "an unknown outcome or a cancellation has ended the series"
+		return "an unknown outcome, a cancellation or a stale approval has ended the series"
+	case truth.deniedAt > series.waitSeq && !isReleased(r.state.Call(started.CallID)):
+		return "a denial has ended the series"
 	case started.Name != series.shown.Name, truth.description != series.shown.Description:
 		return "the tool differs"
 	case slices.ContainsFunc(truth.labels, isNew):
@@ -124,6 +176,27 @@ func (r *simRun) spendSeries(started journal.ToolCallStarted) string {
 		return "the policy asks"
 	default:
 		return ""
+	}
+}
+
+// lastDenialOf returns the record with which a call of a tool was last denied, or 0.
+func (r *simRun) lastDenialOf(name string) (seq int64) {
+	for _, truth := range r.truths {
+		if truth.deniedTool == name {
+			seq = max(seq, truth.denialSeq)
+		}
+	}
+	return seq
+}
+
+// checkSeriesAtClaim checks that the series under which a function's call has started is still in force.
+func (r *simRun) checkSeriesAtClaim(callID string) {
+	cover := r.state.Call(callID).Started.CoveredBy
+	if cover == nil {
+		return
+	}
+	if series := r.series[cover.Series]; series.isEnded || series.isWithdrawn || !time.Now().Before(series.expiresAt) {
+		r.truth(callID).uncovered = "the series ended before the claim"
 	}
 }
 

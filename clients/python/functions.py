@@ -408,6 +408,17 @@ def notices_mistakes_in_a_result() -> None:
         assert outcomes(run.id) == ["error", "unknown", "unknown"] and "No such order" in run.result().text
 
 
+def covers_only_the_messages_that_were_shown() -> None:
+    for is_shown in (False, True):
+        run = client.runs.start("agent", calls(("pay", {"seconds": 0})), tools=[pay])
+        run.result()
+        client.conversations.send(run.id, "Do not pay", mode="steer", tools=[pay])
+        result = run.result()
+        assert result.waits[0].approve(seen=result.data["seq"] if is_shown else None) is is_shown
+        run.result()
+        assert outcomes(run.id)[0] == ("ok" if is_shown else "refused")
+
+
 def kill_during_call(run_id: str) -> None:
     with subprocess.Popen([sys.executable, __file__, run_id], stdout=subprocess.PIPE, text=True) as worker:
         assert worker.stdout and worker.stdout.readline() == "started\n"
@@ -445,6 +456,7 @@ else:
     for scenario in (converts_arguments_and_results, reports_exceptions, runs_a_blocking_write_once, continues_after_kill):
         executed.clear()
         scenario()
+    covers_only_the_messages_that_were_shown()
     knows_its_user()
     keeps_connections_between_calls()
     is_suspended_after_a_read_beside_a_held_write()

@@ -253,6 +253,18 @@ async function ordersWritesAndOverlapsReads() {
   assert.deepEqual(steps, ["create", "pay", "read", "read"]);
 }
 
+async function coversOnlyTheMessagesThatWereShown() {
+  for (const isShown of [false, true]) {
+    const run = await client.runs.start("agent", calls(["pay", { seconds: 0 }]), { tools: [pay] });
+    await run.result();
+    await client.conversations.send(run.id, "Do not pay", { mode: "steer", tools: [pay] });
+    const { waits, data } = await run.result();
+    assert.equal(await waits[0].approve({ seen: isShown ? data.seq : undefined }), isShown);
+    await run.result();
+    assert.equal(executed.includes(`${run.id}/c0`), isShown);
+  }
+}
+
 async function runsABlockingWriteOnce() {
   const id = await approved(await client.runs.start("agent", calls(["pay", { seconds: 1.5 * leaseSeconds }]), { tools: [pay] }));
   const results = await Promise.all([client, other, client].map((one) => one.runs.get(id, { tools: [pay] }).result()));
@@ -279,7 +291,7 @@ if (killedRun) {
   for (const scenario of [
     usesAStandardSchema, changesNoValue, knowsItsUser, isSuspendedAfterAReadBesideAHeldWrite, signalsACancellation,
     omitsWhatHasOnlyGetters, finishesAWriteWhoseCallerAborts, reportsErrors, runsABlockingWriteOnce, continuesAfterKill,
-    passesTheCallersSignalOnlyToARead, ordersWritesAndOverlapsReads,
+    passesTheCallersSignalOnlyToARead, ordersWritesAndOverlapsReads, coversOnlyTheMessagesThatWereShown,
   ]) {
     executed.length = 0;
     await scenario();

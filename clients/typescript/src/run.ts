@@ -22,8 +22,11 @@ export interface WaitEvent {
   /**
    * The option arguments replaces all of the call's arguments. decidedBy names the person who decided. If the wait offers a
    * series, one such as { calls: 15, seconds: 600 } also covers the tool's next calls.
+   *
+   * It returns false if a later message has put the call off. To cover the user's later messages too, show them to the approver,
+   * and pass that Run's seq as seen.
    */
-  approve(options?: { arguments?: object; decidedBy?: string; series?: { calls?: number; seconds?: number } }): Promise<void>;
+  approve(options?: { arguments?: object; decidedBy?: string; series?: { calls?: number; seconds?: number }; seen?: number }): Promise<boolean>;
   deny(why?: string, options?: { decidedBy?: string }): Promise<void>;
   /** Fills in the wait's form, as in { answer: "Blue" } for a question. For several forms, pass each under its key. */
   answer(content: Record<string, unknown>): Promise<void>;
@@ -115,9 +118,10 @@ export class Run {
       }
       if (data.type === "suspended" && shown.get(data.call_id) !== data.expires_at) {
         const { call_id, expires_at } = data;
-        if ((await this.read({ signal })).waits.some((wait) => wait.call_id === call_id && wait.expires_at === expires_at)) {
+        const open = (await this.read({ signal })).waits.find((wait) => wait.call_id === call_id && wait.expires_at === expires_at);
+        if (open) {
           shown.set(call_id, expires_at);
-          yield { ...this.#wait(this.id, data, data.seq), runText: recorded };
+          yield { ...this.#wait(this.id, data, open.first_seq ?? data.seq), runText: recorded };
           continue;
         }
       }
@@ -190,7 +194,7 @@ export class Run {
   #resultOf(run: Schemas["Run"], blocker?: Schemas["Run"]): Result {
     const files = (run.files ?? []).map((file) => this.#file(file));
     const waiting = blocker ?? run;
-    const waits = waiting.waits.map((wait) => this.#wait(waiting.run_id, wait, waiting.seq));
+    const waits = waiting.waits.map((wait) => this.#wait(waiting.run_id, wait, wait.first_seq ?? waiting.seq));
     return { status: run.status, text: run.text, output: run.output, files, waits, unread: unreadOf(run), data: run };
   }
 
@@ -243,9 +247,17 @@ export class Run {
     return run.status === "suspended" && run.waits.length > 0 ? run : undefined;
   }
 
-  #wait(runId: string, data: Schemas["Wait"], seen: number): WaitEvent {
+  /** firstSeq is the record with which the wait started. The caller may not have read the messages since then. */
+  #wait(runId: string, data: Schemas["Wait"], firstSeq: number): WaitEvent {
+    const send = (action: string, fields: object, seen = firstSeq) =>
+      this.#transport.send("post", `/v1/runs/{run}/${action}`, { path: { run: runId }, body: { ...fields, call_id: data.call_id, seen } });
     const decide = async (action: string, fields: object) => {
-      await this.#transport.send("post", `/v1/runs/{run}/${action}`, { path: { run: runId }, body: { ...fields, call_id: data.call_id, seen } });
+      await send(action, fields);
+    };
+    const approve: WaitEvent["approve"] = async ({ decidedBy, seen, ...rest } = {}) => {
+      const response = await send("approve", { decided_by: decidedBy, ...rest }, seen); // the server rejects a misspelled edit
+      const run = (await response.json()) as Schemas["Run"];
+      return !run.put_off;
     };
     const answer = (content: Record<string, unknown>) => {
       const keys = Object.keys(data.input?.requests ?? {});
@@ -254,8 +266,7 @@ export class Run {
       return decide("answer", { answer: Object.fromEntries(accepted) });
     };
     return {
-      type: "wait", data, text: "", runText: "", reasoning: "", runId, answer,
-      approve: ({ decidedBy, ...rest } = {}) => decide("approve", { decided_by: decidedBy, ...rest }), // the server rejects a misspelled edit
+      type: "wait", data, text: "", runText: "", reasoning: "", runId, answer, approve,
       deny: (why, { decidedBy, ...rest } = {}) => decide("deny", { why, decided_by: decidedBy, ...rest }),
       decline: () => decide("answer", { decline: true }),
     };

@@ -14,12 +14,14 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 // waitingRun is a Run that calls the tool drop in two turns, and waits for the approval of the first call.
 type waitingRun struct {
 	runtime *psych.Runtime
 	ledger  *harness.Ledger
+	version spec.Version
 	id      string
 	shown   psych.Result
 }
@@ -32,8 +34,8 @@ func startWaitingRun(t *testing.T, tenants map[string]psych.Tenant) waitingRun {
 		MCP:     &psych.MCP{},
 		Tenants: tenants,
 	})
-	version := harness.Agent(t, nil, harness.ServerSpec(w.ledger.Server))
-	run, err := w.runtime.Start(t.Context(), harness.Acme, version, harness.Steps(`crm__drop {"n":1}`, `crm__drop {"n":2}`))
+	w.version = harness.Agent(t, nil, harness.ServerSpec(w.ledger.Server))
+	run, err := w.runtime.Start(t.Context(), harness.Acme, w.version, harness.Steps(`crm__drop {"n":1}`, `crm__drop {"n":2}`))
 	testfail.On(t, err)
 	w.id = run.ID()
 	w.shown, err = run.Wait(t.Context())
@@ -134,5 +136,32 @@ func TestPrompt_AsksWhetherToRunALostCallAgain(t *testing.T) {
 	testfail.On(t, err)
 	if !strings.HasPrefix(question, "This may already have run. Run crm__drop again?") || ledger.Ran() != [3]int32{0, 0, 2} {
 		t.Errorf("the question is %q, and the executions are %v", question, ledger.Ran())
+	}
+}
+
+func TestPrompt_ApprovalCoversOnlyTheMessagesShownBeforeIt(t *testing.T) {
+	for _, isShown := range []bool{true, false} {
+		w := startWaitingRun(t, nil)
+		steer := func() {
+			_, err := w.runtime.As(harness.Acme).Send(t.Context(), w.id, w.version, "Do not drop it", psych.Steer())
+			testfail.On(t, err)
+		}
+		if isShown {
+			steer()
+		}
+		notes := w.prompt(t, func() string {
+			if !isShown {
+				steer()
+			}
+			return "y"
+		})
+		run, err := w.runtime.Resume(t.Context(), w.id)
+		testfail.On(t, err)
+		_, err = run.Wait(t.Context())
+		testfail.On(t, err)
+		wasSent := w.ledger.Ran() != [3]int32{}
+		if wasSent != isShown || strings.Contains(notes, "Do not drop it") != isShown || strings.Contains(notes, "put off") == isShown {
+			t.Errorf("the call was sent: %t, and the notes are %q", wasSent, notes)
+		}
 	}
 }

@@ -151,7 +151,7 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 		LogIn:        s.logIn,
 	}
 	decider.Recorder.Caller = state.Started.Scope // whatever name they give, the person in the chat is the Run's user
-	ask := func(ctx context.Context, label string) (string, error) { return s.ask(ctx, label, &decider.Seq) }
+	ask := func(ctx context.Context, label string) (string, error) { return s.ask(ctx, label, state.Seq) }
 	connecting := connectPrompt{read: ask}
 	for _, wait := range state.Waits() {
 		decider.Ask = ask
@@ -177,9 +177,9 @@ func (s *Session) decideAll(ctx context.Context, view *view, seq int64) error {
 	return nil
 }
 
-// ask reads a decision. Commands still work, and a line that the user had started earlier remains a message. If such a
-// message is the only record after *seen, ask advances *seen, because the user knows what they have just typed.
-func (s *Session) ask(ctx context.Context, label string, seen *int64) (string, error) {
+// ask reads a decision. Commands still work, and a line that the user had started earlier remains a message. seen is the
+// Run's last record when its waits were read.
+func (s *Session) ask(ctx context.Context, label string, seen int64) (string, error) {
 	question := &terminal.Question{Label: label, Fresh: true}
 	for {
 		s.Prompt.Next(question)
@@ -207,11 +207,8 @@ func (s *Session) ask(ctx context.Context, label string, seen *int64) (string, e
 			return "", cmp.Or(err, errNotWaiting)
 		}
 		hasSteered := s.steered > steeredBefore
-		if hasSteered && (!state.Resting || state.ReadTo() > *seen) {
+		if hasSteered && (!state.Resting || state.ReadTo() > seen) {
 			return "", errNotWaiting
-		}
-		if hasSteered && state.Seq == *seen+1 {
-			*seen = state.Seq
 		}
 	}
 }

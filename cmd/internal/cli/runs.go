@@ -81,6 +81,25 @@ func (p *program) showCommand() *cobra.Command {
 	})
 }
 
+// seriesInForce returns the series to show with a Run. It ignores errors, because the transcript is still useful with
+// contradictory records or an unusable configuration.
+func (p *program) seriesInForce(ctx context.Context, store journal.Store, id string) []journal.Series {
+	given, _ := runstore.ReadSeries(ctx, store, id, nil)
+	if len(given) == 0 || configOrDefault(p.config) == "" { // without a configuration, the rules are unknown
+		return given
+	}
+	deployed, options, err := p.load()
+	if err != nil {
+		return given
+	}
+	rules, err := deployed.Gate(ctx, store, options.Logger)
+	if err != nil {
+		return given
+	}
+	inForce, _ := runstore.ReadSeries(ctx, store, id, rules)
+	return inForce
+}
+
 // showRun prints a Run's transcript. If the Run waits for a decision, it adds the approver's briefing and the value for
 // --seen.
 func (p *program) showRun(ctx context.Context, store journal.Store, id string) error {
@@ -102,8 +121,7 @@ func (p *program) showRun(ctx context.Context, store journal.Store, id string) e
 		}
 		blocks = append(blocks, transcript.Lines(record))
 	}
-	inForce, _ := runstore.ReadSeries(ctx, store, id) // the transcript of a Run with contradictory records is still useful
-	blocks = append(blocks, transcript.SeriesInForce(inForce))
+	blocks = append(blocks, transcript.SeriesInForce(p.seriesInForce(ctx, store, id)))
 	// A held call can be approved while the turn's other calls are still running, so a running Run may have a briefing too.
 	if !standing.Status.Ended() {
 		briefing, run := readBriefing(ctx, store, id)

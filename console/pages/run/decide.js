@@ -80,7 +80,8 @@ async function send(run, wait, caller, decision) {
   // Edited arguments are sent as typed, because parsing them would round large numbers.
   const body = decision.edited ? `${json.slice(0, -1)},"arguments":${decision.edited}}` : json;
   try {
-    await post(path`/runs/${run.run_id}/${decision.operation}`, body);
+    const { put_off: putOff } = await post(path`/runs/${run.run_id}/${decision.operation}`, body);
+    if (putOff) warn(`Your approval is recorded, but ${putOff}.`);
   } catch (error) {
     if ([404, 409].includes(statusOf(error))) {
       const end = await findEnd(run, wait).catch(() => undefined);

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
+	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -23,9 +24,9 @@ func SeriesLimits(calls int, duration time.Duration) *journal.SeriesLimits {
 	return limits
 }
 
-// Series returns the approvals that cover the next calls of a Run; see [runstore.SeriesInForce].
-func (r Runs) Series(ctx context.Context, run *journal.State) ([]journal.Series, error) {
-	return runstore.SeriesInForce(ctx, r.store, run)
+// SeriesInForce returns the approvals that cover the next calls of a Run; see [runstore.SeriesInForce].
+func SeriesInForce(ctx context.Context, e *engine.Engine, run *journal.State) ([]journal.Series, error) {
+	return runstore.SeriesInForce(ctx, e.Store, run, e.Gate)
 }
 
 // EndSeries ends the series in the conversation of the Run id, whose Scope is owner. A caller who may cancel the Run may do that.

@@ -2,6 +2,7 @@ package gate_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/core/gate"
@@ -30,10 +31,31 @@ func TestSeries_IsOnlyForAUsersOwnRun(t *testing.T) {
 		rules := gate.Rules{Process: settings}
 		call := gate.NewCall(run, "c", nil).Of(gate.NewTool("docs__edit", "docs", "edit", narrow.Write), []byte(`{}`))
 		isOffered := rules.Decide(call).Offer != nil
-		call.Series = &journal.Series{}
+		run.Series = []journal.Series{{Name: "docs__edit", Calls: 1, ExpiresAt: time.Now().Add(time.Hour)}}
+		call.Series = call.SeriesIn(run, nil, "c", "", time.Now())
+		if call.Series.Covers(&rules) {
+			t.Errorf("%s: the series covers the call before its end has been read", name)
+		}
+		call.Series.NotEnded = true
 		isCovered := rules.Decide(call).Verdict == journal.VerdictAllow
 		if want := name == "user"; isOffered != want || isCovered != want {
 			t.Errorf("%s: a series is offered: %t, and covers the call: %t", name, isOffered, isCovered)
+		}
+	}
+}
+
+// A series has only its tool's public name, which a pattern for the server's own name does not match.
+func TestSeries_IsListedUnlessItsToolIsKnownToBeUnlisted(t *testing.T) {
+	settings, err := gate.Compile(approval.Rules{Series: approval.Series{Tools: []string{"docs__edit.v2", "docs__add"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for tool, want := range map[string]bool{"edit.v2": true, "add": true, "edit": false, "edit_v2": false} {
+		series := journal.Series{Name: narrow.PublicName("docs", tool), Calls: 1, ExpiresAt: time.Now().Add(time.Hour)}
+		use := gate.NextUse(&journal.State{}, series, time.Now())
+		use.NotEnded = true
+		if got := use.Covers(&gate.Rules{Process: settings}); got != want {
+			t.Errorf("the series of %s is in force: %t", tool, got)
 		}
 	}
 }

@@ -120,6 +120,11 @@ func (NoInternal) CountCall(context.Context, totals.Call) ([]totals.Amount, erro
 	return nil, Unsupported("rules with a total")
 }
 
+// CountedIn returns none.
+func (NoInternal) CountedIn(context.Context, messages.Scope, totals.CallID) ([]totals.ID, error) {
+	return nil, nil
+}
+
 // UncountCalls does nothing.
 func (NoInternal) UncountCalls(context.Context, messages.Scope, []totals.CallID) error { return nil }
 

@@ -188,6 +188,8 @@ type Deletion struct {
 // Store keeps the totals of rules, and the usage that budgets per user limit.
 type Store interface {
 	Counter
+	// CountedIn returns the totals to which CountCall has added one of a Scope's calls.
+	CountedIn(ctx context.Context, scope messages.Scope, id CallID) ([]ID, error)
 	// UncountCalls subtracts what CountCall has added for a Scope's calls, atomically and only once. No total falls below zero.
 	UncountCalls(ctx context.Context, scope messages.Scope, ids []CallID) error
 	// Totals lists, in order, up to limit of a Scope's totals that follow after. An empty principal selects the whole

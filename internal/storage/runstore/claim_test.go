@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/approval"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
+	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -36,7 +37,13 @@ func claimedCall(t *testing.T, class narrow.Class) journal.Store {
 	if err := store.Append(t.Context(), "run_1", 0, records); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := runstore.Claim(t.Context(), store, "run_1", runstore.Claimant{CallID: "c", ID: "worker", By: "ann"}, time.Minute); err != nil {
+	holdNothing, err := gate.Compile(approval.Rules{Selectors: []string{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	claimant := runstore.Claimant{CallID: "c", ID: "worker", By: "ann"}
+	claimant.Checks.Gate = func(string) gate.Rules { return gate.Rules{Process: holdNothing} }
+	if _, _, err := runstore.Claim(t.Context(), store, "run_1", claimant, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	return store

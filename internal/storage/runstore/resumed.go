@@ -59,7 +59,7 @@ func seenOfMessages(d approval.Decision, state *journal.State) int64 {
 	if d.Reason != journal.ReasonApproval || !d.Approved || state.UnreadSeq == 0 {
 		return 0
 	}
-	return min(cmp.Or(d.Seen, state.Seq), state.Seq)
+	return min(d.Seen, state.Seq)
 }
 
 // deciderOf returns who has approved or denied a call: the Run's own user, or someone else. It returns "" for any other

@@ -23,18 +23,18 @@ func endNote(seriesID string) string { return inventory.Series.Name("ended", ser
 
 // withCovered returns a decision's entries. If it starts a series, further entries end the waits of the later calls that the
 // series can cover, as when a model has requested fifteen edits in one response.
-func withCovered(state *journal.State, decision journal.Resumed) []journal.Entry {
+func withCovered(state *journal.State, decision journal.Resumed, now time.Time) []journal.Entry {
 	entries := []journal.Entry{decision}
-	series := decision.Series
-	if series == nil {
+	if decision.Series == nil {
 		return entries
 	}
+	series := *decision.Series
 	waiting := state.Waiting()
 	approved := slices.IndexFunc(waiting, func(call journal.Call) bool { return call.CallID == decision.CallID })
 	for _, call := range waiting[approved+1:] {
-		wait := call.Wait
-		hasCallsLeft := len(entries)-1 < series.Calls
-		if hasCallsLeft && wait.Series != nil && series.Matches(wait.Name, wait.CanonicalDefinition, wait.Labels) {
+		// The end of its wait does not send a call. The Run checks it again, with the rules.
+		if gate.UseByWait(series, call.Wait, now).Covers(nil) {
+			series.Used++
 			entries = append(entries, journal.Resumed{
 				Reason:    journal.ReasonApproval,
 				CallID:    call.CallID,
@@ -70,41 +70,55 @@ func InheritSeries(
 	return open
 }
 
-// HasEnded reports whether a user has ended a series.
-func HasEnded(ctx context.Context, notes journal.NoteStore, scope messages.Scope, series journal.Series) (bool, error) {
-	note, err := notes.Note(ctx, scope, endNote(series.ID))
-	return note != nil, err
+// ReadEnd returns a copy of use with [gate.SeriesUse.NotEnded], or nil if use is nil.
+func ReadEnd(ctx context.Context, notes journal.NoteStore, scope messages.Scope, use *gate.SeriesUse) (*gate.SeriesUse, error) {
+	if use == nil {
+		return nil, nil
+	}
+	note, err := notes.Note(ctx, scope, endNote(use.Series.ID))
+	if err != nil {
+		return nil, err
+	}
+	read := *use
+	read.NotEnded = note == nil
+	return &read, nil
 }
 
 // ReadSeries is like [SeriesInForce], but reads the Run id first.
-func ReadSeries(ctx context.Context, store journal.Store, id string) ([]journal.Series, error) {
+func ReadSeries(ctx context.Context, store journal.Store, id string, rulesOf func(tenant string) gate.Rules) ([]journal.Series, error) {
 	run, err := Summarize(ctx, store, id)
 	if err != nil {
 		return nil, err
 	}
-	return SeriesInForce(ctx, store, &run.State)
+	return SeriesInForce(ctx, store, &run.State, rulesOf)
 }
 
 // SeriesInForce returns the series that cover the next calls of a Run, or of its first follow-up. The result is empty once
-// that follow-up exists.
-func SeriesInForce(ctx context.Context, store journal.Store, run *journal.State) (inForce []journal.Series, _ error) {
+// that follow-up exists. rulesOf is nil if the process does not know the rules.
+func SeriesInForce(ctx context.Context, store journal.Store, run *journal.State, rulesOf func(tenant string) gate.Rules) ([]journal.Series, error) {
 	now := time.Now()
 	if !slices.ContainsFunc(run.Series, func(series journal.Series) bool { return series.HasCallsAt(now) }) {
-		return nil, nil
+		return nil, nil // most Runs need no read
 	}
+	scope := run.Started.Scope
 	notes := storeext.Resolve(store).Notes
 	if run.Finished != nil {
-		heir, err := notes.Note(ctx, run.Started.Scope, heirNote(run.RunID))
+		heir, err := notes.Note(ctx, scope, heirNote(run.RunID))
 		if heir != nil || err != nil {
 			return nil, Failure(err)
 		}
 	}
+	var rules *gate.Rules
+	if rulesOf != nil {
+		rules = new(rulesOf(scope.Tenant))
+	}
+	var inForce []journal.Series
 	for _, series := range run.Series {
-		ended, err := HasEnded(ctx, notes, run.Started.Scope, series)
+		use, err := ReadEnd(ctx, notes, scope, gate.NextUse(run, series, now))
 		if err != nil {
 			return nil, Failure(err)
 		}
-		if series.HasCallsAt(now) && !ended {
+		if use.Covers(rules) {
 			inForce = append(inForce, series)
 		}
 	}

@@ -13,7 +13,12 @@ import (
 type Sent struct {
 	CallID string
 	Seen   int64
+	// toSubAgent means that the decision was addressed to a sub-agent's Run, and that the fields identify its request in the root.
+	toSubAgent bool
 }
+
+// coversMessages reports whether the sender has stated how far they have read the root Run, which has the user's messages.
+func (s Sent) coversMessages() bool { return s.Seen != 0 && !s.toSubAgent }
 
 // firstDecisions maps a call ID to the sequence number of the first approval or denial under that ID. The key "" has the
 // Run's first one.

@@ -45,6 +45,31 @@ func callDigest(id totals.CallID) string {
 	return hex.EncodeToString(digest[:16])
 }
 
+// scanReceipt reads the column digest of one of a Scope's receipts.
+func scanReceipt(row Row, scope messages.Scope) (receipt, error) {
+	var digest string
+	if err := row.Scan(&digest); err != nil {
+		return receipt{}, err
+	}
+	var stored receipt
+	_, encoded, _ := strings.Cut(digest, " ")
+	if err := json.Unmarshal([]byte(encoded), &stored); err != nil {
+		return receipt{}, err
+	}
+	if stored.PerUser {
+		stored.Principal = scope.Principal
+	}
+	return stored, nil
+}
+
+func (s internal) CountedIn(ctx context.Context, scope messages.Scope, id totals.CallID) ([]totals.ID, error) {
+	scan := func(row Row) (totals.ID, error) {
+		stored, err := scanReceipt(row, scope)
+		return stored.ID, err
+	}
+	return Select(forTenant(ctx, scope.Tenant), s.since(6), scan, HintIndexed+`SELECT digest`+ofCall, receiptArgs(scope, id)...)
+}
+
 func (s internal) UncountCalls(ctx context.Context, scope messages.Scope, ids []totals.CallID) error {
 	ctx = forTenant(ctx, scope.Tenant)
 	// Most calls were never counted, so read before taking the write lock.
@@ -79,17 +104,9 @@ func (s internal) UncountCalls(ctx context.Context, scope messages.Scope, ids []
 // takeReceipts deletes the receipts of calls and returns them, so that only one transaction gets each.
 func (s internal) takeReceipts(ctx context.Context, tx Tx, scope messages.Scope, ids []totals.CallID) (receipts []receipt, _ error) {
 	take := func(row Row) error {
-		var digest string
-		if err := row.Scan(&digest); err != nil {
+		taken, err := scanReceipt(row, scope)
+		if err != nil {
 			return err
-		}
-		var taken receipt
-		_, encoded, _ := strings.Cut(digest, " ")
-		if err := json.Unmarshal([]byte(encoded), &taken); err != nil {
-			return err
-		}
-		if taken.PerUser {
-			taken.Principal = scope.Principal
 		}
 		receipts = append(receipts, taken)
 		return nil

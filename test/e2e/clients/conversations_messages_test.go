@@ -119,10 +119,11 @@ func TestSteer_WaitsWithSuspendedRun(t *testing.T) {
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		if result, err := run.Wait(f.t.Context()); len(result.Waits) != 1 {
-			f.t.Fatalf("result = %+v, %v", result, err)
+		held, err := run.Wait(f.t.Context())
+		if len(held.Waits) != 1 {
+			f.t.Fatalf("result = %+v, %v", held, err)
 		}
-		if err := f.Runs().Approve(f.t.Context(), first, "", "bob"); err != nil {
+		if err := f.Runs().Approve(f.t.Context(), first, "", "bob", psych.Seen(held.Seq)); err != nil {
 			f.t.Fatal(err)
 		}
 		if result, err := run.Wait(f.t.Context()); !strings.HasPrefix(result.Text, "call pay,paid,also") {

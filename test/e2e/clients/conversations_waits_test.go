@@ -106,8 +106,9 @@ func TestSteer_NeverDecidesAnApproval(t *testing.T) {
 		id := f.send("", harness.Script([]string{askColour, payCall}))
 		before := f.rests(id, psych.StateSuspended, 0).Waits
 		f.send(id, "Thanks", psych.Steer())
-		equal(f.t, "the waits", len(f.rests(id, psych.StateSuspended, 1).Waits), len(before))
-		check(f.t, f.Runs().Approve(f.t.Context(), id, "", "bob"))
+		shown := f.rests(id, psych.StateSuspended, 1)
+		equal(f.t, "the waits", len(shown.Waits), len(before))
+		check(f.t, f.Runs().Approve(f.t.Context(), id, "", "bob", psych.Seen(shown.Seq)))
 		// Only the question is left, so the message ends it now.
 		contains(f.t, f.rests(id, journal.StateCompleted, 0).Text, "ask again", "|paid|Thanks")
 	})

@@ -30,7 +30,8 @@ func TestEval_ReplaysSteeringAndEdits(t *testing.T) {
 	id := message.Conversation
 	must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
 	send("It was order 8", model.Part{Type: model.PartImage, Data: []byte(png)})
-	if err := runtime.Runs().Approve(ctx, id, "", "eval", psych.WithArguments([]byte(`{"q":"8"}`))); err != nil {
+	seen := psych.Seen(must(runtime.Runs().Get(ctx, id))(t).Seq)
+	if err := runtime.Runs().Approve(ctx, id, "", "eval", seen, psych.WithArguments([]byte(`{"q":"8"}`))); err != nil {
 		t.Fatal(err)
 	}
 	must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)

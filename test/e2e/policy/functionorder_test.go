@@ -3,6 +3,7 @@ package policy_test
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -64,8 +65,13 @@ func (b functionRun) callID(amount int64) (id string) {
 }
 
 func (b functionRun) claimant(amount int64) runstore.Claimant {
-	engine := bridge.Engine(b.runtime)
-	return runstore.Claimant{CallID: b.callID(amount), ID: "p", By: "ann", Checks: runstore.DecisionChecks{Gate: engine.Gate, Policy: engine.Policy}}
+	return claimantOf(b.runtime, b.callID(amount))
+}
+
+// claimantOf returns a process that claims a call under a runtime's rules.
+func claimantOf(runtime *psych.Runtime, callID string) runstore.Claimant {
+	engine := bridge.Engine(runtime)
+	return runstore.Claimant{CallID: callID, ID: "p", By: "ann", Checks: runstore.DecisionChecks{Gate: engine.Gate, Policy: engine.Policy}}
 }
 
 func (b functionRun) claim(amount int64) error {
@@ -152,6 +158,25 @@ func TestFunctionOrder_WritesAreClaimedInOrderAndReadsOverlap(t *testing.T) {
 		b.wantClaim(5, errcode.NotClaimant)
 		b.report(3, journal.OutcomeError)
 		b.execute(4, 5)
+	})
+}
+
+func TestFunctionOrder_ManyWritesNeedOneSuspension(t *testing.T) {
+	var calls []string
+	for amount := range 40 {
+		calls = append(calls, payOf(strconv.Itoa(amount+1)))
+	}
+	withBackend(t, "", calls, func(t testing.TB, _ *till, b functionRun) {
+		before := len(entries[journal.RunContinued](b.node, b.id))
+		for amount := range int64(40) {
+			b.execute(amount + 1)
+		}
+		b.resume()
+		only[journal.RunFinished](b.node, b.id)
+		waits := len(entries[journal.Suspended](b.node, b.id))
+		if continued := len(entries[journal.RunContinued](b.node, b.id)) - before; waits != 40 || continued != 1 {
+			t.Errorf("the Run recorded %d waits, and continued %d times", waits, continued)
+		}
 	})
 }
 

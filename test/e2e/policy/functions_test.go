@@ -52,7 +52,7 @@ func TestFunctions_BringLabelsAndAreReplayed(t *testing.T) {
 	id := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID
 	resume := func() psych.Result { return must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t) }
 	execute := func(outcome journal.Outcome) {
-		claimant := runstore.Claimant{CallID: resume().Waits[0].CallID, ID: "p", By: "ann"}
+		claimant := claimantOf(runtime, resume().Waits[0].CallID)
 		_, _, err := runstore.Claim(ctx, store, id, claimant, time.Hour)
 		testfail.On(t, err)
 		testfail.On(t, runstore.ReturnResult(ctx, store, id, claimant, runstore.Result{Outcome: outcome, Text: "text"}))
@@ -149,7 +149,7 @@ func checkCancelledWrite(t testing.TB, want journal.Outcome, lease time.Duration
 	id := must(bridge.Engine(runtime).Send(ctx, message))(t).RunID
 	must(must(runtime.Resume(ctx, id))(t).Wait(ctx))(t)
 
-	claimant := runstore.Claimant{CallID: "pay", ID: "p", By: "ann"}
+	claimant := claimantOf(runtime, "pay")
 	_, until, err := runstore.Claim(ctx, store, id, claimant, lease)
 	testfail.On(t, err)
 	testfail.On(t, runtime.Runs().Approve(ctx, id, "hang", "cho"))

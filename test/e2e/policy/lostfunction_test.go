@@ -36,7 +36,7 @@ func TestFunctions_HoldOnlyTheEqualRepeatOfALostWrite(t *testing.T) {
 		}
 		execute := func(id string, outcome journal.Outcome) {
 			t.Helper()
-			claimant := runstore.Claimant{CallID: must(n.runtime.Runs().Get(t.Context(), id))(t).Waits[0].CallID, ID: "p", By: "ann"}
+			claimant := claimantOf(n.runtime, n.waits(id)[0].CallID)
 			_, _, err := runstore.Claim(t.Context(), store, id, claimant, time.Hour)
 			check(t, err)
 			check(t, runstore.ReturnResult(t.Context(), store, id, claimant, runstore.Result{Outcome: outcome, Text: "text"}))

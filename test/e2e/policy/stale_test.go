@@ -197,7 +197,8 @@ func TestSteer_ApprovedWriteNeedsAnApproverWhoSawTheMessage(t *testing.T) {
 	for _, input := range []string{inTurns(refundOf(1)), inTurns(viaHelper(refundOf(1)))} {
 		for order, want := range map[string][]float64{
 			"message read approve":         {1},
-			"message approve":              {1},
+			"approve":                      {1},
+			"message approve":              nil,
 			"read message approve":         nil,
 			"read approve message":         nil,
 			"message read message approve": nil,
@@ -290,7 +291,7 @@ func TestSteer_RefusesTheClaimOfAClientsWrite(t *testing.T) {
 		slices.SortFunc(waits, func(a, b journal.Suspended) int { return strings.Compare(a.Name, b.Name) })
 		find, started, unclaimed := waits[0].CallID, waits[1].CallID, waits[2].CallID
 		claim := func(callID string) error {
-			_, _, err := runstore.Claim(t.Context(), store, id, runstore.Claimant{CallID: callID, ID: "p", By: "ann"}, time.Minute)
+			_, _, err := runstore.Claim(t.Context(), store, id, claimantOf(n.runtime, callID), time.Minute)
 			return err
 		}
 		check(t, claim(started))
