@@ -593,6 +593,7 @@ Wait = TypedDict("Wait", {
     "kind": Literal["approval", "question", "client_tool", "elicitation", "authorization"],
     "reason": Reason,
     "call_id": str,
+    "first_seq": NotRequired[int],
     "blocks": NotRequired[list[WaitBlocksItem]],
     "name": NotRequired[str],
     "server": NotRequired[str],
@@ -695,6 +696,7 @@ class Run(TypedDict):
     unread: NotRequired[bool]
     attachments: NotRequired[list[Part]]
     delegate: NotRequired[str]
+    put_off: NotRequired[str]
     by_other: NotRequired[bool]
     series: NotRequired[list[Series]]
     incomplete_text: NotRequired[str]
@@ -1261,6 +1263,7 @@ Suspended = TypedDict("Suspended", {
     "kind": Literal["approval", "question", "client_tool", "elicitation", "authorization"],
     "reason": Reason,
     "call_id": str,
+    "first_seq": NotRequired[int],
     "blocks": NotRequired[list[SuspendedBlocksItem]],
     "name": NotRequired[str],
     "server": NotRequired[str],
