@@ -40,9 +40,15 @@ func Notice(run string, waits []Wait, mayRegenerate bool) string {
 	// notice. The agent may ask the same question twice, so add a reference that makes the two notices differ.
 	isQuestion := len(waits) == 1 && waits[0].Kind == waitkind.Question
 	if isQuestion || asksToRepeat(waits) {
-		lines = append(lines, "(Reference "+strconv.FormatInt(waits[0].Seq, 10)+")")
+		lines = append(lines, referenceLine(waits[0].Seq))
 	}
-	return strings.Join(append(lines, "Run "+run+" is waiting for "+string(waits[0].Reason)+"."), "\n")
+	return strings.Join(append(lines, waitingLine(run, waits[0].Reason)), "\n")
+}
+
+func referenceLine(seq int64) string { return "(Reference " + strconv.FormatInt(seq, 10) + ")" }
+
+func waitingLine(run string, reason journal.Reason) string {
+	return "Run " + run + " is waiting for " + string(reason) + "."
 }
 
 // MayRegenerate reports whether this client gets the same Run, however that ends, if its user regenerates a [Notice].

@@ -3,9 +3,11 @@ package chat
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -16,7 +18,11 @@ func asksToRepeat(waits []Wait) bool {
 
 // decideRepeats handles a user who replies "yes" or "no" to a [Notice] that asks whether to run calls again. A protocol with
 // notices has no other way to decide. If the Run still waits as the notice shows, decideRepeats records the decision and
-// returns a cursor in that Run. Otherwise it returns the zero Cursor, and the reply is an ordinary message.
+// returns a cursor in that Run.
+//
+// The notice may already have that decision, as when an SDK retries the request or the user regenerates its response. As a new
+// message, "yes" could make the model repeat the call once more, so the request then only follows the Run. In all other cases,
+// decideRepeats returns the zero Cursor, and the reply is an ordinary message.
 func (a *alignment) decideRepeats(ctx context.Context) (Cursor, error) {
 	if a.last < 1 || a.last != len(a.Messages)-1 {
 		return Cursor{}, nil
@@ -32,12 +38,20 @@ func (a *alignment) decideRepeats(ctx context.Context) (Cursor, error) {
 		return Cursor{}, err
 	}
 	defer memory.Mark(ctx)()
-	summary, err := a.Runs().Retain(ctx, run.RunID, nil)
+	earlier := noticeDecision{notice: strings.TrimSpace(notice.Text)}
+	summary, err := a.Runs().Retain(ctx, run.RunID, earlier.observe)
 	if err != nil {
 		return Cursor{}, err
 	}
+	hasFailed := summary.Finished != nil && summary.Finished.State != journal.StateCompleted
+	if summary.Cancelled != nil || hasFailed {
+		return Cursor{}, nil
+	}
+	if earlier.decision != nil && earlier.decision.Approved == yes {
+		return Cursor{Run: run.RunID, Known: earlier.known, Observes: a.Thread == "", repeated: true}, nil
+	}
 	waits := a.waitsOf(summary)
-	if !asksToRepeat(waits) || summary.Cancelled != nil || !endsWithNotice(notice.Text, Notice(run.RunID, waits, a.MayRegenerate())) {
+	if !asksToRepeat(waits) || !endsWithNotice(notice.Text, Notice(run.RunID, waits, a.MayRegenerate())) {
 		return Cursor{}, nil
 	}
 	var decisions []agentrun.Decision
@@ -49,4 +63,41 @@ func (a *alignment) decideRepeats(ctx context.Context) (Cursor, error) {
 		return Cursor{}, err
 	}
 	return Cursor{Run: run.RunID, Known: Known{Run: run.RunID, Turn: summary.Turn, NoticeSeq: summary.Seq}}, nil
+}
+
+// noticeDecision searches a Run's records for the decision on the first wait of a [Notice] that asks whether to run calls again.
+type noticeDecision struct {
+	notice string
+	// callID is that of the wait, or "" until the wait is found. decision is nil until a user has decided it.
+	callID   string
+	decision *journal.Resumed
+	// known is the part of the Run's output that precedes the decision.
+	known Known
+	// isOver means that the wait has ended, perhaps without a decision.
+	isOver bool
+}
+
+func (n *noticeDecision) observe(record journal.Record) {
+	if n.isOver {
+		return
+	}
+	switch entry := record.Entry.(type) {
+	case journal.TurnStarted:
+		n.known.Turn = entry.Turn
+	case journal.Suspended:
+		ending := referenceLine(record.Seq) + "\n" + waitingLine(record.RunID, entry.Reason)
+		if entry.UserMayApprove && strings.HasSuffix(n.notice, ending) {
+			n.callID = entry.CallID
+		}
+	case journal.Resumed:
+		if entry.CallID != n.callID {
+			return
+		}
+		n.isOver = true
+		n.known.Run = record.RunID
+		n.known.NoticeSeq = record.Seq - 1
+		if entry.Rule == "" {
+			n.decision = &entry
+		}
+	}
 }

@@ -322,3 +322,38 @@ func TestOwnRepeat_TakesOnlyAPlainYesToTheCurrentNotice(t *testing.T) {
 		s.wantRefunds(7, 7, 7)
 	})
 }
+
+// An SDK retries a request whose response it has not received, and a user can regenerate that response.
+func TestOwnRepeat_RepeatedReplyIsNoNewMessage(t *testing.T) {
+	for name, headers := range map[string][]string{
+		"without a thread":    nil,
+		"in a thread":         {"Psych-Thread", "t"},
+		"with a full history": {"Psych-Thread", "t", "Psych-History", "full"},
+	} {
+		for reply, want := range map[string][]float64{"yes": {7, 7}, "no": {7}} {
+			t.Run(name+"/"+reply, func(t *testing.T) {
+				harness.Virtual(t, func(t testing.TB) {
+					s, options := loseRefund(t)
+					n := s.start(options).serve()
+					send := func(messages string) response {
+						return n.post("ann", viaOpenAI.path, fmt.Sprintf(viaOpenAI.format, inTurns(sameRefund), messages, ""), headers...)
+					}
+					notice := send("")
+					id := notice.header.Get("Psych-Run")
+					first := send(replyToNotice(notice, reply))
+					again := send(replyToNotice(notice, reply))
+					const text = "choices.0.message.content"
+					if again.header.Get("Psych-Run") != id || gjson.Get(again.body, text).Str != gjson.Get(first.body, text).Str {
+						t.Errorf("the repeated reply got %s, want %s", again.body, first.body)
+					}
+					s.wantRefunds(want...)
+
+					opposite := map[string]string{"yes": "no", "no": "yes"}[reply]
+					if changed := send(replyToNotice(notice, opposite)); changed.header.Get("Psych-Run") == id {
+						t.Errorf("no model has read the opposite reply: %s", changed.body)
+					}
+				})
+			})
+		}
+	}
+}
