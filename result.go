@@ -36,7 +36,8 @@ type Result struct {
 	// them before Text: after "thanks" during a report, Text may be only "You are welcome."
 	EarlierAnswers []string
 	// Unread is the number of the Run's messages that its model has not read. They are the last ones of its input and its
-	// steering messages; see [Exchange]. If the Run has finished, offer the user to send them again.
+	// steering messages; see [Exchange]. The conversation's next Run reads them too. If the Run has finished and
+	// none follows it, offer the user to send them again.
 	Unread int
 	// Output is the JSON value of Text, if that matches the Spec's output_schema. A Run that failed at a limit may have one
 	// too, so check State, or use the function [Output].

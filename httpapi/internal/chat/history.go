@@ -71,9 +71,10 @@ func (s Service) HistoryOf(ctx context.Context, id string, format Format, emit f
 		format:  format,
 		emit:    emit,
 		inline:  agentrun.MaxInline,
+		reader:  readerSearch{runs: s.Runs(), line: line},
 	}
-	for _, run := range line {
-		if err := r.addRun(ctx, run); err != nil && !errors.Is(err, runlog.ErrUnknownRun) { // it may have been deleted since
+	for i, run := range line {
+		if err := r.addRun(ctx, run, i); err != nil && !errors.Is(err, runlog.ErrUnknownRun) { // it may have been deleted since
 			return History{}, runstore.Failure(err)
 		}
 	}
@@ -96,9 +97,11 @@ type replay struct {
 	inline int
 	// interruptBytes is the approximate size of [History.Interrupts].
 	interruptBytes int64
+	reader         readerSearch
 }
 
-func (r *replay) addRun(ctx context.Context, run string) error {
+// addRun emits the messages of the Run at a position of the conversation's line.
+func (r *replay) addRun(ctx context.Context, run string, position int) error {
 	defer memory.Mark(ctx)()
 	var first journal.Record
 	summary, err := r.Runs().Retain(ctx, run, func(record journal.Record) {
@@ -109,6 +112,10 @@ func (r *replay) addRun(ctx context.Context, run string) error {
 	if err != nil {
 		return err
 	}
+	hasUnread, err := r.reader.leavesUnread(ctx, summary, position)
+	if err != nil {
+		return err
+	}
 	encoder, response := r.format.Response()
 	encoder.Start(run)
 	t := newTranslator(run, Known{}, encoder)
@@ -116,7 +123,7 @@ func (r *replay) addRun(ctx context.Context, run string) error {
 	// last record, so their memory must stay charged after each page of records.
 	var held int64
 	err = r.Runs().FoldOwn(ctx, summary, first, func() int64 { return held }, func(record journal.Record) error {
-		if err := r.addInput(ctx, record); err != nil {
+		if err := r.addInput(ctx, record, hasUnread && record.Seq > summary.ReadTo()); err != nil {
 			return err
 		}
 		t.apply(live.Event{Type: record.Entry.Type(), Record: record})
@@ -151,11 +158,11 @@ func (r *replay) addRun(ctx context.Context, run string) error {
 
 // addInput emits the user messages in a record: a Run's input, preceded by any imported messages, or a message that
 // arrived during the Run. It ignores other records.
-func (r *replay) addInput(ctx context.Context, record journal.Record) error {
+func (r *replay) addInput(ctx context.Context, record journal.Record, unread bool) error {
 	id := fmt.Sprintf("%s-m%d", record.RunID, record.Seq)
 	switch entry := record.Entry.(type) {
 	case journal.MessageReceived:
-		return r.addUserMessage(ctx, record.RunID, Message{ID: id, Text: entry.Input}, entry.Attachments, nil)
+		return r.addUserMessage(ctx, record.RunID, Message{ID: id, Text: entry.Input, Unread: unread}, entry.Attachments, nil)
 	case journal.RunStarted:
 		if entry.Retries != "" { // the Run that it retries has the message
 			return nil
@@ -165,7 +172,7 @@ func (r *replay) addInput(ctx context.Context, record journal.Record) error {
 				return err
 			}
 		}
-		return r.addUserMessage(ctx, record.RunID, Message{ID: id, Text: entry.Input}, entry.Attachments, entry.Metadata)
+		return r.addUserMessage(ctx, record.RunID, Message{ID: id, Text: entry.Input, Unread: unread}, entry.Attachments, entry.Metadata)
 	default:
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 // Plain renders a conversation for the HTTP API: the text and files of each message, without tool calls.
 var Plain = Format{
 	Message: func(m Message) any {
-		message := plainMessage{ID: m.ID, Role: m.Role, Text: m.Text}
+		message := plainMessage{ID: m.ID, Role: m.Role, Text: m.Text, Unread: m.Unread}
 		for _, file := range m.Files {
 			message.Files = append(message.Files, plainFile{Name: file.Name, MediaType: file.MediaType, URL: file.URL})
 		}
@@ -29,6 +29,7 @@ type plainMessage struct {
 	Role       model.Role     `json:"role"`
 	Text       string         `json:"text"`
 	Incomplete bool           `json:"incomplete,omitempty"`
+	Unread     bool           `json:"unread,omitempty"`
 	Files      []plainFile    `json:"files,omitempty"`
 	Output     journal.JSON   `json:"output,omitempty"`
 	Error      *journal.Error `json:"error,omitempty"`

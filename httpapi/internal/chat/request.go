@@ -84,6 +84,8 @@ type Message struct {
 	// Run is the ID of the Run that produced an assistant message, as far as the client's copy shows it, for example in
 	// the message's ID. It may be empty.
 	Run string
+	// Unread is set by [Service.History] for a user's message that no model has read.
+	Unread bool
 	// context is the number of bytes at the start of Text that are left out of the message's digest, because the client
 	// changes them between requests; see [Request.markContext].
 	context int

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -63,6 +64,54 @@ func TestUnread_IsInTheAPIUntilTheModelResponds(t *testing.T) {
 	respond <- struct{}{}
 	a.rest(journal.StateCompleted)
 	equal(t, "what is unread at the end", unread(), `[[]]`)
+}
+
+// The user sends a second request, and then selects Stop. A later "Hi" must not make the model do that request.
+func TestUnread_MessageIsStoppedWithItsRun(t *testing.T) {
+	for _, input := range []string{"call pay", "slow"} { // only the second is stopped in the middle of a text
+		t.Run(input, func(t *testing.T) {
+			durable(t, nil, func(f *conversationFixture) {
+				first := f.send("", input)
+				f.sendLater(first, "Refund order 8", psych.Steer())
+				check(f.t, f.Runs().Cancel(f.t.Context(), first, "ann"))
+				f.rests(first, journal.StateAborted, 1)
+				f.rests(f.send(first, "Hi"), journal.StateCompleted, 0)
+				messages := f.model.request().Messages
+				var read []string
+				for _, message := range messages[len(messages)-3:] {
+					read = append(read, message.Text)
+				}
+				equal(f.t, "the last messages", strings.Join(read, "|"), "Refund order 8|"+runlog.Stopped().Text+"|Hi")
+			})
+		})
+	}
+}
+
+func TestUnread_IsInAConversationUntilAnyModelResponds(t *testing.T) {
+	t.Parallel()
+	a := newAssistant(t)
+	asked := make(chan struct{}, 3)
+	respond := make(chan struct{})
+	defer close(respond)
+	a.thinking = func() {
+		asked <- struct{}{}
+		<-respond
+	}
+	a.start().send("first")
+	path := "/v1/conversations/" + a.run + "/messages"
+	unread := func() string { return a.post(path, nil).Get(`messages.#(unread==true)#.text`).Raw }
+	<-asked
+	a.post(path, object{"input": "second", "mode": "steer"})
+	respond <- struct{}{}
+	<-asked
+	equal(t, "what is unread in the second turn", unread(), `["second"]`)
+	a.run = a.post(path, object{"input": "third", "mode": "interrupt"}).Get("run_id").Str
+	respond <- struct{}{}
+	<-asked
+	equal(t, "what is unread after the interrupt", unread(), `["second","third"]`)
+	respond <- struct{}{}
+	a.rest(journal.StateCompleted)
+	equal(t, "what is unread at the end", unread(), `[]`)
 }
 
 // lastUserMessage returns the text with which the model's latest request ends.
