@@ -280,9 +280,12 @@ func (s *Session) cancel(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
 	defer cancel()
 	_ = s.Runtime.Runs().Cancel(ctx, id, s.By) // the Run may have finished already
-	for _, err := range s.Runtime.Watch(ctx, id, 0, journal.DetailOutline) {
+	var writes stoppedWrites
+	for event, err := range s.Runtime.Watch(ctx, id, 0, journal.DetailOutline) {
 		if err != nil {
 			s.Screen.note("cannot confirm the cancellation: " + err.Error())
+		} else if note := writes.observe(event.Record.Entry); note != "" {
+			s.Screen.note(note)
 		}
 	}
 }

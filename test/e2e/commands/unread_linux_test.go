@@ -1,8 +1,11 @@
 package commands_test
 
 import (
+	"fmt"
 	"testing"
+	"time"
 
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
@@ -40,4 +43,23 @@ func TestChat_SteeringEndsThePromptOfAQuestion(t *testing.T) {
 	if got := userMessages(model); got != "first|never mind" {
 		t.Errorf("the model saw %q", got)
 	}
+}
+
+func TestChat_ReportsAWriteThatFinishesAfterCtrlC(t *testing.T) {
+	t.Parallel()
+	shop := harness.NewLedger(t)
+	reached := make(chan struct{})
+	shop.On(mcptest.CallOf("write"), mcptest.Tell(reached).Then(mcptest.Delay(3*time.Second)))
+	model := mcptest.NewModel(t, call("shop__write", "{}"))
+	const settings = "egress: {allow_cidrs: [127.0.0.1/32], allow_http: true}\napprovals: {selectors: []}\n"
+	p := newProject(t, map[string]string{
+		"agent.yaml":   fmt.Sprintf("{name: a, model: m, mcp_servers: [{name: shop, url: %q}]}", shop.URL()),
+		"runtime.yaml": settings + fmt.Sprintf("model: {api: openai, base_url: %q}", model.URL()),
+	})
+	s := p.onTerminal("chat")
+	s.answer(idlePrompt, "first")
+	<-reached
+	s.press(ctrlC)
+	s.answer(`\(shop__write had been sent, and has finished\)\n\(stopped\)`+idlePrompt, "/exit")
+	s.exit(0)
 }
