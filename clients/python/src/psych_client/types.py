@@ -265,6 +265,7 @@ class ConversationMessage(TypedDict):
     role: Literal["user", "assistant"]
     text: str
     incomplete: NotRequired[bool]
+    unread: NotRequired[bool]
     files: NotRequired[list[ConversationMessageFilesItem]]
     output: NotRequired[Any]
     error: NotRequired[OptionalFailure]
