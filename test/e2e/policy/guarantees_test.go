@@ -71,9 +71,9 @@ func tryDenial(x *trial) {
 	x.request(pay{1}, pay{2}, pay{1}, pay{9}).want("held 1 by @selectors", "held 2 by @selectors", "paid 2", "held 1 by @selectors")
 }
 
-// A series covers the next two calls, unless it is ended.
+// A series covers the next two calls, unless it is ended or a call of its tool is denied.
 func trySeries(x *trial) {
-	x.start(approval.Rules{Series: approval.Series{Tools: []string{x.tool.public}}})
+	x.start(approval.Rules{Series: approval.Series{Tools: []string{x.tool.public}}, Custom: []approval.Rule{x.ruleFor(9, journal.VerdictAsk)}})
 	x.decisions = map[int]decision{1: approveWithSeries}
 	x.request(pay{1}, pay{2}).want("held 1 by @selectors", "series", "paid 1", "paid 2")
 	x.request(pay{3}, pay{4}).want("paid 3", "held 4 by @selectors")
@@ -82,6 +82,8 @@ func trySeries(x *trial) {
 	ended.want("held 1 by @selectors", "series", "paid 1")
 	check(x.t, x.runtime.As(harness.Acme).EndSeries(x.t.Context(), ended.runIDs[0]))
 	x.request(pay{2}).want("held 2 by @selectors")
+
+	x.request(pay{1}, pay{9}, pay{2}).want("held 1 by @selectors", "series", "paid 1", "held 9 by amount", "held 2 by @selectors")
 }
 
 // The tool gets the tenant's account whatever the caller sends, and a tenant without an account cannot call it.
