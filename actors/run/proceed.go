@@ -19,6 +19,7 @@ func (m *machine) proceed() {
 	}
 	overrun := budget.Overrun(m.spec.Limits, budget.SpentByTree(m.log))
 	missingStore := m.missingStoreError()
+	revoked := m.checkSpec()
 	switch {
 	case m.hasReportedNearLimit():
 		// An older process would take this report for a final answer, so the report must share an append with the Run's
@@ -55,6 +56,10 @@ func (m *machine) proceed() {
 		// No work is left. So the Run completes even if the cases below would stop it, because it is overdue or too large, or
 		// because its process is shutting down.
 		m.end(journal.StateCompleted, nil)
+
+	case revoked != nil && !m.hasWriteInFlight():
+		// Most cases below would contact a server or the model; see revoked.go.
+		m.failAsRevoked(revoked)
 
 	case missingStore != nil:
 		// The cases below would let the model continue without its write; see unapproved.go.

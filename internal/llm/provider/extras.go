@@ -18,6 +18,8 @@ type Extras struct {
 	// They get no [FailureNotice], because it would invite the model to repeat them.
 	UnknownOutcomes map[string]bool
 	Inline          Inline
+	// Original holds the messages as the Run sent them, if a program's port may have changed them since.
+	Original []model.Message
 
 	// Memo and ScaledImages save the client from encoding messages and scaling images again. Each may be nil.
 	Memo         *Memo

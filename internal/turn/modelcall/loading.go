@@ -36,7 +36,7 @@ type Loading struct {
 	ScaledImages journal.NoteStore
 	// OnlyReads reports whether Port leaves the messages of an endpoint's requests unchanged. An application's own
 	// model client may change them in place, for example to redact them, which would alter the Run's history. So Port
-	// gets a copy of the list unless OnlyReads returns true. OnlyReads may be nil.
+	// gets a copy of them unless OnlyReads returns true. OnlyReads may be nil.
 	OnlyReads func(endpoint string) bool
 }
 
@@ -48,6 +48,10 @@ func (l *Loading) Generate(ctx context.Context, request model.Request, onText fu
 	}
 	extras := provider.ExtrasOf(&request)
 	extras.ScaledImages = l.ScaledImages
+	if l.OnlyReads == nil || !l.OnlyReads(request.Endpoint) {
+		extras.Original = request.Messages
+		request.Messages = content.CloneMessages(request.Messages)
+	}
 	provider.SetExtras(&request, extras)
 	response, err := l.Port.Generate(ctx, request, onText)
 	warning.Add(&response, warnings...)
@@ -55,9 +59,6 @@ func (l *Loading) Generate(ctx context.Context, request model.Request, onText fu
 }
 
 func (l *Loading) load(ctx context.Context, request *model.Request, warnings *content.Warnings) error {
-	if l.OnlyReads == nil || !l.OnlyReads(request.Endpoint) {
-		request.Messages = slices.Clone(request.Messages)
-	}
 	readable := readableFiles(request)
 	if err := l.readOfficeFiles(ctx, request, readable, warnings); err != nil {
 		return err

@@ -143,6 +143,7 @@ func inferDecision(stopped journal.Error) Decision {
 func (r *replay) complete(c call, at time.Time, labels []journal.Label) *call {
 	c.at = at
 	c.input = gate.NewCall(&r.state, c.id, labels)
+	c.input.Spec = r.rootSpec
 	c.input.Known = gate.KnownTools{
 		Servers:    r.offered.turn.Servers,
 		IsHostTool: func(name string) bool { return slices.Contains(r.HostTools, name) },

@@ -25,6 +25,8 @@ type replay struct {
 	decides bool
 	// labelsClient is set if the Run's labels are passed on to its gateway client.
 	labelsClient bool
+	// rootSpec is the name of the root's Spec, which the records of an older sub-agent lack.
+	rootSpec string
 
 	rules      gate.Rules
 	kinds      toolkind.Set
@@ -86,6 +88,9 @@ func (r *replay) final() inherited {
 func (r *replay) start(ctx context.Context, record journal.Record, started journal.RunStarted, from inherited) journal.RunStarted {
 	r.rules = r.Gate(started.Scope.Tenant)
 	r.kinds = r.kindsOf(&started)
+	if started.Parent == nil {
+		r.rootSpec = started.Spec
+	}
 	r.clients.now = record.At
 	r.incomplete = from.incomplete
 	started.Labels = from.labels
@@ -277,7 +282,7 @@ func (r *replay) leaveGate(ctx context.Context, last call, at time.Time, labels 
 // readChild replays the Run that a call of a sub-agent has started. As in a live Run, its task has the labels of the
 // call. A child that is missing or unreadable leaves no entry in r.children.
 func (r *replay) readChild(ctx context.Context, call journal.ToolCallStarted) error {
-	child := replay{tester: r.tester, decides: r.decides, labelsClient: r.labelsClient}
+	child := replay{tester: r.tester, decides: r.decides, labelsClient: r.labelsClient, rootSpec: r.rootSpec}
 	task := inherited{labels: r.state.LabelsFor(call.ParentCallID), unknown: r.state.Unknown, incomplete: r.incomplete}
 	task.labels = journal.AddLabels(task.labels, r.rules.PassedLabels(call.Arguments)...)
 	switch err := child.read(ctx, call.Child, func(journal.RunStarted) (inherited, error) { return task, nil }); {
