@@ -469,6 +469,7 @@ class Parent(TypedDict):
     call_id: str
     agent: str
     root: str
+    root_spec: NotRequired[str]
     root_seq: NotRequired[int]
     declined: NotRequired[list[str]]
     deadline: NotRequired[str]
