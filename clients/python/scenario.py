@@ -38,6 +38,9 @@ for event in run.events():
             event.approve(decided_by="cho", series={"calls": 2})
         else:
             assert raised(psych_client.ConflictError, decided[0].deny).code == "not_waiting"
+            assert [series["calls"] for series in run.read()["series"]] == [2]
+            run.end_series()
+            assert "series" not in run.read()
             event.deny("Too much", decided_by="dee")
     elif event.type == "text_delta":
         shown = event.text
@@ -57,9 +60,6 @@ assert raised(psych_client.NotFoundError, backend.for_user("bob").runs.get(run.i
 deciders = [record.get("decided_by") for record in client.api.read_records(run.id)["records"] if record["type"] == "resumed"]
 assert [name for name in deciders if name] == ["cho", "dee"], deciders
 assert list(run.events(after=result.data["seq"])) == []
-assert [series["calls"] for series in result.data["series"]] == [2]
-run.end_series()
-assert "series" not in run.read()
 assert run.feedback(1, "Thanks")["score"] == 1
 
 hook = httpx.get(f"{URL}/control/webhook", timeout=60)

@@ -31,6 +31,9 @@ for await (const event of run.events()) {
       await event.approve({ decidedBy: "cho", series: { calls: 2 } });
     } else {
       await assert.rejects(decided[0].deny(), (error) => error instanceof ConflictError && error.code === "not_waiting");
+      assert.deepEqual((await run.read()).series?.map((series) => series.calls), [2]);
+      await run.endSeries();
+      assert.equal((await run.read()).series, undefined);
       await event.deny("Too much", { decidedBy: "dee" });
     }
   } else if (event.type === "text_delta") {
@@ -55,9 +58,6 @@ const { records } = await client.request("get", "/v1/runs/{run}/records", { path
 assert.deepEqual(records.flatMap((record) => (record.type === "resumed" ? record.decided_by ?? [] : [])), ["cho", "dee"]);
 assert.deepEqual(await all(run.events({ after: result.data.seq })), []);
 await assert.rejects(all(run.events({ signal: AbortSignal.abort() })), { name: "AbortError" });
-assert.deepEqual(result.data.series?.map((series) => series.calls), [2]);
-await run.endSeries();
-assert.equal((await run.read()).series, undefined);
 assert.equal((await run.feedback(1, "Thanks")).score, 1);
 
 const hook = await fetch(`${url}/control/webhook`);

@@ -266,7 +266,8 @@ class AsyncExecutor:
                 pending.popleft()
                 if lease != "skip":
                     held.append((claim, lease))
-            results += await cancellation.gather([Work(self._execute(claim, lease), 0 if claim.function.read_only else None) for claim, lease in held])
+            work = [Work(self._execute(claim, lease), 0 if claim.function.read_only else None) for claim, lease in held]
+            results += await cancellation.gather(work)
         errors = [error for error in results if isinstance(error, BaseException)]
         if cancellation.error:
             for error in errors:
