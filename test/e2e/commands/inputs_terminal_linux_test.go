@@ -179,21 +179,22 @@ func TestChat_DecidesForSubAgent(t *testing.T) {
 	p := newDesk(t)
 	p.delegate()
 	release := make(chan struct{})
-	model := p.useModel(call("helper", `{"task": "Visit once."}`), call("desk__visit", "{}").Held(release), call("ask_user", `{"question": "Again?"}`),
-		mcptest.Say("child's report"), mcptest.Say("root's reply"), mcptest.Say("second reply"))
+	model := p.useModel(call("helper", `{"task": "Visit once."}`), call("desk__visit", "{}"), call("ask_user", `{"question": "Again?"}`),
+		call("desk__visit", "{}").Held(release), mcptest.Say("child's report"), mcptest.Say("root's reply"), mcptest.Say("second reply"))
 	s := p.onTerminal("chat")
 	s.answer(idlePrompt, "go")
-	s.expect(`helper starts: Visit once\..*\n>$`)
+	s.answer(`helper starts: Visit once\..*Approve desk__visit for helper`+approvePrompt, "y")
+	s.answer(`Again\?\nAnswer \(empty to decline\):`, "/queue later")
+	s.answer(`\(queued.*Answer \(empty to decline\):`, "no")
+	s.expect(`\n>$`)
 	s.press("y")
 	s.expect("> y$")
 	close(release)
 	s.answer(`finish your message.*> y`, "") // the draft must not approve the call
 	s.answer(`next turn\).*Approve desk__visit for helper`+approvePrompt, "y")
-	s.answer(`Again\?\nAnswer \(empty to decline\):`, "/queue later")
-	s.answer(`\(queued.*Answer \(empty to decline\):`, "no")
-	s.answer(`helper completed as run_\S+\s+called desk__visit.*root's reply.*second reply`+idlePrompt, "/exit")
+	s.answer(`the call was put off.*helper completed as run_\S+\s+called desk__visit.*root's reply.*second reply`+idlePrompt, "/exit")
 	s.exit(0)
-	if got := model.Requests()[3].Messages; got[len(got)-1].Content != "no" || userMessages(model) != "go|y|later" {
+	if got := model.Requests()[3].Messages; got[len(got)-1].Content != "no" || !strings.HasPrefix(userMessages(model), "go|y|later\n") {
 		t.Errorf("the sub-agent saw %v, and the root %q", got, userMessages(model))
 	}
 	queued := s.expect(`--continue (run_\w+)`)[1]
