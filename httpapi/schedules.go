@@ -5,11 +5,11 @@ import (
 	"context"
 	"net/http"
 	"strings"
-	"time"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/base/timezone"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/secret"
@@ -40,9 +40,11 @@ func (r request) readSchedule() (journal.ScheduleSettings, error) {
 		return settings, err
 	}
 	if body.At != "" {
-		if settings.At, err = time.Parse(time.RFC3339, body.At); err != nil {
+		at, ok := timezone.ParseTime(body.At)
+		if !ok {
 			return settings, invalid("at must be a time with an offset, such as 2030-01-31T08:00:00+01:00")
 		}
+		settings.At = at
 	}
 	if body.CatchUp != "" {
 		if err := settings.CatchUp.UnmarshalText([]byte(body.CatchUp)); err != nil {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/psych-systems/psych-go/internal/base/timezone"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/model"
 
@@ -86,11 +87,8 @@ func usageQuery(r request) (query journal.UsageQuery, err error) {
 }
 
 func usageTime(name, value string) (time.Time, error) {
-	for _, layout := range []string{time.DateOnly, time.RFC3339} {
-		// An unescaped "+" in a query arrives as a space.
-		if at, err := time.Parse(layout, strings.ReplaceAll(value, " ", "+")); err == nil || value == "" {
-			return at, nil
-		}
+	if at, ok := timezone.ParseBound(value); ok || value == "" {
+		return at, nil
 	}
 	return time.Time{}, invalid("%s must be a date, such as 2026-01-31, or an RFC 3339 time", name)
 }

@@ -6,13 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/base/timezone"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -105,9 +105,11 @@ func (f *scheduleFlags) settings(specName string) (settings journal.ScheduleSett
 		settings.Metadata[key] = value
 	}
 	if f.at != "" {
-		if settings.At, err = time.Parse(time.RFC3339, f.at); err != nil {
-			return settings, usageError("--at must be a time with an offset, such as 2030-01-31T08:00:00+01:00", err)
+		at, ok := timezone.ParseTime(f.at)
+		if !ok {
+			return settings, usageError("--at must be a time with an offset, such as 2030-01-31T08:00:00+01:00", nil)
 		}
+		settings.At = at
 	}
 	if err := settings.CatchUp.UnmarshalText([]byte(f.catchUp)); err != nil {
 		return settings, usageError("--catch-up must be a duration such as 30m or 12h", err)

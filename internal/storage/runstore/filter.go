@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/psych-systems/psych-go/internal/base/timezone"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
@@ -137,11 +138,8 @@ func parseTime(value string, now time.Time) (time.Time, error) {
 			return clamp(now.UTC().AddDate(0, 0, -int(count))), nil
 		}
 	}
-	value = strings.ReplaceAll(value, " ", "+") // an unescaped + in a query decodes to a space
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
-		if parsed, err := time.Parse(layout, value); err == nil {
-			return clamp(parsed), nil
-		}
+	if parsed, ok := timezone.ParseBound(value); ok {
+		return clamp(parsed), nil
 	}
 	return time.Time{}, errors.New("must be an RFC 3339 time such as 2026-01-31T09:00:00Z, a date, or an age such as 30m, 24h or 7d")
 }

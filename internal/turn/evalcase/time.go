@@ -13,7 +13,7 @@ import (
 // SentAt returns the first of the times that is set, such as a steering message's and then its case's, or else the
 // current time.
 func SentAt(times ...string) time.Time {
-	if at, err := time.Parse(time.RFC3339, cmp.Or(times...)); err == nil {
+	if at, ok := timezone.ParseTime(cmp.Or(times...)); ok {
 		return at
 	}
 	return time.Now()
@@ -21,7 +21,7 @@ func SentAt(times ...string) time.Time {
 
 // checkTime checks the time and time_zone of the mapping at path.
 func checkTime(path, at, zone string, found *document.Problems) {
-	if _, err := time.Parse(time.RFC3339, at); at != "" && err != nil {
+	if _, ok := timezone.ParseTime(at); at != "" && !ok {
 		found.Add(path+".time", "time must have a date, a time and an offset, such as 2026-03-02T08:00:00+01:00")
 	}
 	if _, err := timezone.Load(zone); err != nil {
