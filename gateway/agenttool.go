@@ -63,10 +63,11 @@ func (v *clientRequest) listAgent() []byte {
 }
 
 // agentResult describes a Run in any state. Its first text block is the response, or the reason why there is none.
-// The second tells a model how to continue, and _meta tells a program. The blocks of files follow.
+// The second has any notices and tells a model how to continue, and _meta tells a program. The blocks of files follow.
 func agentResult(run *agentrun.Snapshot, files []mcp.Content, problem error) []byte {
 	meta := mcpserver.Object{"psych/run": run.RunID, "psych/conversation": run.ConversationID(), "psych/status": run.Standing.Status}
-	if codes := warning.Codes(run.WarningDetails); codes != nil {
+	codes := warning.Codes(run.WarningDetails)
+	if codes != nil {
 		meta["psych/warning_codes"] = codes
 	}
 	result := mcpserver.Object{"_meta": meta, "isError": true}
@@ -99,6 +100,7 @@ func agentResult(run *agentrun.Snapshot, files []mcp.Content, problem error) []b
 	if problem != nil {
 		text = problem.Error() + "\n" + text
 	}
+	next = strings.Join(append(warning.Notices(codes), next), "\n")
 	result["content"] = append([]mcp.Content{&mcp.TextContent{Text: text}, &mcp.TextContent{Text: next}}, files...)
 	return result.Encode()
 }

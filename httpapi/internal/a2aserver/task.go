@@ -72,7 +72,12 @@ func metadataOf(run *agentrun.Snapshot) map[string]any {
 	if len(run.WarningDetails) == 0 {
 		return nil
 	}
-	return map[string]any{"psych/warning_codes": warning.Codes(run.WarningDetails)}
+	codes := warning.Codes(run.WarningDetails)
+	metadata := map[string]any{"psych/warning_codes": codes}
+	if notices := warning.Notices(codes); notices != nil {
+		metadata["psych/notices"] = notices
+	}
+	return metadata
 }
 
 // lastResponse returns the index of the model's last message, or -1.
@@ -155,6 +160,10 @@ func statusOf(run *agentrun.Snapshot) a2a.TaskStatus {
 	case status.State == a2a.TaskStateCompleted && run.Refusal != "":
 		status.State = a2a.TaskStateRejected
 		parts = append(parts, a2a.NewTextPart("The model refused the task: "+run.Refusal))
+	case status.State == a2a.TaskStateCompleted:
+		for _, notice := range warning.Notices(warning.Codes(run.WarningDetails)) {
+			parts = append(parts, a2a.NewTextPart(notice))
+		}
 	}
 	if len(parts) > 0 {
 		status.Message = newMessage(infoOf(run), fmt.Sprint(run.Seq, "-status"), parts...)

@@ -182,12 +182,9 @@ func (e *encoder) End(end chat.End) {
 
 // addLast adds the event that ends a response, with the Run's waits and warnings in its metadata.
 func (e *encoder) addLast(event chat.Object, end chat.End) {
-	details := chat.Object{}
+	details := end.Warnings()
 	if len(end.Waits) > 0 {
 		details["waits"] = chat.Details(end.Waits)
-	}
-	if len(end.WarningCodes) > 0 {
-		details["warning_codes"] = end.WarningCodes
 	}
 	if len(details) > 0 {
 		event["metadata"] = chat.Object{"psych": details}

@@ -351,7 +351,7 @@ func (e *encoder) End(end chat.End) {
 	}
 	e.finishStep()
 	if len(end.WarningCodes) > 0 {
-		e.events.Add(chat.Object{"type": "message-metadata", "messageMetadata": chat.Object{"psych": chat.Object{"warning_codes": end.WarningCodes}}})
+		e.events.Add(chat.Object{"type": "message-metadata", "messageMetadata": chat.Object{"psych": end.Warnings()}})
 	}
 	switch {
 	case end.Cancelled:

@@ -6,6 +6,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -100,6 +101,19 @@ type End struct {
 	Usage model.Usage
 	// WarningCodes holds the codes of the Run's warnings so far. A client gets no texts, which may quote a server or the Spec.
 	WarningCodes []string
+}
+
+// Warnings returns the members that describe the Run's warnings in a protocol's "psych" object: their codes, and the
+// messages that the client should show to its user.
+func (e End) Warnings() Object {
+	members := Object{}
+	if len(e.WarningCodes) > 0 {
+		members["warning_codes"] = e.WarningCodes
+	}
+	if notices := warning.Notices(e.WarningCodes); notices != nil {
+		members["notices"] = notices
+	}
+	return members
 }
 
 // Tokens returns the counts of input tokens, including cached ones, and of output tokens.

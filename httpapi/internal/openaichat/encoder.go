@@ -3,12 +3,14 @@ package openaichat
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/httpapi/internal/chat"
+	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -112,13 +114,25 @@ func (e *Encoder) ReportOutage(outage chat.Outage) {
 	if e.Events == nil {
 		return
 	}
-	chunk := e.head()
-	chunk["choices"] = []chat.Object{{"index": 0, "finish_reason": nil, "delta": chat.Object{}}}
-	chunk["event"] = chat.Object{"type": "status", "data": chat.Object{"description": outage.Message, "done": outage.Over, "hidden": outage.Over}}
-	e.Events.Add(chunk)
+	e.addStatus(chat.Object{"description": outage.Message, "done": outage.Over, "hidden": outage.Over})
 	if !outage.Over {
 		e.ReportTool(outage.Message)
 	}
+}
+
+// reportNotice shows the user a message about a warning in the same places as an outage. Its status remains visible.
+func (e *Encoder) reportNotice(notice string) {
+	if e.Events != nil {
+		e.addStatus(chat.Object{"description": notice, "done": true, "hidden": false})
+	}
+	e.ReportTool(notice)
+}
+
+func (e *Encoder) addStatus(status chat.Object) {
+	chunk := e.head()
+	chunk["choices"] = []chat.Object{{"index": 0, "finish_reason": nil, "delta": chat.Object{}}}
+	chunk["event"] = chat.Object{"type": "status", "data": status}
+	e.Events.Add(chunk)
 }
 
 func (e *Encoder) addReasoning(text string) {
@@ -158,6 +172,9 @@ func (e *Encoder) End(end chat.End) {
 			e.addError(end)
 		}
 		return
+	}
+	for _, notice := range warning.Notices(end.WarningCodes) {
+		e.reportNotice(notice)
 	}
 	calls := clientCalls(end.Waits)
 	content := e.lastContent(end, len(calls) > 0)
@@ -264,9 +281,7 @@ func (e *Encoder) details(end chat.End) chat.Object {
 	} else if len(end.Files) > 0 {
 		details["files"] = end.Files
 	}
-	if len(end.WarningCodes) > 0 {
-		details["warning_codes"] = end.WarningCodes
-	}
+	maps.Copy(details, end.Warnings())
 	return details
 }
 
@@ -338,7 +353,7 @@ func Error(status int, problem journal.Error, warningCodes ...string) any {
 		"param":   nil,
 	}
 	if len(warningCodes) > 0 {
-		body["psych"] = chat.Object{"warning_codes": warningCodes}
+		body["psych"] = chat.End{WarningCodes: warningCodes}.Warnings()
 	}
 	return chat.Object{"error": body}
 }

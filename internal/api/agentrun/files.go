@@ -30,7 +30,8 @@ var inertTypes = []string{
 // from a blob URL, where no response header prevents scripts. So a type that is not known to be harmless, such as HTML
 // or SVG, becomes application/octet-stream.
 func InertType(mediaType string) string {
-	// The charset parameter is safe to keep, because content.Binary has replaced the declared one with a standard name.
+	// The charset parameter is safe to keep, because content.Binary has replaced the declared one with a standard name, or with
+	// letters, digits and dashes that name no encoding of a browser.
 	if bare, _, _ := strings.Cut(mediaType, "; charset="); slices.Contains(inertTypes, bare) {
 		return mediaType
 	}

@@ -41,9 +41,7 @@ func Binary(data []byte, mediaType, name, placeholder string) model.Part {
 		}
 	}
 	if label := parameters["charset"]; label != "" && !strings.EqualFold(label, charset.UTF8) {
-		if text, ok := Read(WithCharset(declared, label), data); ok && text.Encoding == charset.Name(label) {
-			declared = WithCharset(declared, text.Encoding)
-		}
+		declared = withNeededCharset(declared, label, data)
 	}
 	part := model.Part{Type: model.PartFile, Data: data, MediaType: declared, Name: filename.Normalize(name)}
 	if isImage(declared) {
@@ -51,6 +49,20 @@ func Binary(data []byte, mediaType, name, placeholder string) model.Part {
 	}
 	part.Text = cmp.Or(placeholder, fmt.Sprintf("[%s, %s, %d bytes]", part.Type, declared, len(data)))
 	return part
+}
+
+// withNeededCharset adds a declared charset to a media type, under its standard name, unless that does not decide how data is
+// read. An unknown charset is added only if the text is damaged, so that the warning can name it.
+func withNeededCharset(mediaType, label string, data []byte) string {
+	text, isText := Read(WithCharset(mediaType, label), data)
+	switch {
+	case isText && text.Encoding == charset.Name(label):
+		return WithCharset(mediaType, text.Encoding)
+	case isText && text.Damaged && text.UnknownLabel != "" && charset.Name(safeLabel(label)) == "":
+		return WithCharset(mediaType, safeLabel(label))
+	default:
+		return mediaType
+	}
 }
 
 // isVague reports whether a media type is one that clients also declare for Office files.

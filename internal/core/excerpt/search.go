@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/psych-systems/psych-go/internal/base/charset"
 )
 
 const (
@@ -62,6 +64,9 @@ func Search(text string, query Query) string {
 
 // searchFrom is like [Search], and also returns the offset at which to continue.
 func searchFrom(text string, query Query) (result string, next int) {
+	if !query.Office {
+		text = charset.StringWithLF(text) // a tool's result may be a CSV file too
+	}
 	query.Context = min(query.Context, MaxContext)
 	s := &search{Query: query, text: text, number: 1 + strings.Count(text[:query.Start], "\n"), shown: query.Start}
 	if query.Start == 0 && strings.HasPrefix(text, byteOrderMark) {
