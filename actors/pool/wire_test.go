@@ -169,11 +169,16 @@ func TestCatalog_SeesChangeDuringListing(t *testing.T) {
 					server.NotifyToolsChanged()
 				}
 				close(release)
-				if _, err := listing.Result(); err != nil {
-					t.Error(err)
+				response, err := listing.Result()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if tools := response.(*messages.Catalogue).GetSnapshot().GetTools(); len(tools) != 3 || tools[0].GetName() != "x" {
+					t.Errorf("the pages of two lists were mixed: %v", tools)
 				}
 				eventually(t, "the new list is served", func() bool { return names(t, h, to, false) == "x y z" })
-				if pages := len(server.Requests("tools/list")) - before; pages > 12 {
+				// Up to four fetches have three pages each. The mixed list and the new one each have two pages compared.
+				if pages := len(server.Requests("tools/list")) - before; pages > 4*3+2*2 {
 					t.Errorf("one change cost %d requests", pages)
 				}
 			})

@@ -54,6 +54,8 @@ type request struct {
 	// A call of toolEnable has changed the list to enabledVersion, and came from listener.
 	enabledVersion int
 	listener       listener
+	// retiredVersion is the version that the list must have after a call of toolRetired, or 0.
+	retiredVersion int
 }
 
 func (r *request) isRepeatable() bool { return r.tool == toolRead || r.tool == toolSet }
@@ -107,6 +109,8 @@ func (c *caller) work() {
 			c.list(listing{isFresh: true}, timeout)
 		case c.has[enablingCalls] && c.oneIn(3):
 			c.enableAndList(timeout)
+		case c.has[retiredTools] && c.oneIn(4):
+			c.callRetiredAndList(timeout)
 		default:
 			c.call(pick(c.world, c.tools()...), timeout)
 		}
@@ -174,6 +178,8 @@ type listing struct {
 	isSettled bool
 	// follows is the call of toolEnable that has just returned, or nil.
 	follows *request
+	// followsRetired is such a call of toolRetired.
+	followsRetired *request
 }
 
 func (c *caller) list(wanted listing, timeout time.Duration) error {

@@ -65,6 +65,14 @@ var (
 	erasure = routine("erasure")
 	// A user presses Stop, so the Run withdraws its write unless that has been sent.
 	withdrawals = routine("withdrawals")
+	// A server lists no tools during its first seconds, and does not announce them.
+	warmUp = routine("warm-up")
+	// A list has two pages, and may change between them.
+	pagedLists = routine("paged lists")
+	// A server calls a tool unknown before it announces that its list has changed.
+	retiredTools = routine("retired tools")
+	// A 2025 server loses its sessions, and then responds in them with status 200 and the error -32600.
+	oddLostSessions = routine("odd lost sessions")
 )
 
 var (

@@ -68,7 +68,7 @@ var lostResponseExcuses = []excuse{
 	{"cancellation", hasAnyOf(cancellations)},
 	// The HTTP+SSE transport sends all responses on one stream.
 	{"stream ends", func(f finding) bool {
-		return f.server.revision == revisionSSE && (f.server.endsStreams || f.server.hasAny(cutStreams, lostSessions))
+		return f.server.revision == revisionSSE && (f.server.endsStreams || f.server.hasAny(cutStreams, lostSessions, oddLostSessions))
 	}},
 	// A write has started, and the server has rejected a later round.
 	{"rejected round", func(f finding) bool {
@@ -120,6 +120,12 @@ var unsentExcuses = []excuse{
 		}
 		return f.hasNewCredential() || slices.ContainsFunc(rejections[first:], func(r rejection) bool {
 			return r.status == http.StatusUnauthorized || r.sessionID != rejections[first].sessionID
+		})
+	}},
+	// An error with status 200 does not prove that a call was not executed, so only a listing is repeated in a new session.
+	{"call meets odd lost session", func(f finding) bool {
+		return f.server.has[oddLostSessions] && slices.ContainsFunc(f.rejections(), func(r rejection) bool {
+			return r.status == http.StatusNotFound && r.message.Params.Arguments.ID == f.request.id
 		})
 	}},
 	// Two processes prompt the user for a login, and then both for more scopes. Each login changes the pool key, and a request
@@ -185,6 +191,13 @@ var excuses = map[invariant][]excuse{
 		// A lost token response ends the grant only at its next refresh, which may follow the recovery. Until the user logs
 		// in again, no stream can open, and the cached list is served for its TTL.
 		{"grant ends after the faults", func(f finding) bool { return f.grant != nil && f.grant.responseWasLost && f.grant.endedBy != "" }},
+	},
+	toolSkipped: {
+		// A list is used if its pages cannot be fetched again for a comparison.
+		{"comparison fails", func(f finding) bool {
+			isListing := func(r rejection) bool { return r.message.Method == "tools/list" }
+			return f.server.hasAny(hangingServer, lostResponse) || slices.ContainsFunc(f.server.rejectionsSince(f.user, time.Time{}), isListing)
+		}},
 	},
 	enabledToolsMissing: {
 		// The list is no longer held after a tool's calls once three of them have seemed to change nothing.

@@ -47,6 +47,9 @@ const (
 	notificationIgnored invariant = "a list is older than a delivered notification"
 	enabledToolsMissing invariant = "a list is older than the call that preceded it"
 	changeMissed        invariant = "a change of the tools is missed after the faults"
+	emptyListKept       invariant = "an empty list is cached for too long"
+	toolSkipped         invariant = "a list lacks a tool that every version has"
+	unknownToolKept     invariant = "a list is older than an error that contradicts it"
 
 	actorPanics      invariant = "an actor panicked by itself"
 	noRecovery       invariant = "a Scope does not recover"
@@ -184,7 +187,7 @@ func (w *world) checkExecution(call *request) {
 func (c *caller) checkOutcome(call *request, done *messages.CallDone, err error) {
 	if err == nil {
 		c.count("successful calls")
-		if !call.isComplete || done.GetResult().GetText() != call.id {
+		if !call.isComplete || done.GetResult().GetText() != call.resultText() {
 			c.violate(foreignResult, "%s: %v", call.id, done)
 		}
 		return
@@ -222,6 +225,13 @@ const deliveryTime = 50 * time.Millisecond
 // checkList checks a list. current is the version that the server had when the list was requested.
 func (c *caller) checkList(r *request, wanted listing, current int, list *messages.Snapshot) {
 	c.count("successful listings")
+	if len(list.GetTools()) == 0 && c.has[warmUp] {
+		c.checkEmptyList(r, list)
+		return
+	}
+	if c.has[pagedLists] {
+		c.checkPages(r, list)
+	}
 	var label listLabel
 	json.Unmarshal([]byte(list.GetTools()[0].GetDescription()), &label)
 	if label.Owner != c.user.String() {
@@ -237,6 +247,9 @@ func (c *caller) checkList(r *request, wanted listing, current int, list *messag
 	if wanted.isSettled && label.Version < current {
 		found := finding{user: c.user, server: c.server, grant: c.establishedGrant(c.user, c.server, r.sentAt)}
 		c.violateUnlessExcused(changeMissed, found, outdated, r.id, label.Version, current)
+	}
+	if wanted.followsRetired != nil {
+		c.checkListAfterRetired(r, wanted.followsRetired, label.Version)
 	}
 	// Each private session has its own stream, and the server cannot tell those of a sessionless revision apart.
 	if c.server.sessionMode != spec.SessionShared {

@@ -47,7 +47,7 @@ func (w *world) anyUser() *user { return pick(w, w.users[0], pick(w, w.users...)
 // events lists the faults that occur between requests. The others occur while a request or a message is handled.
 var events = []fault{
 	issuerDown, serverDown, storeDown, secretsDown,
-	earlyExpiry, revocations, rotatedKeys, rejectedClients, cutStreams, lostSessions,
+	earlyExpiry, revocations, rotatedKeys, rejectedClients, cutStreams, lostSessions, oddLostSessions,
 	disconnections, reconnections, restarts, erasure,
 }
 
@@ -92,7 +92,7 @@ func (w *world) inject(event fault, p *process, u *user, s *server, work *sync.W
 		for open := range s.streams {
 			s.cutStream(open)
 		}
-	case lostSessions:
+	case lostSessions, oddLostSessions:
 		for id := range s.sessions {
 			s.endSession(id)
 		}

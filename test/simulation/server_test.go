@@ -38,6 +38,7 @@ type server struct {
 	tools       toolbox
 	// callTime is the longest time from a call's effect to its response, without any fault.
 	callTime time.Duration
+	oddLists
 
 	// version counts the changes of the tool list.
 	version    int
@@ -70,6 +71,7 @@ func newServer(w *world, name string) *server {
 		unannounced:   map[tenantInProcess]int{},
 	}
 	s.tools = s
+	s.oddLists = newOddLists(w)
 	if w.oneIn(2) {
 		s.grantType = pick(w, spec.GrantClientCredentials, spec.GrantJWTBearer, byAPIKey)
 	}
@@ -129,6 +131,7 @@ type rpcMessage struct {
 		Name         string
 		Arguments    callArguments
 		RequestState string
+		Cursor       string
 	}
 }
 
@@ -230,7 +233,7 @@ type rejection struct {
 func (s *server) reject(x *exchange, status int) {
 	s.log("%s: %s gets %d", s, x, status)
 	s.locked(func() { s.rejections = append(s.rejections, rejection{x, status, time.Now()}) })
-	x.out.WriteHeader(status)
+	s.writeRejection(x, status)
 }
 
 // rejectionsSince returns the rejections of a user's requests, oldest first. The caller holds the lock.

@@ -21,6 +21,8 @@ const (
 	toolEnable = "enable"
 	// toolTransfer is a write that starts in its first round, and finishes in a later one.
 	toolTransfer = "transfer"
+	// toolRetired has just been removed from the list.
+	toolRetired = "retired"
 )
 
 // notificationDelay is how long after the result of a call go-sdk sends list_changed.
@@ -34,7 +36,7 @@ type callArguments struct {
 	Session string `json:"session"`
 }
 
-// listLabel describes a tool list. The list has one tool, whose description is the label as JSON.
+// listLabel describes a tool list. The list starts with a tool whose description is the label as JSON.
 type listLabel struct {
 	Version int
 	// Owner is the user whose request has fetched the list, and Credential is that of the request's [listener].
@@ -67,6 +69,9 @@ func (s *server) handle(x *exchange) object {
 	if x.message.Params.Name == toolEnable {
 		time.AfterFunc(notificationDelay, func() { s.locked(func() { s.announce(version) }) })
 	}
+	if failed, ok := result[rpcError]; ok {
+		return object{"jsonrpc": "2.0", "id": x.message.ID, "error": failed}
+	}
 	return object{"jsonrpc": "2.0", "id": x.message.ID, "result": result}
 }
 
@@ -96,7 +101,14 @@ func (s *server) execute(x *exchange) object {
 func (s *server) listTools(x *exchange) object {
 	label, _ := json.Marshal(listLabel{Version: s.version, Owner: x.owner.String(), Credential: x.listener().credential})
 	tool := object{"name": fmt.Sprint("v", s.version), "description": string(label), "inputSchema": object{"type": "object"}}
-	return object{"resultType": "complete", "tools": []object{tool}}
+	switch {
+	case time.Now().Before(s.warmAt):
+		return object{"resultType": "complete", "tools": []object{}}
+	case s.has[pagedLists]:
+		return s.page(x, tool)
+	default:
+		return object{"resultType": "complete", "tools": []object{tool}}
+	}
 }
 
 func (*server) hasStarted(x *exchange) bool { return x.message.Params.RequestState != "" }
@@ -115,6 +127,8 @@ func (s *server) callTool(x *exchange) object {
 			s.changeTools()
 			call.enabledVersion = s.version
 			call.listener = x.listener()
+		case toolRetired:
+			return s.retire(x, call)
 		case toolTransfer:
 			remaining = pick(s.world, 2, 3)
 			if call.timeout == longDeadline && s.oneIn(3) { // the delays between ten rounds add up to 17 s

@@ -67,3 +67,10 @@ func Names(tool, arguments, alias string) bool {
 // ErrMalformedList is the cause of a failed listing whose response did not say which tools the server has.
 // The previous list is then the best information available.
 var ErrMalformedList = errors.New("the tool list is malformed")
+
+// ErrRevisionMayHang is a cause of the error for a session of revision 2026-07-28 whose first listing has timed out. Some
+// servers and gateways negotiate that revision, but respond only in an older one.
+var ErrRevisionMayHang = errors.New("the server has never listed its tools in the negotiated revision")
+
+// EmptyListEtag is the etag of a list in which the server has sent no tools: the SHA-256 hash of nothing.
+const EmptyListEtag = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"

@@ -76,7 +76,7 @@ func (s *Session) listBeforeCall(ctx context.Context, credential, label string) 
 		return nil
 	}
 	last := cmp.Or(s.lastList.Load(), &acceptedList{})
-	_, _, fault := s.list(ctx, credential, last.etag)
+	_, fault := s.list(ctx, credential, last.etag)
 	if fault == nil || errors.Is(fault, toolcall.ErrMalformedList) {
 		return nil
 	}

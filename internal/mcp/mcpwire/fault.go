@@ -7,6 +7,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
+	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -96,6 +97,11 @@ func (f *Fault) Refusal() (have uint64, status int, challenge []string, refused 
 		return f.version, f.tokenStatus, f.Challenge, true
 	}
 	return f.version, f.Status, f.Challenge, f.Status == http.StatusUnauthorized
+}
+
+// IsUnknownTool reports whether the server has responded to a call with a JSON-RPC error that says that it lacks the tool.
+func (f *Fault) IsUnknownTool() bool {
+	return f.Server != nil && (f.Server.Code == codeMethodNotFound || toolcall.ErrorSaysUnknownTool(f.Server.Message))
 }
 
 func (f *Fault) kind() failure.Kind { return f.failure.Kind() }

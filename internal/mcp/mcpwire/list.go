@@ -17,15 +17,13 @@ import (
 	"github.com/tidwall/gjson"
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 )
-
-// maxPages limits the pages of one tool list, so that a server whose pagination never ends causes an error.
-const maxPages = 1000
 
 // ListTools fetches all pages of the server's tool list. The response size limit applies to the pages together.
 // previousEtag is the Etag of the list that the caller already has, or "". If the definitions are the same as in that
@@ -36,53 +34,52 @@ const maxPages = 1000
 // looks the same, and must not silently remove tools. So if the list of previousEtag had tools that would now
 // disappear, ListTools returns an error instead. It does the same if the new list has tools and none is valid.
 //
-// A tool that appears on two pages suggests that the list changed during pagination, so the fetch is retried a few
-// times.
-//
 // It fails with failure.McpProtocolError, failure.McpResponseTooLarge, failure.McpServerUnreachable or as
 // Options.Authorize does.
 func (s *Session) ListTools(ctx context.Context, credential, previousEtag string) (*messages.Listing, error) {
 	account := s.options.tenant.Sibling("")
 	defer account.Close()
 	ctx = memory.With(ctx, account)
-	for attempt := 1; ; attempt++ {
-		listing, moved, fault := s.list(ctx, credential, previousEtag)
-		if fault != nil {
-			if errors.Is(fault, toolcall.ErrMalformedList) {
-				s.options.Logger.Warn("ignoring a malformed tool list", zap.String("server", s.options.Server), zap.Error(fault))
-			}
-			return nil, fault
-		}
-		if !moved || attempt == maxFetches {
-			return listing, nil
-		}
+	listing, fault := s.list(ctx, credential, previousEtag)
+	switch {
+	case fault == nil:
+		return listing, nil
+	case errors.Is(fault, toolcall.ErrMalformedList):
+		s.options.Logger.Warn("ignoring a malformed tool list", zap.String("server", s.options.Server), zap.Error(fault))
+	case fault.kind() == failure.KindDeadlineExceeded && s.mayWorkInOlderRevision():
+		fault.failure = failure.New(fault.kind(), fault.Error(), errors.Join(fault.failure, toolcall.ErrRevisionMayHang))
 	}
+	return nil, fault
 }
 
-// maxFetches limits the fetches of a list that keeps changing during pagination.
-const maxFetches = 3
+// mayWorkInOlderRevision reports whether the session has never listed its tools in revision 2026-07-28, and an older revision
+// has not been tried.
+func (s *Session) mayWorkInOlderRevision() bool {
+	known := s.options.KnownVersion
+	triedOlder := isSupportedVersion(known) && known < version20260728
+	return s.modern && !triedOlder && s.lastList.Load() == nil
+}
 
-// list makes one attempt of [Session.ListTools]: it fetches and parses all pages. moved is true if a tool appeared on
-// two pages, which suggests that the list changed during pagination.
-func (s *Session) list(ctx context.Context, credential, previousEtag string) (listing *messages.Listing, moved bool, fault *Fault) {
+// list fetches and parses all pages.
+func (s *Session) list(ctx context.Context, credential, previousEtag string) (listing *messages.Listing, fault *Fault) {
 	l, fault := s.fetchInitialized(ctx, credential)
 	if fault != nil {
-		return nil, false, fault
+		return nil, fault
 	}
 	listing = &messages.Listing{Etag: previousEtag, Unchanged: true, CacheScope: l.cacheScope, TtlMs: l.ttl}
 	// The session remembers the digest of the raw pages that it parsed last, together with the etag that they produced.
 	// If the server has sent the same bytes and the caller has that etag, the list is unchanged and need not be parsed.
 	if s.params.hasEtag(l.rawDigest() + previousEtag) {
 		s.noteUnchangedClasses(l.label)
-		return listing, false, nil
+		return listing, nil
 	}
 	l.replaces = previousEtag
 	read, fault := s.readTools(l)
 	if fault != nil {
-		return nil, false, fault
+		return nil, fault
 	}
 	if read.etag == previousEtag {
-		return listing, false, nil
+		return listing, nil
 	}
 	listing.Etag = read.etag
 	listing.Unchanged = false
@@ -91,7 +88,7 @@ func (s *Session) list(ctx context.Context, credential, previousEtag string) (li
 		listing.AppTools = read.appTools
 	}
 	listing.SkippedTools = read.skipped
-	return listing, read.moved, nil
+	return listing, nil
 }
 
 // listing holds the pages of a tool list as the server sent them, before their tools are parsed.
@@ -108,6 +105,10 @@ type listing struct {
 	replaces string
 	// label is that of the Streamable HTTP session that sent the first page, or "".
 	label string
+	// responses counts the pages, including those without a tools array. spansSessions is true if the session was replaced
+	// between two of them.
+	responses     int
+	spansSessions bool
 }
 
 func newListing() *listing { return &listing{digest: sha256.New()} }
@@ -115,43 +116,6 @@ func newListing() *listing { return &listing{digest: sha256.New()} }
 // rawDigest returns the SHA-256 hash of the pages' raw tools arrays. Unlike an etag, it changes with order and
 // formatting.
 func (l *listing) rawDigest() string { return hex.EncodeToString(l.digest.Sum(nil)) }
-
-func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Fault) {
-	l := newListing()
-	seen := make(map[string]bool)
-	limit := s.options.responseLimit()
-	for cursor := []byte(nil); ; {
-		reply, fault := s.exchanger.Exchange(ctx, &Message{
-			Method:     methodListTools,
-			Params:     s.listParams(cursor),
-			Credential: credential,
-		})
-		if fault != nil {
-			if fault.Server != nil && fault.Server.Code == codeMethodNotFound && !s.tools && cursor == nil {
-				return l, nil
-			}
-			return nil, fault
-		}
-		if cursor == nil {
-			l.label = reply.label
-		}
-		next, fault := l.add(s.options, reply.Result)
-		if fault != nil {
-			return nil, fault
-		}
-		if l.size > limit {
-			return nil, s.options.tooLarge(limit, nil)
-		}
-		if rawjson.Absent(next) {
-			return l, nil
-		}
-		if seen[string(next)] || len(seen) >= maxPages {
-			return nil, s.options.malformed("returned a tool list whose pagination does not end", nil)
-		}
-		seen[string(next)] = true
-		cursor = next
-	}
-}
 
 func (s *Session) listParams(cursor []byte) []byte {
 	if s.meta == nil && cursor == nil {
@@ -216,13 +180,10 @@ func (l *listing) add(o *Options, result []byte) (next []byte, fault *Fault) {
 
 const noToolsArray = "returned a tool list without a valid tools array"
 
-// emptyEtag is the etag of a tool list that has no tools.
-var emptyEtag = etagOf(nil)
-
 // acceptedList summarizes the last tool list that a session accepted, so that [Session.checkReplacement] can compare
 // the next one with it. tools is its number of tools.
 type acceptedList struct {
-	etag                     string
+	etag, rawDigest          string
 	missingArray, allInvalid bool
 	tools                    int
 }
@@ -239,7 +200,7 @@ func (s *Session) checkReplacement(l *listing, list *toolList) *Fault {
 	// only two cases: no tools are left, or the previous list was longer and had no such page.
 	newlyShorter := !last.missingArray && len(list.tools) < last.tools
 	switch {
-	case l.replaces == "" || l.replaces == emptyEtag || l.replaces == list.etag || last.allInvalid:
+	case l.replaces == "" || l.replaces == toolcall.EmptyListEtag || l.replaces == list.etag || last.allInvalid:
 		return nil
 	case l.missingArray && len(list.tools) > 0 && s.lastList.CompareAndSwap(nil, &acceptedList{missingArray: true}):
 		// A page had no tools array, and this session has not listed before, so it has no tool count to compare with.
@@ -319,6 +280,7 @@ func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
 	}
 	s.lastList.Store(&acceptedList{
 		etag:         list.etag,
+		rawDigest:    name.etag,
 		missingArray: l.missingArray,
 		allInvalid:   list.allInvalid(),
 		tools:        len(list.tools),
@@ -336,7 +298,7 @@ func (s *Session) readTools(l *listing) (list *toolList, fault *Fault) {
 
 // etagOf returns the etag of a tool list: a hash of the digests of its tool definitions, which are the keys of the map.
 // It does not depend on their order or on the map's values.
-func etagOf(definitions map[rawjson.Digest]int) string {
+func etagOf(definitions map[rawjson.Digest]bool) string {
 	sum := sha256.New()
 	for _, digest := range slices.SortedFunc(maps.Keys(definitions), func(a, b rawjson.Digest) int { return bytes.Compare(a[:], b[:]) }) {
 		_, _ = sum.Write(digest[:])
@@ -350,17 +312,16 @@ func (s *Session) parse(pages [][]byte) (*toolList, *Fault) {
 		classes:     map[string]narrow.Class{},
 		taskSupport: map[string]string{},
 	}
-	listed := make(map[rawjson.Digest]int)
+	listed := make(map[rawjson.Digest]bool)
 	var hasher rawjson.Hasher
-	for number, page := range pages {
+	for _, page := range pages {
 		if !json.Valid(page) {
 			return nil, s.options.malformed("returned a tool list that is not valid JSON", nil)
 		}
 		err := rawjson.EachElement(page, func(raw []byte) {
 			digest := hasher.OfValid(raw)
-			before, twice := listed[digest]
-			list.moved = list.moved || (twice && before != number)
-			listed[digest] = number
+			twice := listed[digest]
+			listed[digest] = true
 			tool, err := readTool(raw)
 			forModel, forApp := audienceOf(tool)
 			if twice || (!forModel && !forApp) {

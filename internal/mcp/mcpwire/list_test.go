@@ -67,14 +67,14 @@ func TestListTools_RefetchesListChangedDuringPagination(t *testing.T) {
 		moves   int // fetches during which the list changes
 		still   behaviour
 		want    string
-		fetches int
+		fetches int // including one to compare the pages
 	}{
-		"never":                 {0, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 1},
-		"once":                  {1, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 2},
+		"never":                 {0, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 2},
+		"once":                  {1, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 3},
 		"twice":                 {2, lists("", `[`+a+`,`+b+`]`, `[`+c+`]`), "a b c", 3},
 		"always":                {9, nil, "a b c", 3},
-		"in one page":           {0, lists("", `[`+a+`,`+b+`,`+b+`]`, `[`+c+`]`), "a b c", 1},
-		"different definitions": {0, lists("", `[`+a+`,`+b+`]`, `[{"description":"another",`+b[1:]+`]`), "a b b", 1},
+		"in one page":           {0, lists("", `[`+a+`,`+b+`,`+b+`]`, `[`+c+`]`), "a b c", 2},
+		"different definitions": {0, lists("", `[`+a+`,`+b+`]`, `[{"description":"another",`+b[1:]+`]`), "a b b", 2},
 	} {
 		for _, version := range []string{modern, legacy} {
 			p := newPeer(t, version)

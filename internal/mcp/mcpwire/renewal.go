@@ -31,6 +31,9 @@ type renewals struct {
 	// lastProbe is when the last probe started. lastForced is when a session was last replaced although its
 	// probe succeeded.
 	lastProbe, lastForced time.Time
+	// probedInVain is true if the last probe has not helped: the session was kept, or the request failed in the new one too.
+	// Any success resets it.
+	probedInVain bool
 	// rejectedToken is the version of the OAuth token that the server last rejected with 401, or 0. Some servers also
 	// respond with 401 to a session that they have lost. One rejection probably means that the token has expired, but
 	// if its replacement is rejected too, the session is the likelier cause.
@@ -80,31 +83,41 @@ func (r *renewals) noteSuccess() {
 	r.mu.Lock()
 	r.suspectCount = 0
 	r.rejectedToken = 0
+	r.probedInVain = false
 	r.mu.Unlock()
 }
 
-// renew probes the session old, and replaces it if the server has lost it. fault is the failure of a request in that
-// session. renew does nothing unless fault suggests a lost session.
+// noteFailedRepeat records that a request has failed in the new session too.
+func (r *renewals) noteFailedRepeat() {
+	r.mu.Lock()
+	r.probedInVain = true
+	r.mu.Unlock()
+}
+
+// renew probes the session old, and replaces it if the server has lost it. fault is the failure of the request m in
+// that session. renew does nothing unless fault suggests a lost session.
 //
 // It returns the new session if the caller should send the request again there, and otherwise nil, even if the session
-// was replaced. A request is repeated only if it provably was not executed: the server rejected it with a 4xx status,
-// and rejected the probe with the same error.
-func (s *streamable) renew(ctx context.Context, old *negotiated, fault *Fault, credential string) *negotiated {
+// was replaced. A request is repeated only if it changes nothing, or provably was not executed: the server rejected it
+// with a 4xx status, and rejected the probe with the same error.
+func (s *streamable) renew(ctx context.Context, old *negotiated, m *Message, fault *Fault) *negotiated {
 	// Nothing can be lost during negotiation, and 2026-07-28 has no sessions. An older server that issued no session ID
 	// is not excluded, because it may have started to require one.
 	if old == nil || old.modern {
 		return nil
 	}
-	flight := s.joinRenewal(old, fault, credential)
+	flight := s.joinRenewal(old, m, fault)
 	if flight == nil {
 		return nil
 	}
 	// Only a 4xx status shows that the request was not executed. A JSON-RPC error with status 200 does not: it may come
 	// from a gateway that lost its backend in the middle of the request.
 	again := !fault.sent && fault.Status >= http.StatusBadRequest && fault.Status < http.StatusInternalServerError
+	// A task belongs to the session in which it was created, and its next poll repeats the request anyway.
+	isHarmless := m.changesNothing() && m.Method != methodTaskGet
 	// This request will not be repeated, so it does not need the renewal's result. Still wait for a short time, so that
 	// the caller's next call finds the new session.
-	if !again {
+	if !again && !isHarmless {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.ProbeTimeout)
 		defer cancel()
@@ -113,6 +126,9 @@ func (s *streamable) renew(ctx context.Context, old *negotiated, fault *Fault, c
 	case <-flight.done:
 	case <-ctx.Done():
 		return nil
+	}
+	if isHarmless {
+		return flight.agreed
 	}
 	if !again || flight.probeFault == nil || !fault.sameRejection(flight.probeFault) {
 		return nil
@@ -125,7 +141,10 @@ func (s *streamable) renew(ctx context.Context, old *negotiated, fault *Fault, c
 //
 // A typical sign of a lost session, such as a 404, always justifies a renewal. A weak sign, such as a 500, justifies
 // one only if it follows another suspicious fault, and at most once per minProbeInterval.
-func (s *streamable) joinRenewal(old *negotiated, fault *Fault, credential string) *renewal {
+//
+// A listing is different, because no tool can have caused its error, and its failure would fail the whole Run. If the server
+// itself, and not a proxy, seems to have sent the error, one weak sign is enough, unless the last probe has not helped.
+func (s *streamable) joinRenewal(old *negotiated, m *Message, fault *Fault) *renewal {
 	suspect, strong := fault.suggestsLostSession()
 	r := &s.renewals
 	r.mu.Lock()
@@ -147,7 +166,9 @@ func (s *streamable) joinRenewal(old *negotiated, fault *Fault, credential strin
 	if r.suspectCount == 1 {
 		r.since = time.Now()
 	}
-	if !strong && (r.suspectCount == 1 || time.Since(r.lastProbe) < minProbeInterval) {
+	isFromServer := fault.Status < http.StatusBadRequest || fault.Status == http.StatusInternalServerError
+	isUrgent := strong || (m.Method == methodListTools && isFromServer && !r.probedInVain)
+	if !isUrgent && (r.suspectCount == 1 || time.Since(r.lastProbe) < minProbeInterval) {
 		return nil
 	}
 	flight := &renewal{old: old, trigger: fault, done: make(chan struct{})}
@@ -156,11 +177,13 @@ func (s *streamable) joinRenewal(old *negotiated, fault *Fault, credential strin
 	flight.stuck = r.suspectCount >= minStuckFaults && time.Since(r.since) > stuckAfter && !fault.sent
 	gone := fault.Status == http.StatusNotFound && !fault.aboutRequest()
 	flight.force = (flight.stuck || gone) && time.Since(r.lastForced) > stuckAfter
+	credential := m.Credential
 	if !s.spawn(func(ctx context.Context) { s.runRenewal(ctx, flight, credential) }) {
 		return nil
 	}
 	r.flight = flight
 	r.lastProbe = time.Now()
+	r.probedInVain = true
 	return flight
 }
 
@@ -177,6 +200,7 @@ func (s *streamable) runRenewal(ctx context.Context, flight *renewal, credential
 	if flight.agreed != nil {
 		s.agreed.Store(flight.agreed)
 		s.renewals.suspectCount = 0
+		s.renewals.probedInVain = false
 		if flight.probeFault == nil {
 			s.renewals.lastForced = time.Now()
 		}

@@ -39,9 +39,6 @@ type toolList struct {
 	// taskSupport maps the name of each tool that can run as a task to its execution.taskSupport, such as "optional" or
 	// "required". It is empty since revision 2026-07-28.
 	taskSupport map[string]string
-	// moved is true if the same tool definition appeared on two pages, which suggests that the list changed during
-	// pagination.
-	moved bool
 	// skipped describes the first maxSkipped invalid tools, which were omitted.
 	skipped []string
 }

@@ -1,0 +1,126 @@
+package mcpwire
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
+)
+
+const (
+	// maxPages limits the pages of one tool list, so that a server whose pagination never ends causes an error.
+	maxPages = 1000
+	// maxFetches limits the fetches of a list that keeps changing during pagination.
+	maxFetches = 3
+	// allPages is the argument of [Session.fetchPages] for a whole list.
+	allPages = -1
+)
+
+// fetch returns all pages of the tool list. If the list changes between two pages, the server may reject the old cursor,
+// or the pages may not fit together. fetch then starts again, and finally settles for what it gets.
+func (s *Session) fetch(ctx context.Context, credential string) (*listing, *Fault) {
+	for attempt := 1; ; attempt++ {
+		l, fault := s.fetchPages(ctx, credential, allPages)
+		cursorRejected := fault != nil && l.responses > 0 && fault.Class != ClassMalformed && isRejection(fault)
+		startsAgain := attempt < maxFetches && (cursorRejected || (fault == nil && s.changedBetweenPages(ctx, credential, l)))
+		if !startsAgain {
+			return l, fault
+		}
+	}
+}
+
+// changedBetweenPages reports whether the pages of l seem to belong to different versions of the list.
+//
+// Most cursors are offsets. If a tool is removed from a page that has been fetched, a tool of the next page moves up and is
+// never seen, and nothing in the responses shows that. So all pages but the last are fetched again and compared. That is
+// needed only for a new list, and not at each refresh.
+func (s *Session) changedBetweenPages(ctx context.Context, credential string, l *listing) bool {
+	last := s.lastList.Load()
+	isKnown := last != nil && last.rawDigest == l.rawDigest()
+	if l.responses < 2 || isKnown {
+		return false
+	}
+	if l.spansSessions || l.repeatsTool() {
+		return true
+	}
+	// The list is probably right. So if the comparison fails or is slow, the list is used, and is not late.
+	if deadline, ok := ctx.Deadline(); ok {
+		limited, cancel := context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer cancel()
+		ctx = limited
+	}
+	defer memory.Mark(ctx)()
+	again, fault := s.fetchPages(ctx, credential, l.responses-1)
+	if fault != nil {
+		return false
+	}
+	return len(again.pages) > len(l.pages) || !slices.EqualFunc(again.pages, l.pages[:len(again.pages)], haveSameNames)
+}
+
+// haveSameNames reports whether two pages name the same tools. Their order and descriptions may differ in each response.
+func haveSameNames(a, b []byte) bool { return slices.Equal(sortedNames(a), sortedNames(b)) }
+
+func sortedNames(page []byte) (names []string) {
+	for _, name := range gjson.GetBytes(page, "#.name").Array() {
+		names = append(names, name.Str)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// repeatsTool reports whether two pages have the same definition, as they do if a tool was inserted before it.
+func (l *listing) repeatsTool() (repeats bool) {
+	pageOf := map[string]int{}
+	for number, page := range l.pages {
+		_ = rawjson.EachElement(page, func(tool []byte) { // [Session.parse] reports an invalid page
+			earlier, seen := pageOf[string(tool)]
+			repeats = repeats || (seen && earlier != number)
+			pageOf[string(tool)] = number
+		})
+	}
+	return repeats
+}
+
+// fetchPages fetches the first count pages of the tool list. If it fails, it also returns the pages before the failure.
+func (s *Session) fetchPages(ctx context.Context, credential string, count int) (*listing, *Fault) {
+	l := newListing()
+	seen := make(map[string]bool)
+	limit := s.options.responseLimit()
+	for cursor := []byte(nil); ; {
+		reply, fault := s.exchanger.Exchange(ctx, &Message{
+			Method:     methodListTools,
+			Params:     s.listParams(cursor),
+			Credential: credential,
+		})
+		if fault != nil {
+			if fault.Server != nil && fault.Server.Code == codeMethodNotFound && !s.tools && cursor == nil {
+				return l, nil
+			}
+			return l, fault
+		}
+		if cursor == nil {
+			l.label = reply.label
+		}
+		l.responses++
+		l.spansSessions = l.spansSessions || reply.label != l.label
+		next, fault := l.add(s.options, reply.Result)
+		if fault != nil {
+			return l, fault
+		}
+		if l.size > limit {
+			return l, s.options.tooLarge(limit, nil)
+		}
+		if rawjson.Absent(next) || l.responses == count {
+			return l, nil
+		}
+		if seen[string(next)] || len(seen) >= maxPages {
+			return l, s.options.malformed("returned a tool list whose pagination does not end", nil)
+		}
+		seen[string(next)] = true
+		cursor = next
+	}
+}
