@@ -93,6 +93,7 @@ func (e *Engine) spawn() {
 		BudgetChars:          e.mcp.BudgetChars,
 		TrustAnnotations:     e.config.TrustAnnotations,
 		PartialToolLists:     e.hooks.Simulate != nil,
+		AtTerminal:           e.hooks.AtTerminal,
 		CallTimeout:          e.mcp.CallTimeout,
 		ConnectTimeout:       e.mcp.ConnectTimeout,
 		TraceParent:          e.config.TraceParent,

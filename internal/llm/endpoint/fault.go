@@ -118,7 +118,7 @@ func (e *Endpoint) requestFault(ctx context.Context, err error) *Fault {
 		return &Fault{Predicate: "presented a certificate that is not trusted", Cause: err}
 	}
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok && lookup.IsNotFound {
-		return &Fault{Predicate: "could not be resolved in DNS", Cause: err, Passing: true}
+		return &Fault{Predicate: "could not be resolved in DNS", Cause: err, Passing: true, remedy: "check its base_url and the network"}
 	}
 	if sockerr.Is(err, syscall.ECONNREFUSED) {
 		return &Fault{Predicate: "refused the connection", Cause: err, Passing: true}
