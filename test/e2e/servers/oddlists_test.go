@@ -20,6 +20,7 @@ type oddServer struct {
 
 func newOddServer(t testing.TB, options ...mcptest.Option) oddServer {
 	runtime := harness.Start(t, psych.Options{Model: psych.UseModel(harness.ScriptFollower{}), MCP: &psych.MCP{}})
+	options = append(options, mcptest.Cache(5*time.Minute, "private"))
 	return oddServer{mcptest.NewServer(t, options...), t, runtime}
 }
 
@@ -70,9 +71,9 @@ func TestUnknownTool_MakesListStale(t *testing.T) {
 		isStale  bool
 	}{
 		"an error":           {mcptest.Error(-32602, `unknown tool "find"`, ""), true},
-		"a result":           {mcptest.TextError("Unknown tool: find"), true},
+		"a result":           {errorResult("Unknown tool: find"), true},
 		"invalid arguments":  {mcptest.Error(-32602, "q is required", ""), false},
-		"about another tool": {mcptest.TextError("Unknown tool: hammer"), false},
+		"about another tool": {errorResult("Unknown tool: hammer"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Virtual(t, func(t testing.TB) {
@@ -93,7 +94,7 @@ func TestUnknownTool_MakesListStale(t *testing.T) {
 func TestUnknownTool_ThatStaysListedCausesFewListings(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		server := newOddServer(t, mcptest.Tools(harness.Tool("find", nil)))
-		server.On(mcptest.CallOf("find"), mcptest.TextError("Unknown tool: find"))
+		server.On(mcptest.CallOf("find"), errorResult("Unknown tool: find"))
 		for range 50 {
 			server.reaches("find")
 			time.Sleep(time.Second)
@@ -112,4 +113,9 @@ func TestHangingFirstListing_SuggestsLegacyProtocol(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+// errorResult responds with a result that has isError.
+func errorResult(text string) mcptest.Behaviour {
+	return mcptest.Answer(fmt.Sprintf(`{"resultType":"complete","isError":true,"content":[{"type":"text","text":%q}]}`, text))
 }
