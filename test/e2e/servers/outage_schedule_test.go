@@ -25,19 +25,22 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 		with    mcptest.Behaviour
 		// byHelper means that only a sub-agent uses the server.
 		byHelper bool
+		// isCached means that an earlier Run has listed the server's tools.
+		isCached bool
 		status   string
 		writes   int32
 	}{
 		"a short outage":           {outage: 7 * time.Second, failing: mcptest.Any, with: down, status: "completed", writes: 1},
 		"a long outage":            {outage: time.Minute, failing: mcptest.Any, with: down, status: "failed"},
+		"a short one, cached":      {outage: 7 * time.Second, failing: mcptest.Any, with: down, isCached: true, status: "completed", writes: 1},
+		"a long one, cached":       {outage: time.Minute, failing: mcptest.Any, with: busy, isCached: true, status: "failed"},
 		"a long rate limit":        {outage: time.Minute, failing: mcptest.Any, with: busy, status: "failed"},
 		"after the first response": {outage: time.Minute, failing: mcptest.CallOf("write"), with: busy, status: "completed", writes: 1},
 		"in a sub-agent":           {outage: time.Minute, failing: mcptest.Any, with: down, byHelper: true, status: "completed", writes: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Virtual(t, func(t testing.TB) {
-				shop := harness.NewLedger(t)
-				shop.On(test.failing, test.with)
+				shop := harness.NewLedger(t, mcptest.Cache(time.Hour, "private"))
 				agent := harness.Agent(t, nil, spec.Server{Name: "shop", URL: shop.URL()})
 				input := harness.Steps("shop__write {}")
 				if test.byHelper {
@@ -54,7 +57,17 @@ func TestSchedule_WaitsForAServerUntilCatchUp(t *testing.T) {
 				runtime.AddScheduleSource(psych.ScheduleSource{Specs: func() map[string]spec.Version { return map[string]spec.Version{"agent": agent} }})
 				go runtime.Serve(t.Context())
 
-				schedules := runtime.Schedules(psych.Scope{Tenant: "acme", Principal: "ann"})
+				ann := psych.Scope{Tenant: "acme", Principal: "ann"}
+				if test.isCached {
+					earlier, err := runtime.Start(t.Context(), ann, agent, harness.Steps())
+					check(t, err)
+					_, err = earlier.Wait(t.Context())
+					check(t, err)
+					time.Sleep(30 * time.Second) // the list is fetched again once the connection listens for changes
+				}
+				shop.On(test.failing, test.with)
+
+				schedules := runtime.Schedules(ann)
 				at := time.Now().Add(5 * time.Second)
 				settings := journal.ScheduleSettings{Spec: "agent", Input: input, At: at, CatchUp: journal.CatchUp(10 * time.Second)}
 				created, err := schedules.Create(t.Context(), settings)
