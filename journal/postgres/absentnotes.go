@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/psych-systems/psych-go/internal/storage/groupcommit"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 )
 
 // requireAbsentNotes aborts its transaction if one of the given notes exists. Plain SQL cannot raise an error, so it takes
@@ -17,13 +18,13 @@ const requireAbsentNotes = `SELECT FROM unnest((SELECT $1::text[]), (SELECT $2::
 			AND expires_at > (SELECT $4::bigint)) > 0`
 
 // checkAbsentNotes adds requireAbsentNotes to a commit, if one of its appends needs that.
-func checkAbsentNotes(commit *statements, appends []*groupcommit.Append) {
+func checkAbsentNotes(commit *statements, sealing *sqljournal.Sealing, appends []*groupcommit.Append) {
 	var tenants, principals, names []string
 	for _, pending := range appends {
 		for _, note := range pending.AbsentNotes {
 			tenants = append(tenants, note.Scope.Tenant)
 			principals = append(principals, note.Scope.Principal)
-			names = append(names, note.Name)
+			names = append(names, sealing.NoteName(note.Name))
 		}
 	}
 	if len(names) > 0 {

@@ -27,18 +27,24 @@ func (r *rows) insertReferences(commit *statements) {
 					}
 				}
 				runs = append(runs, row.RunID)
-				roots = append(roots, digest)
+				roots = append(roots, r.sealing.AppendedName(row, digest))
 			}
 		}
 	}
 	// An abridged history refers to documents that are not part of the append. If such a document has just
 	// been deleted, the link to it is skipped, so that the other appends of the group do not fail.
 	var required []bool
+	link := func(source, target string, isRequired bool) {
+		sources = append(sources, source)
+		targets = append(targets, target)
+		required = append(required, isRequired)
+	}
 	for _, document := range r.documents {
 		for _, digest := range document.References {
-			sources = append(sources, document.Digest)
-			targets = append(targets, digest)
-			required = append(required, supplied[digest])
+			link(document.name, r.sealing.DocumentName(digest), supplied[digest])
+			if r.sealing.HasUnkeyedDocuments() {
+				link(document.name, digest, false)
+			}
 		}
 	}
 	if len(runs) > 0 {

@@ -16,6 +16,7 @@ import (
 // rows holds what one commit writes.
 type rows struct {
 	compressor *journalformat.Compressor
+	sealing    *sqljournal.Sealing
 	known      map[documentKey]struct{}
 	// offers is the writer's cache of that name, which is cleared if the commit fails.
 	offers map[string]string
@@ -25,10 +26,17 @@ type rows struct {
 	checksNotes bool
 
 	first     []*groupcommit.Append
-	documents []journal.Document
+	documents []namedDocument
 	digests   []string
 	records   []*groupcommit.Append
 	standings map[string]standing
+}
+
+// namedDocument is a document with the name under which it is stored.
+type namedDocument struct {
+	journal.Document
+
+	name string
 }
 
 // standing is a Run's scheduling state after a commit.
@@ -46,7 +54,7 @@ type standing struct {
 func (r *rows) add(pending *groupcommit.Append) {
 	r.records = append(r.records, pending)
 	for _, record := range pending.Records {
-		r.addDocuments(record)
+		r.addDocuments(pending, record)
 	}
 	switch {
 	case pending.First != nil:
@@ -74,14 +82,17 @@ func (r *rows) add(pending *groupcommit.Append) {
 }
 
 // addDocuments adds those of a record's documents that are not known to be stored.
-func (r *rows) addDocuments(record journal.Stored) {
-	start := len(r.documents)
+func (r *rows) addDocuments(pending *groupcommit.Append, record journal.Stored) {
+	var added []journal.Document
 	for _, document := range record.Documents {
 		if _, known := r.known[keyOf(document.Digest)]; !known {
-			r.documents = append(r.documents, document)
+			added = append(added, document)
 		}
 	}
-	r.compressor.CompressHistory(record, r.documents[start:])
+	r.compressor.CompressHistory(record, added)
+	for _, document := range added {
+		r.documents = append(r.documents, namedDocument{document, r.sealing.AppendedName(pending, document.Digest)})
+	}
 }
 
 // queue adds the whole transaction to a batch, so that it takes one round trip. Most commits are a single statement.
@@ -103,7 +114,7 @@ func (r *rows) queue(batch *pgx.Batch, derived sqljournal.Derived) {
 	r.updateRuns(&commit)
 	commit = append(commit, derived.Independent...)
 	if r.checksNotes {
-		checkAbsentNotes(&commit, r.records)
+		checkAbsentNotes(&commit, r.sealing, r.records)
 	}
 	commit.queue(batch)
 
@@ -123,7 +134,7 @@ func (r *rows) insertRuns(commit *statements) {
 	started := make([]int64, n)
 	var derived [6][]string
 	for i, pending := range r.first {
-		for column, value := range sqljournal.StartValues(pending.First) {
+		for column, value := range r.sealing.StartValues(pending.RunID, pending.First) {
 			derived[column] = append(derived[column], value)
 		}
 		tenants[i] = pending.First.Scope.Tenant
@@ -147,14 +158,16 @@ func (r *rows) insertRuns(commit *statements) {
 }
 
 func (r *rows) insertDocuments(commit *statements) {
-	slices.SortFunc(r.documents, func(a, b journal.Document) int { return cmp.Compare(a.Digest, b.Digest) })
-	r.documents = slices.CompactFunc(r.documents, func(a, b journal.Document) bool { return a.Digest == b.Digest })
+	slices.SortFunc(r.documents, func(a, b namedDocument) int { return cmp.Compare(a.name, b.name) })
+	r.documents = slices.CompactFunc(r.documents, func(a, b namedDocument) bool { return a.name == b.name })
+	names := make([]string, len(r.documents))
 	bodies := make([][]byte, len(r.documents))
 	for i, document := range r.documents {
 		r.digests = append(r.digests, document.Digest)
-		bodies[i] = document.Body
+		names[i] = document.name
+		bodies[i] = r.sealing.SealDocument(document.name, document.Body)
 	}
-	commit.add(addDocuments, r.digests, bodies)
+	commit.add(addDocuments, names, bodies)
 }
 
 func (r *rows) insertRecords(commit *statements) {
@@ -173,10 +186,11 @@ func (r *rows) insertRecords(commit *statements) {
 		for i, record := range row.Records {
 			continues = append(continues, row.Expected > 0 && (len(ids) == 0 || ids[len(ids)-1] != row.RunID))
 			ids = append(ids, row.RunID)
-			seqs = append(seqs, row.Expected+int64(i)+1)
+			seq := row.Expected + int64(i) + 1
+			seqs = append(seqs, seq)
 			ats = append(ats, record.At)
 			types = append(types, row.Types[i])
-			bodies = append(bodies, r.compressor.Compress(record.Body))
+			bodies = append(bodies, r.sealing.SealRecord(row.RunID, seq, r.compressor.Compress(record.Body)))
 		}
 	}
 	commit.add(addRecords, ids, seqs, ats, types, bodies, continues, r.server)

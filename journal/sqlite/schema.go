@@ -67,36 +67,37 @@ CREATE INDEX runs_by_expiry ON runs ((CASE owner WHEN 'newer-version' THEN suspe
 INSERT INTO owners (owner, until) VALUES ('newer-version', 9223372036854775807);
 `, sqljournal.Schema(4, sqljournal.SQLite), sqljournal.Schema(5, sqljournal.SQLite), sqljournal.Schema(6, sqljournal.SQLite)}
 
-// migrate creates or upgrades the tables, and returns their version. If oldest is positive, it only checks that they have
-// at least that version.
-func migrate(ctx context.Context, tx *sql.Tx, oldest int) (version int, err error) {
+// migrate creates or upgrades the tables, and returns their version and its mark; see [schemaversion.Split]. If oldest
+// is positive, it only checks that they have at least that version.
+func migrate(ctx context.Context, tx *sql.Tx, oldest int) (version, mark int, err error) {
 	var tables int
 	err = tx.QueryRowContext(ctx, `SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name = 'journal_schema'`).Scan(&tables)
 	if tables > 0 {
 		err = tx.QueryRowContext(ctx, `SELECT version FROM journal_schema`).Scan(&version)
 	}
+	version, mark = schemaversion.Split(version)
 	switch {
 	case err != nil:
-		return 0, err
+		return 0, 0, err
 	case version > len(layouts):
-		return 0, schemaversion.TooNew(sqlitefile.ErrNewer, version, len(layouts))
+		return 0, 0, schemaversion.TooNew(sqlitefile.ErrNewer, version, len(layouts))
 	case version < oldest:
-		return 0, &schemaversion.TooOld{Stored: version, Current: len(layouts)}
+		return 0, 0, &schemaversion.TooOld{Stored: version, Current: len(layouts)}
 	case oldest > 0:
-		return version, nil
+		return version, mark, nil
 	}
 	if version > 0 && version < len(layouts) {
 		if err := checkLeases(ctx, tx); err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 	}
 	for _, layout := range layouts[version:] {
 		if _, err := tx.ExecContext(ctx, layout); err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 	}
-	_, err = tx.ExecContext(ctx, `UPDATE journal_schema SET version = ?`, len(layouts))
-	return len(layouts), err
+	_, err = tx.ExecContext(ctx, `UPDATE journal_schema SET version = ?`, len(layouts)+mark)
+	return len(layouts), mark, err
 }
 
 // checkLeases fails if a process that is too old to share the journal holds a lease.

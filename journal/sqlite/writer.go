@@ -109,11 +109,11 @@ func (w *writer) try(appends []*groupcommit.Append) (refused []error, err error)
 		for _, insert := range inserts {
 			insert.values = insert.values[:0]
 		}
-		versions, err := sqljournal.MemoryVersions(ctx, tx, appends)
+		versions, err := sqljournal.MemoryVersions(ctx, w.features, tx, appends)
 		if err != nil {
 			return err
 		}
-		withNotes, err := sqljournal.FindNotes(ctx, tx, appends)
+		withNotes, err := sqljournal.FindNotes(ctx, w.features, tx, appends)
 		if err != nil {
 			return err
 		}
@@ -183,8 +183,8 @@ func (w *writer) append(ctx context.Context, tx *session, pending *groupcommit.A
 	if err := versions.Accept(pending.Memory); err != nil {
 		return err
 	}
-	for i, record := range pending.Records {
-		if err := w.addRecord(ctx, tx, at.id, pending.Expected+int64(i)+1, pending.Types[i], record); err != nil {
+	for i := range pending.Records {
+		if err := w.addRecord(ctx, tx, at.id, pending, i); err != nil {
 			return err
 		}
 	}
@@ -193,16 +193,30 @@ func (w *writer) append(ctx context.Context, tx *session, pending *groupcommit.A
 	return w.update(ctx, tx, pending, at)
 }
 
-func (w *writer) addRecord(ctx context.Context, tx *session, run, seq int64, tagged string, record journal.Stored) error {
-	if len(record.Body) < largeBody {
-		w.records.add(run, seq, record.At, tagged, record.Body)
-	} else if _, err := tx.Exec(ctx, w.records.statements[0], run, seq, record.At, tagged, record.Body); err != nil {
+// addRecord adds the record with the index i of an append. The parameter run is the Run's row ID.
+func (w *writer) addRecord(ctx context.Context, tx *session, run int64, pending *groupcommit.Append, i int) error {
+	sealing := sqljournal.SealingOf(w.features)
+	record := pending.Records[i]
+	seq := pending.Expected + int64(i) + 1
+	body := sealing.SealRecord(pending.RunID, seq, record.Body)
+	if len(body) < largeBody {
+		w.records.add(run, seq, record.At, pending.Types[i], body)
+	} else if _, err := tx.Exec(ctx, w.records.statements[0], run, seq, record.At, pending.Types[i], body); err != nil {
 		return err
 	}
 	for _, digest := range sqljournal.Roots(record) {
-		w.references.add(run, digest)
+		w.references.add(run, sealing.AppendedName(pending, digest))
 	}
-	return w.addDocuments(ctx, tx, record.Documents)
+	for _, document := range record.Documents {
+		if w.documents[document.Digest] {
+			continue
+		}
+		if err := w.addDocument(ctx, tx, sealing.AppendedName(pending, document.Digest), document); err != nil {
+			return err
+		}
+		w.documents[document.Digest] = true
+	}
+	return nil
 }
 
 // findOrAddRun returns the Run's row ID and last sequence number. It inserts the Run's row if the Run is new.
@@ -215,7 +229,7 @@ func (w *writer) findOrAddRun(ctx context.Context, tx *session, pending *groupco
 		f := pending.First
 		values := append(w.arguments[:0], pending.RunID, f.Scope.Tenant, f.Scope.Principal, f.Spec, f.Version, pending.Records[0].At)
 		values = append(appendStanding(values, pending), journalformat.Current)
-		for _, value := range sqljournal.StartValues(f) {
+		for _, value := range sqljournal.SealingOf(w.features).StartValues(pending.RunID, f) {
 			values = append(values, value)
 		}
 		added, err := tx.conn.ExecContext(ctx, addRun, values...)
@@ -234,18 +248,21 @@ func (w *writer) findOrAddRun(ctx context.Context, tx *session, pending *groupco
 	return at, err
 }
 
-func (w *writer) addDocuments(ctx context.Context, tx *session, documents []journal.Document) error {
-	for _, document := range documents {
-		if w.documents[document.Digest] {
+// addDocument stores a document under a name, with its links.
+func (w *writer) addDocument(ctx context.Context, tx *session, name string, document journal.Document) error {
+	sealing := sqljournal.SealingOf(w.features)
+	body := sealing.SealDocument(name, document.Body)
+	if _, err := tx.Exec(ctx, `INSERT INTO documents (digest, body) VALUES (?, ?) ON CONFLICT DO NOTHING`, name, body); err != nil {
+		return err
+	}
+	for _, digest := range document.References {
+		w.links.add(name, sealing.DocumentName(digest))
+		if !sealing.HasUnkeyedDocuments() {
 			continue
 		}
-		if _, err := tx.Exec(ctx, `INSERT INTO documents (digest, body) VALUES (?, ?) ON CONFLICT DO NOTHING`, document.Digest, document.Body); err != nil {
+		if _, err := tx.Exec(ctx, `INSERT OR IGNORE INTO document_links SELECT ?, digest FROM documents WHERE digest = ?`, name, digest); err != nil {
 			return err
 		}
-		for _, digest := range document.References {
-			w.links.add(document.Digest, digest)
-		}
-		w.documents[document.Digest] = true
 	}
 	return nil
 }

@@ -71,10 +71,12 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn, wait *
 		if readOnly {
 			return errReadOnly
 		}
-		version, err := d.schemaVersion(ctx, tx)
+		stored, err := d.schemaVersion(ctx, tx)
 		if err != nil {
 			return err
 		}
+		version, mark := schemaversion.Split(stored)
+		d.encrypted = mark != 0
 		files, err := fs.Glob(d.options.Migrations, "migrations/*.sql")
 		if err != nil {
 			return err
@@ -116,13 +118,16 @@ func (d *Database) migrateOnce(ctx context.Context, connection *pgx.Conn, wait *
 			}
 		}
 		d.version = len(files)
-		_, err = tx.Exec(ctx, `UPDATE `+d.table()+` SET version = $1`, len(files))
+		_, err = tx.Exec(ctx, `UPDATE `+d.table()+` SET version = $1`, len(files)+mark)
 		return err
 	})
 }
 
 // SchemaVersion returns the number of migrations that had been applied when [Open] returned.
 func (d *Database) SchemaVersion() int { return d.version }
+
+// IsEncrypted reports whether the stored version had the mark [schemaversion.Encrypted] when [Open] returned.
+func (d *Database) IsEncrypted() bool { return d.encrypted }
 
 // schemaVersion reads the number of applied migrations. It creates the schema and the version table only if
 // they are missing, so that an administrator can create them for a user who may not.

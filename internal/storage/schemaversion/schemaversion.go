@@ -4,6 +4,18 @@ package schemaversion
 
 import "fmt"
 
+// Encrypted is added to the stored version of a journal that has a content key. Releases that know no such key then
+// take the journal for that of a newer release, and do not start.
+const Encrypted = 1000
+
+// Split separates a stored version into the schema's version and a mark, which is 0 or [Encrypted].
+func Split(stored int) (version, mark int) {
+	if stored > Encrypted {
+		return stored - Encrypted, Encrypted
+	}
+	return stored, 0
+}
+
 // TooOld is the error for work that needs a migration, on a store that was opened without one.
 type TooOld struct {
 	// Stored is 0 if the store has no tables yet.

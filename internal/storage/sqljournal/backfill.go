@@ -13,7 +13,6 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -63,14 +62,15 @@ type Backfill struct {
 
 // StartBackfill starts a goroutine that adds the Runs which older releases have stored to the search index, if there
 // are any. The goroutine retries after errors and does not report them. A query that needs the index does the remaining
-// work itself, and returns any error.
+// work itself, and returns any error. In a store that is being encrypted, it also starts [Store.watchConversion].
 func StartBackfill(ctx context.Context, s *Store) *Backfill {
+	stopWatching := s.watchConversion(ctx)
 	backlogs := slices.DeleteFunc([]backlog{unindexed, undetailed}, func(b backlog) bool {
 		size, _ := b.size(ctx, s.since(b.schema), 1)
 		return size == 0
 	})
 	if len(backlogs) == 0 {
-		return &Backfill{Stop: func() {}}
+		return &Backfill{Stop: stopWatching}
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
@@ -83,6 +83,7 @@ func StartBackfill(ctx context.Context, s *Store) *Backfill {
 		}
 	}()
 	return &Backfill{Stop: func() {
+		stopWatching()
 		cancel()
 		<-done
 	}}
@@ -175,17 +176,19 @@ func (s *Store) backfillOnce(ctx context.Context, b backlog) (more bool, err err
 
 // eachRecord calls visit with the records of the Run whose row in runs has the given id, and returns that Run's public
 // ID. suffix is appended to the query's WHERE clause, and may add conditions or an ORDER BY.
-func eachRecord(ctx context.Context, tx Tx, id int64, suffix string, visit func(journal.Stored)) (runID string, err error) {
+func (s *Store) eachRecord(ctx context.Context, tx Tx, id int64, suffix string, visit func(journal.Stored)) (runID string, err error) {
 	err = tx.Query(ctx, func(row Row) error {
 		var tagged string
-		var body []byte
-		if err := row.Scan(&runID, &tagged, &body); err != nil {
+		var seq int64
+		var stored []byte
+		if err := row.Scan(&runID, &seq, &tagged, &stored); err != nil {
 			return err
 		}
 		name, _, _ := strings.Cut(tagged, "@")
-		visit(journal.Stored{Type: journal.Type(name), Body: journalformat.Expand(body)})
+		body, _ := s.sealing.OpenRecord(runID, seq, stored) // one damaged record must not stop the work on all others
+		visit(journal.Stored{Type: journal.Type(name), Body: body})
 		return nil
-	}, `SELECT run_id, type, body FROM psych_journal.records JOIN psych_journal.runs ON id = run WHERE run = $1 `+suffix, id)
+	}, `SELECT run_id, seq, type, body FROM psych_journal.records JOIN psych_journal.runs ON id = run WHERE run = $1 `+suffix, id)
 	return runID, err
 }
 
@@ -198,7 +201,7 @@ func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
 		totals  runindex.Totals
 		digests []string
 	)
-	runID, err := eachRecord(ctx, tx, id, `ORDER BY seq`, func(record journal.Stored) {
+	runID, err := s.eachRecord(ctx, tx, id, `ORDER BY seq`, func(record journal.Stored) {
 		totals.Add(record)
 		digests = append(digests, stringsAt(record.Body, referencePaths[record.Type])...)
 		if record.Type == journal.TypeRunStarted {
@@ -210,7 +213,8 @@ func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
 		return err
 	}
 	if history != "" {
-		bodies, err := Collect(ctx, tx, Value[[]byte], selectDocument, history)
+		where, args := s.sealing.whereDocument(history)
+		bodies, err := Collect(ctx, tx, s.scanDocument, `SELECT digest, body FROM psych_journal.documents`+where, args...)
 		if err != nil {
 			return err
 		}
@@ -228,13 +232,18 @@ func (s *Store) reindex(ctx context.Context, tx Tx, id int64) error {
 		started.Conversation = cmp.Or(append(known, parent)...)
 	}
 	values := []any{id, totals.Tokens, totals.Cost, totals.Outcome, totals.CallError, totals.RunError}
-	for _, value := range StartValues(&started) {
+	for _, value := range s.sealing.StartValues(runID, &started) {
 		values = append(values, value)
 	}
 	d := s.db.Dialect()
-	var rows detailRows
+	if s.sealing != nil {
+		for _, digest := range digests {
+			digests = append(digests, s.sealing.DocumentName(digest))
+		}
+	}
+	rows := detailRows{sealing: s.sealing}
 	rows.addStart(runID, &started)
-	return ExecAll(ctx, tx, append(rows.statements(d),
+	return ExecAll(ctx, tx, append(slices.Concat(s.dropPlainDetails(id, &started), rows.statements(d)),
 		Statement{`UPDATE psych_journal.runs SET (tokens, cost, outcome, call_error, run_error, ` + StartColumns + `)
 			= ($2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) WHERE id = $1`, values},
 		Statement{`INSERT INTO psych_journal.run_documents SELECT $1, digest FROM psych_journal.documents

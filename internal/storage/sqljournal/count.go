@@ -108,7 +108,7 @@ func (s *Store) definitionBytes(ctx context.Context, tenant string) (int64, erro
 	}
 	defer release()
 	for !time.Now().Before(scan.expires) {
-		if err := scan.advance(ctx, s.db); err != nil {
+		if err := scan.advance(ctx, s); err != nil {
 			return 0, err
 		}
 	}
@@ -117,10 +117,10 @@ func (s *Store) definitionBytes(ctx context.Context, tenant string) (int64, erro
 
 // advance adds the next page of definitions to the unfinished scan, and starts a scan if there is none. After the last
 // page, it publishes the totals in d.sizes and sets their expiry.
-func (d *definitionScan) advance(ctx context.Context, db DB) error {
+func (d *definitionScan) advance(ctx context.Context, s *Store) error {
 	type document struct {
 		digest, tenant string
-		size           int64
+		size           int
 	}
 	if d.partial == nil {
 		d.partial = map[string]int64{}
@@ -128,7 +128,7 @@ func (d *definitionScan) advance(ctx context.Context, db DB) error {
 		d.took = 0
 	}
 	start := time.Now()
-	page, err := Select(ctx, db, func(row Row) (document document, err error) {
+	page, err := Select(ctx, s.db, func(row Row) (document document, err error) {
 		err = row.Scan(&document.digest, &document.size, &document.tenant)
 		return document, err
 	}, selectDefinitions, d.after, definitionsPage)
@@ -136,7 +136,7 @@ func (d *definitionScan) advance(ctx context.Context, db DB) error {
 		return err
 	}
 	for _, document := range page {
-		d.partial[document.tenant] += document.size
+		d.partial[document.tenant] += int64(s.sealing.documentSize(document.digest, document.size))
 		d.after = document.digest
 	}
 	d.took += time.Since(start)

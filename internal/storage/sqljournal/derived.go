@@ -18,15 +18,17 @@ const Tracked = `2`
 const StartColumns = `kind, conversation, client, preview, search_text, metadata`
 
 // StartValues returns the values of [StartColumns], in that order, for the Run with the given first entry.
-func StartValues(started *journal.RunStarted) [6]string {
-	var metadata []byte
+func (k *Sealing) StartValues(runID string, started *journal.RunStarted) [6]string {
+	var metadata, searchText string
 	if len(started.Metadata) > 0 {
-		metadata, _ = json.Marshal(started.Metadata) // strings always encode
+		encoded, _ := json.Marshal(started.Metadata) // strings always encode
+		metadata = k.sealText(runMetadata, string(encoded), runID)
 	}
-	return [...]string{
-		string(runindex.KindOf(started)), started.Conversation, runindex.Clean(started.Client),
-		runindex.Preview(started.Input), runindex.SearchText(started.Input), string(metadata),
+	if k == nil {
+		searchText = runindex.SearchText(started.Input)
 	}
+	preview := k.sealText(runPreview, runindex.Preview(started.Input), runID)
+	return [...]string{string(runindex.KindOf(started)), started.Conversation, runindex.Clean(started.Client), preview, searchText, metadata}
 }
 
 // Derived holds the statements that update everything which is derived from a group of appends: the search tables, the
@@ -44,7 +46,7 @@ type Derived struct {
 // order in which they were accepted.
 func Derive(s *Store, appends []*groupcommit.Append, changes []journal.MemoryChange) Derived {
 	var sequential []Statement
-	var rows detailRows
+	rows := detailRows{sealing: s.sealing}
 	for _, pending := range appends {
 		var details runindex.Details
 		details.Add(pending.Records...)
@@ -65,7 +67,7 @@ func Derive(s *Store, appends []*groupcommit.Append, changes []journal.MemoryCha
 	}
 	return Derived{
 		Independent: append(rows.statements(s.db.Dialect()), addUsage(s, appends)...),
-		Sequential:  slices.Concat(sequential, addDeliveries(appends), memoryStatements(s.db.Dialect(), changes)),
+		Sequential:  slices.Concat(sequential, s.addDeliveries(appends), s.memoryStatements(changes)),
 	}
 }
 

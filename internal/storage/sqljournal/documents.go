@@ -8,23 +8,37 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
-	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/journal"
 )
 
-const selectDocument = `SELECT body FROM psych_journal.documents WHERE digest = $1`
+const insertDocument = `INSERT INTO psych_journal.documents (digest, body) VALUES ($1, $2) ON CONFLICT DO NOTHING`
 
 // ReadDocument implements [journal.Pager]. It does not charge the document's size to the context's memory
 // account; the caller must do that.
 func (s *Store) ReadDocument(ctx context.Context, digest string) ([]byte, error) {
-	body, err := documentValue(ctx, s, Value[[]byte], selectDocument, digest)
-	return journalformat.ExpandDocument(digest, body), err
+	return documentValue(ctx, s, s.scanDocument, `body`, digest)
 }
 
-// documentValue runs a query that selects one row of the documents table by digest. It fails with
+// scanDocument returns the body of a row with a document's stored name and body.
+func (s *Store) scanDocument(row Row) ([]byte, error) {
+	_, body, err := s.sealing.scanDocument(row)
+	return body, err
+}
+
+// scanDocument scans a document's stored name and its body, which may be NULL.
+func (k *Sealing) scanDocument(row Row) (name string, body []byte, err error) {
+	if err := row.Scan(&name, &body); err != nil {
+		return "", nil, err
+	}
+	body, err = k.openDocument(name, body)
+	return name, body, err
+}
+
+// documentValue selects a document's stored name and further columns, whose placeholders refer to args. It fails with
 // [*journal.UnknownDocument] if there is no such row.
-func documentValue[T any](ctx context.Context, s *Store, scan func(Row) (T, error), query, digest string, args ...any) (value T, err error) {
-	found, err := Select(ctx, s.db, scan, query, append([]any{digest}, args...)...)
+func documentValue[T any](ctx context.Context, s *Store, scan func(Row) (T, error), columns, digest string, args ...any) (value T, err error) {
+	where, args := s.sealing.whereDocument(digest, args...)
+	found, err := Select(ctx, s.db, scan, `SELECT digest, `+columns+` FROM psych_journal.documents`+where, args...)
 	if len(found) > 0 {
 		return found[0], nil
 	}
@@ -40,7 +54,11 @@ func (s internal) PartSize(ctx context.Context, digest string) (int, error) {
 }
 
 func (s *Store) documentSize(ctx context.Context, digest string) (int, error) {
-	return documentValue(ctx, s, Value[int], `SELECT length(body) FROM psych_journal.documents WHERE digest = $1`, digest)
+	return documentValue(ctx, s, func(row Row) (size int, err error) {
+		var name string
+		err = row.Scan(&name, &size)
+		return s.sealing.documentSize(name, size), err
+	}, `length(body)`, digest)
 }
 
 // sized holds a document's size and body. The body is nil if it exceeds maxInline, because memory must be
@@ -54,22 +72,25 @@ func (r *reader) document(ctx context.Context, digest string) ([]byte, error) {
 	if r.cached.reach(digest) {
 		return []byte(placeholder), nil
 	}
-	if body, ok := r.history[digest]; ok {
+	if body, ok := r.sealing.findDocument(r.history, digest); ok {
 		r.beforeLarge = r.account.Used()
 		return body, nil
 	}
-	if body, ok := r.prefetched.bodies[digest]; ok {
+	if body, ok := r.sealing.findDocument(r.prefetched.bodies, digest); ok {
 		return body, r.charge(ctx, int64(len(body)))
 	}
 	if digest == r.definition.Digest && r.definition.Body != nil {
 		return r.definition.Body, r.charge(ctx, int64(len(r.definition.Body)))
 	}
 	found, err := documentValue(ctx, r.Store, func(row Row) (result sized, err error) {
-		err = row.Scan(&result.size, &result.body)
-		result.body = journalformat.ExpandDocument(digest, result.body)
+		var name string
+		if err := row.Scan(&name, &result.size, &result.body); err != nil {
+			return sized{}, err
+		}
+		result.body, err = r.sealing.openDocument(name, result.body)
 		result.size = max(result.size, int64(len(result.body)))
 		return result, err
-	}, `SELECT length(body), CASE WHEN length(body) <= $2 THEN body END FROM psych_journal.documents WHERE digest = $1`, digest, maxInline)
+	}, `length(body), CASE WHEN length(body) <= $1 THEN body END`, digest, maxInline)
 	if err == nil {
 		err = r.charge(ctx, found.size)
 	}
@@ -85,7 +106,7 @@ func (r *reader) document(ctx context.Context, digest string) ([]byte, error) {
 // those larger than maxInline.
 func (r *reader) loadHistory(ctx context.Context, start []byte) error {
 	last := gjson.GetBytes(start, "last_message").Str
-	if last == "" || last == r.cached.last || r.prefetched.hasHistory(last, r.cached.last) {
+	if last == "" || last == r.cached.last || r.prefetched.hasHistory(r.sealing, last, r.cached.last) {
 		return nil
 	}
 	total, err := r.queryHistory(ctx, last, pageBytes)
@@ -109,23 +130,28 @@ func (r *reader) queryHistory(ctx context.Context, last string, limit int64) (to
 	// for each step of the recursive query.
 	step := r.db.Dialect().Pick(`psych_journal.document_links AS links ON source = chain.digest`,
 		`LATERAL (SELECT digest FROM psych_journal.document_links WHERE source = chain.digest OFFSET 0) AS links`)
+	name := r.sealing.DocumentName
+	roots := `$1, $3`
+	args := []any{name(last), maxInline, name(r.offer), name(r.cached.last)}
+	if r.sealing.HasUnkeyedDocuments() {
+		roots += `, $5, $6`
+		args = append(args, last, r.offer)
+	}
 	err = r.db.Read(ctx, func(ctx context.Context, q Querier) error {
 		r.history = map[string][]byte{}
 		total = 0
 		return q.Query(ctx, func(row Row) error {
-			var document journal.Document
-			err := row.Scan(&document.Digest, &document.Body)
-			document.Body = journalformat.ExpandDocument(document.Digest, document.Body)
-			total += int64(len(document.Body))
-			if len(document.Body) > 0 && total <= limit {
-				r.history[document.Digest] = document.Body
+			name, body, err := r.sealing.scanDocument(row)
+			total += int64(len(body))
+			if len(body) > 0 && total <= limit {
+				r.history[name] = body
 			}
 			return err
 		}, `WITH RECURSIVE chain (digest) AS (
-				SELECT digest FROM psych_journal.documents WHERE digest IN ($1, $3) UNION SELECT links.digest FROM chain CROSS JOIN `+step+`
+				SELECT digest FROM psych_journal.documents WHERE digest IN (`+roots+`) UNION SELECT links.digest FROM chain CROSS JOIN `+step+`
 				WHERE chain.digest <> $4)
 			SELECT digest, (SELECT body FROM psych_journal.documents WHERE digest = chain.digest AND length(body) <= $2)
-			FROM chain WHERE digest <> $4 AND digest NOT LIKE '%-%'`, last, maxInline, r.offer, r.cached.last) // only parts and results have a prefix
+			FROM chain WHERE digest <> $4 AND digest NOT LIKE '%-%'`, args...) // only parts and results have a prefix
 	})
 	return total, err
 }
@@ -135,7 +161,8 @@ func (r *reader) queryHistory(ctx context.Context, last string, limit int64) (to
 // fetched by its digest later. The record is not changed, so older versions can still read it.
 func (r *reader) keep(ctx context.Context, document journal.Document) error {
 	const isKept = `SELECT 1 FROM psych_journal.run_documents WHERE ` + ofRun + ` AND digest = $2`
-	kept, err := Select(ctx, r.db, Value[int], isKept, r.runID, document.Digest)
+	name := r.sealing.DocumentName(document.Digest)
+	kept, err := Select(ctx, r.db, Value[int], isKept, r.runID, name)
 	if err == nil && len(kept) == 0 {
 		err = r.maintain(ctx, func(ctx context.Context, tx Tx) error {
 			ids, err := Collect(ctx, tx, Value[int64], `SELECT id FROM psych_journal.runs WHERE run_id = $1`, r.runID)
@@ -143,8 +170,8 @@ func (r *reader) keep(ctx context.Context, document journal.Document) error {
 				return err
 			}
 			return ExecAll(ctx, tx, []Statement{
-				{`INSERT INTO psych_journal.documents (digest, body) VALUES ($1, $2) ON CONFLICT DO NOTHING`, []any{document.Digest, document.Body}},
-				{`INSERT INTO psych_journal.run_documents VALUES ($1, $2) ON CONFLICT DO NOTHING`, []any{ids[0], document.Digest}},
+				{insertDocument, []any{name, r.sealing.SealDocument(name, document.Body)}},
+				{`INSERT INTO psych_journal.run_documents VALUES ($1, $2) ON CONFLICT DO NOTHING`, []any{ids[0], name}},
 			})
 		})
 	}

@@ -29,6 +29,7 @@ func (s *Store) PutFeedback(ctx context.Context, feedback journal.Feedback) (fou
 		return false, err
 	}
 	by := feedback.By
+	comment := s.sealing.sealText(feedbackComment, feedback.Comment, feedback.RunID, by.Tenant, by.Principal)
 	return s.changeFeedback(forTenant(ctx, by.Tenant), feedback.RunID, func(ctx context.Context, tx Tx, id int64) error {
 		others, err := Collect(ctx, tx, Value[int64],
 			`SELECT count(*) FROM psych_journal.run_feedback WHERE run = $1 AND (tenant <> $2 OR principal <> $3)`, id, by.Tenant, by.Principal)
@@ -40,7 +41,7 @@ func (s *Store) PutFeedback(ctx context.Context, feedback journal.Feedback) (fou
 		}
 		_, err = tx.Exec(ctx, `INSERT INTO psych_journal.run_feedback (run, tenant, principal, score, at, comment) VALUES ($1, $2, $3, $4, $5, $6)
 			ON CONFLICT (run, tenant, principal) DO UPDATE SET score = excluded.score, at = excluded.at, comment = excluded.comment`,
-			id, by.Tenant, by.Principal, int64(feedback.Score), clampedNanos(feedback.At), feedback.Comment)
+			id, by.Tenant, by.Principal, int64(feedback.Score), clampedNanos(feedback.At), comment)
 		return err
 	})
 }
@@ -95,14 +96,18 @@ func (s *Store) RunFeedback(ctx context.Context, runID string) ([]journal.Feedba
 	if !Storable(runID) {
 		return nil, nil
 	}
-	return Select(ctx, s.since(5), func(row Row) (journal.Feedback, error) { return scanFeedback(row, new(int64)) },
+	return Select(ctx, s.since(5), func(row Row) (journal.Feedback, error) { return s.scanFeedback(row, new(int64)) },
 		selectFeedback+` AND given.run = (SELECT id FROM psych_journal.runs WHERE run_id = $1) ORDER BY at, given.tenant, given.principal`, runID)
 }
 
-func scanFeedback(row Row, id *int64) (feedback journal.Feedback, err error) {
+func (s *Store) scanFeedback(row Row, id *int64) (feedback journal.Feedback, err error) {
 	var at int64
 	err = row.Scan(id, &feedback.RunID, &feedback.By.Tenant, &feedback.By.Principal, &feedback.Score, &feedback.Comment, &at)
+	if err != nil {
+		return feedback, err
+	}
 	feedback.At = time.Unix(0, at).UTC()
+	feedback.Comment, err = s.sealing.openText(feedbackComment, feedback.Comment, feedback.RunID, feedback.By.Tenant, feedback.By.Principal)
 	return feedback, err
 }
 
@@ -118,7 +123,7 @@ func (s *Store) FeedbackBy(ctx context.Context, by messages.Scope, page string, 
 	number, principal, _ := strings.Cut(page, " ")
 	id, _ := strconv.ParseInt(number, 10, 64) // the first page starts after 0
 	q.where(`(given.principal, given.run) > (` + q.bind(principal) + `, ` + q.bind(id) + `)`)
-	found, err = Select(ctx, s.since(5), func(row Row) (journal.Feedback, error) { return scanFeedback(row, &id) },
+	found, err = Select(ctx, s.since(5), func(row Row) (journal.Feedback, error) { return s.scanFeedback(row, &id) },
 		selectFeedback+` AND (`+foreign+`) AND `+strings.Join(q.conditions, " AND ")+
 			` ORDER BY given.principal, given.run LIMIT `+q.bind(int64(max(limit, 0))), q.args...)
 	if len(found) > 0 && len(found) == limit {

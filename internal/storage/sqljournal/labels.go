@@ -25,6 +25,30 @@ func metadataLabel(key, value string) string {
 	return labelDigest(strconv.Itoa(len(key)) + ":" + key + value)
 }
 
+// metadataLabels returns the labels of a Run's metadata and thread, before [Sealing.label] is applied.
+func metadataLabels(started *journal.RunStarted) (labels []string) {
+	for key, value := range started.Metadata {
+		labels = append(labels, metadataLabel(key, value))
+	}
+	if started.Thread != "" && started.Thread != started.Metadata[runindex.ThreadLabel] {
+		labels = append(labels, metadataLabel(runindex.ThreadLabel, started.Thread))
+	}
+	return labels
+}
+
+// label returns the stored form of a [metadataLabel]. An encrypted store keys it, because a plain hash would confirm a
+// guessed value, such as a member's number.
+func (k *Sealing) label(digest string) label {
+	switch {
+	case k == nil:
+		return label{digest: digest}
+	case k.isConverting():
+		return label{digest: k.keyed("label", digest), unkeyed: digest}
+	default:
+		return label{digest: k.keyed("label", digest)}
+	}
+}
+
 // toolLabel returns the label of the Runs that called the named tool. It uses only 8 bytes of the hash, because a Run
 // writes it to the table and three indexes for each tool that it calls. If the hashes of two names collide, a search
 // for one tool also lists the Runs that called the other.
@@ -50,25 +74,31 @@ func labelDigest(text string) string {
 // a tool's name.
 type label struct {
 	digest string
+	// unkeyed, if set, is the form that a Run has instead until it is converted. No Run has both.
+	unkeyed string
 	// literal means that the digest is written into the SQL text instead of being passed as a parameter. It is set for
 	// labels that many Runs share. PostgreSQL plans a parameter for the average label, which is a metadata value that
 	// only one Run has. For a popular tool, that plan would sort all Runs that ever called it.
 	literal bool
 }
 
-// sql returns the SQL that stands for the label in the query q: either a quoted literal, or a placeholder that it
-// binds.
-func (l label) sql(q *runQuery) string {
-	if l.literal {
+// condition returns the SQL condition that the column label has this label, for the query q. It contains either a quoted
+// literal, or placeholders that it binds.
+func (l label) condition(q *runQuery) string {
+	switch {
+	case l.literal:
 		q.hint = HintGenerated
-		return "'" + l.digest + "'"
+		return "label = '" + l.digest + "'"
+	case l.unkeyed != "":
+		return "label IN (" + q.bind(l.digest) + ", " + q.bind(l.unkeyed) + ")"
+	default:
+		return "label = " + q.bind(l.digest)
 	}
-	return q.bind(l.digest)
 }
 
-func requiredLabels(f journal.Filter) (labels []label) {
+func requiredLabels(f journal.Filter, sealing *Sealing) (labels []label) {
 	for key, value := range f.Metadata {
-		labels = append(labels, label{digest: metadataLabel(key, value)})
+		labels = append(labels, sealing.label(metadataLabel(key, value)))
 	}
 	if f.Feedback != 0 {
 		labels = append(labels, label{digest: scoreLabel(f.Feedback), literal: true})
@@ -90,7 +120,7 @@ const commonLabel = 1000
 // is true, the query should find its candidate Runs through the index of that first label. search is false if another
 // index is likely to yield fewer candidates, as in a search for a common tool within one Version.
 func (s *Store) filterLabels(ctx context.Context, f journal.Filter) (labels []label, search bool, err error) {
-	labels = requiredLabels(f)
+	labels = requiredLabels(f, s.sealing)
 	rareStatus := f.Status != "" && f.Status != journal.Status(journal.StateCompleted)
 	selective := f.Principal != "" || rareStatus
 	hasOtherIndex := len(f.Metadata) == 0 && (f.Version != "" || f.Spec != "" || selective)
@@ -102,7 +132,7 @@ func (s *Store) filterLabels(ctx context.Context, f journal.Filter) (labels []la
 	fewest := int64(commonLabel)
 	for i, label := range labels {
 		q := &runQuery{dialect: s.db.Dialect()}
-		sample := `SELECT 1 FROM psych_journal.run_labels WHERE label = ` + label.sql(q) + ` ORDER BY started_at LIMIT ` + q.bind(fewest)
+		sample := `SELECT 1 FROM psych_journal.run_labels WHERE ` + label.condition(q) + ` ORDER BY started_at LIMIT ` + q.bind(fewest)
 		count, err := Select(ctx, s.db, Value[int64], q.hint+`SELECT count(*) FROM (`+sample+`) AS sample`, q.args...)
 		if err != nil {
 			return nil, false, err
@@ -142,7 +172,7 @@ func (s *Store) isSparser(ctx context.Context, label label, f journal.Filter) (b
 		rest = ` AND tenant = ` + q.bind(f.Tenant) + rest
 	}
 	labelled := `SELECT started_at FROM psych_journal.run_labels` + q.tenantIndex(f, "labels_by_time", "labels_by_tenant") +
-		` WHERE label = ` + label.sql(q) + rest
+		` WHERE ` + label.condition(q) + rest
 	rival := `SELECT started_at FROM psych_journal.runs` + q.tenantIndex(f, "runs_by_"+column, "runs_by_tenant_"+column) +
 		` WHERE ` + column + ` = ` + q.bind(value) + ` AND kind = ` + q.bind(string(cmp.Or(f.Kind, journal.KindAgent))) + rest
 	found, err := Select(ctx, s.db, Value[int64], HintGenerated+`SELECT 1 WHERE coalesce((`+labelled+`), 0) < (`+rival+`)`, q.args...)

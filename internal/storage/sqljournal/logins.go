@@ -62,7 +62,7 @@ func (s *Store) searchWithOwnLogins(ctx context.Context, filter journal.Filter, 
 		}
 		isOwn := `(runs.tenant = ` + q.bind(user.Tenant) + ` AND runs.principal = ` + q.bind(user.Principal) + `)`
 		q.where(`(runs.reason <> 'authorization' OR ` + isOwn + ` OR ` + hasSeveralWaits + `)`)
-		candidates, err := Select(ctx, s.db, scanRunInfo, q.page(s.runInfoColumns()), q.args...)
+		candidates, err := Select(ctx, s.db, s.scanRunInfo, q.page(s.runInfoColumns()), q.args...)
 		if err != nil {
 			return nil, err
 		}
@@ -93,22 +93,27 @@ func (s *Store) withoutLoginsOfOthers(ctx context.Context, runs []journal.RunInf
 	}
 	// A wait may hold megabytes of arguments. Such a record is not compressed, so its start is enough.
 	bodyStart := `substr(waits.body, 1, ` + strconv.Itoa(journalformat.MaxCompressed) + `)`
+	if s.sealing != nil { // a part of a sealed body cannot be decrypted
+		bodyStart = `waits.body`
+	}
 	isLaterWait := `waits.run = runs.id AND waits.seq > ` + firstWait + ` AND waits.type LIKE 'suspended%'`
 	d := s.db.Dialect()
 	// OFFSET 0 makes PostgreSQL look up the records of each Run, instead of scanning the table.
 	join := d.Pick(
 		`psych_journal.records AS waits ON `+isLaterWait,
-		`LATERAL (SELECT body FROM psych_journal.records AS waits WHERE `+isLaterWait+` OFFSET 0) AS waits`)
+		`LATERAL (SELECT seq, body FROM psych_journal.records AS waits WHERE `+isLaterWait+` OFFSET 0) AS waits`)
 	err := ForEach(ctx, s.db, func(row Row) error {
 		var id string
-		var body []byte
-		if err := row.Scan(&id, &body); err != nil {
+		var seq int64
+		var stored []byte
+		if err := row.Scan(&id, &seq, &stored); err != nil {
 			return err
 		}
-		if !bytes.HasPrefix(journalformat.Expand(body), []byte(loginPrefix)) {
+		body, _ := s.sealing.OpenRecord(id, seq, stored) // a damaged wait is no login
+		if !bytes.HasPrefix(body, []byte(loginPrefix)) {
 			delete(omitted, id)
 		}
 		return nil
-	}, `SELECT runs.run_id, `+bodyStart+` FROM psych_journal.runs CROSS JOIN `+join+` WHERE runs.run_id`+d.inList("$1"), listArg(d, ids))
+	}, `SELECT runs.run_id, waits.seq, `+bodyStart+` FROM psych_journal.runs CROSS JOIN `+join+` WHERE runs.run_id`+d.inList("$1"), listArg(d, ids))
 	return slices.DeleteFunc(slices.Clone(runs), func(run journal.RunInfo) bool { return omitted[run.RunID] }), err
 }

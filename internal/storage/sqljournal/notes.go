@@ -33,27 +33,39 @@ const (
 
 // PutNote implements journal.NoteStore.
 func (s *Store) PutNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
-	args := append(noteArguments(scope, name, value, ttl), time.Now().UnixNano())
+	args := append(s.noteArguments(scope, name, value, ttl), time.Now().UnixNano())
 	return s.writeNote(ctx, scope, Query{Statement: Statement{putNote, args}})
 }
 
 func (s internal) ReplaceNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) error {
-	return s.writeNote(ctx, scope, Query{Statement: Statement{replaceNote, noteArguments(scope, name, value, ttl)}})
+	return s.writeNote(ctx, scope, Query{Statement: Statement{replaceNote, s.noteArguments(scope, name, value, ttl)}})
 }
 
 func (s internal) AgreeOnNote(ctx context.Context, scope messages.Scope, name string, value []byte, ttl time.Duration) (agreed []byte, err error) {
-	args := append(noteArguments(scope, name, value, ttl), time.Now().UnixNano())
+	args := append(s.noteArguments(scope, name, value, ttl), time.Now().UnixNano())
 	err = s.writeNote(ctx, scope, Query{Statement{agreeOnNote, args}, Into(&agreed)})
-	return agreed, err
+	if err != nil {
+		return nil, err
+	}
+	return s.openNote(scope, s.sealing.NoteName(name), agreed)
 }
 
 // noteArguments returns the arguments of insertNote.
-func noteArguments(scope messages.Scope, name string, value []byte, ttl time.Duration) []any {
+func (s *Store) noteArguments(scope messages.Scope, name string, value []byte, ttl time.Duration) []any {
 	expires := int64(math.MaxInt64)
 	if ttl != 0 {
 		expires = time.Now().Add(ttl).UnixNano()
 	}
-	return []any{scope.Tenant, scope.Principal, name, value, expires}
+	name = s.sealing.NoteName(name)
+	return []any{scope.Tenant, scope.Principal, name, s.sealing.seal(noteValue, value, scope.Tenant, scope.Principal, name), expires}
+}
+
+// openNote decrypts the value of the note with a stored name. It returns nil for nil, which stands for no value.
+func (s *Store) openNote(scope messages.Scope, name string, stored []byte) ([]byte, error) {
+	if stored == nil {
+		return nil, nil
+	}
+	return s.sealing.open(noteValue, stored, scope.Tenant, scope.Principal, name)
 }
 
 // writeNote commits a query that stores a note. It includes a sweep in the store's first write, so that a short-lived
@@ -68,7 +80,12 @@ func (s *Store) writeNote(ctx context.Context, scope messages.Scope, write Query
 
 // Note implements journal.NoteStore.
 func (s *Store) Note(ctx context.Context, scope messages.Scope, name string) ([]byte, error) {
-	return SelectValue[[]byte](ctx, s.db, selectNote, scope.Tenant, scope.Principal, name, time.Now().UnixNano())
+	name = s.sealing.NoteName(name)
+	stored, err := SelectValue[[]byte](ctx, s.db, selectNote, scope.Tenant, scope.Principal, name, time.Now().UnixNano())
+	if err != nil {
+		return nil, err
+	}
+	return s.openNote(scope, name, stored)
 }
 
 var (
@@ -89,13 +106,20 @@ func (s *Store) ListNotes(ctx context.Context, scope messages.Scope, after journ
 	if scope.Principal != "" {
 		where = `tenant = $1 AND principal = $2`
 	}
+	if s.sealing != nil {
+		where += ` AND NOT ` + noteValue.isExempt("notes")
+	}
 	return Select(ctx, s.db, func(row Row) (journal.Note, error) {
 		note := journal.Note{Scope: scope}
 		expires := int64(0)
 		err := row.Scan(&note.Scope.Principal, &note.Name, &note.Value, &expires)
+		if err != nil {
+			return note, err
+		}
 		if expires != math.MaxInt64 {
 			note.ExpiresAt = time.Unix(0, expires).UTC()
 		}
+		note.Value, err = s.openNote(note.Scope, note.Name, note.Value)
 		return note, err
 	}, `SELECT principal, name, `+listedValue+`, expires_at FROM psych_journal.notes WHERE `+where+`
 		AND (principal, name) > ($3, $4) AND expires_at > $5 ORDER BY principal, name LIMIT $6`,

@@ -24,7 +24,7 @@ const addDelivery = `INSERT INTO psych_journal.webhook_outbox (tenant, principal
 // addDeliveries returns the statements that queue webhook deliveries. An append that suspends or finishes a Run gets
 // one delivery for each webhook that its last record names. A suspension gets none if earlier deliveries have already
 // reported all of its waits.
-func addDeliveries(appends []*groupcommit.Append) []Statement {
+func (s *Store) addDeliveries(appends []*groupcommit.Append) []Statement {
 	var statements []Statement
 	for _, pending := range appends {
 		if !pending.Rests() {
@@ -42,9 +42,11 @@ func addDeliveries(appends []*groupcommit.Append) []Statement {
 		event.Data.Draft = true
 		ofDraft, _ := json.Marshal(event)
 		for name := range strings.FieldsSeq(names) {
+			id := "msg_" + rand.Text()
+			seal := func(event []byte) string { return s.sealing.sealText(deliveryEvent, string(event), id) }
 			statements = append(statements, Statement{
 				SQL:  addDelivery,
-				Args: []any{pending.RunID, "msg_" + rand.Text(), name, string(encoded), event.Timestamp.UnixMilli(), string(ofDraft)},
+				Args: []any{pending.RunID, id, name, seal(encoded), event.Timestamp.UnixMilli(), seal(ofDraft)},
 			})
 		}
 	}
@@ -73,10 +75,14 @@ func webhookEvent(pending *groupcommit.Append) journal.WebhookEvent {
 
 const deliveryColumns = `tenant, webhook, id, failures, due_at, event, principal, spec, gateway`
 
-func scanDelivery(row Row) (d journal.Delivery, err error) {
+func (s *Store) scanDelivery(row Row) (d journal.Delivery, err error) {
 	var due, gateway int64
 	var event, principal, spec string
 	if err := row.Scan(&d.Tenant, &d.Webhook, &d.ID, &d.Failures, &due, &event, &principal, &spec, &gateway); err != nil {
+		return d, err
+	}
+	event, err = s.sealing.openText(deliveryEvent, event, d.ID)
+	if err != nil {
 		return d, err
 	}
 	err = json.Unmarshal([]byte(event), &d.Event)
@@ -114,7 +120,7 @@ func (s *Store) ClaimDelivery(ctx context.Context, queue journal.WebhookQueue, n
 		s.db.Dialect().Pick(``, ` FOR UPDATE SKIP LOCKED`) + `) RETURNING ` + deliveryColumns
 	var claimed []journal.Delivery
 	err := s.db.Write(ctx, func(ctx context.Context, tx Tx) (err error) {
-		claimed, err = Collect(ctx, tx, scanDelivery, claim, queue.Tenant, queue.Webhook, now.UnixMilli(), until.UnixMilli())
+		claimed, err = Collect(ctx, tx, s.scanDelivery, claim, queue.Tenant, queue.Webhook, now.UnixMilli(), until.UnixMilli())
 		return err
 	})
 	if err != nil || len(claimed) == 0 {
@@ -138,7 +144,7 @@ func (s *Store) RemoveDelivery(ctx context.Context, claimed journal.Delivery) er
 
 // Deliveries implements [journal.Outbox].
 func (s *Store) Deliveries(ctx context.Context, scope messages.Scope, after string, limit int) ([]journal.Delivery, error) {
-	return Select(ctx, s.db, scanDelivery, `SELECT `+deliveryColumns+` FROM psych_journal.webhook_outbox
+	return Select(ctx, s.db, s.scanDelivery, `SELECT `+deliveryColumns+` FROM psych_journal.webhook_outbox
 		WHERE tenant = $1 AND ($2 = '' OR principal = $2) AND id > $3 ORDER BY id LIMIT $4`, scope.Tenant, scope.Principal, after, limit)
 }
 

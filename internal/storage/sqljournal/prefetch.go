@@ -1,7 +1,5 @@
 package sqljournal
 
-import "github.com/psych-systems/psych-go/internal/storage/journalformat"
-
 // maxPrefetched limits the number of documents that are read together with a Run's records.
 const maxPrefetched = 256
 
@@ -17,39 +15,38 @@ const selectPrefetched = `WITH RECURSIVE chain (digest) AS (
 // prefetched holds the small documents that a follow-up needs from the Run that it follows. They are read in the round
 // trip for that Run's records. Like those, they are limited to pageBytes and charged to the memory account when used.
 type prefetched struct {
-	// bodies holds the documents by digest. It is nil if they exceed the limits; [reader.loadHistory] then reads them.
+	// bodies holds the documents by their stored names. It is nil if they exceed the limits; [reader.loadHistory] then reads them.
 	bodies map[string][]byte
 	// cachedLast is the digest of the cached message at which the history was cut off, or "".
 	cachedLast string
 }
 
 // query empties p, and returns the query that fills it.
-func (p *prefetched) query(runID, cachedLast string) Query {
+func (p *prefetched) query(sealing *Sealing, runID, cachedLast string) Query {
 	p.bodies = map[string][]byte{}
 	p.cachedLast = cachedLast
 	count, total := 0, 0
-	return Query{Statement{selectPrefetched, []any{runID, maxInline, cachedLast, maxPrefetched}}, func(row Row) error {
+	return Query{Statement{selectPrefetched, []any{runID, maxInline, sealing.DocumentName(cachedLast), maxPrefetched}}, func(row Row) error {
 		if p.bodies == nil {
 			return nil
 		}
-		var digest string
-		var body []byte
-		if err := row.Scan(&digest, &body); err != nil {
+		name, body, err := sealing.scanDocument(row)
+		if err != nil {
 			return err
 		}
-		body = journalformat.ExpandDocument(digest, body)
 		count++
 		total += len(body)
 		if count == maxPrefetched || total > pageBytes {
 			p.bodies = nil
 		} else if len(body) > 0 {
-			p.bodies[digest] = body
+			p.bodies[name] = body
 		}
 		return nil
 	}}
 }
 
 // hasHistory reports whether p has the history that ends with the message last, back to the cached message cachedLast.
-func (p *prefetched) hasHistory(last, cachedLast string) bool {
-	return p.bodies[last] != nil && p.cachedLast == cachedLast
+func (p *prefetched) hasHistory(sealing *Sealing, last, cachedLast string) bool {
+	_, found := sealing.findDocument(p.bodies, last)
+	return found && p.cachedLast == cachedLast
 }

@@ -83,7 +83,7 @@ type reader struct {
 	// offer is the digest of the document that lists the tools of the page's first turn, so that it can be prefetched
 	// with the history. It is "" if the page has no turn, or if only an outline is read.
 	offer string
-	// history holds the documents that loadHistory has prefetched, by digest: the small messages of the history, and
+	// history holds the documents that loadHistory has prefetched, by stored name: the small messages of the history, and
 	// the tool list whose digest is in the field offer.
 	history map[string][]byte
 	// prefetched holds the documents that were read together with the records, for a follow-up.
@@ -170,7 +170,9 @@ func (r *reader) rows(ctx context.Context, after int64, limit int) (rows []row, 
 				return errPageFull
 			}
 			row, err := r.scanRow(result, after <= 0)
-			row.Body = journalformat.Expand(row.Body)
+			if err == nil && row.size <= maxInline {
+				row.Body, err = r.sealing.OpenRecord(r.runID, row.Seq, row.Body)
+			}
 			row.size = max(row.size, int64(len(row.Body)))
 			rows = append(rows, row)
 			total += int64(len(row.Body))
@@ -193,7 +195,8 @@ func (r *reader) scanRow(result Row, withDefinition bool) (row row, err error) {
 	}
 	var definition journal.Document
 	err = result.Scan(&row.Seq, &row.At, (*string)(&row.Type), &row.size, &row.Body, &definition.Digest, &definition.Body)
-	if len(definition.Body) > 0 {
+	if err == nil && len(definition.Body) > 0 {
+		definition.Body, err = r.sealing.openDocument(definition.Digest, definition.Body)
 		r.definition = definition
 	}
 	return row, err
@@ -232,6 +235,13 @@ func (r *reader) largeBody(ctx context.Context, row row, outline bool) ([]byte, 
 	}
 	read := func(column string) ([]byte, error) {
 		return SelectValue[[]byte](ctx, r.db, `SELECT `+column+` FROM psych_journal.records WHERE `+ofRun+` AND seq = $2`, r.runID, row.Seq)
+	}
+	if r.sealing != nil { // a part of a sealed body cannot be decrypted
+		stored, err := read(`body`)
+		if stored == nil {
+			return nil, err
+		}
+		return r.sealing.OpenRecord(r.runID, row.Seq, stored)
 	}
 	if outline {
 		if prefix, err := read(`substr(body, 1, 4096)`); err != nil || strings.Contains(string(prefix), `,"result":`) {

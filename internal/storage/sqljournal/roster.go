@@ -39,7 +39,7 @@ func (r *reader) queryRecords(ctx context.Context, q Querier, records Query) err
 	queries := []Query{members}
 	if roster.Conversation != "" && r.db.Dialect() == Postgres { // SQLite has no round trips to save
 		cached, _ := historycache.From(ctx).Get(memory.Scope(roster.Scope), roster.Conversation)
-		queries = append(queries, r.prefetched.query(r.runID, cached.Last()))
+		queries = append(queries, r.prefetched.query(r.sealing, r.runID, cached.Last()))
 	}
 	// Query the records last. When the page is full, their callback returns errPageFull, which would abort any query
 	// after it.

@@ -59,6 +59,9 @@ func (s *Store) newRunQueryWithin(ctx context.Context, f journal.Filter, within 
 	if err := runindex.CheckFilter(f); err != nil {
 		return nil, err
 	}
+	if f.Text != "" && s.sealing != nil {
+		return nil, errTextSearch
+	}
 	if f.Version, err = s.expandVersion(ctx, f); err != nil {
 		return nil, err
 	}
@@ -108,7 +111,7 @@ func (s *Store) newRunQueryWithin(ctx context.Context, f journal.Filter, within 
 		q.where(isFailure)
 	}
 	for _, label := range labels {
-		q.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND label = ` + label.sql(q) + `)`)
+		q.where(`(SELECT TRUE FROM psych_journal.run_labels WHERE run = runs.id AND ` + label.condition(q) + `)`)
 	}
 	if f.Before != "" {
 		cursor := ` FROM psych_journal.runs WHERE run_id = ` + q.bind(f.Before)
@@ -184,7 +187,7 @@ func (q *runQuery) chooseIndex(f journal.Filter, leading *label) {
 			q.from += `psych_journal.runs`
 			q.where(`runs.id = labels.run`)
 		}
-		q.where(`labels.label = ` + leading.sql(q))
+		q.where(`labels.` + leading.condition(q))
 		q.equal("labels.tenant", f.Tenant)
 		return
 	case f.Status != "" && f.Status != journal.Status(journal.StateCompleted):

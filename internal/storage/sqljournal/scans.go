@@ -38,7 +38,7 @@ func mayScan(f journal.Filter) bool {
 	}
 	selective := f.Principal != "" || f.Status != ""
 	ofSpec := f.Spec != "" || f.Version != ""
-	if labels := len(requiredLabels(f)); labels > 1 || (labels == 1 && (ofSpec || f.Kind != "" || selective)) {
+	if labels := len(requiredLabels(f, nil)); labels > 1 || (labels == 1 && (ofSpec || f.Kind != "" || selective)) {
 		return true
 	}
 	return f.Text != "" || (ofSpec && selective) || (f.Spec != "" && f.Version != "")

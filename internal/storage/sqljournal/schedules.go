@@ -41,12 +41,16 @@ func ofOwner(scope messages.Scope) string {
 	return ` WHERE tenant = $1 AND principal = $2`
 }
 
-func scanSchedule(row Row) (schedule journal.StoredSchedule, err error) {
+func (s *Store) scanSchedule(row Row) (schedule journal.StoredSchedule, err error) {
 	var due *int64
 	err = row.Scan(&schedule.ID, &schedule.Scope.Tenant, &schedule.Scope.Principal, &schedule.Revision, &due, &schedule.Body)
+	if err != nil {
+		return schedule, err
+	}
 	if due != nil {
 		schedule.DueAt = time.UnixMilli(*due).UTC()
 	}
+	schedule.Body, err = s.sealing.open(scheduleBody, schedule.Body, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal)
 	return schedule, err
 }
 
@@ -66,12 +70,14 @@ func (s *Store) PutSchedule(ctx context.Context, schedule journal.StoredSchedule
 		if err != nil {
 			return err
 		}
+		event := s.sealing.sealText(deliveryEvent, string(encoded), d.ID)
 		deliveries = append(deliveries, Statement{addScheduleEvent, []any{
-			d.Tenant, d.Event.Data.Scope.Principal, d.Event.Data.Spec, d.ID, d.Webhook, string(encoded), d.DueAt.UnixMilli(),
+			d.Tenant, d.Event.Data.Scope.Principal, d.Event.Data.Spec, d.ID, d.Webhook, event, d.DueAt.UnixMilli(),
 		}})
 	}
+	body := s.sealing.seal(scheduleBody, schedule.Body, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal)
 	return s.db.Write(forTenant(ctx, schedule.Scope.Tenant), func(ctx context.Context, tx Tx) error {
-		affected, err := tx.Exec(ctx, statement, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal, schedule.Revision, due, strings.Join(schedule.Holds, " "), schedule.Body)
+		affected, err := tx.Exec(ctx, statement, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal, schedule.Revision, due, strings.Join(schedule.Holds, " "), body)
 		if err != nil {
 			return err
 		}
@@ -87,7 +93,7 @@ func (s *Store) Schedule(ctx context.Context, id string) (*journal.StoredSchedul
 	if !Storable(id) {
 		return nil, nil
 	}
-	found, err := Select(ctx, s.since(5), scanSchedule, HintIndexed+selectSchedules+` WHERE id = $1`, id)
+	found, err := Select(ctx, s.since(5), s.scanSchedule, HintIndexed+selectSchedules+` WHERE id = $1`, id)
 	if len(found) == 0 {
 		return nil, err
 	}
@@ -99,7 +105,7 @@ func (s *Store) Schedules(ctx context.Context, scope messages.Scope, after strin
 	if !Storable(scope.Tenant) || !Storable(scope.Principal) || !Storable(after) {
 		return nil, nil
 	}
-	return Select(forTenant(ctx, scope.Tenant), s.since(5), scanSchedule, selectSchedules+ofOwner(scope)+` AND id > $3 ORDER BY id LIMIT $4`,
+	return Select(forTenant(ctx, scope.Tenant), s.since(5), s.scanSchedule, selectSchedules+ofOwner(scope)+` AND id > $3 ORDER BY id LIMIT $4`,
 		scope.Tenant, scope.Principal, after, limit)
 }
 
@@ -142,5 +148,5 @@ func (s internal) AllSchedules(ctx context.Context, after string, limit int) ([]
 	if !Storable(after) {
 		return nil, nil
 	}
-	return Select(ctx, s.since(5), scanSchedule, selectSchedules+` WHERE id > $1 ORDER BY id LIMIT $2`, after, limit)
+	return Select(ctx, s.since(5), s.scanSchedule, selectSchedules+` WHERE id > $1 ORDER BY id LIMIT $2`, after, limit)
 }

@@ -48,7 +48,8 @@ func (s *Store) ClearLog(ctx context.Context) error {
 
 // DeleteNote deletes one note, if it exists.
 func (s *Store) DeleteNote(ctx context.Context, scope messages.Scope, name string) error {
-	_, err := Exec(ctx, s.db, `DELETE FROM psych_journal.notes WHERE tenant = $1 AND principal = $2 AND name = $3`, scope.Tenant, scope.Principal, name)
+	_, err := Exec(ctx, s.db, `DELETE FROM psych_journal.notes WHERE tenant = $1 AND principal = $2 AND name = $3`,
+		scope.Tenant, scope.Principal, s.sealing.NoteName(name))
 	return err
 }
 

@@ -72,9 +72,9 @@ func (s *Store) Search(ctx context.Context, filter journal.Filter) ([]journal.Ru
 	}
 	query := q.page(s.runInfoColumns())
 	if mayScan(filter) {
-		return selectLimited(ctx, s, filter.Tenant, scanRunInfo, query, q.args...)
+		return selectLimited(ctx, s, filter.Tenant, s.scanRunInfo, query, q.args...)
 	}
-	return Select(ctx, s.db, scanRunInfo, query, q.args...)
+	return Select(ctx, s.db, s.scanRunInfo, query, q.args...)
 }
 
 // prepareSearch waits until the Runs of older processes are indexed, if the filter depends on that.
@@ -100,7 +100,7 @@ func (s *Store) searchIfIndexed(ctx context.Context, filter journal.Filter) (fou
 		return nil
 	}}
 	search := Query{Statement{q.page(s.runInfoColumns()), q.args}, func(row Row) error {
-		info, err := scanRunInfo(row)
+		info, err := s.scanRunInfo(row)
 		found = append(found, info)
 		return err
 	}}
@@ -134,12 +134,15 @@ func scanSummary(row Row, rest ...any) (summary journal.Summary, err error) {
 	return summary, err
 }
 
-func scanRunInfo(row Row) (info journal.RunInfo, err error) {
+func (s *Store) scanRunInfo(row Row) (info journal.RunInfo, err error) {
 	var metadata string
 	var totals runindex.Totals
 	info.Summary, err = scanSummary(row, (*string)(&info.Kind), &info.Conversation, &info.Client, &info.InputPreview, &metadata,
 		&totals.Tokens, &totals.Cost, &totals.Outcome, &totals.CallError, &totals.RunError, &info.Feedback.Positive, &info.Feedback.Negative, &info.Draft)
 	totals.Fill(&info)
+	if err == nil {
+		err = s.sealing.openStart(info.RunID, &info.InputPreview, &metadata)
+	}
 	if err == nil && metadata != "" {
 		err = json.Unmarshal([]byte(metadata), &info.Metadata)
 	}
@@ -207,8 +210,11 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 	return ForEach(ctx, s.db, func(row Row) error {
 		var total journal.Conversation
 		var started int64
-		var metadata string
-		if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &total.InputPreview, &started, &metadata); err != nil {
+		var oldest, metadata string
+		if err := row.Scan(&total.ID, &total.RunCount, &total.Tokens, &total.Cost, &oldest, &total.InputPreview, &started, &metadata); err != nil {
+			return err
+		}
+		if err := s.sealing.openStart(oldest, &total.InputPreview, &metadata); err != nil {
 			return err
 		}
 		conversation := byID[total.ID]
@@ -224,7 +230,7 @@ func (s *Store) totalConversations(ctx context.Context, conversations []journal.
 			return err
 		}
 		return nil
-	}, `SELECT name, run_count, totals.tokens, totals.cost, preview, started_at, metadata FROM (
+	}, `SELECT name, run_count, totals.tokens, totals.cost, run_id, preview, started_at, metadata FROM (
 				SELECT `+conversationID+` AS name, count(*) FILTER (WHERE kind <> 'child') AS run_count,
 					CAST(sum(tokens) AS BIGINT) AS tokens, sum(cost) AS cost, min(id) FILTER (WHERE kind <> 'child') AS oldest
 				FROM psych_journal.runs WHERE id`+inConversations(d)+` GROUP BY 1

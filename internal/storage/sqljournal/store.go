@@ -30,6 +30,11 @@ type Store struct {
 	unmarked atomic.Bool
 	// noteWrites counts the writes of notes; see putsPerSweep.
 	noteWrites atomic.Int64
+	// sealing is nil unless the store is encrypted. [Unlock] sets it and keys.
+	sealing *Sealing
+	keys    keyring
+	// needsFormerKey means that the data key is not encrypted with the current content key.
+	needsFormerKey atomic.Bool
 }
 
 // provider lets Store embed a Provider without exporting a field.

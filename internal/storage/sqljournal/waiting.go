@@ -57,5 +57,5 @@ func (s *Store) waitingAfter(ctx context.Context, filter journal.Filter, user me
 		cursor := ` FROM psych_journal.runs WHERE run_id = ` + q.bind(after)
 		q.where(`(` + q.startedAt + `, ` + q.id + `) > ((SELECT started_at` + cursor + `), (SELECT id` + cursor + `))`)
 	}
-	return Select(ctx, s.db, scanRunInfo, q.pageInOrder(s.runInfoColumns(), "ASC"), q.args...)
+	return Select(ctx, s.db, s.scanRunInfo, q.pageInOrder(s.runInfoColumns(), "ASC"), q.args...)
 }

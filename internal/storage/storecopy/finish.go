@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 )
 
 // finish verifies the target, and unblocks it in the same transaction.
@@ -34,13 +35,29 @@ func (c *copier) finish(ctx context.Context) error {
 		if err := c.from.endSnapshot(ctx); err != nil {
 			return err
 		}
-		return unblock(ctx, tx)
+		if err := unblock(ctx, tx); err != nil {
+			return err
+		}
+		return c.fence(ctx, tx)
 	})
 	if err == nil && differing != nil {
 		return failure.New(failure.KindInternal, "the verification failed: "+differing.target+" differs from the source. "+
 			"The target stays blocked; run the command again to copy everything again", nil)
 	}
 	return err
+}
+
+// fence closes the copy of an encrypted store to processes without its content key, as the source is.
+func (c *copier) fence(ctx context.Context, tx pgx.Tx) error {
+	if !c.from.journal.isEncrypted {
+		return nil
+	}
+	for _, statement := range sqljournal.Fence(sqljournal.Postgres) {
+		if _, err := tx.Exec(ctx, statement.SQL); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checksumOf reads a table back from the target.

@@ -209,6 +209,8 @@ type file struct {
 	conn *sql.Conn
 	// dataVersion is the result of selectDataVersion in the snapshot.
 	dataVersion int64
+	// isEncrypted means that the store has a content key.
+	isEncrypted bool
 }
 
 // openFile opens a store, and checks that the table versionTable holds the current schema version.
@@ -245,11 +247,13 @@ func (f *file) checkVersion(ctx context.Context, versionTable string, current in
 			return err
 		}
 	}
-	switch stored := int(stored); {
-	case stored < current:
-		return rejection("cannot copy %s: %v", f.path, &schemaversion.TooOld{Stored: stored, Current: current})
-	case stored > current:
-		return rejection("cannot copy %s: %v", f.path, schemaversion.TooNew(sqlitefile.ErrNewer, stored, current))
+	version, mark := schemaversion.Split(int(stored))
+	f.isEncrypted = mark != 0
+	switch {
+	case version < current:
+		return rejection("cannot copy %s: %v", f.path, &schemaversion.TooOld{Stored: version, Current: current})
+	case version > current:
+		return rejection("cannot copy %s: %v", f.path, schemaversion.TooNew(sqlitefile.ErrNewer, version, current))
 	default:
 		return nil
 	}

@@ -103,6 +103,12 @@ type Secrets struct {
 	// FormerTokenKeys names further token keys, which only decrypt. A rotation lists the new key here
 	// before it is used, and the old key afterwards.
 	FormerTokenKeys []string `yaml:"former_token_keys"`
+	// ContentKey names the secret that encrypts conversations, files and memory in the store. Once a store has been
+	// opened with it, no process starts without it, and losing it loses the store.
+	ContentKey string `yaml:"content_key"`
+	// FormerContentKeys names further content keys that may open the store. A rotation lists the old key here until
+	// `runtime rekey` has finished.
+	FormerContentKeys []string `yaml:"former_content_keys"`
 }
 
 // Egress restricts outbound connections. The zero value permits public hosts over HTTPS.
