@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -61,7 +61,7 @@ func (a *API) findOwnConversations(r request, filter journal.Filter, text string
 		for _, found := range batch {
 			filter.Before = found.LastRunID
 			titled := titledConversation{found, titles[inventory.Title.Name(found.ID)]}
-			contains, err := a.conversationContains(r.Context(), titled, text)
+			contains, err := a.conversationContains(r, titled, text)
 			if err != nil {
 				return nil, err
 			}
@@ -91,7 +91,7 @@ func (a *API) ownTitles(r request) (map[string]string, error) {
 
 // conversationContains reports whether a conversation's title, or the searchable start of its first message, contains
 // text, which is in lower case.
-func (a *API) conversationContains(ctx context.Context, found titledConversation, text string) (bool, error) {
+func (a *API) conversationContains(r request, found titledConversation, text string) (bool, error) {
 	if strings.Contains(strings.ToLower(found.Title), text) || strings.Contains(strings.ToLower(found.InputPreview), text) {
 		return true, nil
 	}
@@ -99,11 +99,14 @@ func (a *API) conversationContains(ctx context.Context, found titledConversation
 		return false, nil
 	}
 	// The preview is only the start of a longer message. The filter Text reads further without loading the message, but
-	// it also matches the Run's ID and answer. So load the message to confirm a match.
-	first := journal.Query{Tenant: found.Scope.Tenant, RunID: found.ID}
-	candidates, err := a.Runtime.Runs().Search(ctx, journal.Filter{Query: first, Text: text})
-	if len(candidates) == 0 {
-		return false, err
+	// it also matches the Run's ID and answer, and an encrypted store rejects it. So load the message to confirm a match.
+	ctx := r.Context()
+	if !a.isEncrypted(r) {
+		first := journal.Query{Tenant: found.Scope.Tenant, RunID: found.ID}
+		candidates, err := a.Runtime.Runs().Search(ctx, journal.Filter{Query: first, Text: text})
+		if len(candidates) == 0 {
+			return false, err
+		}
 	}
 	defer memory.Mark(ctx)()
 	started, err := a.storedRuns().Started(ctx, found.ID)
@@ -111,4 +114,9 @@ func (a *API) conversationContains(ctx context.Context, found titledConversation
 		return false, err
 	}
 	return strings.Contains(runindex.SearchText(started.Input), text), nil
+}
+
+// isEncrypted reports whether the store encrypts conversations, and so cannot search them by text.
+func (a *API) isEncrypted(r request) bool {
+	return storeext.EncryptionOf(a.service(r).Features().Internal).On
 }

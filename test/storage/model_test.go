@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
@@ -21,20 +22,27 @@ import (
 // Two nodes must behave like one memory store, and keep exactly the documents that its Runs need.
 func TestStore_MatchesMemoryModel(t *testing.T) {
 	testenv.Heavy(t, "commits thousands of transactions")
-	eachDatabase(t, func(t *testing.T, db *database) {
-		m := &machine{t: t, db: db}
-		rapid.Check(t, func(r *rapid.T) {
-			must(db.Exec(`UPDATE runs SET status = 'aborted'`))
-			erase(t, db.a, "acme")
-			erase(t, db.b, "globex")
-			db.expectEmpty(t)
-			m.T, m.model = r, memory.New(0)
-			m.round++
-			for range rapid.IntRange(4, 16).Draw(r, "steps") {
-				pick(m, m.start, m.start, m.finish, m.rate, m.query, m.delete)()
-			}
-			m.checkContent()
-		})
+	eachDatabase(t, matchesMemoryModel)
+}
+
+func TestEncryptedStore_MatchesMemoryModel(t *testing.T) {
+	testenv.Heavy(t, "commits thousands of transactions")
+	eachEncryptedDatabase(t, matchesMemoryModel)
+}
+
+func matchesMemoryModel(t *testing.T, db *database) {
+	m := &machine{t: t, db: db}
+	rapid.Check(t, func(r *rapid.T) {
+		must(db.Exec(`UPDATE runs SET status = 'aborted'`))
+		erase(t, db.a, "acme")
+		erase(t, db.b, "globex")
+		db.expectEmpty(t)
+		m.T, m.model = r, memory.New(0)
+		m.round++
+		for range rapid.IntRange(4, 16).Draw(r, "steps") {
+			pick(m, m.start, m.start, m.finish, m.rate, m.query, m.delete)()
+		}
+		m.checkContent()
 	})
 }
 
@@ -131,6 +139,9 @@ func (m *machine) query() {
 			func() { f.Limit = pick(m, 1, 2, -1) },
 			func() { f.RunID = m.id() },
 		)()
+	}
+	if storeext.EncryptionOf(storeext.InternalOf(m.db.a)).On {
+		f.Text = ""
 	}
 	m.compare(func(s store) (any, error) { return s.Search(m.Context(), f) })
 	m.compare(func(s store) (any, error) { return s.Conversations(m.Context(), f) })

@@ -73,6 +73,9 @@ func (p *program) copyStores(ctx context.Context, d *deployment.Deployment, dest
 	if d.Config.Secrets.TokenKey != "" {
 		p.note("keep secrets.token_key and its value, because encrypted data was copied as it is")
 	}
+	if d.Config.Secrets.ContentKey != "" {
+		p.note("keep secrets.content_key and its value, because conversations were copied as they are")
+	}
 	p.noteTokenKey(d)
 	if len(d.Config.Launchers) > 0 {
 		p.note("the directories of stdio servers are not in the database; copy them yourself if you change machines")

@@ -109,6 +109,9 @@ func (p *program) doctor(ctx context.Context) error {
 	if text := d.DescribeKeys(ctx); text != "" {
 		found.Store = append(found.Store, diagnosisStep{"token key", true, text})
 	}
+	if text := d.DescribeContentKey(ctx); text != "" {
+		found.Store = append(found.Store, diagnosisStep{"content key", true, text})
+	}
 	found.Store = append(found.Store, describePolicies(ctx, d)...)
 	for _, finding := range d.Sandbox().Findings(ctx) {
 		found.Sandbox = append(found.Sandbox, diagnosisStep{finding.What, !finding.Missing, finding.Text})

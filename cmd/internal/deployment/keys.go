@@ -73,7 +73,7 @@ func (d *Deployment) DescribeKeys(ctx context.Context) string {
 // the counts afterwards.
 func (d *Deployment) Rekey(ctx context.Context, logger *zap.Logger) (rewritten int, counts rekey.Counts, err error) {
 	if d.Config.Secrets.TokenKey == "" {
-		return 0, counts, d.Errorf("there is no key to encrypt with; set secrets.token_key")
+		return 0, counts, d.Errorf("there is no key to encrypt with; set secrets.token_key or secrets.content_key")
 	}
 	err = d.withEncrypted(ctx, func(stores rekey.Stores) (err error) {
 		if rewritten, err = stores.Rewrite(ctx, logger); err == nil {

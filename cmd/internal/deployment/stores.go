@@ -28,15 +28,23 @@ func (d *Deployment) Records(ctx context.Context) (journal.Store, error) {
 	if d.Config.Store.Kind == config.Memory {
 		return journalmemory.New(0), nil
 	}
-	return openRecords(ctx, d.Config.Store)
+	return d.openRecords(ctx, d.Config.Store)
 }
 
 // openRecords opens a durable journal.
-func openRecords(ctx context.Context, store config.Store) (journal.Store, error) {
-	if store.Kind == config.Postgres {
+func (d *Deployment) openRecords(ctx context.Context, store config.Store) (journal.Store, error) {
+	switch keys, err := d.contentKeys(); {
+	case err != nil:
+		return nil, err
+	case store.Kind == config.Postgres && keys != nil:
+		return postgres.OpenEncrypted(ctx, store.URL, keys[0], keys[1:]...)
+	case store.Kind == config.Postgres:
 		return postgres.Open(ctx, store.URL)
+	case keys != nil:
+		return journalsqlite.OpenEncrypted(ctx, store.Path, keys[0], keys[1:]...)
+	default:
+		return journalsqlite.Open(ctx, store.Path)
 	}
-	return journalsqlite.Open(ctx, store.Path)
 }
 
 // durable returns the configuration of the durable journal.
@@ -89,7 +97,7 @@ func (d *Deployment) DurableRecords(ctx context.Context) (journal.Store, error) 
 	if err != nil {
 		return nil, err
 	}
-	return openRecords(ctx, store)
+	return d.openRecords(ctx, store)
 }
 
 // existing returns the configuration of the durable journal. It fails with [fs.ErrNotExist] if that is a missing file.
@@ -109,17 +117,25 @@ func (d *Deployment) KnownRecords(ctx context.Context) (journal.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openRecords(ctx, store)
+	return d.openRecords(ctx, store)
 }
 
 // UnmigratedRecords opens a durable journal, and never creates or migrates it. It fails with [schemaversion.TooOld] if the
 // journal has no tables or very old ones.
 func (d *Deployment) UnmigratedRecords(ctx context.Context) (journal.Store, error) {
-	switch store, err := d.existing(); {
+	store, err := d.existing()
+	if err != nil {
+		return nil, err
+	}
+	switch keys, err := d.contentKeys(); {
 	case err != nil:
 		return nil, err
+	case store.Kind == config.Postgres && keys != nil:
+		return postgres.OpenExistingEncrypted(ctx, store.URL, keys[0], keys[1:]...)
 	case store.Kind == config.Postgres:
 		return postgres.OpenExisting(ctx, store.URL)
+	case keys != nil:
+		return journalsqlite.OpenExistingEncrypted(ctx, store.Path, keys[0], keys[1:]...)
 	default:
 		return journalsqlite.OpenExisting(ctx, store.Path)
 	}

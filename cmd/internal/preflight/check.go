@@ -170,6 +170,9 @@ func (c *checker) checkConfig(path string) (*deployment.Deployment, error) {
 	if err := d.CheckTokenKey(); err != nil {
 		return d, err
 	}
+	if err := d.CheckContentKey(); err != nil {
+		return d, err
+	}
 	if _, err := d.Pins(); err != nil {
 		return d, err
 	}

@@ -10,7 +10,7 @@ import { Page, empty, loaded, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
-import { search } from "./search.js";
+import { byIDOnly, search } from "./search.js";
 
 const pageSize = 50;
 
@@ -20,14 +20,15 @@ const listConversations = (params, signal) => get("/conversations" + query(param
 /** @param {ViewProps} props */
 export function Conversations({ caller, params: { tenant, spec, q, before } }) {
   const specs = useQuery(listSpecs, []).data ?? [];
-  const found = useQuery((signal) => search(listConversations, { tenant, spec, q: q?.trim(), before, limit: pageSize + 1 }, signal), [tenant, spec, q, before], 15_000);
+  const found = useQuery((signal) =>
+    search(caller, listConversations, { tenant, spec, q: q?.trim(), before, limit: pageSize + 1 }, signal), [tenant, spec, q, before], 15_000);
   return h(Page, { title: "Conversations", subtitle: ownOnlyNote(caller, "conversations") },
     h("div", { class: "row toolbar" },
-      h(Search, { label: "Search the latest message and answer", value: q }),
+      h(Search, { label: caller.encrypted ? byIDOnly.label : "Search the latest message and answer", value: q }),
       select("Agent", spec, [["", "Any agent"], ...specs.map(({ name }) => [name])], (name) => setParams({ spec: name }))),
     loaded(found, (rows) => [
       rows.length > 0 && conversationTable(rows.slice(0, pageSize)),
-      rows.length === 0 && (q || spec ? empty("No conversations match.", "The Runs page searches earlier messages too.")
+      rows.length === 0 && (q || spec ? empty("No conversations match.", caller.encrypted && q ? byIDOnly.advice : "The Runs page searches earlier messages too.")
         : empty("There are no conversations yet.", "Start one under Chat, or with POST /v1/runs.")),
       pager(before, rows[pageSize] && rows[pageSize - 1].last_run_id),
     ]));

@@ -11,7 +11,7 @@ import { Page, empty, icon, loaded, pager, table } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge, elapsed, failureReason, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { plain, text, time } from "../ui/text.js";
-import { search } from "./search.js";
+import { byIDOnly, search } from "./search.js";
 import { userFilter } from "./userfilter.js";
 
 const pageSize = 50;
@@ -26,14 +26,14 @@ export function Runs({ caller, params }) {
   const runs = useQuery((signal) => {
     const seconds = ranges.find(({ id }) => id === range)?.seconds;
     const since = seconds && new Date(Date.now() - seconds * 1000).toISOString();
-    return search(listRuns, { since, ...others, tenant, before, q: q?.trim(), status, failed, spec, kind, feedback, limit: pageSize + 1 }, signal);
+    return search(caller, listRuns, { since, ...others, tenant, before, q: q?.trim(), status, failed, spec, kind, feedback, limit: pageSize + 1 }, signal);
   }, [params], q ? 15_000 : 3000); // a text search may scan many Runs
   const filtered = Object.keys(params).some((name) => name !== "tenant" && name !== "before");
   /** @type {(label: string, name: string, all: string, options: string[][]) => Children} */
   const filter = (label, name, all, options) => select(label, params[name], [["", all], ...options], (value) => setParams({ [name]: value }));
   return h(Page, { title: "Runs", subtitle: ownOnlyNote(caller, "Runs") },
     h("div", { class: "row toolbar crowded" },
-      h(Search, { label: "Search text or ID", value: q }),
+      h(Search, { label: caller.encrypted ? byIDOnly.label : "Search text or ID", value: q }),
       select("Status", failed ? failures : status, [["", "Any status"], [failures], ...statuses.map((name) => [name])],
         (value) => setParams(value === failures ? { status: "", failed: "true" } : { status: value, failed: "" })),
       filter("Agent", "spec", "Any agent", specs.map(({ name }) => [name])),
@@ -44,7 +44,7 @@ export function Runs({ caller, params }) {
     filtered && h("div", { class: "row" }, Object.entries(others).map(chip), h("a", { href: link("/runs") }, "Clear filters")),
     loaded(runs, (rows) => [
       rows.length > 0 && runTable(rows.slice(0, pageSize), Boolean(feedback)),
-      rows.length === 0 && (filtered ? empty("No Runs match.", "Change the search or clear the filters.")
+      rows.length === 0 && (filtered ? empty("No Runs match.", caller.encrypted && q ? byIDOnly.advice : "Change the search or clear the filters.")
         : empty("There are no Runs yet.", "Start one under Chat, or with POST /v1/runs.")),
       pager(before, rows[pageSize] && rows[pageSize - 1].run_id),
     ]));

@@ -1,6 +1,8 @@
 package harness
 
 import (
+	"context"
+	"os"
 	"sync/atomic"
 	"testing"
 
@@ -9,12 +11,19 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/sqlite"
 	"github.com/psych-systems/psych-go/mcptest"
+	"github.com/psych-systems/psych-go/secret"
 )
 
-// NewStore returns a temporary SQLite journal.
+// NewStore returns a temporary SQLite journal. It is encrypted if the variable PSYCH_TEST_CONTENT_KEY holds a key.
 func NewStore(t testing.TB) journal.Store {
 	t.Helper()
-	store, err := sqlite.Open(t.Context(), journalfile.New(t))
+	open := sqlite.Open
+	if key := os.Getenv("PSYCH_TEST_CONTENT_KEY"); key != "" {
+		open = func(ctx context.Context, path string) (*sqlite.Store, error) {
+			return sqlite.OpenEncrypted(ctx, path, secret.NewText(key))
+		}
+	}
+	store, err := open(t.Context(), journalfile.New(t))
 	testfail.On(t, err)
 	t.Cleanup(func() {
 		testfail.Note(t, store.Close())

@@ -1,0 +1,90 @@
+package deployment
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
+	"github.com/psych-systems/psych-go/secret"
+)
+
+// contentKeys returns the current and former content keys, or nil if none is configured.
+func (d *Deployment) contentKeys() (keys []secret.Text, _ error) {
+	if d.Config.Secrets.ContentKey == "" {
+		return nil, nil
+	}
+	for _, name := range append([]string{d.Config.Secrets.ContentKey}, d.Config.Secrets.FormerContentKeys...) {
+		key, err := d.processSecret(name)
+		if err == nil {
+			err = sqljournal.CheckKeys([]secret.Text{key})
+		}
+		if err != nil {
+			return nil, d.Errorf("the content key %s cannot be used: %v", secretname.Quote(name), err)
+		}
+		keys = append(keys, key)
+	}
+	return keys, nil
+}
+
+// CheckContentKey fails if a configured content key is missing or too short.
+func (d *Deployment) CheckContentKey() error {
+	_, err := d.contentKeys()
+	return err
+}
+
+// RekeyContent encrypts the journal's plain rows, and moves it to the current content key. It returns the number of
+// those rows. A content key must be configured.
+func (d *Deployment) RekeyContent(ctx context.Context) (converted int, _ error) {
+	store, err := openForWriting(ctx, d.KnownRecords)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = store.Close() }()
+	return storeext.InternalOf(store).(storeext.Encrypter).Rekey(ctx)
+}
+
+// ContentKeyWarnings returns what remains to be done before the configured content key alone protects the journal.
+func (d *Deployment) ContentKeyWarnings(ctx context.Context) (warnings []string, _ error) {
+	if d.Config.Secrets.ContentKey == "" {
+		return nil, nil
+	}
+	store, err := d.UnmigratedRecords(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = store.Close() }()
+	state := storeext.EncryptionOf(storeext.InternalOf(store))
+	if !state.On {
+		warnings = append(warnings, "the store is not encrypted yet; stop every process, start them with the content key, and run: runtime rekey")
+	}
+	if state.Converting {
+		warnings = append(warnings, "conversations from before the content key are still readable in the store; to encrypt them, run: runtime rekey")
+	}
+	if state.FormerKey {
+		warnings = append(warnings, "the store still needs a key in secrets.former_content_keys; before you remove it, run: runtime rekey")
+	}
+	return warnings, nil
+}
+
+// DescribeContentKey returns the result of [Deployment.ContentKeyWarnings] as one line, or "" if there is no content key
+// or no journal.
+func (d *Deployment) DescribeContentKey(ctx context.Context) string {
+	if _, err := d.existing(); err != nil || d.Config.Secrets.ContentKey == "" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	switch warnings, err := d.ContentKeyWarnings(ctx); {
+	case isEmpty(err):
+		return ""
+	case err != nil:
+		return "warning: cannot check the content key: " + err.Error()
+	case len(warnings) > 0:
+		return "warning: " + strings.Join(warnings, "; ")
+	default:
+		return "all conversations are encrypted with the current key"
+	}
+}
