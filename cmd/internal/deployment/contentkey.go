@@ -36,14 +36,17 @@ func (d *Deployment) CheckContentKey() error {
 }
 
 // RekeyContent encrypts the journal's plain rows, and moves it to the current content key. It returns the number of
-// those rows. A content key must be configured.
-func (d *Deployment) RekeyContent(ctx context.Context) (converted int, _ error) {
+// those rows, and whether the journal was still being converted. A content key must be configured.
+func (d *Deployment) RekeyContent(ctx context.Context) (converted int, wasConverting bool, _ error) {
 	store, err := openForWriting(ctx, d.KnownRecords)
 	if err != nil {
-		return 0, err
+		return 0, false, err
 	}
 	defer func() { _ = store.Close() }()
-	return storeext.InternalOf(store).(storeext.Encrypter).Rekey(ctx)
+	encrypter := storeext.InternalOf(store).(storeext.Encrypter)
+	wasConverting = encrypter.Encryption().Converting
+	converted, err = encrypter.Rekey(ctx)
+	return converted, wasConverting, err
 }
 
 // ContentKeyWarnings returns what remains to be done before the configured content key alone protects the journal.

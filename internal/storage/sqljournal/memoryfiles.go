@@ -164,8 +164,12 @@ func MemoryVersions(ctx context.Context, s *Store, q Querier, appends []*groupco
 }
 
 // memoryVersion returns the current version of a file, or "".
-func (s *Store) memoryVersion(ctx context.Context, q Querier, key journal.MemoryKey) (string, error) {
+func (s *Store) memoryVersion(ctx context.Context, q Querier, key journal.MemoryKey) (version string, _ error) {
 	from, args := s.sealing.ofMemoryFile(key, "")
+	if s.sealing == nil {
+		err := q.Query(ctx, Into(&version), `SELECT version`+from, args...)
+		return version, err
+	}
 	files, err := Collect(ctx, q, s.scanMemoryFile, s.selectMemoryListing()+from, args...)
 	if len(files) == 0 {
 		return "", err

@@ -1,0 +1,179 @@
+package tenants_test
+
+import (
+	"database/sql"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+)
+
+// useContentKeys replaces the content keys in the configuration with the given fields of its section secrets.
+func (s *site) useContentKeys(fields string) {
+	text, err := os.ReadFile(filepath.Join(s.dir, "runtime.yaml"))
+	check(s.t, err)
+	s.write("runtime.yaml", regexp.MustCompile(`identity-key.*}`).ReplaceAllString(string(text), "identity-key, "+fields+"}"))
+}
+
+// expectOutput runs a script, and matches its standard output and error with a pattern.
+func (s *site) expectOutput(script, want string) {
+	s.t.Helper()
+	if got := s.shell("exec 2>&1; " + script); !regexp.MustCompile(want).MatchString(got) {
+		s.t.Fatalf("%s printed %q, want %s", script, got, want)
+	}
+}
+
+func TestContentKey_EncryptsAServingStore(t *testing.T) {
+	t.Parallel()
+	t.Run("sqlite", func(t *testing.T) {
+		s := newSite(t)
+		db := opened(sql.Open("sqlite", filepath.Join(s.dir, "psych.db")+"?_pragma=busy_timeout(60000)"))(t)
+		want := encryptStore(s, "sqlite:psych.db", db, func() string { return s.shell("runtime backup b$RANDOM >&2; cat psych.db* b*/psych.db; rm -r b*/") })
+
+		s.shell("runtime backup backup; mkdir replaced; mv psych.db* replaced; cp backup/psych.db .; runtime restored")
+		s.useContentKeys("content_key: content-3")
+		s.expectOutput("! runtime runs list", "encrypted with another content key")
+		s.useContentKeys("content_key: content-2")
+
+		server := postgrestest.Start(t)
+		url := server.Database()
+		s.expectOutput("runtime copy --to "+url, "keep secrets.content_key")
+		s.configure(url, url, "")
+		expectExport(s, want)
+		if inDump(server.Dump(path.Base(url)), privateWord) {
+			t.Error("the copy has plain content")
+		}
+	})
+	t.Run("postgres", func(t *testing.T) {
+		server := postgrestest.Start(t)
+		url := server.Database()
+		s := newSite(t)
+		dump := func() string { return server.Dump(path.Base(url)) }
+		want := encryptStore(s, url, opened(sql.Open("pgx", url+"?search_path=psych_journal"))(t), dump)
+
+		restored := server.Database()
+		server.Do(path.Base(restored), dump())
+		s.configure(restored, restored, "")
+		expectExport(s, want)
+	})
+}
+
+// expectExport checks that a copy of the store needs the key, and has the same content.
+func expectExport(s *site, want string) {
+	s.t.Helper()
+	expectRefusals(s)
+	s.useContentKeys("content_key: content-2")
+	if got := s.serve(newHost(), "").ready().snapshot("acme"); got != want {
+		s.t.Errorf("the copy exports\n%s\nwant\n%s", got, want)
+	}
+}
+
+const privateWord = "zanzibar"
+
+// encryptStore encrypts a store that the last release has filled, and rotates its key. It returns the final export.
+func encryptStore(s *site, store string, db *sql.DB, dump func() string) string {
+	t := s.t
+	s.env = append(s.env, "RELEASED="+testenv.ReleasedBinary(t, testenv.LastRelease))
+	s.configure(store, store, "")
+	s.write("secrets.yaml", `"*": {"*": {token-key: a key of sixteen bytes, identity-key: another key of sixteen,
+  content-1: the first key for content, content-2: the second key for content, content-3: a key that was never used}}`)
+	host := newHost()
+	old := &lifecycleNode{s, host, s.command("HOST=" + host + " exec $RELEASED serve --config runtime.yaml")}
+	check(t, old.process.Start())
+	t.Cleanup(old.kill)
+	token := old.ready().onboard("acme", "{}")
+	// The word is beyond the preview.
+	long := strings.Repeat("so ", 100) + privateWord
+	first := old.complete(token, long)
+	old.want(200, token, "PUT /v1/conversations/"+first+"/title", `{"title":"`+privateWord+`-title"}`)
+	old.want(200, token, "POST /v1/runs/"+first+"/feedback", `{"score":1,"comment":"`+privateWord+`"}`)
+	old.want(201, token, "POST /v1/schedules", `{"spec":"agent","cron":"0 0 1 1 *","input":"`+privateWord+`"}`)
+
+	// Without a key, this release shares the store with the last one.
+	keyless := s.serve(newHost(), "").ready()
+	old.want(200, token, "GET /v1/runs/"+keyless.complete(token, privateWord), "")
+	if keyless.want(200, token, "GET /v1/caller", "").Get("encrypted").Exists() || !inDump(dump(), privateWord) {
+		t.Fatal("the store is encrypted without a key")
+	}
+	s.useContentKeys("content_key: content-1")
+	s.expectOutput("! HOST="+newHost()+" runtime serve", "while a process without the content key uses it")
+	old.kill()
+	keyless.kill()
+
+	n := s.serve(newHost(), "").ready()
+	want := n.snapshot("acme")
+	s.expectOutput("runtime doctor || true", `content key +warning: conversations from before the content key are still readable`)
+	interrupted := s.command("exec runtime rekey")
+	check(t, interrupted.Start())
+	harness.Eventually(t, "the conversion starts", func() bool { return len(column(t, db, `SELECT run_id FROM runs WHERE search_text <> ''`)) == 0 })
+	check(t, interrupted.Process.Kill())
+	_ = interrupted.Wait()
+	if got := n.snapshot("acme"); got != want {
+		t.Errorf("after an interrupted rekey, the export is\n%s\nwant\n%s", got, want)
+	}
+	rekey := harness.Fenced(harness.ReadFile(t, "docs/guides/encryption.md"), "sh rekey")[0]
+	s.expectOutput(rekey, `all conversations now need the current content key`)
+	if got := n.snapshot("acme"); got != want {
+		t.Errorf("after the rekey, the export is\n%s\nwant\n%s", got, want)
+	}
+	n.complete(token, privateWord)
+	if inDump(dump(), privateWord) {
+		t.Error("the store has plain content")
+	}
+	expectSearches(n, token, first)
+
+	s.useContentKeys("content_key: content-2, former_content_keys: [content-1]")
+	s.expectOutput("runtime doctor || true", `content key +warning: the store still needs a key in secrets.former_content_keys`)
+	s.expectOutput(rekey, `^encrypted 0 plain rows`)
+	n.complete(token, "during the rotation")
+	want = n.snapshot("acme")
+	n.kill()
+	expectRefusals(s)
+	s.useContentKeys("content_key: content-2")
+	s.expectOutput("runtime doctor || true", `ok +content key +all conversations are encrypted`)
+	return want
+}
+
+func expectSearches(n *lifecycleNode, token, conversation string) {
+	n.t.Helper()
+	if !n.want(200, token, "GET /v1/caller", "").Get("encrypted").Bool() {
+		n.t.Error("the console does not learn that the store is encrypted")
+	}
+	if reason := n.want(400, token, "GET /v1/runs?q="+privateWord, "").Raw; !strings.Contains(reason, "the store encrypts conversations") {
+		n.t.Errorf("a search by text fails with %s", reason)
+	}
+	for route, want := range map[string]int64{
+		"runs?metadata.label=" + privateWord:        2,
+		"runs?tool=plain__find&status=completed":    3,
+		"conversations?search=" + privateWord + "-": 1,
+		"conversations?search=so%20" + privateWord:  1,
+		"runs?conversation=" + conversation:         1,
+	} {
+		list, _, _ := strings.Cut(route, "?")
+		if got := n.want(200, token, "GET /v1/"+route, "").Get(list + ".#").Int(); got != want {
+			n.t.Errorf("%s finds %d, want %d", route, got, want)
+		}
+	}
+}
+
+// expectRefusals checks that no process starts without the current key.
+func expectRefusals(s *site) {
+	s.t.Helper()
+	serve := func(binary string) string {
+		return fmt.Sprintf("! HOST=%s %s serve --config runtime.yaml", newHost(), binary)
+	}
+	s.useContentKeys("environment: false")
+	s.expectOutput(serve("runtime"), "this process has no content key")
+	s.expectOutput(serve("$RELEASED"), "a newer version")
+	s.useContentKeys("content_key: content-3, former_content_keys: [content-1]")
+	s.expectOutput(serve("runtime"), "encrypted with another content key")
+	s.useContentKeys("content_key: missing")
+	s.expectOutput(serve("runtime"), "the content key .*missing.* cannot be used")
+}
