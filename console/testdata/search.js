@@ -34,3 +34,18 @@ export async function pasteRunIDs(page) {
   await page.route(`**/v1/runs/${id}`, (request) => request.fulfill({ status: 500, json: { error: { message: "The records are corrupt." } } }));
   await find(id, 1);
 }
+
+/** @type {import("./helpers.js").Scenario} */
+export async function findEncryptedRuns(page) {
+  const { run_id: id } = await post(page, "ann", "/runs", { spec: "team", input: "explain run_code", wait: true });
+  await post(page, "ann", "/runs", { spec: "team", input: "explain more", wait: true });
+  for (const [route, heading] of [["runs", "Runs"], ["conversations", "Conversations"]]) {
+    await visit(page, route);
+    await page.getByRole("heading", { name: heading, exact: true }).waitFor();
+    const box = page.getByRole("searchbox", { name: "Find by Run ID" });
+    await box.fill("run_code");
+    await see(page, /^Conversations are encrypted/);
+    await box.fill(id);
+    await seeRows(page, 1);
+  }
+}

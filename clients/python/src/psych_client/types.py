@@ -1749,6 +1749,7 @@ class ReadCallerResponse(TypedDict):
     delegate: NotRequired[str]
     principal_header: NotRequired[str]
     currency: NotRequired[str]
+    encrypted: NotRequired[bool]
 
 
 class ReadNamesResponse(TypedDict):
