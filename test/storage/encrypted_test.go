@@ -258,13 +258,15 @@ func TestRekey_ConvertsEveryColumn(t *testing.T) {
 		}
 		must(l.Exec(drop))
 		must(l.Exec(`UPDATE records SET body = $1 WHERE seq = 6`, []byte(`{"state":"completed","text":"forged"}`)))
-		for _, reader := range []sqlStore{s, l.open(contentKey), other} {
-			harness.Eventually(t, "a plain record is rejected", func() bool {
-				_, err := reader.Read(ctx, "run1", 0)
-				_, isRejected := errors.AsType[*journal.Contradiction](err)
-				return isRejected
-			})
+		rejects := func(reader sqlStore) bool {
+			_, err := reader.Read(ctx, "run1", 0)
+			_, isRejected := errors.AsType[*journal.Contradiction](err)
+			return isRejected
 		}
+		if !rejects(s) || !rejects(l.open(contentKey)) {
+			t.Fatal("a plain record is accepted")
+		}
+		harness.Eventually(t, "a process that was serving rejects it too", func() bool { return rejects(other) })
 		erase(t, s, "acme")
 		l.expectEmpty(t)
 	})
@@ -349,5 +351,21 @@ func TestRekey_LosesNothingWhileOthersReadWriteAndDelete(t *testing.T) {
 		expect(t, "leaks", l.leaks(), map[string]bool{})
 		erase(t, after, "acme")
 		l.expectEmpty(t)
+	})
+}
+
+func TestEncryptedStore_TellsLoginsFromOtherWaits(t *testing.T) {
+	eachLocation(t, func(t *testing.T, l *location) {
+		s := l.open(contentKey)
+		login := journal.Suspended{Reason: journal.ReasonAuthorization}
+		largeLogin := journal.Suspended{Reason: journal.ReasonAuthorization, Name: strings.Repeat("x", 100_000)}
+		check(write(t, s, "logins", 0, epoch, markedStart(0), login, login, largeLogin))
+		check(write(t, s, "mixed", 0, epoch, markedStart(0), login, journal.Suspended{Reason: journal.ReasonApproval}))
+		suspended := journal.Filter{Query: journal.Query{Status: journal.StatusSuspended}}
+		var ids []string
+		for _, run := range must(storeext.InternalOf(s).SearchWithOwnLogins(t.Context(), suspended, ops)) {
+			ids = append(ids, run.RunID)
+		}
+		expect(t, "the Runs that wait for an approver", ids, []string{"mixed"})
 	})
 }

@@ -170,15 +170,15 @@ func (s *Store) encrypt(ctx context.Context) error {
 		if err := s.useKey(&storedKey{Key: s.keys.contentKeys[0].Seal(dataKey)}); err != nil {
 			return err
 		}
-		hasContent, err := hasContent(ctx, tx)
+		isUsed, err := hasContent(ctx, tx)
 		if err != nil {
 			return err
 		}
-		s.sealing.converting.Store(hasContent)
+		s.sealing.converting.Store(isUsed)
 		if err := s.convertUnknownOutcomes(ctx, tx); err != nil {
 			return err
 		}
-		return s.writeKey(ctx, tx, !hasContent)
+		return s.writeKey(ctx, tx, !isUsed)
 	})
 }
 

@@ -77,7 +77,8 @@ func (s *Store) PutSchedule(ctx context.Context, schedule journal.StoredSchedule
 	}
 	body := s.sealing.seal(scheduleBody, schedule.Body, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal)
 	return s.db.Write(forTenant(ctx, schedule.Scope.Tenant), func(ctx context.Context, tx Tx) error {
-		affected, err := tx.Exec(ctx, statement, schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal, schedule.Revision, due, strings.Join(schedule.Holds, " "), body)
+		affected, err := tx.Exec(ctx, statement,
+			schedule.ID, schedule.Scope.Tenant, schedule.Scope.Principal, schedule.Revision, due, strings.Join(schedule.Holds, " "), body)
 		if err != nil {
 			return err
 		}
