@@ -26,6 +26,7 @@ func (o Options) config() engine.Config {
 		Approvals:        o.Approvals,
 		Egress:           o.Egress,
 		Logger:           o.Logger,
+		Audit:            o.Audit,
 		Models:           models,
 		Prices:           o.Prices,
 		Sandbox:          o.Sandbox,

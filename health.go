@@ -11,18 +11,21 @@ import (
 
 // Check is the result of one readiness check.
 type Check struct {
-	// What names the check: runtime, store or model.
+	// What names the check: runtime, store, model or audit.
 	What string `json:"what"`
 	// Why is the reason that the check failed, or "" if it passed.
 	Why string `json:"why"`
 }
 
 // Checks runs [Runtime.ChecksWithoutModel] and, if the model port is a [model.Reacher],
-// checks that its endpoint is reachable.
+// checks that its endpoint is reachable. With [Options.Audit], it also checks that the feed can be written.
 func (r *Runtime) Checks(ctx context.Context) []Check {
 	checks := r.ChecksWithoutModel(ctx)
 	if endpoint, ok := r.engine.Model.(model.Reacher); ok {
 		checks = append(checks, Check{"model", errorText(endpoint.Reach(ctx))})
+	}
+	if feed := r.engine.Audit; feed != nil {
+		checks = append(checks, Check{"audit", errorText(feed.Err())})
 	}
 	return checks
 }

@@ -10,7 +10,10 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/gateway/internal/mcpserver"
+	"github.com/psych-systems/psych-go/internal/api/bridge"
+	"github.com/psych-systems/psych-go/internal/api/requestaudit"
 	"github.com/psych-systems/psych-go/internal/base/fair"
+	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/internal/tenant/accesswatch"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/messages"
@@ -58,6 +61,8 @@ type Gateway struct {
 	// agentCalls counts each tenant's calls of agents in progress.
 	agentCalls fair.Slots[string]
 	logger     *zap.Logger
+	// audit is the runtime's audit feed, or nil.
+	audit *auditfeed.Feed
 	// listening is done once EndListening has been called.
 	listening    context.Context
 	endListening context.CancelFunc
@@ -82,6 +87,7 @@ func New(options Options) *Gateway {
 		g.sessions = mcpserver.NewSessions(stored.SessionKey)
 		g.authority.Erasures = stored.Registry
 		g.logger = stored.Logger
+		g.audit = bridge.Engine(options.Runtime).Audit
 		g.authority.Logger = stored.Logger
 	}
 	g.mux.Handle(Path, accesswatch.Handler(http.HandlerFunc(g.serve)))
@@ -92,7 +98,9 @@ func New(options Options) *Gateway {
 }
 
 // ServeHTTP implements [http.Handler].
-func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.mux.ServeHTTP(w, r) }
+func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	requestaudit.Serve(g.audit, w, r, g.mux.ServeHTTP)
+}
 
 // EndListening closes all notification streams and stops waiting for agents, so that clients reconnect elsewhere.
 func (g *Gateway) EndListening() { g.endListening() }
@@ -111,6 +119,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request) {
 		g.writeError(w, r, err)
 		return
 	}
+	requestaudit.Identify(r.Context(), caller)
 	v := &clientRequest{
 		Gateway:   g,
 		caller:    caller,

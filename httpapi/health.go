@@ -69,13 +69,17 @@ func (a *API) readiness(ctx context.Context, h *health, checks func(context.Cont
 			continue
 		}
 		h.latest.Ready = false
-		if check.What != "runtime" { // the error may reveal the addresses of databases and endpoints
+		if check.What != "runtime" && check.What != "audit" { // the error may reveal the addresses of databases and endpoints
 			a.Logger.Warn("readiness check failed", zap.String("what", check.What), zap.String("why", check.Why))
 			h.latest.Checks[i].Why = "unavailable; see the process log for details"
 		}
 	}
 	if a.lacksWorker() {
 		h.latest.Warnings = []string{noWorkerWarning}
+	}
+	// A process whose audit feed fails still serves reads and chats, so the check for load balancers only warns.
+	if err := a.auditFeed().Err(); err != nil && h == &a.healthWithoutModel {
+		h.latest.Warnings = append(h.latest.Warnings, err.Error())
 	}
 	h.at = time.Now()
 	return h.latest

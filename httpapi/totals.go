@@ -136,7 +136,7 @@ func (a *API) correctTotal(r request) (response, error) {
 	case body.Difference < 0:
 		difference = -difference
 	}
-	amount, err := a.service(r).Features().Internal.CorrectTotal(r.Context(), totals.Correction{
+	correction := totals.Correction{
 		Tenant:     body.Tenant,
 		ID:         body.ID,
 		Difference: difference,
@@ -148,7 +148,13 @@ func (a *API) correctTotal(r request) (response, error) {
 			Target: body.Rule,
 			Detail: body.Reason,
 		},
-	})
+	}
+	amount, err := a.service(r).Features().Internal.CorrectTotal(r.Context(), correction)
+	if err == nil {
+		correction.Audit.Detail = "" // the reason is free text, which the feed must not have
+		_, record := correction.Apply(amount - difference)
+		a.auditFeed().AddAuditRecord(record)
+	}
 	switch {
 	case errors.Is(err, totals.ErrNoTotal):
 		return response{}, notFound("there is no such total; copy its fields from GET /v1/totals")

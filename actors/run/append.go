@@ -8,6 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -55,6 +56,9 @@ func (r *run) append(e appendEntries) {
 		func(ctx context.Context) (done appendDone, err error) {
 			done.root, err = readRootBeside(ctx, store, e.root, func() error { return write(ctx) })
 			if err == nil {
+				if feed := auditfeed.Of(store.Shared()); feed != nil {
+					done.auditErr = feed.Confirm(ctx, records[0].RunID, auditfeed.WritesToSend(records)...)
+				}
 				done.records = runlog.Abridge(store.Shared(), records)
 			}
 			return done, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"time"
 
 	"go.uber.org/zap"
@@ -42,6 +43,7 @@ type Config struct {
 	Approvals approval.Rules
 	Egress    egress.Policy
 	Logger    *zap.Logger
+	Audit     io.Writer
 
 	Models    map[string]Model
 	Prices    map[string]model.Prices

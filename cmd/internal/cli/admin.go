@@ -114,6 +114,11 @@ func (p *program) withAdmin(cmd *cobra.Command, do func(*deployment.Runtime, adm
 	if err != nil {
 		return err
 	}
+	if cmd.Name() == "export" { // the audit log records an export, although it changes nothing
+		if err := d.CheckAuditFile(); err != nil {
+			return err
+		}
+	}
 	onlyReads := slices.Contains(readingCommands, cmd.Name())
 	rt, client, err := d.Admin(cmd.Context(), options.Logger, onlyReads)
 	if err != nil {

@@ -20,7 +20,7 @@ func (p *program) removeCommand() *cobra.Command {
 			if len(ids) == 0 {
 				return usageError("ID is missing: give the Runs to delete", nil)
 			}
-			return p.withRuns(cmd.Context(), func(runs psych.Runs) (failures error) {
+			return p.changeRuns(cmd.Context(), func(runs psych.Runs) (failures error) {
 				// Complete all IDs first, because deleting one Run could make an ambiguous prefix match another.
 				for i, typed := range ids {
 					var err error

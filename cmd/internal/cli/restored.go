@@ -14,6 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/units"
 	"github.com/psych-systems/psych-go/internal/storage/restore"
+	"github.com/psych-systems/psych-go/journal"
 )
 
 // leaseWait is longer than the leases in a backup that was made a moment ago.
@@ -51,7 +52,13 @@ func (p *program) restored(ctx context.Context, d *deployment.Deployment, discar
 		return err
 	}
 	defer func() { _ = records.Close() }()
-	store := restore.Open(records)
+	if !discard {
+		return p.reviewRestored(ctx, restore.Open(records), false)
+	}
+	return p.withAuditFeed(d, records, func(audited journal.Store) error { return p.reviewRestored(ctx, restore.Open(audited), true) })
+}
+
+func (p *program) reviewRestored(ctx context.Context, store restore.Store, discard bool) error {
 	if discard {
 		if err := p.awaitUnused(ctx, store); err != nil {
 			return err

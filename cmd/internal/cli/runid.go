@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	psych "github.com/psych-systems/psych-go"
+	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -43,12 +44,44 @@ func (p *program) withRun(ctx context.Context, typed string, do func(runs psych.
 // changeRun is like [program.withRun] for a command that appends to the Run. It fails beside a process that is too old to
 // share the store, because that process could not read the new record.
 func (p *program) changeRun(ctx context.Context, typed string, do func(runs psych.Runs, id string) error) error {
-	return p.withRun(ctx, typed, func(runs psych.Runs, id string) error {
+	return p.changeRuns(ctx, func(runs psych.Runs) error {
+		id, err := completeRunID(ctx, runs, typed, visibleRuns{})
+		if err != nil {
+			return err
+		}
 		if err := processes.CheckReleases(ctx, runs.Store()); err != nil {
 			return err
 		}
 		return do(runs, id)
 	})
+}
+
+// changeRuns is like [program.withRuns] for a command whose changes must appear in the audit feed.
+func (p *program) changeRuns(ctx context.Context, do func(psych.Runs) error) error {
+	deployed, err := p.runsDeployment()
+	if err != nil {
+		return err
+	}
+	store, err := deployed.SharedRecords(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = store.Close() }()
+	return p.withAuditFeed(deployed, store, func(audited journal.Store) error { return do(psych.NewRuns(audited)) })
+}
+
+// withAuditFeed calls change with a wrapper of store that writes the configured audit feed, if any.
+func (p *program) withAuditFeed(deployed *deployment.Deployment, store journal.Store, change func(journal.Store) error) error {
+	logger, err := p.logger()
+	if err != nil {
+		return err
+	}
+	feed, finish, err := deployed.AuditFeed(logger)
+	if err != nil {
+		return err
+	}
+	defer finish()
+	return change(feed.Wrap(store))
 }
 
 // completeRunID returns the ID that starts with typed. If there is none, it returns typed, so that the command reports

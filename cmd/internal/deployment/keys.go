@@ -12,12 +12,13 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/rekey"
 )
 
-// withEncrypted opens the stores that have encrypted values, without migrating the journal or creating a file.
-func (d *Deployment) withEncrypted(ctx context.Context, use func(rekey.Stores) error) error {
+// withEncrypted opens the stores that have encrypted values, without migrating the journal or creating a file. feed may be nil.
+func (d *Deployment) withEncrypted(ctx context.Context, feed *auditfeed.Feed, use func(rekey.Stores) error) error {
 	keys, err := d.storeKeys()
 	if err != nil {
 		return err
@@ -27,7 +28,7 @@ func (d *Deployment) withEncrypted(ctx context.Context, use func(rekey.Stores) e
 		return err
 	}
 	defer func() { _ = records.Close() }()
-	stores := rekey.Stores{Journal: storeext.Resolve(records), Keys: keys}
+	stores := rekey.Stores{Journal: storeext.Resolve(feed.Wrap(records)), Keys: keys}
 	tokens := d.TokenStore()
 	if _, err := os.Stat(tokens.Path); tokens.Kind == config.Postgres || (tokens.Kind == config.SQLite && !errors.Is(err, fs.ErrNotExist)) {
 		opened, err := openTokens(ctx, tokens)
@@ -42,7 +43,7 @@ func (d *Deployment) withEncrypted(ctx context.Context, use func(rekey.Stores) e
 
 // CountKeys counts the stored secrets and token records by the key that they need.
 func (d *Deployment) CountKeys(ctx context.Context) (counts rekey.Counts, err error) {
-	err = d.withEncrypted(ctx, func(stores rekey.Stores) (err error) {
+	err = d.withEncrypted(ctx, nil, func(stores rekey.Stores) (err error) {
 		counts, err = stores.Count(ctx)
 		return err
 	})
@@ -75,7 +76,12 @@ func (d *Deployment) Rekey(ctx context.Context, logger *zap.Logger) (rewritten i
 	if d.Config.Secrets.TokenKey == "" {
 		return 0, counts, d.Errorf("there is no key to encrypt with; set secrets.token_key or secrets.content_key")
 	}
-	err = d.withEncrypted(ctx, func(stores rekey.Stores) (err error) {
+	feed, finish, err := d.AuditFeed(logger)
+	if err != nil {
+		return 0, counts, err
+	}
+	defer finish()
+	err = d.withEncrypted(ctx, feed, func(stores rekey.Stores) (err error) {
 		if rewritten, err = stores.Rewrite(ctx, logger); err == nil {
 			counts, err = stores.Count(ctx)
 		}

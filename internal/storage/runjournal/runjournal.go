@@ -19,6 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/storage/auditfeed"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -135,6 +136,7 @@ func (j *Journal) findWritten(ctx context.Context, expected int64, records []jou
 	if !slices.EqualFunc(stored, records, same) || journal.Owner(stored) != journal.Owner(records) {
 		return conflict
 	}
+	auditfeed.Of(j.shared).AddStored(j.runID, records)
 	return nil
 }
 

@@ -90,7 +90,7 @@ func (unreadableStore) Read(context.Context, string, int64) ([]journal.Record, e
 	return nil, errors.New("the store is unavailable")
 }
 
-func TestDelete_AuditNamesApprovedToolsAndApprovers(t *testing.T) {
+func TestDelete_AuditNamesApproversAndWrites(t *testing.T) {
 	ctx := t.Context()
 	ann := messages.Scope{Tenant: "acme", Principal: "ann"}
 	entries := []journal.Entry{journal.RunStarted{Scope: ann, Spec: "support"}}
@@ -107,6 +107,17 @@ func TestDelete_AuditNamesApprovedToolsAndApprovers(t *testing.T) {
 	decide("shop__close", journal.Resumed{By: "cho"})
 	decide("ask_user", journal.Resumed{Reason: journal.ReasonInput, Approved: true, By: "ann"})
 	decide("shop__ban", journal.Resumed{Approved: true, By: "backend", ByTenant: "platform", DecidedBy: "dee"})
+	call := func(tool, class string, outcome journal.Outcome) {
+		id := fmt.Sprint("c", len(entries))
+		entries = append(entries, journal.ToolCallStarted{CallID: id, Name: tool, Server: "shop", Class: class, Arguments: []byte(`{"card":"4242"}`)},
+			journal.ToolCallFinished{CallID: id, Name: tool, Outcome: outcome, Result: "4242"})
+	}
+	call("shop__find", "read-only", journal.OutcomeOK)
+	call("shop__pay", "write", journal.OutcomeOK)
+	call("shop__pay", "write", journal.OutcomeUnknown)
+	call("shop__pay", "write", journal.OutcomeOK)
+	call("shop__drop", "destructive", journal.OutcomeError)
+	entries = append(entries, journal.ToolCallFinished{CallID: "x", Name: "invented", Outcome: journal.OutcomeRefused})
 	store, err := sqlite.Open(ctx, filepath.Join(t.TempDir(), "psych.db"))
 	testfail.On(t, err)
 	defer func() { testfail.Note(t, store.Close()) }()
@@ -120,7 +131,8 @@ func TestDelete_AuditNamesApprovedToolsAndApprovers(t *testing.T) {
 	testfail.On(t, runstore.Delete(ctx, store, features, features.Admin, ann, "run"))
 	records, err := features.Admin.AuditRecords(ctx, "acme", math.MaxInt64, 10)
 	testfail.On(t, err)
-	const want = "approved (shop__note by ann 60 times until T; shop__refund by cho at T; shop__ban by dee via platform/backend at T)"
+	const want = "approved (shop__note by ann 60 times until T; shop__refund by cho at T; shop__ban by dee via platform/backend at T) " +
+		"wrote (shop__pay ok 2 times until T; shop__pay unknown at T; shop__drop error at T)"
 	if len(records) != 2 {
 		t.Fatalf("the audit log has %+v", records)
 	}

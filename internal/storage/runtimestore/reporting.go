@@ -73,11 +73,20 @@ func (r *Reporting) logOutage(runID string, retry journal.RetryScheduled) {
 			zap.String("run", runID),
 			zap.String("dependency", string(retry.Dependency)),
 			zap.String("name", retry.Name),
-			zap.String("because", retry.Because),
+			causeField(retry),
 			zap.Int("attempt", retry.Attempt),
 			zap.Time("retry_at", retry.RetryAt),
 		}
 	})
+}
+
+// causeField returns the field of a log line that says why a Run waits. A model's provider may quote the prompt in its error
+// message, so only the Run's records have that cause.
+func causeField(retry journal.RetryScheduled) zap.Field {
+	if retry.Dependency == journal.DependencyModel {
+		return zap.String("because", "the model request failed; the Run's records have the error")
+	}
+	return zap.String("because", retry.Because)
 }
 
 // tenantTimeout limits the read of a Run's tenant, because the append that is being logged waits for it.

@@ -83,6 +83,8 @@ type Config struct {
 	Serve Serving
 	// Telemetry configures tracing.
 	Telemetry Telemetry
+	// Audit, if set, writes the audit feed: a line of JSON for each Run, call, decision, request and administrative action.
+	Audit *Audit
 	// Cluster, if set, makes runtime serve a node of a cluster.
 	Cluster *Cluster
 }

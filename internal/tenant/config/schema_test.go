@@ -21,6 +21,7 @@ func TestSchema_IsCurrent(t *testing.T) {
 		"Total.Period":  {"examples": []string{"day", "month"}},
 		"Price":         {"required": []string{"input", "output"}},
 		"Webhook":       {"required": []string{"url", "credential"}},
+		"Audit":         {"required": []string{"file"}},
 		"HTTP":          {"required": []string{"listen"}},
 		"OIDC":          {"required": []string{"issuer", "audiences"}},
 		"Cluster":       {"required": []string{"listen", "tls"}},

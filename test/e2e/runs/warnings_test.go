@@ -338,7 +338,7 @@ func TestStreamWith_ReportsAnOutageOnlyIfAsked(t *testing.T) {
 		if len(lines) != 1 {
 			t.Fatalf("the log has %+v, want one line a minute", lines)
 		}
-		if fields := lines[0].ContextMap(); fields["because"] != "overloaded" || fields["tenant"] != acme.Tenant {
+		if fields := lines[0].ContextMap(); strings.Contains(fields["because"].(string), "overloaded") || fields["tenant"] != acme.Tenant {
 			t.Errorf("the line has the fields %v", fields)
 		}
 	})

@@ -1732,7 +1732,7 @@ Notice: TypeAlias = TaggedEvent[Literal["run_started"], RunStarted] | TaggedEven
 
 
 class ReadyzResponseChecksItem(TypedDict):
-    what: Literal["runtime", "store", "model"]
+    what: Literal["runtime", "store", "model", "audit"]
     why: str
 
 
