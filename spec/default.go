@@ -62,6 +62,7 @@ func (s Server) withDefaults() Server {
 	s.Session = cmp.Or(s.Session, defaultSession)
 	s.Optional = s.Optional || s.OnDemand
 	s.Allow = sorted(s.Allow)
+	s.Overrides = copyOverrides(s.Overrides)
 	s.SendMetadata = sorted(s.SendMetadata)
 	s.CredentialScheme = copied(s.CredentialScheme)
 	s.Headers = maps.Clone(s.Headers)

@@ -38,6 +38,10 @@ func (c *callRunner) settleResponse(call *toolCall, done *messages.CallDone, now
 		finished = journal.WithWarnings(finished, warning.FileRedacted.New(call.route.Tool.Public,
 			"a file in a result of %s was altered or withheld, because it contains a credential", call.route.Tool.Public))
 	}
+	if done.GetResult().GetTextWithheld() {
+		finished = journal.WithWarnings(finished, warning.TextWithheld.New(call.route.Tool.Public,
+			"text in a result of %s was withheld, because the tool has omit and the text is not JSON", call.route.Tool.Public))
+	}
 	finished = journal.WithWarnings(finished, c.barePathWarnings(call)...)
 	finished = journal.WithWarnings(finished, c.unsentWriteWarnings(call, done, finished.Outcome)...)
 	login := done.GetResult().GetLogin()

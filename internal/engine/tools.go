@@ -137,6 +137,7 @@ func (e *Engine) server(ctx context.Context, scope messages.Scope, version spec.
 		Kind:      server.Kind(),
 		Spec:      server.Grant(),
 		Preload:   server.Preload,
+		Overrides: server.Overrides,
 		Resources: server.Resources,
 		Summary:   server.Description,
 	}

@@ -116,6 +116,7 @@ func sameConnection(a, b spec.Server) bool {
 	b.Name = a.Name
 	b.URL = a.URL
 	b.Allow = a.Allow
+	b.Overrides = a.Overrides
 	b.Optional = a.Optional
 	b.OnDemand = a.OnDemand
 	b.Description = a.Description

@@ -40,6 +40,7 @@ func PollTask(call *messages.CallTool, taskID string) *messages.CallTool {
 		Task:           &messages.Task{Id: taskID},
 		Verbatim:       call.GetVerbatim(),
 		RelayInput:     call.GetRelayInput(),
+		Omit:           call.GetOmit(),
 		Arguments:      []byte("null"), // a node without task support rejects this instead of calling the tool again
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 // readResult parses the JSON result of a tool call (MCP tools, "Tool Result") and renders its content for a model. If
 // verbatim is set, as for a call that the gateway relays, the returned result keeps the raw bytes instead. A result
-// that requests input is returned as an error; see [Session.inputError].
-func (s *Session) readResult(raw []byte, verbatim bool) (*messages.ToolResult, error) {
+// that requests input is returned as an error; see [Session.inputError]. The values that call omits are removed first.
+func (s *Session) readResult(call *messages.CallTool, raw []byte, verbatim bool) (*messages.ToolResult, error) {
 	fields, err := mcpresult.Split(raw)
 	if err != nil {
 		return nil, s.options.malformed("returned a malformed tool result", err)
@@ -21,14 +21,20 @@ func (s *Session) readResult(raw []byte, verbatim bool) (*messages.ToolResult, e
 	case s.modern || !ok:
 		return nil, s.options.malformed("returned an unknown result type", nil)
 	}
+	received := fields
+	withheld := false
+	if filter := filterOf(call); filter != nil {
+		fields, withheld = received.Omit(filter)
+	}
 	var result *messages.ToolResult
 	if verbatim {
 		result = fields.Verbatim()
 	} else {
 		result = fields.Render()
 	}
+	result.TextWithheld = withheld
 	if result.GetIsError() && s.options.Granted {
-		if challenges := fields.Challenges(); len(challenges) > 0 {
+		if challenges := received.Challenges(); len(challenges) > 0 {
 			result.Login = &messages.Login{Request: &messages.NeedToken{Challenge: challenges}}
 		}
 	}

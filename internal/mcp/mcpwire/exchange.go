@@ -86,7 +86,7 @@ func (x *httpExchange) findReply(text []byte, id int64, handle func(*inbound)) (
 // rpcFault converts a JSON-RPC error to a fault. It redacts credentials, which a server may echo.
 func (x *httpExchange) rpcFault(e *ServerError) *Fault {
 	x.redactor().serverError(e)
-	return x.wire.rpcFault(e)
+	return x.wire.rpcFault(e.omitting(x.call))
 }
 
 // redactFault removes credentials from the message of fault, which may be nil.

@@ -52,6 +52,8 @@ type httpExchange struct {
 	sendBy int64
 	// fence is that of the call in the request's body, or nil.
 	fence toolcall.Fence
+	// call is the tool call to which the request belongs, or nil. The values that it omits are removed from errors.
+	call *messages.CallTool
 }
 
 // beginStream returns a new exchange for a long-lived event stream. Unlike [wire.begin], it does not apply

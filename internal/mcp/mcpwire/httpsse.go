@@ -129,6 +129,7 @@ func (h *httpSSE) Exchange(ctx context.Context, m *Message) (Reply, *Fault) {
 	// In this transport the reply arrives on the event stream, and the POST's own HTTP response may come later or
 	// never. So send the POST from another goroutine with its own exchange, while this one waits for the reply.
 	post := h.begin(x.ctx)
+	post.call = m.Call.call
 	post.sendBy = m.Call.sendBy
 	post.fence = m.Call.fence
 	posted := make(chan *Fault, 1)
@@ -182,6 +183,8 @@ func (h *httpSSE) await(ctx context.Context, post *httpExchange, waiting <-chan 
 			case f.fault.Server != nil && post.sent.Load():
 				// Redact with the POST's token too, which may be newer than the token that opened the stream.
 				return Reply{}, post.rpcFault(f.fault.Server)
+			case f.fault.Server != nil:
+				return Reply{}, h.rpcFault(f.fault.Server.omitting(post.call))
 			default:
 				return Reply{}, f.fault
 			}
