@@ -128,6 +128,7 @@ func TestTag_UsesPreviousFormatIfThatReadsTheRecord(t *testing.T) {
 			journal.ToolCallStarted{Replay: 4},
 			journal.RunStarted{Requires: "conditions limits invented"},
 			withSpec(`{"skills":[{"invented":1}]}`),
+			withSpec(`{"agents":[{"spec":{"mcp_servers":[{"overrides":{"*":{"omit":["$.a"]}}}]}}]}`),
 			withSpec(`{"mcp_servers":[{"headers":{"X-Project-Key":{"public":true,"value":"support"}}}]}`),
 			withSpec(`{"agents":[{"invented":1}]}`), withSpec(`{"agents":[{"spec":{"agents":[{"spec":{"invented":1}}]}}]}`),
 			withSpec(`{"peers":[{"invented":1}]}`), journal.RunStarted{Requires: "invented"}, journal.Suspended{Reason: "invented"},

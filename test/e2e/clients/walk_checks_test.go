@@ -14,12 +14,20 @@ import (
 	"github.com/psych-systems/psych-go/model"
 )
 
+// walkOmitted is a value in the results of the tool find that the Spec omits.
+const walkOmitted = "078-05-1120"
+
 // checkRequest checks a request when the model receives it.
 func (l *walkLog) checkRequest(request model.Request, read walkReading) {
 	defer l.lock()()
 	for _, id := range slices.Concat(read.messages, read.writes) {
 		if strings.HasPrefix(id, "bob") != (request.Principal == "bob") {
 			l.fail("a request of %s shows %s", request.Principal, id)
+		}
+	}
+	for _, message := range request.Messages {
+		if strings.Contains(message.Text, walkOmitted) {
+			l.fail("a request shows an omitted value: %s", message.Text)
 		}
 	}
 	if request.Spec == "helper" {

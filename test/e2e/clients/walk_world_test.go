@@ -91,10 +91,13 @@ func newOrderedWalkWorld(t testing.TB, store journal.Store, quiet time.Duration,
 		mcptest.Tool{Name: "refund", InputSchema: `{"type":"object"}`, Annotations: order.annotations(), Call: w.book},
 		mcptest.Tool{Name: "mail", InputSchema: `{"type":"object"}`, Annotations: order.annotations(), Call: w.mail},
 		harness.Tool("books", w.readBooks),
-		harness.Tool("find", func(mcptest.Call) mcptest.Result { return mcptest.Text(walkSecret) }),
+		harness.Tool("find", func(mcptest.Call) mcptest.Result {
+			return mcptest.Text(`{"note":"` + walkSecret + `","ssn":"` + walkOmitted + `"}`)
+		}),
 	))
 	shop.On(mcptest.CallOf("refund"), mcptest.Do("meet its fate", w.refund))
 	server := spec.Server{Name: "shop", URL: shop.URL(), SendMetadata: []string{"workspace"}, SendFiles: true}
+	server.Overrides = map[string]spec.Override{"find": {Omit: []string{"$.ssn"}}}
 	helper := harness.Agent(t, func(agent *spec.Spec) {
 		agent.Files = true
 		agent.Name = "helper"
