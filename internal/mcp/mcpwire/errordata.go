@@ -34,17 +34,22 @@ func (e *ServerError) details() string {
 // consentRequest returns an error message that lists the web pages which the user must open before the server runs the
 // call (URL elicitation, MCP 2025-11-25). This client never fetches those pages.
 func (e *ServerError) consentRequest() string {
-	var pages []string
-	for _, page := range append(gjson.GetBytes(e.Data, "elicitations").Array(), gjson.ParseBytes(e.Data)) {
-		if link := page.Get("url").Str; isWebURL(link) && len(pages) < maxConsentURLs {
-			pages = append(pages, strings.TrimSpace(excerpt(page.Get("message").Str)+" "+link))
-		}
-	}
+	pages := e.consentPages()
 	request := "requires the user to visit a page first: " + excerpt(e.Message)
 	if len(pages) == 0 {
 		return request + e.details()
 	}
 	return strings.TrimRight(request, ": ") + ": " + strings.Join(pages, " and ")
+}
+
+// consentPages returns the message and the URL of each page that the error's data asks the user to open.
+func (e *ServerError) consentPages() (pages []string) {
+	for _, page := range append(gjson.GetBytes(e.Data, "elicitations").Array(), gjson.ParseBytes(e.Data)) {
+		if link := page.Get("url").Str; isWebURL(link) && len(pages) < maxConsentURLs {
+			pages = append(pages, strings.TrimSpace(excerpt(page.Get("message").Str)+" "+link))
+		}
+	}
+	return pages
 }
 
 func isWebURL(link string) bool {

@@ -22,6 +22,11 @@ func (e *ServerError) omitting(call *messages.CallTool) *ServerError {
 	}
 	filtered := *e
 	filtered.Message = filter.Text(e.Message)
+	// An error that asks the user to open a page is a request for input, and has no result. An expression such as $..url
+	// must not remove the page's address.
+	if e.Code == codeURLElicitationRequired && len(e.consentPages()) > 0 {
+		return &filtered
+	}
 	filtered.Data = nil
 	if rawjson.Valid(e.Data) {
 		filtered.Data = filter.Value(e.Data)

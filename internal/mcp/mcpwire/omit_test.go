@@ -23,3 +23,23 @@ func TestStdio_OmitsValuesFromErrors(t *testing.T) {
 		}
 	})
 }
+
+func TestOmit_KeepsThePageThatTheUserMustOpen(t *testing.T) {
+	const page = `{"elicitations":[{"mode":"url","url":"https://example.com/078"}]}`
+	call := &messages.CallTool{Omit: []string{"$..url", "$..ssn"}}
+	for _, test := range []struct {
+		code int64
+		data string
+		kept bool
+	}{
+		{codeURLElicitationRequired, page, true},
+		{codeURLElicitationRequired, `{"ssn":"078"}`, false},
+		{codeInternal, page, false},
+	} {
+		sent := &ServerError{Code: test.code, Data: []byte(test.data)}
+		got := new(Options).rpcFault(sent.omitting(call)).Error()
+		if strings.Contains(got, "078") != test.kept {
+			t.Errorf("error %d with %s became %q", test.code, test.data, got)
+		}
+	}
+}
