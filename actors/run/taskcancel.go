@@ -29,6 +29,7 @@ func (r *run) cancelTasks(ctx actor.Context, e cancelTasks) {
 			Tool:           call.Started.Tool,
 			RunId:          runID,
 			Detach:         true,
+			Omit:           server.OverrideFor(call.Started.Tool).Omit,
 			IdempotencyKey: toolcall.Info{RunID: runID, CallID: call.CallID}.Key(),
 		}, call.Task.ID)
 		request.DeadlineUnixMs = deps.Clock().Add(toolcall.CancelTimeout).UnixMilli()
