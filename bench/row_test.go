@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 )
 
 // times is the unit of a ratio.
@@ -17,7 +18,10 @@ type row struct {
 	measure string
 	value   float64
 	unit    string
-	target  string
+	// target is the limit for regressions.
+	target string
+	// goal is the highest value that the project aims for, or 0 if it has set none.
+	goal float64
 	// load is 1 if the value equals its target, and higher if it misses it.
 	load float64
 	// detail holds the figures behind the value.
@@ -53,13 +57,38 @@ func (r row) with(format string, args ...any) row {
 	return r
 }
 
+// aimingAt sets the row's goal. Unlike the limit for regressions, a goal does not depend on what was measured.
+func (r row) aimingAt(goal float64) row {
+	r.goal = goal
+	return r
+}
+
 // String formats the row as Markdown.
 func (r row) String() string {
-	verdict := "yes"
-	if r.load > 1 || math.IsNaN(r.load) {
-		verdict = "**no**"
+	goal := "none |"
+	if r.goal > 0 {
+		goal = "at most " + quantity(r.goal, r.unit) + " | " + verdict(r.value <= r.goal)
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %s |", r.measure, quantity(r.value, r.unit), r.target, verdict, r.detail)
+	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s |", r.measure, quantity(r.value, r.unit), goal, r.target, verdict(r.load <= 1), r.detail)
+}
+
+func verdict(isMet bool) string {
+	if isMet {
+		return "yes"
+	}
+	return "**no**"
+}
+
+func TestRow_ShowsAMissedGoalWithinItsLimit(t *testing.T) {
+	for want, got := range map[string]row{
+		"| a | 1.44 times | at most 1.0 times | **no** | at most 1.7 times | yes |  |": atMost("a", 1.44, 1.7, times).aimingAt(1),
+		"| b | 1.0 times | at most 1.0 times | yes | at most 1.7 times | yes |  |":     atMost("b", 1, 1.7, times).aimingAt(1),
+		"| c | NaN times | none | | at most 1.7 times | **no** |  |":                   atMost("c", math.NaN(), 1.7, times),
+	} {
+		if got.String() != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
 }
 
 // quantity formats a value with its unit, which is given in the plural: "2 round trips", "1 round trip" or "1.0 times".

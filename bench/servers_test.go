@@ -97,7 +97,8 @@ func measureJobCPU(t testing.TB, all []contestant) []row {
 	if len(all) > einoSide {
 		eino := medians[einoSide]
 		withoutDatabase := (ours[chatCPU] - ours[chatDatabaseCPU]) / (eino[chatCPU] - eino[chatDatabaseCPU])
-		rows = append(rows, atMost("The same against eino", ours[chatCPU]/eino[chatCPU], 1.7, times).with("%.2f times without the database", withoutDatabase))
+		againstEino := atMost("The same against eino", ours[chatCPU]/eino[chatCPU], 1.7, times).aimingAt(1)
+		rows = append(rows, againstEino.with("%.2f times without the database", withoutDatabase))
 	}
 	return append(rows, atMost("Statements per chat", math.Round(ours[chatStatements]), 30, "statements").with("%s", strings.Join(statements, "<br>")))
 }

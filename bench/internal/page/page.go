@@ -10,7 +10,7 @@ import (
 )
 
 // Header starts the table. The first cell of each row links to its group's section.
-const Header = "| Group | Measurement | Result | Threshold | Met |\n| --- | --- | --- | --- | --- |\n"
+const Header = "| Group | Measurement | Result | Goal | Goal met | Limit for regressions | Within the limit |\n| --- | --- | --- | --- | --- | --- | --- |\n"
 
 // detailsHeader starts the table of details, which ends a group's section.
 const detailsHeader = "| Measurement | Details |\n| --- | --- |\n"
