@@ -28,11 +28,13 @@ const (
 
 // isList reports whether the route with this mux pattern may respond with a list, whose size can be large. That is
 // every GET route whose path does not end in a parameter, such as /v1/runs but not /v1/runs/{run}. The routes for one
-// memory or one conversation count too, because they list files or Runs.
+// memory or one conversation count too, because they list files or Runs. So do those for one Version of a Spec, which
+// load the list of its publications.
 func isList(pattern string) bool {
 	namesOne := strings.HasSuffix(pattern, "}")
 	containsList := strings.Contains(pattern, "/memory/") || strings.Contains(pattern, "/conversations/")
-	return strings.HasPrefix(pattern, "GET ") && (!namesOne || containsList)
+	loadsList := strings.Contains(pattern, "/versions/")
+	return strings.HasPrefix(pattern, "GET ") && (!namesOne || containsList || loadsList)
 }
 
 // withinBudget wraps a route that may respond with a list, so that the response is charged to the memory budget. It

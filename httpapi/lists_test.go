@@ -61,6 +61,7 @@ func TestLists_EveryRouteWaitsForTheBudget(t *testing.T) {
 	if len(routes) < 12 {
 		t.Fatalf("found only %v", routes)
 	}
+	routes = append(routes, "GET /v1/specs/{spec}/versions/{version}") // it loads the list of publications
 	items := slices.Repeat([]string{strings.Repeat("<", 10_000)}, 20)
 	for _, pattern := range routes {
 		testenv.Bubble(t, func(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
-	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -50,7 +50,7 @@ func (a *API) findVersion(c admin.Client, r request) (spec.Version, error) {
 		return current, nil
 	}
 	if found, err := findPublished(r.Context(), c, r.managedTenant(), name, hash); found != nil {
-		return spec.Parse("version", found.Definition)
+		return storedspec.Published(r.Context(), found.Tenant, name, found.Definition, "")
 	} else if err != nil && (!isOperator || !errors.Is(err, admin.ErrNotFound)) {
 		return spec.Version{}, err
 	}
@@ -65,7 +65,7 @@ func (a *API) findVersion(c admin.Client, r request) (spec.Version, error) {
 	if started == nil {
 		return spec.Version{}, cmp.Or(err, missing)
 	}
-	return runlog.Version("version", started)
+	return storedspec.OfRun(r.Context(), "the Spec "+name, started)
 }
 
 // findPublished searches the publication history of a tenant's Spec for the Version with the given hash. It returns nil

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 
 	"github.com/gowebpki/jcs"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/core/specbridge"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -23,6 +25,17 @@ func checkStoredForm(t interface{ Fatalf(string, ...any) }, version spec.Version
 		again, err := spec.Parse("f", text)
 		if err != nil || again.Hash() != version.Hash() || again.OutputOrder() != version.OutputOrder() {
 			t.Fatalf("%s is another Spec: %v", text, err)
+		}
+	}
+	for _, origin := range []specbridge.Origin{specbridge.Altered, specbridge.Published, specbridge.Intact} {
+		var indented bytes.Buffer
+		_ = json.Indent(&indented, escaped.Bytes(), "", "\t")
+		for text, order := range map[string]string{string(version.Canonical()): version.OutputOrder(), indented.String(): ""} {
+			decoded, _, err := specbridge.Decode([]byte(text), order, origin)
+			parsed, _ := spec.Parse("f", stored)
+			if err != nil || !reflect.DeepEqual(decoded, parsed) {
+				t.Fatalf("%s of origin %d is another Spec: %v", text, origin, err)
+			}
 		}
 	}
 	if form, err := jcs.Transform(stored); err != nil || !bytes.Equal(form, version.Canonical()) {

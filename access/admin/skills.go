@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/tenant/lifecycle"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -60,7 +61,10 @@ type skillExport struct {
 
 // add writes the skills of a published Version.
 func (e skillExport) add(ctx context.Context, published Spec) error {
-	version, _ := spec.Parse("stored Spec", published.Definition) // a corrupt Spec must not prevent the export
+	version, err := storedspec.Published(ctx, published.Tenant, published.Name, published.Definition, "")
+	if err != nil && ctx.Err() != nil { // a corrupt Spec must not prevent the export
+		return err
+	}
 	for _, skill := range skillstore.All(version.Spec()) {
 		if !e.written[skill.Digest] {
 			e.written[skill.Digest] = true

@@ -12,6 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/base/visible"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -56,7 +57,7 @@ func (d *Decider) logIn(ctx context.Context, wait journal.Suspended) error {
 	if err != nil {
 		return err
 	}
-	version, err := spec.Parse("the Spec of run "+d.RunID, run.Started.Definition)
+	version, err := storedspec.OfRun(ctx, "the Spec of run "+d.RunID, run.Started)
 	if err != nil {
 		return err
 	}

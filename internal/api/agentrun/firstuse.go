@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/core/requestkey"
-	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/spec"
@@ -66,6 +66,6 @@ func (s Service) firstUse(ctx context.Context, id string) (FirstUse, error) {
 	if started == nil {
 		return FirstUse{}, err
 	}
-	version, err := runlog.Version("the Spec of run "+id, started)
+	version, err := storedspec.OfRun(ctx, "the Spec of run "+id, started)
 	return FirstUse{RunID: id, Version: version}, err
 }

@@ -2,10 +2,35 @@ package document
 
 import (
 	"bytes"
+	"encoding/json"
+	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
+
+// DecodeJSON is like [DecodeLarge] for a document that the runtime has stored. It accepts only JSON, and never uses the
+// YAML parser.
+func DecodeJSON(file string, data []byte, into any) (*Source, error) {
+	source := newSource(limits{bytes: LargeSize, keys: maxLargeKeys}, file, nil)
+	if len(data) > LargeSize || !utf8.Valid(data) || !rawjson.Valid(data) {
+		return nil, source.lineError(1, nil, "the document is not valid JSON of at most %d bytes", LargeSize)
+	}
+	if bytes.ContainsAny(data, "\r\n") { // a custom store may have indented it
+		var compact bytes.Buffer
+		_ = json.Compact(&compact, data) // it is valid
+		data = compact.Bytes()
+	}
+	body, ok := readJSON(data, maxLargeKeys)
+	if !ok {
+		return nil, source.lineError(1, nil, "the document has a duplicate key, an invalid escape, or too many keys or levels")
+	}
+	source.body = body
+	if err := source.withUnknownKeys(source.decode(into)); err != nil {
+		return nil, err
+	}
+	return source, nil
+}
 
 // readJSON returns the body of a document that is one line of JSON, as every stored Spec and policy is. Its nodes are
 // parts of data, whereas the YAML parser needs about 640 bytes for each key, value and punctuation mark.

@@ -64,8 +64,8 @@ func DecodeLarge(file string, data []byte, into any, expand func(path, value str
 	return decodeWithin(limits{bytes: LargeSize, keys: maxLargeKeys}, file, data, into, expand)
 }
 
-func decodeWithin(within limits, file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
-	source := &Source{
+func newSource(within limits, file string, expand func(path, value string) (string, error)) *Source {
+	return &Source{
 		file:    file,
 		limits:  within,
 		path:    []byte(root),
@@ -73,6 +73,10 @@ func decodeWithin(within limits, file string, data []byte, into any, expand func
 		unknown: unknownKeys{seen: map[position]bool{}},
 		indexes: map[nodeID]map[string]location{},
 	}
+}
+
+func decodeWithin(within limits, file string, data []byte, into any, expand func(path, value string) (string, error)) (*Source, error) {
+	source := newSource(within, file, expand)
 	if err := source.read(data); err != nil {
 		return nil, err
 	}

@@ -291,7 +291,7 @@ func (r Reader) newLine(ctx context.Context, first Position) (*line, error) {
 		}
 	}
 	l.moveTo(first.RunID)
-	l.tip.spec.update(first.Run)
+	l.tip.spec.update(ctx, first.Run)
 	evaluation := storeext.Find[Evaluation](r.Store)
 	run := first.Run
 	hasHistory := run.Follows != "" || run.Retries != "" || run.Imported != 0

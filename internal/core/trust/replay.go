@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/fileref"
 	"github.com/psych-systems/psych-go/internal/core/gate"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -42,12 +43,13 @@ type definition struct {
 }
 
 // update makes d describe the Spec of a Run. If that does not parse, no process can execute the Run.
-func (d *definition) update(run *journal.RunStarted) {
+func (d *definition) update(ctx context.Context, run *journal.RunStarted) {
 	if d.version == run.Version && d.kinds != nil {
 		return
 	}
 	*d = definition{version: run.Version}
-	if version, err := spec.Parse(run.Spec, run.Definition); err == nil {
+	// A cancelled wait for memory must not pass for a Spec without tools, because the result is cached.
+	if version, err := storedspec.OfRun(context.WithoutCancel(ctx), run.Spec, run); err == nil {
 		d.instructions = version.Spec().Instructions
 		d.kinds = version.Spec().ToolKinds()
 		d.sendsFiles = slices.ContainsFunc(version.Spec().MCPServers, func(server spec.Server) bool { return server.SendFiles })
@@ -87,7 +89,7 @@ func (r Reader) step(ctx context.Context, c *cursor, record journal.Record) (add
 	now := c.stampOf(record)
 	switch e := record.Entry.(type) {
 	case journal.RunStarted:
-		c.spec.update(&e)
+		c.spec.update(ctx, &e)
 		c.startedAt = record.At
 		c.queued = e.Queued
 		c.open = map[string]openCall{}

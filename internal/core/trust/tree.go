@@ -96,7 +96,7 @@ func (r Reader) callsOf(ctx context.Context, id string, t tree, size *int) (call
 		now := c.stampOf(record)
 		switch e := record.Entry.(type) {
 		case journal.RunStarted:
-			c.spec.update(&e)
+			c.spec.update(ctx, &e)
 		case journal.ToolCallStarted:
 			if t.beside != "" && e.Child == t.beside {
 				beforeBeside = false

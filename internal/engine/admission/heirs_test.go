@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/gate"
-	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
@@ -160,7 +160,7 @@ func subAgentOf(records []journal.Record) heir {
 			return heir{err: err}
 		}
 	}
-	version, err := runlog.Version("the parent's Spec", parent.Started)
+	version, err := storedspec.OfRun(context.Background(), "the parent's Spec", parent.Started)
 	if err != nil {
 		return heir{err: err}
 	}

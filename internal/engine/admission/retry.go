@@ -11,6 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/history"
@@ -73,7 +74,7 @@ func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request
 		r.Metadata = runmeta.WithoutBody(original.Metadata)
 	}
 	if earlierRetry != nil || r.Version.Hash() == "" {
-		r.Version, err = runlog.Version("the Spec of run "+id, original)
+		r.Version, err = storedspec.OfRun(ctx, "the Spec of run "+id, original)
 		if err != nil {
 			return Request{}, err
 		}

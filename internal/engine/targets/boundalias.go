@@ -7,6 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
@@ -110,7 +111,7 @@ func (t *Targets) serversOfRun(ctx context.Context, started *journal.RunStarted)
 			return nil, cmp.Or(err, runlog.UnknownRun(started.Parent.Root))
 		}
 	}
-	version, err := spec.Parse(root.Spec, root.Definition)
+	version, err := storedspec.OfRun(ctx, "the Spec "+root.Spec, root)
 	if err != nil {
 		return nil, err
 	}

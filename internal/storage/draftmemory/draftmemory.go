@@ -22,10 +22,10 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // Store is the [journal.MemoryStore] of one Run. It is read-only, and safe for concurrent use.
@@ -136,7 +136,7 @@ func (s *Store) replay(ctx context.Context, files tree, at *cursor) error {
 		case journal.ChildFinished:
 			err = s.replay(ctx, files, &cursor{id: entry.Child})
 		case journal.ToolCallFinished:
-			err = files.apply(at, entry.Files, step.At)
+			err = files.apply(ctx, at, entry.Files, step.At)
 		}
 		if err != nil {
 			return err
@@ -148,9 +148,9 @@ func (s *Store) replay(ctx context.Context, files tree, at *cursor) error {
 
 func isMemory(file journal.File) bool { return filename.RootOf(file.Path) == filename.Memory }
 
-func (t tree) apply(run *cursor, changes []journal.File, at time.Time) error {
+func (t tree) apply(ctx context.Context, run *cursor, changes []journal.File, at time.Time) error {
 	if run.name == "" {
-		version, err := spec.Parse("the Spec of run "+run.id, run.started.Definition)
+		version, err := storedspec.OfRun(ctx, "the Spec of run "+run.id, run.started)
 		if err != nil {
 			return err
 		}

@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // maxAncestors limits the earlier Runs that [SpecReader.MayReadHistoryReasoning] checks.
@@ -58,7 +58,7 @@ func (r *SpecReader) mayReadSpec(ctx context.Context, started *journal.RunStarte
 }
 
 func (r *SpecReader) mayReadReasoning(ctx context.Context, started *journal.RunStarted) bool {
-	version, err := spec.Parse("the Spec of a run", started.Definition)
+	version, err := storedspec.OfRun(ctx, "the Spec of a run", started)
 	isShown := err == nil && version.Spec().ShowReasoning
 	return isShown || r.mayReadSpec(ctx, started)
 }

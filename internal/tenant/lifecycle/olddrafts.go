@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
-	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -111,7 +111,7 @@ func (p pass) isOldDraftOfTenant(ctx context.Context, id string) (bool, error) {
 			delete(distinctive, part)
 		}
 	}
-	draft, err := runlog.Version("the Spec of run "+id, started)
+	draft, err := storedspec.OfRun(ctx, "the Spec of run "+id, started)
 	return slices.ContainsFunc(contentOf(draft), func(part string) bool { return distinctive[part] }), err
 }
 

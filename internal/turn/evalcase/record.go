@@ -15,6 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/stale"
+	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
@@ -22,7 +23,6 @@ import (
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/narrow"
-	"github.com/psych-systems/psych-go/spec"
 )
 
 // ErrUnsuitable is the cause of the error for a Run that cannot become a case.
@@ -100,7 +100,7 @@ func (r *recorder) addRun(ctx context.Context, id string, isRoot bool) error {
 			r.note(fmt.Sprintf("The Run's state was %s. Edit the calls to those of a correct Run.", finished.State))
 		}
 	}
-	version, err := spec.Parse("the Spec of run "+id, started.Definition)
+	version, err := storedspec.OfRun(ctx, "the Spec of run "+id, &started)
 	if err != nil {
 		return failure.New(failure.KindInternal, err.Error(), err)
 	}
