@@ -14,53 +14,70 @@ import (
 // from 0. Each object that differs has one entry, which lists the positions of its members in the written order. For
 // example, if canonical is {"a":{"x":1,"y":2},"b":3} and written is {"b":3,"a":{"y":2,"x":1}}, it is "0:1,0 1:1,0".
 func OrderOf(canonical, written []byte) string {
-	finder := orderFinder{written: DecodeTree(written)}
-	finder.visit(canonical, finder.written.Root)
-	return strings.Join(finder.entries, " ")
+	var finder orderFinder
+	finder.visit(canonical, written)
+	return string(finder.entries)
 }
 
 type orderFinder struct {
-	written *Tree
 	// objects counts the objects that were visited.
 	objects int
-	entries []string
+	entries []byte
 }
 
-func (f *orderFinder) visit(canonical []byte, written any) {
+// visit compares two texts of one value. Both are valid, so it ignores the errors of reading them.
+func (f *orderFinder) visit(canonical, written []byte) {
 	switch FirstByte(canonical) {
 	case '{':
-		object, _ := written.(map[string]any)
-		f.visitObject(canonical, object)
+		f.visitObject(canonical, written)
 	case '[':
-		elements, _ := written.([]any)
-		_ = EachElement(canonical, func(element []byte) { // canonical is valid
-			var counterpart any
-			if len(elements) > 0 {
-				counterpart = elements[0]
-				elements = elements[1:]
+		var counterparts [][]byte
+		_ = EachElement(written, func(element []byte) { counterparts = append(counterparts, element) })
+		_ = EachElement(canonical, func(element []byte) {
+			if len(counterparts) > 0 {
+				f.visit(element, counterparts[0])
+				counterparts = counterparts[1:]
 			}
-			f.visit(element, counterpart)
 		})
 	}
 }
 
-func (f *orderFinder) visitObject(canonical []byte, written map[string]any) {
+func (f *orderFinder) visitObject(canonical, written []byte) {
 	number := f.objects
 	f.objects++
-	var names []string
-	positions := map[string]string{}
-	_ = EachMember(canonical, func(name, _ []byte) { // canonical is valid
-		positions[string(name)] = strconv.Itoa(len(names))
-		names = append(names, string(name))
-	})
-	if writtenNames := f.written.Names(written); !slices.Equal(writtenNames, names) {
-		order := make([]string, len(writtenNames))
-		for i, name := range writtenNames {
-			order[i] = positions[name]
-		}
-		f.entries = append(f.entries, strconv.Itoa(number)+":"+strings.Join(order, ","))
+	count := 0
+	_ = EachMember(canonical, func(_, _ []byte) { count++ })
+	if count == 0 {
+		return
 	}
-	_ = EachMember(canonical, func(name, value []byte) { f.visit(value, written[string(name)]) })
+	positions := make(map[string]int, count)
+	_ = EachMember(canonical, func(name, _ []byte) {
+		position := len(positions)
+		positions[string(name)] = position
+	})
+	order := make([]int, 0, count)
+	counterparts := make([][]byte, count)
+	_ = EachMember(written, func(name, value []byte) {
+		position := positions[string(name)]
+		order = append(order, position)
+		counterparts[position] = value
+	})
+	if !slices.IsSorted(order) {
+		f.addEntry(number, order)
+	}
+	_ = EachMember(canonical, func(name, value []byte) { f.visit(value, counterparts[positions[string(name)]]) })
+}
+
+func (f *orderFinder) addEntry(number int, order []int) {
+	if len(f.entries) > 0 {
+		f.entries = append(f.entries, ' ')
+	}
+	f.entries = strconv.AppendInt(f.entries, int64(number), 10)
+	separator := byte(':')
+	for _, position := range order {
+		f.entries = strconv.AppendInt(append(f.entries, separator), int64(position), 10)
+		separator = ','
+	}
 }
 
 // Reorder returns canonical with its members in an order that [OrderOf] has described. It only moves members, so the
@@ -70,50 +87,71 @@ func Reorder(canonical []byte, order string) []byte {
 	if order == "" || !Valid(canonical) {
 		return canonical
 	}
-	r := reorderer{in: cursor{data: canonical}, orders: map[string]string{}}
+	r := reorderer{in: cursor{data: canonical}, out: make([]byte, 0, len(canonical)), orders: map[int]string{}}
 	for entry := range strings.FieldsSeq(order) {
-		number, positions, _ := strings.Cut(entry, ":")
-		r.orders[number] = positions
+		text, positions, _ := strings.Cut(entry, ":")
+		if number, err := strconv.Atoi(text); err == nil {
+			r.orders[number] = positions
+		}
 	}
-	return r.value()
+	r.value()
+	return r.out
 }
 
 type reorderer struct {
 	in cursor
+	// out has the capacity for the whole result, so slices of it stay valid while it grows.
+	out []byte
 	// orders holds the lists of positions by the number of their object.
-	orders map[string]string
+	orders map[int]string
 	// objects counts the objects that were read.
 	objects int
 }
 
-// value consumes one value, and returns it reordered.
-func (r *reorderer) value() []byte {
-	var items [][]byte
+// value copies one value to the output, and reorders its objects.
+func (r *reorderer) value() {
 	switch {
-	case r.in.pass('{'):
-		positions := r.orders[strconv.Itoa(r.objects)]
-		r.objects++
-		for !r.in.pass('}') {
-			name := r.value()
-			r.in.pass(':')
-			items = append(items, slices.Concat(name, []byte(":"), r.value()))
-			r.in.pass(',')
+	case r.copyMark('{'):
+		r.members()
+	case r.copyMark('['):
+		for !r.copyMark(']') {
+			r.value()
+			r.copyMark(',')
 		}
-		return enclose("{", permute(items, positions), "}")
-	case r.in.pass('['):
-		for !r.in.pass(']') {
-			items = append(items, r.value())
-			r.in.pass(',')
-		}
-		return enclose("[", items, "]")
 	default:
 		scalar, _ := r.in.value() // the text is valid
-		return scalar
+		r.out = append(r.out, scalar...)
 	}
 }
 
-func enclose(opening string, items [][]byte, closing string) []byte {
-	return slices.Concat([]byte(opening), bytes.Join(items, []byte(",")), []byte(closing))
+// members copies the rest of an object whose opening brace was copied.
+func (r *reorderer) members() {
+	positions, isReordered := r.orders[r.objects]
+	r.objects++
+	first := len(r.out)
+	var members [][]byte
+	for !r.copyMark('}') {
+		start := len(r.out)
+		r.value()
+		r.copyMark(':')
+		r.value()
+		if isReordered {
+			members = append(members, r.out[start:])
+		}
+		r.copyMark(',')
+	}
+	if isReordered {
+		copy(r.out[first:], bytes.Join(permute(members, positions), []byte(",")))
+	}
+}
+
+// copyMark copies a punctuation mark if it comes next, and reports whether it did.
+func (r *reorderer) copyMark(mark byte) bool {
+	if !r.in.pass(mark) {
+		return false
+	}
+	r.out = append(r.out, mark)
+	return true
 }
 
 // permute returns members in the order of a list such as "2,0,1". It returns them unchanged unless the list names each

@@ -10,7 +10,9 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
+	"github.com/psych-systems/psych-go/spec"
 )
 
 func allocatedBy(f func()) int {
@@ -60,6 +62,23 @@ func TestDecode_AllocatesInProportionAndCountsWhatItKeeps(t *testing.T) {
 			t.Errorf("%s: the limit is %d times", test.name, test.maxPerByte)
 		}
 		budget.DropCached(memory.Scope{})
+	}
+}
+
+func TestOfRun_RestoresTheOrderOfSchemasCheaply(t *testing.T) {
+	written := strings.ReplaceAll(wideSchemas, `"p00000"`, `"z00000"`)
+	version, err := spec.Parse("f", []byte(written))
+	if err != nil || version.OutputOrder() == "" {
+		t.Fatalf("the Spec has no order of its own; error %v", err)
+	}
+	run := runOf(t.Name(), string(version.Canonical()))
+	run.OutputOrder = version.OutputOrder()
+	decoded := allocatedBy(func() { read(t, nil, run) }) / len(written)
+	// Each response that shows the Spec does this again.
+	reordered := allocatedBy(func() { rawjson.Reorder(run.Definition, run.OutputOrder) }) / len(written)
+	t.Logf("decoding allocates %d times the Spec's size, and reordering %d times", decoded, reordered)
+	if decoded > 300 || reordered > 15 {
+		t.Error("the limits are 300 and 15 times")
 	}
 }
 
