@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"cmp"
 	"os"
 	"os/exec"
@@ -103,4 +104,29 @@ func TestServe_ReopensTheAuditFeedEvenIfTheReloadFails(t *testing.T) {
 	testfail.On(t, cmp.Or(s.Process.Signal(syscall.SIGTERM), s.Wait()))
 	wantAuditLines(t, path+".1")
 	wantAuditLines(t, path, "request /v1/runs")
+}
+
+func TestServe_OutlivesTheReaderOfItsAuditFeed(t *testing.T) {
+	t.Parallel()
+	s := &serveProcess{Cmd: exec.CommandContext(t.Context(), "runtime", "serve"), t: t}
+	s.Dir = auditedDirectory(t, "-")
+	feed, err := s.StdoutPipe()
+	testfail.On(t, err)
+	stderr, err := s.StderrPipe()
+	testfail.On(t, err)
+	testfail.On(t, s.Start())
+	testfail.On(t, feed.Close())
+	for lines := bufio.NewScanner(stderr); lines.Scan(); {
+		if _, address, found := strings.Cut(lines.Text(), "the HTTP interface is at "); found {
+			s.address = address
+			s.request("GET", "/v1/runs", "")
+		}
+		if strings.Contains(lines.Text(), "cannot write the audit feed") {
+			if got := s.request("GET", "/readyz", "").Get(`checks.#(what=="audit").why`).Str; !strings.Contains(got, "broken pipe") {
+				t.Errorf("the check audit reports %q, want a broken pipe", got)
+			}
+			testfail.On(t, s.Process.Signal(syscall.SIGTERM))
+		}
+	}
+	testfail.On(t, s.Wait())
 }
