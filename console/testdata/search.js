@@ -48,4 +48,7 @@ export async function findEncryptedRuns(page) {
     await box.fill(id);
     await seeRows(page, 1);
   }
+  const lead = await post(page, "ann", "/runs", { spec: "team", input: 'shop_agent {"task":"hello"}', wait: true });
+  await visit(page, `run/${lead.run_id}`);
+  await see(page, /^2 Runs used/);
 }

@@ -17,15 +17,17 @@ export const descendsFrom = (run, ancestor) => run.run_id.startsWith(ancestor + 
 
 /**
  * Returns the Runs of a tree, each before its children. The result is empty if the store cannot search.
- * @param {string} root @param {string} conversation @param {AbortSignal} signal
+ * @param {Caller} caller @param {string} root @param {string} conversation @param {AbortSignal} signal
  */
-async function loadTree(root, conversation, signal) {
+async function loadTree(caller, root, conversation, signal) {
+  // The text only omits the conversation's other trees early. An encrypted store would reject it.
+  const q = caller.encrypted ? undefined : root;
   /** @type {RunRow[]} */
   const rows = [];
   try {
     let page;
     do {
-      page = await listRuns({ conversation, q: root, before: rows.at(-1)?.run_id, limit: pageSize }, signal);
+      page = await listRuns({ conversation, q, before: rows.at(-1)?.run_id, limit: pageSize }, signal);
       rows.push(...page);
     } while (page.length === pageSize);
   } catch (error) {
@@ -36,11 +38,11 @@ async function loadTree(root, conversation, signal) {
 
 /**
  * Loads the tree of a Run that has a parent or children, and reloads it while any of its Runs is unfinished.
- * @param {Trace} trace
+ * @param {Caller} caller @param {Trace} trace
  */
-export function useTree({ started, children }) {
+export function useTree(caller, { started, children }) {
   const root = started?.parent?.root ?? (children > 0 ? started?.run_id : undefined);
-  return useQuery(async (signal) => (root ? loadTree(root, started?.conversation ?? root, signal) : []), [root],
+  return useQuery(async (signal) => (root ? loadTree(caller, root, started?.conversation ?? root, signal) : []), [root],
     (runs) => (runs.every(isFinished) ? 0 : 2000));
 }
 

@@ -31,7 +31,7 @@ export function RunView({ id, caller }) {
   }, [live.statusChanges, live.disconnected]);
   // Only the stream tells whether this is a gateway call, and whether that call succeeded.
   const run = trace.started ? details.data : undefined;
-  const tree = useTree(trace);
+  const tree = useTree(caller, trace);
   const client = trace.started?.client;
   const connection = live.disconnected ? badge("Connection lost. Reconnecting…", "warn") : !trace.finished && badge("live", "busy");
   const error = details.error || live.error || (!run && live.disconnected ? "The Run's events cannot be loaded. Reconnecting…" : "");
