@@ -9,6 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
 	"github.com/psych-systems/psych-go/internal/storage/processes"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -116,6 +117,7 @@ func completeRunID(ctx context.Context, runs psych.Runs, typed string, visible v
 // rootsWithPrefix returns matching IDs, newest first. It stops after the page on which it has more than maxCandidates.
 func rootsWithPrefix(ctx context.Context, runs psych.Runs, prefix string, visible visibleRuns) (ids []string, err error) {
 	query := journal.Query{Tenant: visible.scope.Tenant, Principal: visible.scope.Principal, Limit: prefixPageSize}
+	ctx = sqljournal.WithIDSearch(ctx)
 	for {
 		page, err := runs.Search(ctx, journal.Filter{Query: query, Text: prefix}) // also finds inputs that mention the prefix
 		for _, run := range page {

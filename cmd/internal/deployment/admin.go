@@ -20,7 +20,7 @@ import (
 // onlyReads is set, it fails beside a process that is too old to share the store.
 func (d *Deployment) Admin(ctx context.Context, logger *zap.Logger, onlyReads bool) (*Runtime, admin.Client, error) {
 	open := d.DurableRecords
-	if d.Config.Store.Kind == config.Postgres {
+	if d.defersMigration() {
 		open = d.SharedRecords
 	}
 	var records journal.Store

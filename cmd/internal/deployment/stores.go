@@ -141,15 +141,25 @@ func (d *Deployment) UnmigratedRecords(ctx context.Context) (journal.Store, erro
 	}
 }
 
-// SharedRecords is [Deployment.KnownRecords] for a command that executes no Runs. It does not migrate PostgreSQL, after
-// which the nodes of the previous release could not restart. It does create the tables in an empty database.
+// SharedRecords is [Deployment.KnownRecords] for a command that executes no Runs. It does not migrate the journal if
+// [Deployment.defersMigration]. It does create the tables in an empty database.
 func (d *Deployment) SharedRecords(ctx context.Context) (journal.Store, error) {
-	if d.Config.Store.Kind == config.Postgres {
+	if d.defersMigration() {
 		if store, err := d.UnmigratedRecords(ctx); !isEmpty(err) {
 			return store, err
 		}
 	}
 	return d.KnownRecords(ctx)
+}
+
+// defersMigration reports whether a command that executes no Runs must leave an existing journal as it is. After a migration of
+// PostgreSQL, the nodes of the previous release could not restart. With a content key, a migration encrypts the journal for good,
+// and fails while a process without that key is serving.
+func (d *Deployment) defersMigration() bool {
+	if _, err := d.existing(); err != nil {
+		return false
+	}
+	return d.Config.Store.Kind == config.Postgres || d.Config.Secrets.ContentKey != ""
 }
 
 // openForWriting opens a journal with open. It fails if a process uses the journal that is too old to share it.

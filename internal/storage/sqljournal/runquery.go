@@ -59,7 +59,7 @@ func (s *Store) newRunQueryWithin(ctx context.Context, f journal.Filter, within 
 	if err := runindex.CheckFilter(f); err != nil {
 		return nil, err
 	}
-	if f.Text != "" && s.sealing != nil {
+	if f.Text != "" && s.sealing != nil && ctx.Value(idSearchKey{}) == nil {
 		return nil, errTextSearch
 	}
 	if f.Version, err = s.expandVersion(ctx, f); err != nil {

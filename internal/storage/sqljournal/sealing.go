@@ -2,6 +2,7 @@ package sqljournal
 
 import (
 	"bytes"
+	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -142,3 +143,11 @@ func (k *Sealing) mac(parts ...string) []byte {
 // errTextSearch rejects a filter that SQL cannot evaluate on sealed values.
 var errTextSearch = failure.New(failure.KindInvalidArguments,
 	"cannot search by text, because the store encrypts conversations; filter by user, conversation, metadata, status or tool instead", nil)
+
+type idSearchKey struct{}
+
+// WithIDSearch marks a search whose caller needs the filter Text to match only the IDs of Runs. Those are not sealed, so an
+// encrypted store accepts that search.
+func WithIDSearch(ctx context.Context) context.Context {
+	return context.WithValue(ctx, idSearchKey{}, true)
+}
