@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -119,7 +120,8 @@ func (f *conversationFixture) expectDeliveredOnce(other *psych.Runtime) {
 	}
 	senders.Wait()
 	result, err := f.Wait(f.t.Context(), f.admit(first, "z"))
-	seen := strings.Split(result.Text, ",")
+	orderNote := regexp.MustCompile(`(?s)\n\n<order.*?</order>`) // it quotes the messages that overtook a queued one
+	seen := strings.Split(orderNote.ReplaceAllString(result.Text, ""), ",")
 	if slices.Sort(seen); !slices.Equal(seen, append(want, "start", "z")) {
 		f.t.Errorf("the model saw %q, %v", result.Text, err)
 	}
