@@ -3,7 +3,6 @@ package run
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
@@ -32,20 +31,6 @@ func (m *machine) hasWriteInFlight() bool {
 		return isExternal && call.task == nil && gateTool(call.route.Tool).Writes()
 	}
 	return slices.ContainsFunc(m.table.list(phaseRunning), isWrite) || runlog.ExpectsResult(m.log, m.now())
-}
-
-// failIfRevoked fails a started call instead of making another attempt, if the tenant may no longer use the Spec. It reports
-// whether it has done so. A poll of an MCP task is no such attempt.
-func (c *callRunner) failIfRevoked(call *toolCall, now time.Time) bool {
-	err := c.checkSpec()
-	if err == nil || call.task != nil {
-		return false
-	}
-	finished := failed(err)
-	finished.Verdict = journal.VerdictDeny
-	finished.Rule = gate.ByAccess
-	c.settle(call, now, finished)
-	return true
 }
 
 // withSpecCheck wraps the model client port, so that the Spec is checked before each request. One step of the model may make
