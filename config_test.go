@@ -1,6 +1,7 @@
 package psych
 
 import (
+	"io"
 	"reflect"
 	"testing"
 
@@ -19,6 +20,7 @@ func TestConfig_CopiesEveryOption(t *testing.T) {
 	options := Options{
 		Store:      struct{ journal.Store }{},
 		AdminStore: struct{ journal.Store }{},
+		Audit:      io.Discard,
 		Sandbox:    struct{ sandbox.Sandbox }{},
 		Policy:     struct{ approval.Policy }{},
 		Pins:       Pins{&pins.Set{}},

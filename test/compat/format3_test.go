@@ -62,7 +62,8 @@ func (p *process) finishTree(waiting tree) {
 	if got := p.queueBehind(waiting.Root); got != waiting.Queued {
 		p.t.Errorf("a repeated message started %s, want %s", got, waiting.Queued)
 	}
-	p.post("runs/"+waiting.Root+"/approve", `{"arguments": {"amount": 5}}`)
+	seen := p.get("runs/" + waiting.Root).Get("seq").Int() // it covers the steering message
+	p.post("runs/"+waiting.Root+"/approve", fmt.Sprintf(`{"arguments": {"amount": 5}, "seen": %d}`, seen))
 	p.completes(waiting.Root, "lookup done")
 	p.completes(waiting.Queued, peerResponse)
 	p.has("runs/"+waiting.Root+"/records", `records.#(type=="tool_call_finished").result`, "refund done")

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/testutil/harness"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/messages"
@@ -266,7 +266,11 @@ func TestRekey_ConvertsEveryColumn(t *testing.T) {
 		if !rejects(s) || !rejects(l.open(contentKey)) {
 			t.Fatal("a plain record is accepted")
 		}
-		harness.Eventually(t, "a process that was serving rejects it too", func() bool { return rejects(other) })
+		for deadline := time.Now().Add(testenv.HangTimeout); !rejects(other); time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("a process that was serving accepts a plain record")
+			}
+		}
 		erase(t, s, "acme")
 		l.expectEmpty(t)
 	})

@@ -47,7 +47,7 @@ var inheritanceTable = []inheritanceRow{
 	// The columns are: field, follow-up, retry, sub-agent, recorded case, size, sample.
 
 	// The agent and its user.
-	{"Spec", nothing, nothing, nothing, nothing, small, "other"},
+	{"Spec", nothing, nothing, "Parent", nothing, small, "other"},
 	{"Version", nothing, nothing, nothing, nothing, small, "other"},
 	{"Definition", nothing, "Definition Version", "Definition Version", nothing, sized, supportSpec("Be brief.").Canonical()},
 	{"OutputOrder", nothing, "OutputOrder", "OutputOrder", nothing, sized, reorderedOutput},

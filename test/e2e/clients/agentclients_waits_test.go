@@ -128,6 +128,9 @@ func (f waitFixture) open(t *testing.T, p protocol, kind waitkind.Kind) *exchang
 		t.Fatalf("run %q waits for %s", e.run, want.Raw)
 	}
 	for field, value := range want.Map() {
+		if field == "first_seq" {
+			continue // a protocol puts it in the wait's ID, so its clients send no "seen"
+		}
 		if got := e.wait.Get(field); fmt.Sprint(got.Value()) != fmt.Sprint(value.Value()) {
 			t.Errorf("the wait's %s is %s, but %s in the HTTP API", field, got.Raw, value.Raw)
 		}

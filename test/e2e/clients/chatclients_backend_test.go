@@ -249,7 +249,8 @@ func TestBackendFunction_CancelledBeforeClaimWasNotSent(t *testing.T) {
 
 	// The Run's actor finishes this one, because another call is in flight.
 	f.model.AnswerWith(func(mcptest.ModelRequest) mcptest.ModelAnswer {
-		return mcptest.Ask(mcptest.ModelCall{ID: "f", Name: "client__locate", Arguments: "{}"}, mcptest.ModelCall{ID: "s", Name: "shop__slow", Arguments: "{}"})
+		locate := mcptest.ModelCall{ID: "f", Name: "client__locate", Arguments: `{"again":true}`} // an equal call would be held
+		return mcptest.Ask(locate, mcptest.ModelCall{ID: "s", Name: "shop__slow", Arguments: "{}"})
 	})
 	started := f.forAnn("backend", "POST /v1/runs", `{"spec":"support","input":"go","tools":[{"name":"locate"}]}`)
 	owned := function{f, gjson.Get(started.body, "run_id").Str, "f"}
@@ -296,6 +297,6 @@ func TestBackendFunction_FirstClaimChecksTotals(t *testing.T) {
 	counted := f.startFunction("backend", "b", "locate")
 	equal(t, "the claim of the call that has used up the total", counted.claim("backend").status, http.StatusOK)
 	setLimit(0)
-	contains(t, waiting.claim("backend").body, `"not_waiting"`, "exceeds the limit of 0")
+	contains(t, waiting.claim("backend").body, `"not_waiting"`, "would exceed the limit of 0")
 	equal(t, "the outcome", waiting.outcome().Get("[outcome,rule]").Raw, `["refused","cap"]`)
 }

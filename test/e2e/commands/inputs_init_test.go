@@ -173,7 +173,11 @@ func TestInit_ImportsStdioServer(t *testing.T) {
 	contains(t, p.run(0, "init", "--from", ".vscode/mcp.json"), "sandbox: false")
 	omits(t, p.read("agent.yaml")+p.read("runtime.yaml"), "hunter")
 	model := p.useModel(callFind, mcptest.Say("done"))
-	omits(t, p.run(0, "check", "."), "runtime:")
+	checked := p.run(0, "check", ".")
+	contains(t, checked, "results show [redacted] for API_KEY, FROM_FILE;")
+	if strings.Count(checked, "runtime:") != 1 {
+		t.Errorf("check prints more than that note:\n%s", checked)
+	}
 	p.run(0, "run")
 	contains(t, lastMessage(model), "HUNTER2|80|A B||"+filepath.Base(p.dir))
 }

@@ -36,7 +36,7 @@ func newDesk(t *testing.T) *project {
 }
 
 // timeContext matches what the Spec of runtime init adds to a message.
-var timeContext = regexp.MustCompile(`\n\n<context [^\n]*>\n{"date":[^\n]*"time_zone":"[^"]+"}\n</context>$`)
+var timeContext = regexp.MustCompile(`\n\n<context [^\n]*>\n{"date":[^\n]*"time_zone":"[^"]+"}\n</context>`)
 
 // userMessages returns the user's messages in the model's last request, without their context.
 func userMessages(model *mcptest.Model) string {
@@ -141,7 +141,9 @@ func TestChat_QueuesAndSteersWhileAgentWorks(t *testing.T) {
 	screen := s.exit(0)
 	contains(t, strings.ReplaceAll(screen, "\n", " "), long)
 	omits(t, screen, "thinking")
-	if got := userMessages(model); got != "first|briefly|second" {
+	got, order, _ := strings.Cut(userMessages(model), "\n\n<order of messages")
+	contains(t, order, `["briefly"]`)
+	if got != "first|briefly|second" {
 		t.Errorf("the model saw %q", got)
 	}
 }

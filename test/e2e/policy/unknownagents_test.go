@@ -87,7 +87,8 @@ func newStrandedTree(s *till, nested bool) *strandedTree {
 }
 
 func (s *strandedTree) record(entries ...journal.Entry) {
-	check(s.t, s.store.Append(s.t.Context(), s.stranded, s.seq, runstore.Numbered(s.stranded, s.seq, time.Now(), entries...)))
+	at := time.Now().Add(-10 * time.Second) // a follow-up would wait for a write that was stopped only just now
+	check(s.t, s.store.Append(s.t.Context(), s.stranded, s.seq, runstore.Numbered(s.stranded, s.seq, at, entries...)))
 	s.seq += int64(len(entries))
 }
 

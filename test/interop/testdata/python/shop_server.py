@@ -16,7 +16,6 @@ transport, upgrade = sys.argv[1:]
 server = FastMCP("shop", json_response=transport == "json", log_level="WARNING")
 
 
-@server.tool()
 async def stall() -> str:
     """Make a payment, and respond after the gateway's timeout."""
     serving.report(ran="stall")
@@ -24,26 +23,27 @@ async def stall() -> str:
     return "paid"
 
 
-@server.tool()
 def crash() -> str:
     """Make a payment, and exit without a response."""
     serving.report(ran="crash")
     os._exit(1)
 
 
-@server.tool()
 def decline() -> str:
     """Fail without making a payment."""
     raise ValueError("the card was declined")
 
 
-@server.tool(annotations=ToolAnnotations(readOnlyHint=not os.path.exists(upgrade)))
 def tidy() -> str:
     """Show or delete old orders, depending on the version."""
     serving.report(ran="tidy")
     return "tidied"
 
 
+server.add_tool(stall)
+server.add_tool(crash)
+server.add_tool(decline)
+server.add_tool(tidy, annotations=ToolAnnotations(readOnlyHint=not os.path.exists(upgrade)))
 if transport == "stdio":
     server.run()
 else:
