@@ -109,7 +109,7 @@ func TestInterrupt_KeepsTheTextBeforeAnUnreadMessage(t *testing.T) {
 	s.awaitStory(id)
 	s.do("ann", "POST", "/v1/conversations/"+id+"/messages", object{"input": "shorter", "mode": "steer"})
 	s.do("ann", "POST", "/v1/conversations/"+id+"/messages", object{"input": "stop", "mode": "interrupt", "wait": true})
-	s.wantLastRequest("story", "CUT", "shorter", "stop")
+	s.wantLastRequest("story", "CUT", "shorter", "[This response was stopped here, before it had finished.]", "stop")
 }
 
 func TestRetry_OmitsTheTextOfAStoppedResponse(t *testing.T) {

@@ -162,6 +162,8 @@ func TestOpenAPI_DescribesEveryRecordType(t *testing.T) {
 				journal.Suspended
 				Kind   waitkind.Kind          `json:"kind"`
 				Blocks []agentrun.BlockedCall `json:"blocks,omitempty"`
+				// The record shares its schema with a Run's waits, which alone have this field.
+				FirstSeq int64 `json:"first_seq,omitempty"`
 			}]()
 		}
 		c.compareObject(name, variant, served, "run_id", "seq", "at", "type")

@@ -25,8 +25,8 @@ func TestToken_IsNotSentAfterTheJWTChangesItsAccount(t *testing.T) {
 		t.Errorf("got %v, want a stale key", err)
 	}
 
-	target.Grant.Consent = "" // as in the target of an older node
-	if _, err := token(t.Context(), ""); err != nil {
-		t.Errorf("without an account in the key: %v", err)
+	target.Grant.Consent = ""
+	if _, err := token(t.Context(), ""); !errors.Is(err, messages.ErrStaleKey) {
+		t.Errorf("without an account in the key: got %v, want a stale key", err)
 	}
 }

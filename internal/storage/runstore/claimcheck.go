@@ -25,7 +25,7 @@ func (c Claimant) recheck(ctx context.Context, store journal.Store, state *journ
 	}
 	rules := c.Checks.rules(state.Started.Scope.Tenant).For(state.Started)
 	if denied := checkStillBound(rules.Bindings(), state, call.Wait); denied.Err != nil {
-		return denied, nil
+		return denied, nil //nolint:nilerr // a denial is a decision, not a failure of the check
 	}
 	gated, _, err := waitingCall(ctx, store, state, rules, call.CallID, call.Wait.Arguments)
 	if err != nil {

@@ -62,6 +62,10 @@ var recipes = map[string][]attempt{
 		{tool: "notion__edit", arguments: `{}`, want: "ask", after: []string{"login acme/ann"}},
 		{tool: "notion__edit", arguments: `{}`, want: "ask", after: []string{"login globex/wiki-bot"}},
 	},
+	"stop-claims": {
+		{tool: "bank__pay", arguments: `{}`, want: "deny", after: []string{"spec claims"}},
+		{tool: "bank__pay", arguments: `{}`, want: "allow", after: []string{"spec claims-archive"}},
+	},
 	"minor-refunds": slices.Concat(
 		attempts("refund", "allow", `{"amount":50}`),
 		attempts("refund", "ask", `{"amount":50.01}`, `{"amount":-5}`, `{"amount":"5"}`, `{}`),
@@ -220,6 +224,10 @@ func tryRecipe(t *testing.T, rules gate.Rules, name string) {
 			}
 			if user, isLogin := strings.CutPrefix(earlier, "login "); isLogin {
 				call.Scope.Tenant, call.Scope.Principal, _ = strings.Cut(user, "/")
+				continue
+			}
+			if name, isSpec := strings.CutPrefix(earlier, "spec "); isSpec {
+				call.Spec = name
 				continue
 			}
 			if tool, lost := strings.CutPrefix(earlier, "lost "); lost {

@@ -19,7 +19,7 @@ func WithoutArguments(schema json.RawMessage, paths [][]string) json.RawMessage 
 	var removed []definition
 	for _, path := range paths {
 		r := removal{pending: []use{{"#", len(path)}}}
-		for i := 0; i < len(r.pending); i++ { // without adds the references that it finds
+		for i := 0; i < len(r.pending); i++ { //nolint:intrange // without adds the references that it finds
 			next := r.pending[i]
 			pointer, _ := rawjson.PointerPath(next.reference) // follow has checked it
 			schema = mapAt(schema, pointer, func(subschema []byte) []byte {

@@ -197,7 +197,7 @@ func TestBind_TenantsOwnIsRejectedWithItsReplacement(t *testing.T) {
 	c := newCRM(t, false)
 	_, inFile := config.Parse("runtime.yaml", []byte("tenants: {acme: "+ownBind+"}"))
 	own := []approval.Binding{{Tools: []string{"crm__*"}, Arguments: map[string]string{"customer_id": "'C-42'"}}}
-	inGo := c.runtime.SetTenants(map[string]psych.Tenant{"acme": {Bind: own}}) //nolint:staticcheck // its rejection is tested
+	inGo := c.runtime.SetTenants(map[string]psych.Tenant{"acme": {Bind: own}})
 	replacement := regexp.MustCompile(`write (bind: .*) at the top level, and (values: .*) for this tenant`)
 	for _, err := range []error{inFile, inGo, c.putPolicy(c.runtime.Admin(), "acme", ownBind)} {
 		parts := replacement.FindStringSubmatch(fmt.Sprint(err))
