@@ -157,13 +157,12 @@ func TestOpenAPI_DescribesEveryRecordType(t *testing.T) {
 			t.Fatal(err)
 		}
 		served := reflect.TypeOf(record.Entry)
-		if record.Entry.Type() == journal.TypeSuspended { // it shares the schema of a Run's waits, to which the API adds two fields
+		if record.Entry.Type() == journal.TypeSuspended { // it shares the schema of a Run's waits, to which the API adds three fields
 			served = reflect.TypeFor[struct {
 				journal.Suspended
-				Kind   waitkind.Kind          `json:"kind"`
-				Blocks []agentrun.BlockedCall `json:"blocks,omitempty"`
-				// The record shares its schema with a Run's waits, which alone have this field.
-				FirstSeq int64 `json:"first_seq,omitempty"`
+				Kind     waitkind.Kind          `json:"kind"`
+				Blocks   []agentrun.BlockedCall `json:"blocks,omitempty"`
+				FirstSeq int64                  `json:"first_seq,omitempty"`
 			}]()
 		}
 		c.compareObject(name, variant, served, "run_id", "seq", "at", "type")
