@@ -12,7 +12,7 @@ const (
 	ByDenial  = "@denial"
 )
 
-// PutOff is what an approver is told if a message makes the approved write stale.
+// PutOff is the notice for an approver if a message makes the approved write stale.
 const PutOff = "the call was put off, because the user has sent a message that this approval does not cover; " +
 	"the model will read that message, and may request the call again"
 

@@ -104,7 +104,7 @@ func (s *Store) convertSome(ctx context.Context, column *sealedColumn, keys [][]
 	var took time.Duration
 	err = s.maintain(ctx, func(ctx context.Context, tx Tx) error {
 		start := time.Now()
-		for finished = 0; finished < len(keys); finished++ {
+		for finished = 0; finished < len(keys); finished++ { //nolint:intrange // a complete pass must leave finished at len(keys)
 			if finished > 0 && took > backfillTime {
 				break
 			}
