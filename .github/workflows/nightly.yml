@@ -35,7 +35,7 @@ jobs:
       matrix:
         include:
           - {name: newest Go, runner: ubuntu-24.04, go: stable}
-          - {name: macOS, runner: macos-15, go: 1.26.x}
+          - {name: macOS, runner: macos-15, go: 1.27.x}
     steps:
       - uses: actions/checkout@v6
         with:
@@ -57,6 +57,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
       - run: go run ./cmd/runtime demo

@@ -33,7 +33,7 @@ func (l cancelOnRenew) Renew(ctx context.Context, id string, lease time.Duration
 	return members, err
 }
 
-var gossipThrottle = goleak.IgnoreAnyFunction(testenv.GossipThrottle())
+var gossipThrottle = goleak.IgnoreAnyFunction(testenv.GossipThrottle)
 
 // cancelOnRetry cancels a context when the second attempt to join starts.
 type cancelOnRetry struct {

@@ -27,7 +27,7 @@ func TestPrograms_OfTheLastReleaseStillBuild(t *testing.T) {
 	copyDocumentedPrograms(t, released, module)
 
 	// In a workspace, the module has this checkout's dependencies, and shares its compiled packages in the build cache.
-	writeFile(t, filepath.Join(module, "go.mod"), "module example.com/released\n\ngo 1.26\n")
+	writeFile(t, filepath.Join(module, "go.mod"), "module example.com/released\n\ngo 1.27\n")
 	for _, args := range [][]string{
 		{"work", "init", ".", testenv.Path()},
 		{"list", "-export", "-test", "./..."},

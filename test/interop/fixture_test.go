@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	// Proto.Actor's log throttle has a timer that outlives a cluster node.
-	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle()))
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle))
 }
 
 var (

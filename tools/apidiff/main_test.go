@@ -9,7 +9,7 @@ import (
 
 // releasedFiles is a small module.
 var releasedFiles = map[string]string{
-	"go.mod": "module example.com/shop-go\n\ngo 1.26\n",
+	"go.mod": "module example.com/shop-go\n\ngo 1.27\n",
 	"shop.go": `package shop
 import "example.com/shop-go/parts"
 const Limit = 5

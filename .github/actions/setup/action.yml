@@ -5,11 +5,11 @@ runs:
   steps:
     - uses: actions/setup-go@v6
       with:
-        go-version: 1.26.x
+        go-version: 1.27.x
         check-latest: true
     - uses: actions/setup-node@v6
       with:
-        node-version: 24
+        node-version: 26
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none

@@ -25,7 +25,7 @@ func (p *program) versionCommand() *cobra.Command {
 	}
 }
 
-// version returns a text such as "0.5.0+dev (commit 1a2b3c4d5e6f), go1.26.0".
+// version returns a text such as "0.5.0+dev (commit 1a2b3c4d5e6f), go1.27.0".
 func version() string {
 	text := release.Version()
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -21,7 +20,7 @@ func whyNotObject(text string) string {
 		return "they must be a JSON object: " + shorten(text, maxQuotedArguments)
 	}
 
-	// The offset follows the wrong character's first byte in Go 1.26, and its last byte in Go 1.27.
+	// The offset follows the wrong character's last byte.
 	_, size := utf8.DecodeLastRuneInString(text[:syntax.Offset])
 	at := int(syntax.Offset) - size
 
@@ -33,17 +32,10 @@ func whyNotObject(text string) string {
 	case err == nil:
 		return "unexpected data after the JSON object, which ends with: " + tail(text[:at])
 	case at == 0:
-		return fmt.Sprintf("they are not JSON: %s, at the start of: %s", describeSyntax(syntax, text), shorten(text, maxQuotedArguments))
+		return fmt.Sprintf("they are not JSON: %s, at the start of: %s", syntax, shorten(text, maxQuotedArguments))
 	default:
-		return fmt.Sprintf("they are not JSON: %s, after: %s", describeSyntax(syntax, text[at:]), tail(text[:at]))
+		return fmt.Sprintf("they are not JSON: %s, after: %s", syntax, tail(text[:at]))
 	}
-}
-
-// describeSyntax returns the message of an error at the start of rest. Go 1.26 names only the first byte of the wrong
-// character, so it reports a curly quote as 'â'. describeSyntax names the whole character.
-func describeSyntax(err *json.SyntaxError, rest string) string {
-	character, _ := utf8.DecodeRuneInString(rest)
-	return strings.Replace(err.Error(), strconv.QuoteRune(rune(rest[0])), strconv.QuoteRune(character), 1)
 }
 
 // tail returns the last maxQuotedArguments characters of text, after "…" if there are more.

@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// Proto.Actor's log throttle has a timer that outlives a cluster node.
-	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle()))
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle))
 }
 
 var acme = messages.Scope{Tenant: "acme"}

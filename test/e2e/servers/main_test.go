@@ -10,5 +10,5 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle()))
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction(testenv.GossipThrottle))
 }
