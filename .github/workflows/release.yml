@@ -18,7 +18,10 @@ jobs:
           go-version: 1.27.x
           check-latest: true
           cache: false
-      # The runner has helm, pip and npm.
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+      # The runner has helm and npm.
       - run: make release VERSION="$GITHUB_REF_NAME"
       - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --notes "See CHANGELOG.md."
         env:

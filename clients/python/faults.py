@@ -12,17 +12,15 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import httpx
 
 import psych_client
 from psych_client import APIError, AsyncClient, Client, ConnectionFailed
 
-E = TypeVar("E", bound=Exception)
 
-
-def raised(expected: type[E], call: Callable[[], object]) -> E:
+def raised[E: Exception](expected: type[E], call: Callable[[], object]) -> E:
     try:
         call()
     except expected as error:

@@ -47,7 +47,7 @@ class Color(enum.Enum):
 @dataclass
 class Part:
     color: Color
-    parts: list["Part"] = field(default_factory=list)
+    parts: list[Part] = field(default_factory=list)
 
 
 class Address(pydantic.BaseModel):

@@ -23,17 +23,13 @@ SCALARS = {"string": "str", "integer": "int", "number": "float", "boolean": "boo
 TIMES = re.compile(r"ScheduleSettingsAt|\w+Filters(Since|Until)")
 # The operations whose query parameters are the keyword arguments of a list method.
 LISTINGS = {"/v1/runs": "ListRuns", "/v1/conversations": "ListConversations", "/v1/schedules": "ListSchedules"}
-TAGGED_EVENT = '''_Type = TypeVar("_Type", covariant=True)
-_Data = TypeVar("_Data", covariant=True)
-
-
-class TaggedEvent(Protocol[_Type, _Data]):
+TAGGED_EVENT = '''class TaggedEvent[Type, Data](Protocol):
     """An event that needs no decision, as a type checker sees it."""
 
     @property
-    def type(self) -> _Type: ...
+    def type(self) -> Type: ...
     @property
-    def data(self) -> _Data: ...
+    def data(self) -> Data: ...
     @property
     def text(self) -> str: ...
     @property
@@ -98,7 +94,7 @@ def type_of(schema: Schema, name: str) -> str:
 
 def define(name: str, schema: Schema) -> str:
     if name not in definitions and (annotation := type_of(schema, name)) != name:
-        definitions[name] = f"{name}: TypeAlias = {annotation}"
+        definitions[name] = f"type {name} = {annotation}"
     return name
 
 
@@ -181,7 +177,7 @@ def modules() -> dict[str, str]:
         define(name, schema)
     define_filters()
     definitions["TaggedEvent"] = TAGGED_EVENT
-    definitions["Notice"] = "Notice: TypeAlias = " + union(tagged_events(DOCUMENT["components"]["schemas"]["Event"]))
+    definitions["Notice"] = "type Notice = " + union(tagged_events(DOCUMENT["components"]["schemas"]["Event"]))
     methods = [
         method_of(verb, path, operation, item.get("parameters", []))
         for path, item in DOCUMENT["paths"].items()
@@ -196,7 +192,7 @@ def modules() -> dict[str, str]:
     _, client = (PACKAGE / "_async.py").read_text(encoding="utf-8").split("\n\n", 1)
     return {
         "types.py": HEADER.format("The schemas of the API.")
-        + "from datetime import datetime\nfrom typing import Any, Literal, NotRequired, Protocol, TypeAlias, TypedDict, TypeVar\n\n"
+        + "from datetime import datetime\nfrom typing import Any, Literal, NotRequired, Protocol, TypedDict\n\n"
         + "\n\n\n".join(definitions.values())
         + "\n",
         "_operations.py": HEADER.format("The operations of the API.")

@@ -24,10 +24,15 @@ from psych_client._wire import expand
 if TYPE_CHECKING:
     from fractions import Fraction
 
+    from pydantic import Field as AbsentField
+
 PIN = "4711"
 DAY = datetime.date(2030, 1, 2)
 KEY = uuid.UUID(int=7)
 Masked = Annotated[str, pydantic.PlainSerializer(lambda _: "****")]
+type Secret[T] = Annotated[T, pydantic.PlainSerializer(lambda _: "****")]
+type OptionalSecret = Secret[str] | None
+type Shares = Fraction | int | list[Shares]
 
 
 class Color(enum.Enum):
@@ -73,7 +78,20 @@ class PlainExcluded:
 
 @dataclasses.dataclass
 class PlainNoted:
-    pin: "Masked | None"
+    pin: "Masked | None"  # noqa: UP037
+
+
+@dataclasses.dataclass
+class PlainAliased:
+    pin: OptionalSecret
+
+
+@dataclasses.dataclass
+class PlainEarly:
+    pin: DefinedLater
+
+
+DefinedLater = Masked
 
 
 @dataclasses.dataclass
@@ -107,6 +125,7 @@ def hides_what_pydantic_hides() -> None:
     masked = {"pin": "****"}
     own: list[tuple[object, object]] = [(Excluded(PIN), {"name": "ann"}), (Serialized(PIN), masked), (Noted(PIN), masked)]
     plain = [(PlainExcluded(PIN), {}), (PlainNoted(PIN), masked), (PlainSerialized(PIN), masked)]
+    plain += [(PlainAliased(PIN), masked), (PlainEarly(PIN), masked)]
     for value, want in [*own, *plain, (Inherited(PIN), {"name": "ann", "city": "Oslo"})]:
         got = returned([value, {"a": (value,)}, Holder(value), Pair(value)]).text
         assert json.loads(got) == [want, {"a": [want]}, {"inner": want}, [want]], got
@@ -117,16 +136,29 @@ def hides_what_pydantic_hides() -> None:
 
     @dataclasses.dataclass
     class Unresolved:
-        pin: "Annotated[Fraction | str, Field(exclude=True)]"
+        pin: "Annotated[Fraction | str, Field(exclude=True)]"  # noqa: UP037
 
-    assert returned(Unresolved(PIN)).omitted
+    @dataclasses.dataclass
+    class UnresolvedType:
+        pin: Annotated[Fraction | str, Field(exclude=True)]
+
+    @dataclasses.dataclass
+    class UnresolvedNote:
+        pin: Annotated[str, AbsentField(exclude=True)]
+
+    @dataclasses.dataclass
+    class UnresolvedUnion:
+        pin: Fraction | Masked
+
+    for unresolved in (Unresolved, UnresolvedType, UnresolvedNote, UnresolvedUnion):
+        assert returned(unresolved(PIN)).omitted, unresolved
 
 
 def leaves_other_dataclasses_alone() -> None:
     @dataclasses.dataclass
     class Order:
         at: datetime.datetime
-        share: "Fraction | None" = None
+        share: Fraction | None = None
         count: Annotated[int, Field(le=10)] = 1
 
     got = returned(Order(datetime.datetime(2030, 1, 2, tzinfo=datetime.UTC)))
@@ -134,9 +166,11 @@ def leaves_other_dataclasses_alone() -> None:
 
     @dataclasses.dataclass
     class Filter:
-        mode: "Literal['include', 'exclude'] | Fraction"
+        mode: Literal["include", "exclude"] | Fraction
+        quoted: "Literal['include', 'exclude'] | Fraction"  # noqa: UP037
+        shares: Shares
 
-    assert returned(Filter("exclude")) == Outcome("ok", '{"mode": "exclude"}')
+    assert returned(Filter("exclude", "exclude", [1])) == Outcome("ok", '{"mode": "exclude", "quoted": "exclude", "shares": [1]}')
 
 
 def converts_keys() -> None:

@@ -2,17 +2,16 @@
 
 import os
 from collections.abc import Callable
-from typing import TypeVar, cast
+from typing import cast
 
 import httpx
 
 import psych_client
 
-E = TypeVar("E", bound=Exception)
 URL, SECRET = os.environ["PSYCH_URL"], os.environ["WEBHOOK_SECRET"]
 
 
-def raised(expected: type[E], call: Callable[[], object]) -> E:
+def raised[E: Exception](expected: type[E], call: Callable[[], object]) -> E:
     try:
         call()
     except expected as error:

@@ -16,7 +16,7 @@ import json
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from decimal import Decimal
-from typing import Annotated, Any, Literal, NewType, NotRequired, Required
+from typing import TYPE_CHECKING, Annotated, Any, Literal, NewType, NotRequired, Required
 
 import annotated_types
 import jsonschema
@@ -28,6 +28,15 @@ from typing_extensions import Doc, TypedDict
 from psych_client import ToolCall, ToolError, _loop, tool
 from psych_client._schema import Number
 from psych_client._tools import Function
+
+if TYPE_CHECKING:
+    from fractions import Fraction
+
+    from annotated_types import Le
+
+type Call = ToolCall
+type Cents = Annotated[int, Field(gt=0)]
+type Nested = int | list[Nested]
 
 CALL = ToolCall("run_1", "c1", "acme", "ann")
 REJECTED = object()
@@ -63,7 +72,7 @@ class Crate:
 
 
 class Filter(TypedDict, total=False):
-    count: "Required[int]"
+    count: "Required[int]"  # noqa: UP037
     floor: NotRequired[Annotated[int, Field(gt=0)]]
 
 
@@ -80,6 +89,8 @@ PARAMETERS: list[tuple[Any, Any]] = [
     *[(hint, NO_DEFAULT) for hint in (pydantic.StrictInt, pydantic.AwareDatetime, pydantic.UUID4, pydantic.IPvAnyAddress)],
     (datetime.datetime | datetime.date, NO_DEFAULT),
     (datetime.datetime, NO_DEFAULT),
+    (Cents, NO_DEFAULT),
+    (Nested, NO_DEFAULT),
     (int, 10),
     (int | None, None),
     (HttpUrl | None, None),
@@ -302,10 +313,18 @@ def keeps_the_options_of_a_wrapped_tool() -> None:
 
 
 def hides_the_call() -> None:
-    hints: list[Any] = [ToolCall, ToolCall | None, Annotated[ToolCall, "The call"], Annotated[ToolCall | None, "The call"]]
+    hints: list[Any] = [ToolCall, Call, ToolCall | None, Annotated[ToolCall, "The call"], Annotated[ToolCall | None, "The call"]]
     for hint in hints:
         function = Function(function_with(hint))
         assert "value" not in descriptions(function.definition) and ours(function, "{}") is CALL, hint
+
+
+def resolves_only_the_hints_that_it_needs() -> None:
+    def split(share: Fraction | None, count: int) -> Fraction | int:
+        return share or count
+
+    for one in (split, tool(split), logged(split)):
+        assert ours(Function(functools.partial(one, share=None)), '{"count": 2}') == 2, one
 
 
 def passes_an_ellipsis_for_an_omitted_argument() -> None:
@@ -377,6 +396,9 @@ def refuses_what_it_would_ignore() -> None:
     class Model(pydantic.BaseModel):
         call: ToolCall
 
+    def unresolved_type(share: Fraction) -> None: ...
+    def unresolved_note(counts: Annotated[list[Annotated[int, Le(5)]], Field(min_length=1)]) -> None: ...
+
     refused: list[tuple[Callable[..., Any], str]] = [
         (function_with(str, Depends()), "functools.partial"),
         (function_with(Annotated[str, Depends()]), "functools.partial"),
@@ -384,6 +406,8 @@ def refuses_what_it_would_ignore() -> None:
         (function_with(list[int], dataclasses.field(default_factory=list)), "plain default"),
         (function_with(int, Field(validation_alias=pydantic.AliasChoices("a", "b"))), "use a string"),
         (function_with(Limited), "use Field"),
+        (unresolved_type, "'Fraction' is not defined"),
+        (unresolved_note, "Le(5) cannot be resolved"),
         (function_with(int, Field(alias="unused")), "rename one"),
         (function_with(int, Field(default_factory=lambda data: data["unused"])), "compute it in the function"),
         (function_with(pydantic.json_schema.SkipJsonSchema[int], 1), "has no schema"),
@@ -431,6 +455,7 @@ for test in (
     hides_bound_arguments,
     keeps_the_options_of_a_wrapped_tool,
     hides_the_call,
+    resolves_only_the_hints_that_it_needs,
     passes_an_ellipsis_for_an_omitted_argument,
     accepts_defaults_that_are_named_like_markers,
     hides_an_init_var_with_a_default,

@@ -20,7 +20,7 @@ import (
 // in a namespace that has only loopback.
 func TestLargePeer_ADKAndStrands(t *testing.T) {
 	testenv.LargePeer(t, "needs Google's ADK and Strands")
-	env := pythonEnv(t, "adk")
+	env := venv.InstallCurrent(t, pythonFile("adk.txt"))
 	if !venv.Isolate(t) {
 		return
 	}

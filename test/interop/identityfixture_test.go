@@ -17,6 +17,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
+	"github.com/psych-systems/psych-go/internal/testutil/venv"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -64,7 +65,7 @@ func goShop(t *testing.T, issuer string) string {
 
 // pythonShop starts the guide's FastMCP server, and returns its URL.
 func pythonShop(t *testing.T, issuer string) string {
-	env := pythonEnv(t, "mcp2")
+	env := venv.InstallCurrent(t, pythonFile("mcp2.txt"))
 	address := testenv.ReservePort(t, "127.0.0.1")
 	url := "http://" + address.String() + "/mcp"
 	local := strings.NewReplacer("https://agents.example.com", issuer, "https://tools.example.com/mcp", url, "port=8000", fmt.Sprint("port=", address.Port()))

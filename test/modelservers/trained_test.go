@@ -131,7 +131,7 @@ func trainedModel(t *testing.T) string {
 		return path
 	}
 	check(t, os.MkdirAll(filepath.Dir(path), 0o750))
-	python := venv.Install(t, testenv.Path("examples", "localmodel", "requirements.txt")).Program("python")
+	python := venv.InstallCurrent(t, testenv.Path("examples", "localmodel", "requirements.txt")).Program("python")
 	if output, err := exec.CommandContext(t.Context(), python, testenv.Path(converter), path).CombinedOutput(); err != nil {
 		t.Fatalf("cannot download and convert the model: %v\n%s", err, output)
 	}

@@ -3,6 +3,8 @@
 // A requirements file pins every package, including the indirect ones. To write or update one:
 //
 //	echo 'mcp<2' | uv pip compile --python-version 3.11 --no-header --no-annotate - -o testdata/mcp1.txt
+//
+// The version is that of Debian's Python for [Install], and 3.15 for [InstallCurrent].
 package venv
 
 import (
@@ -20,10 +22,12 @@ import (
 )
 
 const (
-	// interpreter is the system's Python, because the sandbox mounts /usr but no version manager's directory.
-	interpreter = "/usr/bin/python3"
+	// Current is the command of the Python that the client, the examples and the tools require.
+	Current = "python3.15"
+	// system is the Python that can run in the sandbox, which mounts /usr but no version manager's directory.
+	system = "/usr/bin/python3"
 	// installer is the version of uv, which installs many times faster than pip.
-	installer      = "uv==0.13.15"
+	installer      = "uv==0.14.1"
 	installTimeout = 20 * time.Minute
 )
 
@@ -33,13 +37,32 @@ type Env string
 // Install returns a virtual environment with exactly the packages in the requirements file, and creates it if
 // necessary. The environment is in the user's cache directory, so checkouts and concurrent processes share it.
 // Further arguments are flags of "uv pip install". Install needs the Debian packages python3 and python3-pip.
+//
+// The environment uses the system's Python, so it suits third-party peers and whatever runs in the sandbox.
 func Install(tb testing.TB, requirements string, flags ...string) Env {
+	tb.Helper()
+	return install(tb, system, requirements, flags)
+}
+
+// InstallCurrent is like [Install], but the environment uses [Current]. It suits the client and the examples.
+func InstallCurrent(tb testing.TB, requirements string) Env {
+	tb.Helper()
+	// The command may be a version manager's script, which does not change when it selects another interpreter.
+	command := exec.CommandContext(tb.Context(), testenv.Program(tb, Current), "-c", "import sys; print(sys.executable)") //nolint:gosec // a constant program
+	interpreter, err := command.Output()
+	if err != nil {
+		testenv.Unavailable(tb, fmt.Sprintf("cannot run %s: %v", Current, err))
+	}
+	return install(tb, strings.TrimSpace(string(interpreter)), requirements, nil)
+}
+
+func install(tb testing.TB, interpreter, requirements string, flags []string) Env {
 	tb.Helper()
 	uv := UV(tb)
 	pinned, err := os.ReadFile(requirements)
 	testfail.On(tb, err)
 	name := strings.TrimSuffix(filepath.Base(requirements), ".txt")
-	directory, err := cached(name, fmt.Sprint(string(pinned), flags), func(directory string) error {
+	directory, err := cached(interpreter, name, fmt.Sprint(string(pinned), flags), func(directory string) error {
 		if err := testenv.RunInstaller(installTimeout, "", uv, "venv", "--no-config", "--python", interpreter, directory); err != nil {
 			return err
 		}
@@ -54,9 +77,9 @@ func Install(tb testing.TB, requirements string, flags ...string) Env {
 // UV returns the path of uv, and installs it if necessary. uvx is in the same directory.
 func UV(tb testing.TB) string {
 	tb.Helper()
-	testenv.Program(tb, interpreter)
-	directory, err := cached("uv", installer, func(directory string) error {
-		return testenv.RunInstaller(installTimeout, "", interpreter, "-m", "pip", "install", "--disable-pip-version-check", "--only-binary", ":all:", "--target", directory, installer)
+	testenv.Program(tb, system)
+	directory, err := cached(system, "uv", installer, func(directory string) error {
+		return testenv.RunInstaller(installTimeout, "", system, "-m", "pip", "install", "--disable-pip-version-check", "--only-binary", ":all:", "--target", directory, installer)
 	})
 	if err != nil {
 		testenv.Unavailable(tb, fmt.Sprintf("cannot install uv, which needs pip (Debian: python3-pip) and PyPI: %v", err))
@@ -64,8 +87,8 @@ func UV(tb testing.TB) string {
 	return filepath.Join(directory, "bin", "uv")
 }
 
-// cached returns the directory for name and key, and calls create unless an earlier call completed it.
-func cached(name, key string, create func(directory string) error) (string, error) {
+// cached returns the directory for an interpreter, name and key, and calls create unless an earlier call completed it.
+func cached(interpreter, name, key string, create func(directory string) error) (string, error) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err

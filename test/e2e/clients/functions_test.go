@@ -27,7 +27,7 @@ import (
 // that "runtime init" made. Meanwhile it runs the manual's programs, such as the FastAPI backend, which start their own
 // runtime. The Python client also compares its signatures with pydantic-ai's.
 func TestFunctions(t *testing.T) {
-	for _, program := range []string{"python3", "npm", "git"} {
+	for _, program := range []string{"python3.15", "npm", "git"} {
 		testenv.Program(t, program)
 	}
 	t.Parallel()

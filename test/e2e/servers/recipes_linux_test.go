@@ -41,7 +41,7 @@ func runRecipe(t *testing.T, script, guide string, variables ...string) {
 		}
 	}
 
-	python := venv.Install(t, filepath.Join(scripts, "requirements.txt"))
+	python := venv.InstallCurrent(t, filepath.Join(scripts, "requirements.txt"))
 	command := python.Command(t, "python", "-B", filepath.Join(scripts, script))
 	command.Dir = t.TempDir()
 	command.Env = append(command.Env,

@@ -167,7 +167,7 @@ def _lease_of(response: httpx.Response) -> types.Lease:
 class Executor:
     """Executes calls one after another, in the caller's thread."""
 
-    def __init__(self, client: "Client", functions: Functions) -> None:
+    def __init__(self, client: Client, functions: Functions) -> None:
         self._client = client
         self._functions = functions
 
@@ -222,7 +222,7 @@ class Executor:
 class AsyncExecutor:
     """Executes calls in order, and concurrently those that the server lets overlap. A plain function runs in a thread."""
 
-    def __init__(self, client: "AsyncClient", functions: Functions) -> None:
+    def __init__(self, client: AsyncClient, functions: Functions) -> None:
         self._client = client
         self._functions = functions
         self._is_ordered = False  # the server has made a call wait, so a claim beside a write would be in vain

@@ -1,5 +1,6 @@
 """Converts a function's result to the text that the model reads."""
 
+import annotationlib
 import asyncio
 import dataclasses
 import datetime
@@ -70,11 +71,8 @@ def _simplify(value: Any) -> Any:
 def _dump_with_pydantic(value: Any) -> Any:
     import pydantic  # the application has it, because the value's class uses it
 
-    dump = pydantic.TypeAdapter(type(value)).dump_python
-    if "fallback" not in inspect.signature(dump).parameters:  # before Pydantic 2.11
-        return dump(value, mode="json")
     # A field of the type Any may hold a value that Pydantic does not know, such as a database row that is a Mapping.
-    return dump(value, mode="json", fallback=_to_json)
+    return pydantic.TypeAdapter(type(value)).dump_python(value, mode="json", fallback=_to_json)
 
 
 @functools.lru_cache(maxsize=256)
@@ -90,18 +88,27 @@ def _has_pydantic_serialization(dataclass: Any) -> bool:
 
 def _hint_of(dataclass: Any, field: dataclasses.Field[Any]) -> Any:
     """Resolves one hint on its own, because another may name a class that is imported only for type checkers."""
-    owner = next((base for base in dataclass.__mro__ if field.name in inspect.get_annotations(base)), dataclass)
-    holder = type("Field", (), {"__annotations__": {"value": field.type}, "__module__": owner.__module__})
+    annotations = {base: annotationlib.get_annotations(base, format=annotationlib.Format.FORWARDREF) for base in dataclass.__mro__}
+    owner = next((base for base in dataclass.__mro__ if field.name in annotations[base]), dataclass)
+    hint = annotations[owner].get(field.name, field.type)
+    holder = type("Field", (), {"__annotations__": {"value": hint}, "__module__": owner.__module__})
     try:
         return typing.get_type_hints(holder, include_extras=True)["value"]
-    except Exception as error:
-        if isinstance(field.type, str) and _HIDING_HINT.search(field.type):
-            raise TypeError(f"the hint of {field.name} may hide its value, but cannot be resolved") from error
-        return None
+    except Exception:
+        return annotationlib.ForwardRef(hint) if isinstance(hint, str) else hint
 
 
-def _changes_serialization(marker: Any) -> bool:
-    """Reports whether a default, a method or a part of a hint is Field(exclude=True) or one of Pydantic's serializers."""
+def _changes_serialization(marker: Any, aliases: tuple[typing.TypeAliasType, ...] = ()) -> bool:
+    """Reports whether a default, a method or a part of a hint is Field(exclude=True) or one of Pydantic's serializers.
+
+    aliases are those that enclose the marker, since an alias may contain itself.
+    """
+    if isinstance(marker, annotationlib.ForwardRef):
+        if _HIDING_HINT.search(marker.__forward_arg__):
+            raise TypeError(f"the hint {marker.__forward_arg__} may hide a value, but cannot be resolved")
+        # In "Missing | Masked", Python has resolved Masked. It stores that here, and has only a placeholder in the text.
+        resolved = getattr(marker, "__extra_names__", None) or {}
+        return any(_changes_serialization(part, aliases) for part in resolved.values())
     classes = classes_of(type(marker))
     if "pydantic.fields.FieldInfo" in classes:
         return bool(marker.exclude or getattr(marker, "exclude_if", None))
@@ -109,6 +116,9 @@ def _changes_serialization(marker: Any) -> bool:
         return "Serializer" in type(marker.decorator_info).__name__
     if any(name.startswith("pydantic.functional_serializers.") for name in classes):
         return True
-    if type(marker).__name__ == "TypeAliasType":  # the type statement of Python 3.12
-        return any(map(_changes_serialization, getattr(marker.__value__, "__metadata__", ())))
-    return any(map(_changes_serialization, typing.get_args(marker)))
+    parts = typing.get_args(marker)
+    origin = typing.get_origin(marker) or marker
+    if isinstance(origin, typing.TypeAliasType) and origin not in aliases:
+        aliases += (origin,)
+        parts += (annotationlib.call_evaluate_function(origin.evaluate_value, annotationlib.Format.FORWARDREF),)
+    return any(_changes_serialization(part, aliases) for part in parts)

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, Self
 from . import _docstring
 from ._toolcall import ToolCall
 
-Schema = dict[str, Any]
+type Schema = dict[str, Any]
 
 
 class Mismatch(Exception):
@@ -159,7 +159,7 @@ def _reject_foreign(marker: Any) -> None:
 
 def _is_instance(value: Any, hint: Any) -> bool:
     """Reports whether a hint names the class of a value. Such a default is no marker, even if its class is called Security."""
-    if typing.get_origin(hint) in (typing.Union, types.UnionType):
+    if typing.get_origin(hint) is typing.Union:
         return any(_is_instance(value, one) for one in typing.get_args(hint))
     if typing.get_origin(hint) is typing.Annotated:
         return _is_instance(value, typing.get_args(hint)[0])
@@ -238,7 +238,7 @@ class Builder:
 
     def __init__(self) -> None:
         self.definitions: Schema = {}
-        self._classes: dict[Any, Shape] = {}
+        self._finished: dict[Any, Shape] = {}
         self._references: dict[Any, str] = {}
         self._unfinished: set[Any] = set()
 
@@ -257,7 +257,7 @@ class Builder:
             return self.shape(arguments[0])
         if origin is typing.Literal:
             return _choice(arguments)
-        if origin in (typing.Union, types.UnionType):
+        if origin is typing.Union:
             return _union(arguments, [self.shape(one) for one in arguments])
         if origin in _SCALARS:
             return Shape({"type": _SCALARS[origin]}, lambda value: _expect(value, origin))
@@ -275,14 +275,14 @@ class Builder:
             return self._mapping(*(arguments or (str, Any)))
         if isinstance(hint, typing.NewType):
             return self.shape(hint.__supertype__)
-        if type(hint).__name__ == "TypeAliasType":  # the type statement of Python 3.12
-            return self.shape(hint.__value__)
+        if isinstance(hint, typing.TypeAliasType):
+            return self._named(hint, lambda: self.shape(hint.__value__))
         if isinstance(hint, enum.EnumType):
             return _choice(hint)
         if needs_pydantic(origin) or hasattr(hint, "__pydantic_config__"):
             return self._pydantic(hint)
         if dataclasses.is_dataclass(hint) or hasattr(hint, "__required_keys__"):
-            return self._class(hint)
+            return self._named(hint, lambda: self._class(hint))
         raise TypeError(f"{hint!r} has no JSON Schema; use a basic type, an enum, a dataclass, a TypedDict or a Pydantic model")
 
     def object(self, members: Mapping[str, Member], build: Callable[..., Any]) -> Shape:
@@ -389,22 +389,26 @@ class Builder:
             lambda value: {key.convert(name): item.convert(one) for name, one in _expect(value, dict).items()},
         )
 
-    def _class(self, hint: Any) -> Shape:
-        if hint in self._unfinished:  # the class contains itself
+    def _named(self, hint: Any, build: Callable[[], Shape]) -> Shape:
+        """Builds the shape of a class or an alias. Where the type contains itself, its schema refers to a definition."""
+        if hint in self._unfinished:
             name = self._references.setdefault(hint, f"{hint.__name__}_{len(self._references)}")
-            return Shape({"$ref": f"#/$defs/{name}"}, lambda value: self._classes[hint].convert(value))
+            return Shape({"$ref": f"#/$defs/{name}"}, lambda value: self._finished[hint].convert(value))
+        self._unfinished.add(hint)
+        shape = build()
+        self._unfinished.remove(hint)
+        self._finished[hint] = shape
+        if hint in self._references:
+            self.definitions[self._references[hint]] = shape.schema
+        return shape
+
+    def _class(self, hint: Any) -> Shape:
         hints = typing.get_type_hints(hint, include_extras=True)
         members = _fields_of(hint, hints) if dataclasses.is_dataclass(hint) else _keys_of(hint, hints)
         docstring = inspect.cleandoc(hint.__doc__ or "")
         documented = _docstring.parse("" if _docstring.is_generated(docstring, hint) else docstring, hints)
         members = {name: member._replace(description=documented.parameters.get(name, "")) for name, member in members.items()}
-        self._unfinished.add(hint)
-        shape = _describe(self.object(members, hint), documented.description)
-        self._unfinished.remove(hint)
-        self._classes[hint] = shape
-        if hint in self._references:
-            self.definitions[self._references[hint]] = shape.schema
-        return shape
+        return _describe(self.object(members, hint), documented.description)
 
     def _pydantic(self, hint: Any) -> Shape:
         try:

@@ -1,10 +1,11 @@
 """Reads the signature of a callable, which may be a partial, a decorated function, a method or an object with __call__."""
 
+import annotationlib
 import functools
 import inspect
 import types
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from . import _docstring
@@ -32,7 +33,7 @@ class Signature:
         if inspect.isgeneratorfunction(code) or inspect.isasyncgenfunction(code):
             raise TypeError("it is a generator; return its result instead")
         parameters = _unbound_parameters(function, layers)
-        documented = _docstring.parse(_docstring_of(layers), {*parameters, *inspect.signature(layers[-1]).parameters})
+        documented = _docstring.parse(_docstring_of(layers), {*parameters, *_parameters_of(layers[-1])})
         self.description = documented.description
         self.members: dict[str, Member] = {}
         self.call_parameters: list[str] = []
@@ -52,6 +53,11 @@ def _code_of(function: Any) -> Any:
     return inspect.getattr_static(function, "__init__") if isinstance(function, type) else type(function).__call__
 
 
+def _parameters_of(function: Callable[..., Any]) -> Mapping[str, inspect.Parameter]:
+    """The return type, or that of a bound parameter, may be imported only for type checkers, so this leaves such names unresolved."""
+    return inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF).parameters
+
+
 def _unbound_parameters(function: Callable[..., Any], layers: list[Any]) -> dict[str, inspect.Parameter]:
     """Returns the parameters that no partial has bound. Python treats a bound keyword as a default that a caller may replace."""
     bound = {name for layer in layers if isinstance(layer, functools.partial) for name in layer.keywords}
@@ -60,7 +66,7 @@ def _unbound_parameters(function: Callable[..., Any], layers: list[Any]) -> dict
     if isinstance(outer, functools.partial) and not inspect.ismethod(function):
         function = functools.partial(outer.func, *outer.args, **outer.keywords)
     try:
-        parameters = inspect.signature(function).parameters
+        parameters = _parameters_of(function)
     except ValueError as error:
         raise TypeError(f"its signature cannot be read ({error}); call it from a function with type hints") from error
     return {name: parameter for name, parameter in parameters.items() if name not in bound}
@@ -86,13 +92,26 @@ def _hint_of(parameter: inspect.Parameter, namespace: dict[str, Any]) -> Any:
         raise TypeError(f"its parameter {parameter.name} has no type hint; add one, or bind it with functools.partial")
     # Resolve each hint on its own, because the return type may be imported only for type checkers.
     holder = type("Parameter", (), {"__annotations__": {"value": parameter.annotation}})
-    return typing.get_type_hints(holder, namespace, {}, include_extras=True)["value"]
+    hint = typing.get_type_hints(holder, namespace, {}, include_extras=True)["value"]
+    _reject_unresolved_notes(hint)
+    return hint
+
+
+def _reject_unresolved_notes(hint: Any) -> None:
+    """get_type_hints does not resolve the notes of Annotated. An unresolved one may be a constraint, which would then have no effect."""
+    for note in getattr(hint, "__metadata__", ()):
+        if isinstance(note, annotationlib.ForwardRef):
+            raise TypeError(f"{note.__forward_arg__} cannot be resolved; import its names at run time")
+    for part in typing.get_args(hint):
+        _reject_unresolved_notes(part)
 
 
 def _is_call(hint: Any) -> bool:
+    if isinstance(hint, typing.TypeAliasType):
+        return _is_call(hint.__value__)
     origin = typing.get_origin(hint)
     if origin is typing.Annotated:
         return _is_call(typing.get_args(hint)[0])
-    if origin in (typing.Union, types.UnionType):
+    if origin is typing.Union:
         return all(one is types.NoneType or _is_call(one) for one in typing.get_args(hint))
     return hint is ToolCall

@@ -9,7 +9,7 @@ import sys
 import typing
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any, Generic, Literal, NamedTuple, ParamSpec, TypeVar, overload
+from typing import Any, Literal, NamedTuple, overload
 
 from . import types
 from ._errors import PsychError
@@ -19,9 +19,7 @@ from ._signature import Signature, layers_of
 from ._toolcall import ToolCall
 from ._uncertain import is_uncertain
 
-P = ParamSpec("P")
-R = TypeVar("R")
-Tools = Iterable[Callable[..., Any]]
+type Tools = Iterable[Callable[..., Any]]
 
 log = logging.getLogger("psych_client")
 
@@ -47,7 +45,7 @@ class _Options:
     lease: int = 30
 
 
-class Tool(Generic[P, R]):
+class Tool[**P, R]:
     """A function with the options that the decorator tool has given it. It can still be called directly."""
 
     def __init__(self, function: Callable[P, R], options: dict[str, Any]) -> None:
@@ -60,18 +58,18 @@ class Tool(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         return self._function(*args, **kwargs)
 
-    def __get__(self, instance: object, owner: type | None = None) -> "Tool[..., R]":
+    def __get__(self, instance: object, owner: type | None = None) -> Tool[..., R]:
         if isinstance(self._function, functools.partial) or not hasattr(self._function, "__get__"):
             return self
         return Tool(self._function.__get__(instance, owner), self._options)
 
 
 @overload
-def tool(
+def tool[**P, R](
     function: Callable[P, R], /, *, name: str = ..., description: str = ..., read_only: bool = ..., lease: int = ...
 ) -> Tool[P, R]: ...
 @overload
-def tool(
+def tool[**P, R](
     *, name: str = ..., description: str = ..., read_only: bool = ..., lease: int = ...
 ) -> Callable[[Callable[P, R]], Tool[P, R]]: ...
 def tool(function: Any = None, /, **options: Any) -> Any:
