@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// Current is the command of the Python that the client, the examples and the tools require.
-	Current = "python3.15"
+	// current is the command of the Python that the client, the examples and the tools require.
+	current = "python3.15"
 	// system is the Python that can run in the sandbox, which mounts /usr but no version manager's directory.
 	system = "/usr/bin/python3"
 	// installer is the version of uv, which installs many times faster than pip.
@@ -44,16 +44,21 @@ func Install(tb testing.TB, requirements string, flags ...string) Env {
 	return install(tb, system, requirements, flags)
 }
 
-// InstallCurrent is like [Install], but the environment uses [Current]. It suits the client and the examples.
+// InstallCurrent is like [Install], but the environment uses Python 3.15. It suits the client and the examples.
 func InstallCurrent(tb testing.TB, requirements string) Env {
 	tb.Helper()
-	// The command may be a version manager's script, which does not change when it selects another interpreter.
-	command := exec.CommandContext(tb.Context(), testenv.Program(tb, Current), "-c", "import sys; print(sys.executable)") //nolint:gosec // a constant program
+	return install(tb, CurrentInterpreter(tb), requirements, nil)
+}
+
+// CurrentInterpreter returns the path of Python 3.15. The command on the PATH may only be a version manager's script.
+func CurrentInterpreter(tb testing.TB) string {
+	tb.Helper()
+	command := exec.CommandContext(tb.Context(), testenv.Program(tb, current), "-c", "import sys; print(sys.executable)") //nolint:gosec // a constant program
 	interpreter, err := command.Output()
 	if err != nil {
-		testenv.Unavailable(tb, fmt.Sprintf("cannot run %s: %v", Current, err))
+		testenv.Unavailable(tb, fmt.Sprintf("cannot run %s: %v", current, err))
 	}
-	return install(tb, strings.TrimSpace(string(interpreter)), requirements, nil)
+	return strings.TrimSpace(string(interpreter))
 }
 
 func install(tb testing.TB, interpreter, requirements string, flags []string) Env {
