@@ -10,7 +10,7 @@ from fixture import Call, Model, check_pins, documents, equal, lasting_store, lo
 
 
 def shell(command: str) -> Call:
-    return "sh__run_command", {"command": command}
+    return "sh__run_process", {"command_line": command}
 
 
 def git(*arguments: str) -> None:
@@ -75,7 +75,7 @@ with serve(model, [spec], config, "acme", ["delegate"]):
         list(pool.map(patches_every_edit, range(jobs)))
 
 # The page holds no command, so a further rule does. The shell keeps its state in the mount, which outlasts a restart.
-holding = {"name": "hold", "when": "args.command.contains('second')", "then": "ask"}
+holding = {"name": "hold", "when": "args.command_line.contains('second')", "then": "ask"}
 config |= lasting_store() | {"rules": [*config["rules"], holding]}
 with serve(model, [spec], config, "acme", ["delegate", "approver"]) as client:
     steps = [shell("echo first > steps"), shell("false"), shell("echo second >> steps"), shell("cat steps")]
