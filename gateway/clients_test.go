@@ -147,7 +147,8 @@ func TestDocs_NameTheTestedInspectorVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	pinned := gjson.GetBytes(lock, `packages.node_modules/@modelcontextprotocol/inspector`)
-	version, node := pinned.Get("version").String(), strings.TrimSuffix(strings.TrimPrefix(pinned.Get("engines.node").String(), ">="), ".0")
+	version := pinned.Get("version").String()
+	_, node, _ := strings.Cut(pinned.Get("engines.node").String(), ">=") // the ranges before it are for older major versions
 	for _, said := range []string{"npx @modelcontextprotocol/inspector@" + version + " ", "Node.js " + node + " or later"} {
 		if !strings.Contains(string(page), said) {
 			t.Errorf("docs/guides/gateway.md does not say %q", said)

@@ -1,7 +1,7 @@
 // The product's backend, with the chat page's routes and the MCP server.
 import { Hono } from "hono";
-import { chatRoutes, type Runtime } from "./chat.js";
-import { toolsHandler, type Identity, type Workspace } from "./tools.js";
+import { chatRoutes, type Runtime } from "./chat.ts";
+import { toolsHandler, type Identity, type Workspace } from "./tools.ts";
 
 export function sampleWorkspaces(): Map<string, Workspace> {
   return new Map([

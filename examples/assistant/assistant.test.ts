@@ -9,8 +9,8 @@ import { getRequestListener } from "@hono/node-server";
 import { AbstractChat, DefaultChatTransport, isToolUIPart, type ChatState, type UIMessage } from "ai";
 import { serve } from "psych-client/testing";
 import { parse } from "yaml";
-import { createApp, sampleWorkspaces } from "./app.js";
-import { chatRoutes } from "./chat.js";
+import { createApp, sampleWorkspaces } from "./app.ts";
+import { chatRoutes } from "./chat.ts";
 
 const call = (name: string, args: object = {}) => ({ tool_calls: [{ name, arguments: args }] });
 

@@ -1,6 +1,6 @@
 // Serves the backend beside "runtime serve". README.md has the commands.
 import { serve } from "@hono/node-server";
-import { createApp, sampleWorkspaces } from "./app.js";
+import { createApp, sampleWorkspaces } from "./app.ts";
 
 const url = "http://127.0.0.1:8080";
 const token = process.env.PSYCH_TOKEN;

@@ -24,16 +24,13 @@ const scenarioTimeout = 2 * time.Minute
 //go:embed package.json package-lock.json
 var pinned embed.FS
 
-// suite is the installed suite and the Node.js that runs it.
-type suite struct{ directory, node string }
+// suite is the installed suite.
+type suite struct{ directory string }
 
 func install(t *testing.T) suite {
 	t.Helper()
 	directory := npm.Install(t, "conformance", pinned)
-	return suite{
-		directory: filepath.Join(directory, "node_modules/@modelcontextprotocol/conformance"),
-		node:      npm.Pinned(t, directory),
-	}
+	return suite{directory: filepath.Join(directory, "node_modules/@modelcontextprotocol/conformance")}
 }
 
 // requirements is the suite's list of scenarios for one revision.
@@ -86,7 +83,7 @@ func (s suite) play(t *testing.T, scenario, revision string, to ...string) []che
 	ctx, cancel := context.WithTimeout(t.Context(), scenarioTimeout)
 	defer cancel()
 	results := t.TempDir()
-	command := exec.CommandContext(ctx, s.node, slices.Concat([]string{filepath.Join(s.directory, "dist/index.js")}, to, []string{
+	command := exec.CommandContext(ctx, "node", slices.Concat([]string{filepath.Join(s.directory, "dist/index.js")}, to, []string{
 		"--scenario", scenario, "--spec-version", revision, "--output-dir", results, "--timeout", "60000", "--force",
 	})...)
 	command.Env = append(os.Environ(), asClient+"=1")

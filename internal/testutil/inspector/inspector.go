@@ -27,7 +27,7 @@ func Ask(tb testing.TB, url, token string, arguments ...string) (printed string,
 	directory := npm.Install(tb, "inspector", folder)
 	ctx, cancel := context.WithTimeout(tb.Context(), timeout)
 	defer cancel()
-	command := exec.CommandContext(ctx, npm.Pinned(tb, directory), append([]string{
+	command := exec.CommandContext(ctx, "node", append([]string{
 		filepath.Join(directory, "node_modules/@modelcontextprotocol/inspector/clients/launcher/build/index.js"), "--cli", url,
 		"--transport", "http", "--header", "Authorization: Bearer " + token,
 	}, arguments...)...)

@@ -26,6 +26,7 @@ const (
 // Install scripts are not run.
 func Install(tb testing.TB, name string, folder fs.FS) string {
 	tb.Helper()
+	needNode(tb)
 	testenv.Program(tb, "npm")
 	directory, err := install(name, folder)
 	if err != nil {

@@ -42,7 +42,6 @@ var preload []byte
 // stop it; the other methods are safe for concurrent use.
 type Server struct {
 	tb                testing.TB
-	node              string
 	directory, script string
 	arguments         []string
 	port              uint16
@@ -64,18 +63,12 @@ type process struct {
 }
 
 // Serve runs a script that starts a server, and waits until it listens on a free loopback port. The server
-// exits when the test ends or the test process dies. Its output is logged if the test fails. It uses the
-// directory's pinned Node.js, or else the machine's.
+// exits when the test ends or the test process dies. Its output is logged if the test fails.
 func Serve(tb testing.TB, directory, script string, arguments ...string) *Server {
 	tb.Helper()
-	node, pinned := pinnedNode(directory)
-	if !pinned {
-		testenv.Program(tb, "node")
-		node = "node"
-	}
+	needNode(tb)
 	s := &Server{
 		tb:        tb,
-		node:      node,
 		directory: directory,
 		script:    script,
 		arguments: arguments,
@@ -171,7 +164,7 @@ func (s *Server) Start() {
 	if s.running != nil {
 		return
 	}
-	command := exec.Command(s.node, append([]string{
+	command := exec.Command("node", append([]string{
 		"--import", "data:text/javascript;base64," + base64.StdEncoding.EncodeToString(preload), s.script,
 	}, s.arguments...)...)
 	command.Dir = s.directory

@@ -48,7 +48,6 @@ type Provider struct {
 func Start(tb testing.TB, lifetime time.Duration, clients ...Client) *Provider {
 	tb.Helper()
 	directory := npm.Install(tb, "oidcprovider", packages)
-	npm.Pinned(tb, directory)
 	arguments := []string{filepath.Join(tb.TempDir(), "state.json"), strconv.Itoa(int(lifetime.Seconds()))}
 	for _, client := range clients {
 		arguments = append(arguments, client.ID+":"+client.Secret)

@@ -33,7 +33,6 @@ for (let message = 0; message < 2; message++) {
 // A load balancer loses the first response to each message. The client's retry must get that Run's answer, and the next
 // message must start its own Run.
 func TestKeyedRetry_DocumentedClientsWriteOncePerMessage(t *testing.T) {
-	node := recentNode(t)
 	t.Parallel()
 	directory := npm.Install(t, "retryingclients", os.DirFS("testdata/retries"))
 	guide := harness.ReadSection(t, "docs/guides/clients.md", "The AI SDK and LangChain.js")
@@ -60,7 +59,7 @@ func TestKeyedRetry_DocumentedClientsWriteOncePerMessage(t *testing.T) {
 				`"Refund order 7"`, strconv.Quote(harness.Steps("pay {}")),
 			).Replace(harness.Fenced(guide, "js "+client)[0])
 			ctx := harness.Timeout(t, 3*testenv.HangTimeout)
-			command := exec.CommandContext(ctx, node, "--input-type=module", "--eval", fmt.Sprintf(keyedScript, example))
+			command := exec.CommandContext(ctx, "node", "--input-type=module", "--eval", fmt.Sprintf(keyedScript, example))
 			command.Dir = directory
 			printed, err := command.CombinedOutput()
 			if err != nil {

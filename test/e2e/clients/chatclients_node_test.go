@@ -21,19 +21,6 @@ import (
 	"github.com/psych-systems/psych-go/mcptest"
 )
 
-// recentNode returns the path of Node.js 22 or newer, which the clients require.
-func recentNode(t *testing.T) string {
-	t.Helper()
-	testenv.Heavy(t, "needs Node.js")
-	for _, node := range []string{"node", testenv.Path(".cache", "bin", "node22")} {
-		if exec.CommandContext(t.Context(), node, "-e", "process.exit(parseInt(process.versions.node) < 22 ? 1 : 0)").Run() == nil {
-			return node
-		}
-	}
-	testenv.Unavailable(t, "this test needs Node.js 22 or newer; run tools/need-node")
-	return ""
-}
-
 // run runs a program, and fails the test with its output if it fails.
 func run(t *testing.T, directory, program string, arguments ...string) {
 	t.Helper()
@@ -48,7 +35,7 @@ func run(t *testing.T, directory, program string, arguments ...string) {
 
 // Each script in testdata/chat holds the scenarios of one client.
 func TestNodeClients(t *testing.T) {
-	node, files := recentNode(t), os.DirFS("testdata/chat")
+	files := os.DirFS("testdata/chat")
 	directory := npm.Install(t, "chatclients", files)
 	scripts := filepath.Join(directory, npm.Scripts(t, directory, files))
 	for _, name := range []string{"openai", "agui", "aisdk", "copilotkit"} {
@@ -65,7 +52,7 @@ func TestNodeClients(t *testing.T) {
 				}
 			}))
 			defer control.Close()
-			run(t, scripts, node, name+".mjs", f.urls[0], f.urls[1], control.URL)
+			run(t, scripts, "node", name+".mjs", f.urls[0], f.urls[1], control.URL)
 		})
 	}
 }

@@ -161,7 +161,7 @@ func TestSubAgentProgress_EndsWithItsStream(t *testing.T) {
 
 // The example is copied with the client's source, to which its tsconfig.json refers.
 func TestAssistantExample(t *testing.T) {
-	node := recentNode(t)
+	testenv.Heavy(t, "needs Node.js")
 	t.Parallel()
 	root := t.TempDir()
 	for directory, pattern := range map[string]string{"examples/assistant": "*.*", "clients/typescript": "package.json", "clients/typescript/src": "*"} {
@@ -171,6 +171,8 @@ func TestAssistantExample(t *testing.T) {
 	example := filepath.Join(root, "examples", "assistant")
 	modules := filepath.Join(npm.Install(t, "assistant", os.DirFS(example)), "node_modules")
 	testfail.On(t, os.Symlink(modules, filepath.Join(example, "node_modules")))
-	run(t, example, node, filepath.Join(modules, "typescript", "bin", "tsc"))
-	run(t, example, "env", "PSYCH_RUNTIME="+testenv.RuntimeBinary(t), node, "--import", "tsx", "--test", "assistant.test.ts")
+	run(t, example, "npm", "run", "check")
+	run(t, example, "env", "PSYCH_RUNTIME="+testenv.RuntimeBinary(t), "npm", "test")
+	// "npm start" uses no compiler, so Node.js must be able to load the backend's files by itself.
+	run(t, example, "node", "app.ts")
 }

@@ -82,9 +82,9 @@ func installPythonClient(t *testing.T, source, project string) string {
 func installTypeScriptClient(t *testing.T, source, project string) string {
 	run(t, source, "env", "PATH="+testenv.Path("tools", "js", "node_modules", ".bin")+":"+os.Getenv("PATH"), "npm", "pack")
 	run(t, project, "sh", "-c", `echo {} > package.json && npm install --offline --no-audit --no-fund "$1"/psych-client-*.tgz`, "sh", source)
-	// A CommonJS project's compiler ignores "exports" in package.json.
+	// In a CommonJS project, TypeScript 5 ignores "exports" in package.json.
 	run(t, project, "sh", "-c", `echo 'export { Client } from "psych-client";' > commonjs.ts &&
-		"$1" --noEmit --strict --skipLibCheck --target es2023 --module commonjs commonjs.ts`, "sh", testenv.Path("tools", "js", "node_modules", ".bin", "tsc"))
+		"$1" --noEmit --strict --skipLibCheck --target es2023 --module commonjs commonjs.ts`, "sh", testenv.Path("tools", "js", "node_modules", "typescript", "bin", "tsc"))
 	return "node"
 }
 

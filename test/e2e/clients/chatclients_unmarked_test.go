@@ -255,7 +255,7 @@ func TestUnfinishedCompletion_InvitesNoRetryThatCouldWrite(t *testing.T) {
 }
 
 func TestUnmarkedRetry_RealClientsWriteOnce(t *testing.T) {
-	node, files := recentNode(t), os.DirFS("testdata/retries")
+	files := os.DirFS("testdata/retries")
 	t.Parallel()
 	directory := npm.Install(t, "retryingclients", files)
 	script := filepath.Join(directory, npm.Scripts(t, directory, files), "call.mjs")
@@ -281,7 +281,7 @@ func TestUnmarkedRetry_RealClientsWriteOnce(t *testing.T) {
 			})
 			f := newRetryFixture(t, "host", withFailingModel, func(o *psych.Options) { o.Tools[0] = pay })
 			var printed strings.Builder
-			command := exec.CommandContext(harness.Timeout(t, 3*testenv.HangTimeout), node, script, c.client, f.url, harness.Steps("pay {}")+thenFail)
+			command := exec.CommandContext(harness.Timeout(t, 3*testenv.HangTimeout), "node", script, c.client, f.url, harness.Steps("pay {}")+thenFail)
 			command.Stdout = &printed
 			command.Stderr = &printed
 			check(t, command.Start())
