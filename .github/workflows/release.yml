@@ -21,7 +21,10 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.15"
-      # The runner has helm and npm.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      # The runner has helm.
       - run: make release VERSION="$GITHUB_REF_NAME"
       - run: gh release create "$GITHUB_REF_NAME" dist/* --draft --verify-tag --notes "See CHANGELOG.md."
         env:
