@@ -175,7 +175,7 @@ func TestA2A_ApprovalNeedsRoleAndAppliesOnce(t *testing.T) {
 	contains(t, statusText(task), "crm__write", `{"q":"x"}`, `"approve"`)
 
 	_, err = ann.SendMessage(t.Context(), protocolReply(task, "approve"))
-	contains(t, fmt.Sprint(err), "403")
+	wantError(t, err, a2a.ErrUnauthorized)
 	_, err = boss.SendMessage(t.Context(), protocolReply(task, "do not approve"))
 	wantError(t, err, a2a.ErrInvalidParams)
 	equal(t, "writes before the approval", f.ledger.Writes.Load(), 0)
@@ -302,7 +302,7 @@ func TestA2A_SteersAndQueuesBehindWorkingTask(t *testing.T) {
 		_, err := ann.SendMessage(t.Context(), protocolReply(queued, "too early"))
 		wantError(t, err, a2a.ErrUnsupportedOperation)
 		_, err = f.a2a(0, "boss", "support").SendMessage(t.Context(), protocolReply(task, "intrude"))
-		contains(t, fmt.Sprint(err), "403")
+		wantError(t, err, a2a.ErrUnauthorized)
 		f.releaseModel()
 	})
 	check(t, err)

@@ -7,6 +7,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
+	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/spec"
@@ -105,7 +106,11 @@ func TestUnread_IsInAConversationUntilAnyModelResponds(t *testing.T) {
 	respond <- struct{}{}
 	<-asked
 	equal(t, "what is unread in the second turn", unread(), `["second"]`)
-	a.run = a.post(path, object{"input": "third", "mode": "interrupt"}).Get("run_id").Str
+	third := a.post(path, object{"input": "third", "mode": "interrupt"}).Get("run_id").Str
+	harness.Eventually(t, "the Run is aborted before its model responds", func() bool {
+		return a.post("/v1/runs/"+a.run, nil).Get("status").Str == string(journal.StateAborted)
+	})
+	a.run = third
 	respond <- struct{}{}
 	<-asked
 	equal(t, "what is unread after the interrupt", unread(), `["second","third"]`)
