@@ -13,6 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/memory"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -118,7 +119,7 @@ func TestOfRun_IsNotSelectedByAClaimedHashOrAnotherOrder(t *testing.T) {
 }
 
 func TestOfRun_WaitsForMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
 		budget := memory.New(1 << 20)
 		holder := budget.Open(t.Name(), "")
 		holder.ForOutline()
