@@ -1,6 +1,7 @@
 // Hooks for loading data and running actions.
 import { isUnreachable, messageOf, sleep } from "./api.js";
 import { useEffect, useLayoutEffect, useRef, useState } from "./lib/preact.js";
+import { clearResult, failureOf, lastResult, showResult } from "./result.js";
 
 /** Makes every query on the page load again. */
 export const refresh = () => dispatchEvent(new Event("refresh"));
@@ -18,7 +19,7 @@ export function useEvent(name, listener) {
 }
 
 /**
- * Returns the message to show for a failed request. It is empty if the connection's banner already reports the failure.
+ * Returns the message to show for a failed query. It is empty if the connection's banner already reports the failure.
  * @param {unknown} error
  */
 export const complaintOf = (error) => (isUnreachable(error) ? "" : messageOf(error));
@@ -83,20 +84,54 @@ export function useIdempotency() {
   };
 }
 
-/** Runs one action at a time, and keeps the error of the last one. */
-export function useAction() {
-  const running = useRef(false);
-  const [state, setState] = useState({ busy: false, error: "" });
-  /** @param {() => Promise<unknown>} action */
-  async function run(action) {
-    if (running.current) return;
-    running.current = true;
-    setState({ busy: true, error: "" });
-    const error = await action().then(() => "", complaintOf);
-    running.current = false;
-    setState({ busy: false, error });
+/**
+ * Returns the last action's result if a place is to show it, and renders again when that changes.
+ * @param {object} [place] It is absent for the bar at the bottom of the window.
+ */
+export function useResult(place) {
+  const current = () => (lastResult().place === place && lastResult().message ? lastResult() : undefined);
+  const [result, setResult] = useState(current);
+  useEvent("result", () => setResult(current()));
+  return result;
+}
+
+/**
+ * Runs one action at a time. Every button and form uses this, so each action clears the last result and shows its own.
+ *
+ * The component shows error and success, which an action sets by throwing and by calling its argument. If the component has
+ * disappeared by then, as a dialog does that the user closes, the result appears in the bar instead.
+ * @param {"here" | "bar"} [where] With "bar", the result always appears there.
+ */
+export function useAction(where = "here") {
+  const own = useRef({ isRunning: false, isMounted: true }).current;
+  const [busy, setBusy] = useState(false);
+  const result = useResult(own);
+  useLayoutEffect(() => () => {
+    own.isMounted = false;
+    if (lastResult().place === own) clearResult();
+  }, []);
+  /** @param {"success" | "failure"} kind @param {string} message */
+  function show(kind, message) {
+    const hasWarnedInBar = where === "here" && !own.isMounted && lastResult().kind === "warning";
+    if (message && !hasWarnedInBar) showResult({ kind, message, place: where === "here" && own.isMounted ? own : undefined });
   }
-  return { ...state, run };
+  /** @param {(succeed: (message: string) => void) => Promise<unknown>} action */
+  async function run(action) {
+    if (own.isRunning) return;
+    own.isRunning = true;
+    setBusy(true);
+    clearResult();
+    try {
+      await action((message) => show("success", message));
+    } catch (error) {
+      show("failure", failureOf(error));
+    }
+    own.isRunning = false;
+    setBusy(false);
+  }
+  /** @param {"success" | "failure"} kind */
+  const messageIf = (kind) => (result?.kind === kind ? result.message : "");
+  return { busy, error: messageIf("failure"), success: messageIf("success"), run };
 }
 
 /**

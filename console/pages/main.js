@@ -3,6 +3,7 @@ import { get, messageOf, statusOf } from "./api.js";
 import { completeAuthorization, receiveAuthorization } from "./consent.js";
 import { setCurrency } from "./format.js";
 import { Fragment, h, render } from "./lib/preact.js";
+import { clearResult } from "./result.js";
 import { currentRoute, linkWith } from "./router.js";
 import { askForAccount, clearToken, endSession, finishSSO, isSSOCallback, storePastedToken, storedToken, usesSSO } from "./session.js";
 import { Shell } from "./shell.js";
@@ -26,7 +27,7 @@ function submitToken(token) {
 /** @param {string} [error] */
 function showSignIn(error) {
   document.title = "Sign in – Psych";
-  notify("");
+  clearResult();
   show(h(SignIn, { submitToken, error }));
   /** @type {HTMLElement | null} */ (document.querySelector(".sign-in :is(input, button)"))?.focus();
 }
@@ -58,6 +59,7 @@ async function enter(rejection) {
     const result = await completeAuthorization();
     if (storedToken() === null) return; // the token has been rejected in the meantime
     show(h(Fragment, null, h(Shell, { caller, signOut }), h(ConnectionBanner, null)));
+    clearResult();
     notify(result);
   } catch (error) {
     if (statusOf(error) !== 401) {

@@ -84,7 +84,10 @@ export async function notifyOnEachPage(page, given) {
     await page.getByRole("button", { name: button, exact: true }).first().waitFor();
     for (const screen of screens) {
       await page.setViewportSize(screen);
-      await page.evaluate((detail) => dispatchEvent(new CustomEvent("notify", { detail })), "A long notification. ".repeat(8));
+      await page.evaluate(async (message) => {
+        const entry = /** @type {HTMLScriptElement} */ (document.querySelector("script[type=module]"));
+        (await import(new URL("ui/controls.js", entry.src).href)).notify(message);
+      }, "A long notification. ".repeat(8));
       await see(page, "A long notification.");
       assert.deepEqual(await page.evaluate(coveredByNotification), [], `on ${route}, at ${screen.width} px`);
       assert.deepEqual(await page.evaluate(geometryProblems), []);

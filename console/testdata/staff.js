@@ -218,7 +218,8 @@ export async function surviveOutage(page, given) {
   await say(page, "during the outage");
   await page.evaluate(() => dispatchEvent(new Event("focus")));
   await page.waitForEvent("requestfailed", (request) => request.url().endsWith("/caller"));
-  assert.deepEqual(await page.locator(".error:not(.explained), .notice, .notification").allInnerTexts(), ["The runtime cannot be reached. Reconnecting…"]);
+  assert.deepEqual(await page.locator(".error:not(.explained), .notice, .notification").allInnerTexts(),
+    ["Your last action got no response. Check whether it took effect, and repeat it if not.", "The runtime cannot be reached. Reconnecting…"]);
   await capture(page, given, "offline");
   await page.unrouteAll({ behavior: "wait" });
   await page.getByText("cannot be reached").waitFor({ state: "detached" });

@@ -1,4 +1,4 @@
-// The one banner for a runtime that cannot be reached. Queries and actions do not report that themselves.
+// The one banner for a runtime that cannot be reached. Queries do not report that themselves.
 import { get, isUnreachable, sleep } from "../api.js";
 import { refresh, useEvent } from "../hooks.js";
 import { h, useEffect, useLayoutEffect, useRef, useState } from "../lib/preact.js";

@@ -1,38 +1,30 @@
 // Buttons, form fields, dialogs and notifications.
-import { isUnreachable, messageOf } from "../api.js";
-import { refresh, useAction, useEvent } from "../hooks.js";
+import { refresh, useAction, useEvent, useResult } from "../hooks.js";
 import { Fragment, h, render, useId, useLayoutEffect, useRef, useState } from "../lib/preact.js";
+import { clearResult, lastResult, showResult } from "../result.js";
 import { setParams } from "../router.js";
 import { editors, mayDiscardEdits } from "../unsaved.js";
 import { errorBox, focusTitle, icon } from "./layout.js";
 import { plain, text } from "./text.js";
 
-/** @param {string} message */
-export const notify = (message) => dispatchEvent(new CustomEvent("notify", { detail: message }));
+/**
+ * Reports an action's success in the bar.
+ * @param {string} message
+ */
+export const notify = (message) => showResult({ kind: "success", message });
 
 /**
  * Is like notify, for an action that has not succeeded.
  * @param {string} message
  */
-export const warn = (message) => dispatchEvent(new CustomEvent("warn", { detail: message }));
+export const warn = (message) => showResult({ kind: "warning", message });
 
-/**
- * Reports a failed action. The connection's banner disappears once the runtime responds again, so the user would
- * otherwise assume that a lost request had been repeated.
- * @param {unknown} error
- */
-const reportFailure = (error) => warn(isUnreachable(error) ? "Your last action got no response. Check whether it took effect, and repeat it if not." : messageOf(error));
-
-/** Shows the last notification until the user dismisses it or navigates. */
+/** Shows a result that no form or row shows, until the user dismisses it, starts another action or leaves its page. */
 export function Notification() {
-  const [{ message, isWarning }, setNote] = useState({ message: "", isWarning: false });
-  const dismiss = () => setNote({ message: "", isWarning: false });
-  const show = (/** @type {CustomEvent<string>} */ event) => setNote({ message: event.detail, isWarning: event.type === "warn" });
-  useEvent("notify", show);
-  useEvent("warn", show);
-  useEvent("hashchange", dismiss);
-  return h("div", { role: "status" }, message && h(BottomBar, { isWarning }, text(message),
-    h("button", { class: "quiet small", "aria-label": "Dismiss", onClick: dismiss }, icon("x"))));
+  const result = useResult();
+  useEvent("hashchange", () => result && lastResult().route !== location.hash && clearResult());
+  return h("div", { role: "status" }, result && h(BottomBar, { isWarning: result.kind !== "success" }, text(result.message),
+    h("button", { class: "quiet small", "aria-label": "Dismiss", onClick: clearResult }, icon("x"))));
 }
 
 /**
@@ -58,11 +50,11 @@ function BottomBar({ isWarning, children }) {
  * }} props
  */
 export function Button({ action, singleClick, ...props }) {
-  const { busy, run } = useAction();
+  const { busy, run } = useAction("bar");
   /** @param {MouseEvent} event */
   function onClick({ detail: clicks }) {
     if (singleClick && clicks > 1) return;
-    void run(() => action().catch(reportFailure));
+    void run(() => action());
   }
   return h("button", { ...props, type: "button", "aria-disabled": busy, onClick });
 }
@@ -241,6 +233,6 @@ export function confirmButton(verb, subject, consequence, action, details, symbo
       refresh();
       setTimeout(focusTitle); // the opener's row is about to disappear
     },
-  }, h("p", null, consequence), details?.());
+  }, h("p", null, text(consequence)), details?.());
   return h(DialogButton, { title: `${verb} ${subject}`, class: symbol ? "quiet" : "small", content }, symbol ? icon(symbol) : verb);
 }
