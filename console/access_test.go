@@ -57,6 +57,7 @@ func TestApprovals_WorkByKeyboard(t *testing.T) {
 		await reach("Run of support");
 		await reach("Arguments of shop__drop");
 		await reach("Approve");
+		await page.getByRole("button", { name: "Approve", disabled: false }).waitFor();
 		await page.keyboard.press("Enter");
 		await page.getByText("No pending requests.").waitFor();
 		passed.push(await page.evaluate(() => document.activeElement.innerText));

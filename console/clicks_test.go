@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/psych-systems/psych-go/approval"
@@ -9,22 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 )
 
-func TestApprove_PausesAfterACardVanishes(t *testing.T) {
-	d := newDesk(t)
-	scenario(t, d.page, "clicks.js", "clickAfterCardVanishes", nil, nil)
-	refund := func(order int) string {
-		return fmt.Sprintf(`{"order":%d,"amount":15,"currency":"EUR","reason":"broken"}`, order)
-	}
-	d.checkCalled("refund", refund(3), refund(4), refund(6))
-}
-
-func TestApprove_DoesNotPauseAfterAFilterChanges(t *testing.T) {
-	d := newDesk(t)
-	scenario(t, d.page, "clicks.js", "approveAfterFilter", nil, nil)
-	d.checkCalled("refund", `{"order":2,"amount":15,"currency":"EUR","reason":"broken"}`)
-}
-
-func TestApprove_DoesNotPauseBetweenASubAgentsCalls(t *testing.T) {
+func TestApprove_DecidesEachCallOfASubAgent(t *testing.T) {
 	s := newFixture(t)
 	scenario(t, s.signIn("cho", drive.Look{}), "clicks.js", "approveCallsOfSubAgent", nil, nil)
 	s.checkCalled("drop", `{"order":1}`, `{"order":2}`, `{"order":3}`)

@@ -75,10 +75,6 @@ func (b bank) play(module, name string) {
 	scenario(b.t, b.page, module, name, object{"gate": b.gateURL, "screenshots": *screenshots}, nil)
 }
 
-func TestDecisions_AllPauseAfterACardVanishes(t *testing.T) {
-	newBank(t).play("decisions.js", "denyAfterCardVanishes")
-}
-
 func TestQueue_KeepsCallsAndInputWhileTheirRunWorks(t *testing.T) {
 	b := newBank(t)
 	b.play("decisions.js", "editWhileColleagueApproves")

@@ -53,14 +53,6 @@ func TestApprove_StopsForWhatAPollHasAdded(t *testing.T) {
 	}
 }
 
-func TestApprove_DoubleClickDoesNotReachTheNextCard(t *testing.T) {
-	d := newDesk(t)
-	d.play("doubleClickApprove")
-	if refunds := len(d.called("refund")); refunds != 1 {
-		t.Errorf("the desk has received %d refunds, want 1", refunds)
-	}
-}
-
 func TestCallList_ShowsTheOddCall(t *testing.T) {
 	d := newDesk(t)
 	d.play("selectRefundAmongTags")

@@ -62,7 +62,7 @@ func approveEscapedCall(d webDriver, s *fixture) {
 	const arguments = `{"payee":"\u5c71\u7530\u202e"}`
 	d.write(messageBox, "shop__drop "+arguments+enterKey)
 	d.find(".decision .block", `"payee": "山田\u202e"`)
-	d.click(".decision button", "Approve")
+	d.click(".decision button[aria-disabled=false]", "Approve")
 	d.find(".markdown", "I read: dropped")
 	d.find("button", "Regenerate")
 	s.checkCalled("drop", arguments)

@@ -1,81 +1,14 @@
 // Scenarios for clicks_test.go. They check that a click of Cho's decides only what Cho has looked at.
 import assert from "node:assert/strict";
 import { isInView } from "./geometry.js";
-import { capture, eventually, post, press, see, seeFinished, setClock, visit } from "./helpers.js";
-import { approveButton, hold, openList, poll, refund } from "./layout.js";
+import { capture, eventually, post, press, see, seeFinished, visit } from "./helpers.js";
+import { approveButton, hold, openList, refund } from "./layout.js";
 
 /** @import { Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
 
 /** @param {Page} page @param {number} count */
 const seeCards = (page, count) => eventually(async () => assert.equal(await page.getByRole("article").count(), count));
-
-/** @param {Page} page */
-async function seeRejection(page) {
-  await see(page, "Nothing was decided, because the list has just changed.");
-  await press(page, "Dismiss");
-}
-
-/** @type {Scenario} */
-export async function clickAfterCardVanishes(page) {
-  const cancelled = await hold(page, [refund(1, 15)]);
-  const run = await hold(page, [refund(2, 9000), refund(3, 15), refund(4, 15)]);
-  await setClock(page, 0);
-  await visit(page, "waiting");
-  await seeCards(page, 4);
-  await post(page, "cho", `/runs/${cancelled.run_id}/cancel`, {});
-  await poll(page);
-  await seeCards(page, 3);
-  await setClock(page, 2999);
-  await press(page, "Approve");
-  await seeRejection(page);
-  await press(page, "Edit");
-  await press(page, "Approve with these arguments");
-  await page.getByRole("alert").getByText("the list has just changed").waitFor();
-
-  await setClock(page, 10_000);
-  await post(page, "ada", `/runs/${run.run_id}/deny`, { call_id: "call", wait: true });
-  await poll(page);
-  await seeCards(page, 2);
-  await press(page, "Approve");
-  await seeRejection(page);
-
-  // Neither the tab's own decision nor a change of the page delays the next approval.
-  await setClock(page, 13_000);
-  await press(page, "Approve");
-  await seeCards(page, 1);
-  await press(page, "Approve");
-  await seeCards(page, 0);
-  await hold(page, [refund(5, 9000)]);
-  const last = await hold(page, [refund(6, 15)]);
-  await poll(page);
-  await seeCards(page, 2);
-  await visit(page, "run/" + last.run_id);
-  await see(page, "Timeline");
-  await press(page, "Approve");
-  await seeFinished(page);
-  await visit(page, "run/" + run.run_id);
-  await see(page, run.run_id);
-  await seeFinished(page);
-}
-
-/** @type {Scenario} */
-export async function approveAfterFilter(page) {
-  const run = await hold(page, [refund(1, 9000), refund(2, 15)]);
-  await setClock(page, 0);
-  await visit(page, "waiting/" + run.run_id);
-  await seeCards(page, 2);
-  // The address changes before the page does. A response that arrives in between renders both cards once more.
-  await page.evaluate(() => history.pushState(null, "", location.hash + "?call=call2"));
-  await page.locator(".menu-toggle").dispatchEvent("click");
-  await page.evaluate(() => dispatchEvent(new HashChangeEvent("hashchange")));
-  await seeCards(page, 1);
-  await press(page, "Approve");
-  await seeCards(page, 0);
-  await post(page, "ada", `/runs/${run.run_id}/deny`, { call_id: "call", wait: true });
-  await visit(page, "run/" + run.run_id);
-  await seeFinished(page);
-}
 
 /** @type {Scenario} */
 export async function selectAmongDuplicates(page, given) {
@@ -132,7 +65,6 @@ export async function approveCallsOfSubAgent(page) {
   const task = [1, 2, 3].map((order) => `shop__drop {"order":${order}}`).join(" && ");
   const input = "shop_agent " + JSON.stringify({ task: "stock_agent " + JSON.stringify({ task }).replaceAll("&", "\\u0026") });
   const run = await post(page, "ann", "/runs", { spec: "team", input });
-  await setClock(page, 0);
   await visit(page, "run/" + run.run_id);
   for (const count of [3, 2, 1]) {
     await seeCards(page, count);

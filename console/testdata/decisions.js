@@ -1,6 +1,6 @@
 // Scenarios for decisions_test.go. Ann's Runs wait, Cho looks at the page, and Ada is Cho's colleague.
 import assert from "node:assert/strict";
-import { answering, capture, eventually, follow, post, press, see, seeFinished, seeRows, setClock, submit, visit } from "./helpers.js";
+import { answering, capture, click, eventually, follow, post, press, see, seeFinished, seeRows, submit, visit } from "./helpers.js";
 import { poll } from "./layout.js";
 
 /** @import { Locator, Page } from "playwright-core" */
@@ -19,7 +19,7 @@ const asAda = (page, run, operation, fields) => post(page, "ada", `/runs/${run.r
 const seeCards = (page, count) => eventually(async () => assert.equal(await page.getByRole("article").count(), count));
 
 /** @param {Locator} parent @param {string} name */
-const click = (parent, name) => parent.getByRole("button", { name, exact: true, disabled: false }).click();
+const pressIn = (parent, name) => click(parent.getByRole("button", { name, exact: true }));
 
 /** @param {Page} page @param {string | RegExp} text */
 const seeWarning = (page, text) => page.locator(".notification.warn").getByText(text).waitFor();
@@ -31,36 +31,13 @@ async function read(page, run) {
 }
 
 /** @type {Scenario} */
-export async function denyAfterCardVanishes(page) {
-  const cancelled = await hold(page, pay(1));
-  const held = await hold(page, pay(2));
-  const asking = await post(page, "ann", "/runs", { spec: "support", input: "shop__order {}", wait: true });
-  await setClock(page, 0);
-  await visit(page, "waiting");
-  await seeCards(page, 3);
-  await post(page, "ann", `/runs/${cancelled.run_id}/cancel`, {});
-  await poll(page);
-  await seeCards(page, 2);
-  for (const button of ["Deny", "Decline"]) {
-    await press(page, button);
-    await seeWarning(page, "Nothing was decided, because the list has just changed.");
-    await press(page, "Dismiss");
-  }
-  for (const run of [held, asking]) assert.equal((await read(page, run)).seq, run.seq);
-  await setClock(page, 3000);
-  await press(page, "Deny");
-  await see(page, "bank__pay is denied.");
-}
-
-/** @type {Scenario} */
 export async function editWhileColleagueApproves(page, given) {
   const run = await hold(page, "bank__slow {}", 'bank__pay {"order":12345678901234567890,"amount":15}', pay(3));
   await hold(page, pay(4));
-  await setClock(page, 0);
   await visit(page, "waiting");
   await seeCards(page, 4);
   const cards = page.getByRole("article");
-  await click(cards.nth(1), "Edit");
+  await pressIn(cards.nth(1), "Edit");
   await cards.nth(1).getByRole("textbox", { name: "amount" }).fill("12.50");
   await cards.nth(2).getByLabel("Reason to deny").fill("Not this one");
   await asAda(page, run, "approve", { call_id: "call" });
@@ -76,14 +53,13 @@ export async function editWhileColleagueApproves(page, given) {
   await tab.getByRole("link", { name: "Approvals 3" }).waitFor();
   await tab.close();
 
-  await setClock(page, 3000);
   await page.evaluate((now) => {
     Date.now = () => now; // so nothing that the page has cached expires
   }, Date.now());
   await press(page, "Approve with these arguments");
   await seeCards(page, 2);
   await page.getByRole("link", { name: "Approvals 2" }).waitFor();
-  await click(cards.first(), "Deny");
+  await pressIn(cards.first(), "Deny");
   await seeCards(page, 1);
   await page.request.get(given.gate);
   await visit(page, "run/" + run.run_id);
@@ -132,13 +108,11 @@ export async function fillQueue(page, given) {
 /** @type {Scenario} */
 export async function approveAfterLostResponse(page, given) {
   const run = await hold(page, 'bank__lose {"order":7}', pay(8));
-  await setClock(page, 0);
   await visit(page, "waiting/" + run.run_id);
   await seeCards(page, 2);
   await asAda(page, run, "approve", { call_id: "call", wait: true });
   await poll(page);
   await seeCards(page, 1);
-  await setClock(page, 3000);
   await press(page, "Approve");
   await see(page, "Nothing was approved, because another call has just got no response.");
   await asAda(page, run, "deny", { call_id: "call2", wait: true });
@@ -173,15 +147,15 @@ export async function editNumberAndDeny(page) {
   await visit(page, "run/" + run.run_id);
   const card = page.getByRole("article");
   await card.getByLabel("Reason to deny").fill("Too much");
-  await click(card, "Edit");
+  await pressIn(card, "Edit");
   for (const [amount, error] of [["1,5", /^amount must be a number/], ["900", /input schema: "amount": 900 is greater than 500$/]]) {
     await card.getByRole("textbox", { name: "amount" }).fill(String(amount));
-    await click(card, "Approve with these arguments");
+    await pressIn(card, "Approve with these arguments");
     await card.getByRole("alert").getByText(error).waitFor();
   }
-  await click(card, "Cancel");
+  await pressIn(card, "Cancel");
   assert.equal(await card.getByLabel("Reason to deny").inputValue(), "Too much");
-  await click(card, "Deny");
+  await pressIn(card, "Deny");
   await see(page, "Denied by cho: Too much");
 }
 
@@ -249,7 +223,7 @@ export async function loseDecisions(page) {
   // Now the requests arrive, but their responses are lost, and for a while the records cannot be read either.
   await page.route("**/approve", (route) => route.fetch().then(() => route.abort()));
   await page.route("**/records?*", (route) => route.abort());
-  await click(page.getByRole("article").first(), "Approve");
+  await pressIn(page.getByRole("article").first(), "Approve");
   await seeWarning(page, "It is not known yet whether your decision on bank__pay has applied.");
   await page.unroute("**/records?*");
   await see(page, "bank__pay is approved.");

@@ -11,8 +11,18 @@ export const visit = (page, route) => page.goto(page.url().split("#")[0] + "#/" 
 /** @param {Page} page @param {string | RegExp} text */
 export const see = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 
+/**
+ * Clicks a button. Playwright waits while a guarded button is inert, but the page may move it just before the click arrives.
+ * A user would then click again, and so does this.
+ * @param {Locator} button
+ */
+export async function click(button) {
+  const ignored = button.and(button.page().locator("[data-ignored]"));
+  do await button.click(); while (await ignored.count().catch(() => 0)); // the click may have closed the page
+}
+
 /** @param {Page} page @param {string | RegExp} name */
-export const press = (page, name) => page.getByRole("button", { name, exact: true }).first().click();
+export const press = (page, name) => click(page.getByRole("button", { name, exact: true }).first());
 
 /** @param {Page} page @param {string} name */
 export const follow = (page, name) => page.getByRole("link", { name }).first().click();

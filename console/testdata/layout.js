@@ -1,7 +1,7 @@
 // Scenarios for layout_test.go. They check by position what Cho can see beside the button that approves.
 import assert from "node:assert/strict";
 import { geometryProblems, isInView } from "./geometry.js";
-import { eventually, post, press, see, seeFinished, setClock, visit } from "./helpers.js";
+import { click, eventually, post, press, see, seeFinished, visit } from "./helpers.js";
 
 /** @import { Locator, Page } from "playwright-core" */
 /** @import { Scenario } from "./helpers.js" */
@@ -122,7 +122,7 @@ export async function missMessages(page, given) {
       await assertBeside(approveButton(card), reminder.getByText(`${count} later message`));
       assert.equal(await card.getByText(input).evaluate(isInView), false);
       await captureScreen(page, given, "long-" + view);
-      await approveButton(card).click();
+      await click(approveButton(card));
       await eventually(() => assertInView(card.getByText(input), card.getByRole("alert")));
       await captureScreen(page, given, "stopped-" + view);
     }
@@ -138,7 +138,7 @@ export async function missMessages(page, given) {
   await page.unroute(route);
   await poll(page);
   await card.getByText("please stop").waitFor();
-  await approveButton(card).click();
+  await click(approveButton(card));
   await eventually(() => assertInView(card.getByText("please stop"), card.getByRole("alert")));
   await approveButton(card).waitFor();
 }
@@ -150,28 +150,11 @@ export async function missRepeat(page) {
   await poll(page);
   const card = page.getByRole("article").last();
   await assertBeside(approveButton(card), card.locator(".reminder").getByText("already sent"));
-  await setClock(page, 1e9); // the pause after the first card has vanished is over
-  await approveButton(card).click();
+  await click(approveButton(card));
   await eventually(() => assertInView(card.locator(".notice"), card.getByRole("alert").filter({ hasText: "has just been sent" })));
-  await approveButton(card).click();
+  await click(approveButton(card));
   await card.waitFor({ state: "detached" });
   await visit(page, "run/" + id);
-  await seeFinished(page);
-}
-
-/** @type {Scenario} */
-export async function doubleClickApprove(page) {
-  const run = await hold(page, [refund(1, 15), refund(2, 9000), refund(3, 9000)]);
-  await visit(page, "waiting/" + run.run_id);
-  const cards = page.getByRole("article");
-  await approveButton(cards.first()).click();
-  await eventually(async () => assert.equal(await cards.count(), 2));
-  await approveButton(cards.first()).hover();
-  await page.mouse.down({ clickCount: 2 });
-  await page.mouse.up({ clickCount: 2 });
-  assert.equal(await approveButton(cards).count(), 2, "the second click has started an approval");
-  for (const wait of run.waits.slice(1)) await post(page, "cho", `/runs/${run.run_id}/deny`, { call_id: wait.call_id, wait: true });
-  await visit(page, "run/" + run.run_id);
   await seeFinished(page);
 }
 
@@ -198,7 +181,7 @@ export async function selectRefundAmongTags(page, given) {
     assert.deepEqual(await page.evaluate(geometryProblems), []);
   }
   await send(page, run, { input: "do not refund" });
-  await approve.click();
+  await click(approve);
   await eventually(() => assertInView(dialog.getByText("do not refund"), dialog.getByRole("alert")));
   await captureScreen(page, given, "list-stopped");
   await assertBeside(approve, dialog.getByText("1 later message above"));

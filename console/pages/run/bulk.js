@@ -4,6 +4,7 @@ import { number, plural } from "../format.js";
 import { refresh, useAction } from "../hooks.js";
 import { h, useLayoutEffect, useRef, useState } from "../lib/preact.js";
 import { DialogButton, notify, warn } from "../ui/controls.js";
+import { ignoreRepeatedClick, useGuard } from "../ui/guard.js";
 import { errorBox, focusTitle } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { code, text } from "../ui/text.js";
@@ -13,7 +14,6 @@ import { unknownReminders, unknownWrites } from "./earlier.js";
 import { callGroups, findWarnings, groupByTool } from "./groups.js";
 import { keyOfRequest, reasonField, whyNotApprove } from "./held.js";
 import { useNewsCheck } from "./news.js";
-import { ignoreRepeatedClick } from "./vanished.js";
 import { warningsOf } from "./warnings.js";
 
 /** @import { News } from "./news.js" */
@@ -127,8 +127,8 @@ function CallList({ loaded, caller, close, setOpen }) {
     setSelection(selection.includes(key) ? selection.filter((other) => other !== key) : [...selection, key]);
   }
   /** @param {"approve" | "deny"} operation @param {string} verb @param {string} [style] */
-  const button = (operation, verb, style) => h("button", {
-    type: "button", class: style, "aria-disabled": action.busy, onClick: () => action.run(() => decide(operation)),
+  const button = (operation, verb, style) => h(ListButton, {
+    style, isBusy: action.busy, onClick: () => action.run(() => decide(operation)),
   }, `${verb} ${plural(selected.length, "call")}`);
   // A stopped approval scrolls the list, so the second half of a double click could change the selection.
   return h("div", { ref, class: "stack call-list", onClickCapture: action.busy ? ignoreRepeatedClick : undefined },
@@ -153,6 +153,18 @@ function CallList({ loaded, caller, close, setOpen }) {
         reasonField(why, setWhy),
         !obstacle && button("approve", "Approve", "primary"),
         button("deny", "Deny"))));
+}
+
+/**
+ * Both buttons of the list share one action, so that the approver cannot deny while an approval is being sent.
+ * @param {{style?: string, isBusy: boolean, onClick: () => unknown, children?: Children}} props
+ */
+function ListButton({ style, isBusy, onClick, children }) {
+  const guard = useGuard(true, warn);
+  return h("button", {
+    ref: guard.ref, type: "button", class: style, "aria-disabled": isBusy || guard.isInert,
+    onClick: (/** @type {MouseEvent} */ click) => !isBusy && guard.permits(click) && onClick(),
+  }, children);
 }
 
 /** Moves the focus to the page if the list's opener has disappeared together with the calls. */

@@ -3,7 +3,6 @@ import { messageOf, path, post, sleep, statusOf } from "../api.js";
 import { scopeName } from "../format.js";
 import { warn } from "../ui/controls.js";
 import { readRecords } from "./records.js";
-import { expectVanishing } from "./vanished.js";
 
 const retryMS = 2000;
 
@@ -74,8 +73,11 @@ function describeEnd(end, run, wait) {
   return `${who} has already ${end.approved ? yes : no} ${subjectOf(wait)}${details}.`;
 }
 
-/** @param {Run} run @param {Wait} wait @param {Caller} caller @param {Decision} decision */
-async function send(run, wait, caller, decision) {
+/**
+ * Sends a decision on a wait, and fails unless it has applied.
+ * @param {Run} run A state of the Run in which the wait was open. @param {Wait} wait @param {Caller} caller @param {Decision} decision
+ */
+export async function sendDecision(run, wait, caller, decision) {
   const json = JSON.stringify({ call_id: wait.call_id, seen: run.seq, ...decision.fields });
   // Edited arguments are sent as typed, because parsing them would round large numbers.
   const body = decision.edited ? `${json.slice(0, -1)},"arguments":${decision.edited}}` : json;
@@ -94,12 +96,6 @@ async function send(run, wait, caller, decision) {
     throw new Error(`Your decision on ${subjectOf(wait)} has not been recorded. Decide again. ${messageOf(error)}`, { cause: error });
   }
 }
-
-/**
- * Sends a decision on a wait, and fails unless it has applied.
- * @param {Run} run A state of the Run in which the wait was open. @param {Wait} wait @param {Caller} caller @param {Decision} decision
- */
-export const sendDecision = (run, wait, caller, decision) => expectVanishing(run, [wait], send(run, wait, caller, decision));
 
 /**
  * Reports a decision that came too late, and throws any other error. It uses a notification, because the card is about to vanish.

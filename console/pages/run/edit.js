@@ -103,7 +103,7 @@ export function Editor({ wait, decide, close }) {
     h("button", { type: "button", onClick: close }, "Cancel"),
   ];
   const hasOthers = !asJSON && texts.length < members.length;
-  return h(Form, { submit, label: "Approve with these arguments", extra },
+  return h(Form, { submit, label: "Approve with these arguments", isGuarded: true, extra },
     h("div", { ref, key: String(asJSON), class: "stack", onInput: markEdited }, asJSON ? jsonField() : texts.map(textField)),
     h("p", { class: "muted" }, hasOthers && "The other arguments stay as they are above. ", "The call is checked again, and the model receives the edit."));
 }

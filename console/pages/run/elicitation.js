@@ -13,13 +13,15 @@ import { isForClient } from "./trace.js";
 export function AnswerForm({ wait, decide }) {
   const { markEdited, markSaved } = useUnsavedEdits();
   const requests = Object.entries(wait.input?.requests ?? {}).map(([key, { params }], i) => ({ key, control: request(params, String(i), wait.kind === "question") }));
+  const decline = () => decide({ operation: "answer", fields: { decline: true } }, "Request declined.").then(markSaved);
   return h(Form, {
     label: "Send",
+    isGuarded: true,
     submit(_, data) {
       const answer = Object.fromEntries(requests.map(({ key, control }) => [key, { action: "accept", content: control.read(data) }]));
       return decide({ operation: "answer", fields: { answer } }, "Answer sent.").then(markSaved);
     },
-    extra: h(Button, { action: () => decide({ operation: "answer", fields: { decline: true } }, "Request declined.").then(markSaved) }, "Decline"),
+    extra: h(Button, { isGuarded: true, action: decline }, "Decline"),
   },
   purpose(wait), h("div", { class: "stack", onInput: markEdited }, requests.map(({ control }) => control.view)));
 }

@@ -4,7 +4,6 @@ import { messageOf, path, post, sleep, statusOf } from "../api.js";
 import { refresh, useEvent } from "../hooks.js";
 import { useState } from "../lib/preact.js";
 import { errorBox } from "../ui/layout.js";
-import { expectVanishing } from "./vanished.js";
 
 const retryMS = 1000;
 const timeoutMS = 10_000;
@@ -56,7 +55,7 @@ export async function stopRuns(runs, findOthers) {
   }
   /** @param {Run[]} some The newest is cancelled first, because a queued Run would start as soon as its predecessor has ended. */
   async function cancelEach(some) {
-    for (const run of some.toReversed()) await expectVanishing(run, run.waits, cancel(run.run_id, markOverdue));
+    for (const run of some.toReversed()) await cancel(run.run_id, markOverdue);
   }
   async function cancelAll() {
     await cancelEach(runs);

@@ -15,7 +15,6 @@ import { AnswerForm } from "./elicitation.js";
 import { isOwn, keyOfRequest, originLink, toolOf } from "./held.js";
 import { requestedAt, useRecent } from "./recent.js";
 import { isForClient } from "./trace.js";
-import { checkNoneVanished, ignoreRepeatedClick, useVanishing } from "./vanished.js";
 
 /** @import { Decision } from "./decide.js" */
 
@@ -46,7 +45,6 @@ export function waitCards(run, waits, caller, inChat) {
 /** @param {Props} props */
 function WaitCard({ run, wait, caller, inChat }) {
   const id = useId();
-  useVanishing(run, wait);
   const recent = useRecent(run, wait);
   const requested = requestedAt(wait, recent.data);
   const ref = useRef(/** @type {HTMLElement | null} */ (null));
@@ -67,7 +65,6 @@ function WaitCard({ run, wait, caller, inChat }) {
   const { key } = body;
   /** @type {Decide} */
   async function decide(chosen, confirmation, prepare) {
-    checkNoneVanished();
     const decision = prepare ? await prepare() : chosen;
     if (!decision) return false;
     await sendDecision(run, wait, caller, decision).then(() => {
@@ -77,7 +74,7 @@ function WaitCard({ run, wait, caller, inChat }) {
     refresh();
     return true;
   }
-  return h("article", { ref, class: "panel wait", "aria-labelledby": id, onClickCapture: guardButtons },
+  return h("article", { ref, class: "panel wait", "aria-labelledby": id },
     h("div", { class: "panel-head" },
       h("h2", { id, class: "row", tabIndex: -1 }, heading(run, wait, inChat)),
       facts(originLink(wait),
@@ -89,11 +86,6 @@ function WaitCard({ run, wait, caller, inChat }) {
       wait.reason === "input" && h(AnswerForm, { wait, decide }),
       wait.reason === "authorization" && h(Authorization, { run, wait, caller, decide }),
       !inChat && h("div", { class: "stack" }, userMessages(run))));
-}
-
-/** @param {MouseEvent} click */
-function guardButtons(click) {
-  if (/** @type {Element} */ (click.target).closest("button")) ignoreRepeatedClick(click);
 }
 
 /**
@@ -120,7 +112,6 @@ function heading(run, wait, inChat) {
 function Authorization({ run, wait, caller, decide }) {
   const state = wait.deniable ? "connected" : "authorized";
   async function action() {
-    checkNoneVanished();
     if (await authorize(run.spec, [wait.origin?.agent, wait.server].filter(Boolean).join("/"), run.run_id, state)) return;
     notify(`${wait.server} is already ${state}.`);
     refresh();
@@ -129,9 +120,9 @@ function Authorization({ run, wait, caller, decide }) {
     return h("div", { class: "stack" },
       h("p", null, "The agent would like to use ", text(wait.server), " with your account. You log in there, and then return to this page."),
       h("div", { class: "row" },
-        h(Button, { class: "primary", action }, "Connect"),
-        h(Button, { action: () => decide({ operation: "deny" }, `The agent continues without ${wait.server}.`) }, "Not now")));
+        h(Button, { class: "primary", isGuarded: true, action }, "Connect"),
+        h(Button, { isGuarded: true, action: () => decide({ operation: "deny" }, `The agent continues without ${wait.server}.`) }, "Not now")));
   }
   return h("div", { class: "stack" }, h("p", null, text(wait.because)),
-    h("p", { class: "muted" }, isOwn(run, caller) ? h(Button, { class: "primary", action }, "Authorize") : "Only the Run's owner can authorize the server."));
+    h("p", { class: "muted" }, isOwn(run, caller) ? h(Button, { class: "primary", isGuarded: true, action }, "Authorize") : "Only the Run's owner can authorize the server."));
 }

@@ -4,6 +4,7 @@ import { Fragment, h, render, useId, useLayoutEffect, useRef, useState } from ".
 import { clearResult, lastResult, showResult } from "../result.js";
 import { setParams } from "../router.js";
 import { editors, mayDiscardEdits } from "../unsaved.js";
+import { useGuard } from "./guard.js";
 import { errorBox, focusTitle, icon } from "./layout.js";
 import { plain, text } from "./text.js";
 
@@ -45,18 +46,21 @@ function BottomBar({ isWarning, children }) {
 /**
  * Runs an action and reports its error. It uses aria-disabled, because disabled drops the focus.
  * With singleClick, it ignores the second click of a double click, which may have been meant for the button that it replaced.
+ * A button that decides a wait needs isGuarded; see guard.js.
  * @param {{
- *   action: () => Promise<unknown>, singleClick?: boolean, class?: string, "aria-label"?: string, "aria-pressed"?: boolean, children?: Children,
+ *   action: () => Promise<unknown>, singleClick?: boolean, isGuarded?: boolean, class?: string, "aria-label"?: string, "aria-pressed"?: boolean,
+ *   children?: Children,
  * }} props
  */
-export function Button({ action, singleClick, ...props }) {
+export function Button({ action, singleClick, isGuarded, ...props }) {
+  const guard = useGuard(isGuarded, warn);
   const { busy, run } = useAction("bar");
   /** @param {MouseEvent} event */
-  function onClick({ detail: clicks }) {
-    if (singleClick && clicks > 1) return;
+  function onClick(event) {
+    if (busy || (singleClick && event.detail > 1) || !guard.permits(event)) return;
     void run(() => action());
   }
-  return h("button", { ...props, type: "button", "aria-disabled": busy, onClick });
+  return h("button", { ...props, ref: guard.ref, type: "button", "aria-disabled": busy || guard.isInert, onClick });
 }
 
 /**
@@ -145,19 +149,21 @@ function submitOnControlEnter(event) {
 
 /**
  * A form that keeps its input and shows the error if submit fails.
- * @param {{submit: Submit, label: string, danger?: boolean, extra?: Children, children?: Children}} props
+ * @param {{submit: Submit, label: string, danger?: boolean, isGuarded?: boolean, extra?: Children, children?: Children}} props
  */
-export function Form({ submit, label, danger, extra, children }) {
+export function Form({ submit, label, danger, isGuarded, extra, children }) {
+  const guard = useGuard(isGuarded, warn);
   const { busy, error, run } = useAction();
   /** @param {Event} event */
   function onSubmit(event) {
     event.preventDefault();
+    if (busy || !guard.permits(event)) return;
     const form = /** @type {HTMLFormElement} */ (event.currentTarget);
     const data = new FormData(form);
     void run(() => submit(Object.fromEntries([...data].map(([name, value]) => [name, typeof value === "string" ? value : value.name])), data, form));
   }
   return h("form", { class: "stack", onSubmit, onKeyDown: submitOnControlEnter }, children, errorBox(error),
-    h("div", { class: "row" }, h("button", { class: danger ? "danger" : "primary", "aria-disabled": busy }, label), extra));
+    h("div", { class: "row" }, h("button", { ref: guard.ref, class: danger ? "danger" : "primary", "aria-disabled": busy || guard.isInert }, label), extra));
 }
 
 /**
