@@ -157,12 +157,13 @@ func TestOpenAPI_DescribesEveryRecordType(t *testing.T) {
 			t.Fatal(err)
 		}
 		served := reflect.TypeOf(record.Entry)
-		if record.Entry.Type() == journal.TypeSuspended { // it shares the schema of a Run's waits, to which the API adds three fields
+		if record.Entry.Type() == journal.TypeSuspended { // it shares the schema of a Run's waits, to which the API adds four fields
 			served = reflect.TypeFor[struct {
 				journal.Suspended
-				Kind     waitkind.Kind          `json:"kind"`
-				Blocks   []agentrun.BlockedCall `json:"blocks,omitempty"`
-				FirstSeq int64                  `json:"first_seq,omitempty"`
+				Kind        waitkind.Kind          `json:"kind"`
+				Blocks      []agentrun.BlockedCall `json:"blocks,omitempty"`
+				FirstSeq    int64                  `json:"first_seq,omitempty"`
+				RequestedAt time.Time              `json:"requested_at,omitzero"`
 			}]()
 		}
 		c.compareObject(name, variant, served, "run_id", "seq", "at", "type")

@@ -6,7 +6,7 @@ export async function saveImages(page, { directory }) {
   /** @param {string} name @param {string} text The page is complete once it shows this. */
   async function save(name, text) {
     await see(page, text);
-    await page.waitForFunction(() => !document.querySelector(".loading"));
+    await page.waitForFunction(() => !document.querySelector(".loading, .wait [aria-disabled=true]"));
     await page.mouse.move(0, 0);
     await page.screenshot({ path: `${directory}/${name}.png` });
   }

@@ -40,23 +40,24 @@ export function Bulk({ run, caller }) {
 async function decideEach(run, waits, caller, decision) {
   let decided = 0;
   /** @type {{position: number, cause: string}[]} */
-  const late = [];
+  const unsent = [];
   let failure = "";
   for (const wait of waits) {
     try {
-      await sendDecision(run, wait, caller, decision);
+      const notice = await sendDecision(run, wait, caller, decision);
+      if (notice) unsent.push({ position: heldCalls(run).indexOf(wait) + 1, cause: notice });
       decided++;
     } catch (error) {
       if (!(error instanceof TooLate)) {
         failure = `Check the others, because a request failed: ${messageOf(error)}`;
         break;
       }
-      late.push({ position: heldCalls(run).indexOf(wait) + 1, cause: error.message });
+      unsent.push({ position: heldCalls(run).indexOf(wait) + 1, cause: error.message });
     }
   }
   const verb = decision.operation === "approve" ? "Approved" : "Denied";
-  if (decided === waits.length) return notify(`${verb} ${plural(decided, "call")}.`);
-  const causes = [...Map.groupBy(late, ({ cause }) => cause)]
+  if (decided === waits.length && unsent.length === 0) return notify(`${verb} ${plural(decided, "call")}.`);
+  const causes = [...Map.groupBy(unsent, ({ cause }) => cause)]
     .map(([cause, calls]) => `${calls.length > 1 ? "Calls" : "Call"} ${calls.map(({ position }) => position).join(", ")}: ${cause}`);
   return warn([`${verb} ${number(decided)} of ${plural(waits.length, "call")}.`, ...causes, failure].filter(Boolean).join(" "));
 }

@@ -6,6 +6,7 @@ import { exactJSON, textOrJSON } from "../ui/json.js";
 import { icon } from "../ui/layout.js";
 import { badge, statusBadge } from "../ui/status.js";
 import { block, code, text } from "../ui/text.js";
+import { hasLostSeries } from "./seriesends.js";
 
 /** @import { Trace } from "./trace.js" */
 
@@ -75,9 +76,9 @@ export function Call({ name, title, server, status, input, result, isRepeat, has
 /**
  * Describes each call of the latest response that waits for an earlier call. Such a call has no record of its own,
  * unless it has been approved. One that still needs a decision has a card instead.
- * @param {Trace} trace
+ * @param {Run} run @param {Trace} trace
  */
-export function queuedCalls(trace) {
+export function queuedCalls(run, trace) {
   const position = trace.records.findLastIndex((record) => record.type === "model_call_finished");
   const response = trace.records[position];
   if (trace.finished || response?.type !== "model_call_finished") return [];
@@ -90,7 +91,8 @@ export function queuedCalls(trace) {
     const record = latest.get(id);
     const isApproved = record?.type === "resumed" && record.approved && !started.has(id);
     if (!queued || (record && !isApproved)) return [];
-    const status = isApproved && isBehindAnother(i) ? "approved, waits for an earlier call" : "queued";
+    let status = isApproved && isBehindAnother(i) ? "approved, waits for an earlier call" : "queued";
+    if (isApproved && record.covered) status = hasLostSeries(run, name) ? "queued, and its series has ended" : "queued in a series";
     const input = (isApproved && record.arguments) || requested;
     return [{ id, row: h(Call, { key: "queued " + id, name, server: trace.serverOf(name), status, input }) }];
   });

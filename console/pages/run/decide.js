@@ -74,7 +74,7 @@ function describeEnd(end, run, wait) {
 }
 
 /**
- * Sends a decision on a wait, and fails unless it has applied.
+ * Sends a decision on a wait, and fails unless it has applied. It returns a notice if an approved call was put off, and otherwise "".
  * @param {Run} run A state of the Run in which the wait was open. @param {Wait} wait @param {Caller} caller @param {Decision} decision
  */
 export async function sendDecision(run, wait, caller, decision) {
@@ -83,7 +83,7 @@ export async function sendDecision(run, wait, caller, decision) {
   const body = decision.edited ? `${json.slice(0, -1)},"arguments":${decision.edited}}` : json;
   try {
     const { put_off: putOff } = await post(path`/runs/${run.run_id}/${decision.operation}`, body);
-    if (putOff) warn(`Your approval is recorded, but ${putOff}.`);
+    return putOff ? `Your approval is recorded, but ${putOff}.` : "";
   } catch (error) {
     if ([404, 409].includes(statusOf(error))) {
       const end = await findEnd(run, wait).catch(() => undefined);
@@ -91,7 +91,7 @@ export async function sendDecision(run, wait, caller, decision) {
     }
     if (!isInconclusive(error)) throw error;
     const end = await awaitEnd(run, wait);
-    if (isSameDecision(end, caller, decision)) return;
+    if (isSameDecision(end, caller, decision)) return "";
     if (end) throw new TooLate(describeEnd(end, run, wait) || "The request no longer waits.", { cause: error });
     throw new Error(`Your decision on ${subjectOf(wait)} has not been recorded. Decide again. ${messageOf(error)}`, { cause: error });
   }

@@ -56,6 +56,7 @@ function row(call, { run, trace, isRepeat }, overrides) {
       ...overrides,
     }),
     notes(call.decisions, run),
+    call.rule === "@denial" && h("p", { class: "muted decision-note" }, "Not sent, because an earlier call of the same response was denied"),
   ];
 }
 
@@ -74,7 +75,7 @@ export const callRows = (call, context, overrides) => [
  * @param {Context} context
  */
 export function pendingRows({ run, trace }) {
-  const queued = queuedCalls(trace);
+  const queued = queuedCalls(run, trace);
   const others = [...trace.decided].filter(([id]) => !queued.some((call) => call.id === id));
   return [
     queued.map(({ id, row: own }) => [own, notes(trace.decided.get(id)?.decisions ?? [], run)]),
@@ -83,10 +84,10 @@ export function pendingRows({ run, trace }) {
 }
 
 /** @param {import("./trace.js").DecidedCall[]} calls @param {Context} context */
-const decidedRows = (calls, { run, trace }) => calls.map(({ name, arguments: input, decisions }) => [
-  h(Call, { name, server: trace.serverOf(name), status: decisions.at(-1)?.approved ? "approved" : "denied", input }),
-  notes(decisions, run),
-]);
+const decidedRows = (calls, { run, trace }) => calls.map(({ name, arguments: input, decisions, isHeldAgain }) => {
+  const decided = decisions.at(-1)?.approved ? "approved" : "denied";
+  return [h(Call, { name, server: trace.serverOf(name), status: isHeldAgain ? "waits for approval again" : decided, input }), notes(decisions, run)];
+});
 
 /** @param {Span[]} calls @param {string} caller The tool that has made them. @param {Context} context @param {Children[]} [more] */
 function innerRows(calls, caller, context, more = []) {

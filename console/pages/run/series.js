@@ -1,4 +1,4 @@
-// An approval can also cover the next calls of its tool. This module has that choice on a card, and the notice in a chat.
+// An approval can also cover the next calls of its tool. This module has that choice on a card, and the notice of a series in force.
 import { path, request } from "../api.js";
 import { duration, plural, timestamp } from "../format.js";
 import { refresh, useNow } from "../hooks.js";
@@ -21,7 +21,7 @@ const lifetime = (seconds) => (seconds % 60 === 0 ? plural(seconds / 60, "minute
 export function seriesChoice({ series: offer }, calls, setCalls) {
   if (!offer) return null;
   const counts = [...usualCounts.filter((count) => count < offer.calls), offer.calls];
-  const toggle = () => setCalls(calls > 0 ? 0 : offer.calls);
+  const toggle = () => setCalls(calls > 0 ? 0 : counts[0]);
   return h("div", { class: "stack" },
     h("label", { class: "check" }, h("input", { type: "checkbox", checked: calls > 0, onChange: toggle }), "Also approve this tool's next calls"),
     calls > 0 && h("div", { class: "row" },
@@ -31,9 +31,9 @@ export function seriesChoice({ series: offer }, calls, setCalls) {
 
 /**
  * Shows which calls of a Run, or of its follow-up, need no approval.
- * @param {{run: Run, onEnd: () => void}} props
+ * @param {{run: RunRow, onEnd: () => void, children?: Children}} props The children say whose conversation it is.
  */
-export function SeriesInForce({ run, onEnd }) {
+export function SeriesInForce({ run, onEnd, children }) {
   const now = useNow(expiryCheckMS);
   const inForce = (run.series ?? []).filter((series) => Date.parse(series.expires_at) > now);
   async function end() {
@@ -47,5 +47,5 @@ export function SeriesInForce({ run, onEnd }) {
     decider(series, run.scope.tenant), ` has approved up to ${plural(series.calls - series.used, "more call")} of `, code(series.name),
     `, until ${timestamp(series.expires_at)}.`);
   return h(Fragment, null, inForce.length > 0 && h("div", { class: "row notice", role: "status" },
-    icon("info"), h("div", null, inForce.map(describe)), h("span", { class: "spacer" }), h(Button, { action: end }, "End")));
+    icon("info"), h("div", null, inForce.map(describe), children), h("span", { class: "spacer" }), h(Button, { isGuarded: true, action: end }, "End")));
 }

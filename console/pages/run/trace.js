@@ -7,6 +7,7 @@ import { totalTokens } from "../format.js";
  * @property {string} name
  * @property {string} [tenant] That of the Run.
  * @property {string} [about] What the Run did during a gap.
+ * @property {Children} [note] It describes an event that has no record.
  * @property {number} start Unix milliseconds.
  * @property {number} [end] Absent while the span is open.
  * @property {string} [outcome]
@@ -36,7 +37,7 @@ function waitStatus(record) {
   return record.approved ? "ok" : "denied";
 }
 
-/** @typedef {{name: string, arguments?: string, decisions: RecordOf<"resumed">[]}} DecidedCall */
+/** @typedef {{name: string, arguments?: string, decisions: RecordOf<"resumed">[], isHeldAgain?: boolean}} DecidedCall */
 
 /**
  * Returns the tool calls among spans, each followed by those of its program.
@@ -56,7 +57,8 @@ export const isWrite = (call) => Boolean(call.class) && call.class !== "read-onl
  */
 function causeIn(record) {
   if (record.type === "tool_call_finished") return record.outcome === "ok" ? undefined : record.error?.message || record.result;
-  if (record.type === "model_call_finished") return record.cut;
+  if (record.type === "model_call_finished") return record.cut || record.refusal;
+  if (record.type === "retry_scheduled") return record.because;
   return record.type === "run_finished" ? record.error?.message : undefined;
 }
 
@@ -160,6 +162,7 @@ export class Trace {
         break;
       case "suspended":
         if (record.kind === "question" && !record.origin) this.#asked.set(record.call_id, record);
+        if (record.reason === "approval") Object.assign(this.decided.get(record.call_id) ?? {}, { isHeldAgain: true });
         // A wait may be recorded again when the Run suspends.
         this.#span("wait " + record.call_id, "wait", `Waiting for ${isForClient(record) ? "the client" : record.reason}`, record).records = [record];
         this.#close("retry", record);
@@ -197,6 +200,10 @@ export class Trace {
         break;
       case "run_finished":
         this.finished = record;
+        // A Run can also fail between its steps, as when a server is down or a limit is reached.
+        if (record.error && record.state !== "aborted" && this.#open.size === 0) {
+          Object.assign(this.#event("End of the Run", record), { outcome: record.state, cause: causeIn(record) });
+        }
         for (const key of this.#open.keys()) this.#close(key, record, record.state);
     }
   }
@@ -251,7 +258,8 @@ export class Trace {
     span.name = record.model || span.name;
     span.start = Date.parse(record.at) - record.duration_ms;
     span.records.push(record);
-    this.#close("model", record, record.cut ? "truncated" : "ok");
+    const ending = record.refusal ? "refused" : "ok";
+    this.#close("model", record, record.cut ? "truncated" : ending);
     this.totals.modelCalls++;
   }
 
@@ -308,14 +316,17 @@ export class Trace {
   }
 
   /**
-   * Consecutive waits for one dependency share a span.
+   * Consecutive waits for one dependency share a span, unless the attempts have failed in different ways.
    * @param {RecordOf<"retry_scheduled">} record
    */
   #retry(record) {
     this.#close("model", record, "error");
     const last = this.spans.at(-1);
     const previous = last?.records[0];
-    if (last && previous?.type === record.type && previous.dependency === record.dependency) this.#open.set("retry", last);
+    const isAlike = previous?.type === record.type && previous.dependency === record.dependency;
+    const isFailure = !Object.hasOwn(waitNames, record.dependency);
+    if (last && isAlike && (!isFailure || previous.because === record.because)) this.#open.set("retry", last);
+    else this.#close("retry", record);
     Object.assign(this.#span("retry", "wait", waitNames[record.dependency] ?? "Waiting to retry", record), { records: [record], end: undefined });
   }
 }

@@ -3,7 +3,7 @@ import { authorize } from "../consent.js";
 import { refresh } from "../hooks.js";
 import { h, useId, useLayoutEffect, useRef } from "../lib/preact.js";
 import { runLink } from "../router.js";
-import { Button, notify } from "../ui/controls.js";
+import { Button, notify, warn } from "../ui/controls.js";
 import { focusTitle } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { RelativeTime, code, facts, text } from "../ui/text.js";
@@ -13,7 +13,8 @@ import { Bulk } from "./bulk.js";
 import { reportTooLate, sendDecision } from "./decide.js";
 import { AnswerForm } from "./elicitation.js";
 import { isOwn, keyOfRequest, originLink, toolOf } from "./held.js";
-import { requestedAt, useRecent } from "./recent.js";
+import { useRecent } from "./recent.js";
+import { hasLostSeries } from "./seriesends.js";
 import { isForClient } from "./trace.js";
 
 /** @import { Decision } from "./decide.js" */
@@ -46,7 +47,6 @@ export function waitCards(run, waits, caller, inChat) {
 function WaitCard({ run, wait, caller, inChat }) {
   const id = useId();
   const recent = useRecent(run, wait);
-  const requested = requestedAt(wait, recent.data);
   const ref = useRef(/** @type {HTMLElement | null} */ (null));
   useLayoutEffect(() => {
     const card = ref.current;
@@ -67,9 +67,10 @@ function WaitCard({ run, wait, caller, inChat }) {
   async function decide(chosen, confirmation, prepare) {
     const decision = prepare ? await prepare() : chosen;
     if (!decision) return false;
-    await sendDecision(run, wait, caller, decision).then(() => {
+    await sendDecision(run, wait, caller, decision).then((putOff) => {
       body.decidedExpiry = wait.expires_at;
-      notify(inChat ? "" : confirmation); // a chat shows the decision itself, but the error of an earlier attempt must disappear
+      if (putOff) warn(putOff);
+      else notify(inChat ? "" : confirmation); // a chat shows the decision itself, but the error of an earlier attempt must disappear
     }, reportTooLate);
     refresh();
     return true;
@@ -79,9 +80,9 @@ function WaitCard({ run, wait, caller, inChat }) {
       h("h2", { id, class: "row", tabIndex: -1 }, heading(run, wait, inChat)),
       facts(originLink(wait),
         !inChat && h("a", { href: runLink(run.run_id) }, "Run of ", text(run.spec)),
-        requested && ["requested ", h(RelativeTime, { at: requested, isPast: true })],
+        wait.requested_at && ["requested ", h(RelativeTime, { at: wait.requested_at, isPast: true })],
         ["expires ", h(RelativeTime, { at: wait.expires_at })])),
-    blockedCalls(wait),
+    blockedCalls(run, wait),
     wait.reason === "approval" ? h(Approval, { key, run, wait, caller, inChat, recent, decide }) : h("div", { key, class: "columns padded" },
       wait.reason === "input" && h(AnswerForm, { wait, decide }),
       wait.reason === "authorization" && h(Authorization, { run, wait, caller, decide }),
@@ -89,13 +90,18 @@ function WaitCard({ run, wait, caller, inChat }) {
 }
 
 /**
- * Names the approved calls that cannot start before a wait has ended.
- * @param {Wait} wait
+ * Names the calls that cannot start before a wait has ended, and says what will become of each.
+ * @param {Run} run @param {Wait} wait
  */
-function blockedCalls({ blocks = [] }) {
-  const names = [...Map.groupBy(blocks, (call) => call.name)]
-    .map(([name, calls], i) => [i > 0 && ", ", calls.length > 1 && `${calls.length} × `, code(name)]);
-  return blocks.length > 0 && h("p", { class: "blocked" }, "Already approved, and waiting for this call: ", names);
+function blockedCalls(run, { blocks = [] }) {
+  /** @param {{name: string, covered?: boolean}} call */
+  function stateOf({ name, covered }) {
+    if (!covered) return "Already approved, and waiting for this call: ";
+    if (hasLostSeries(run, name)) return "Waiting for this call, and then for approval, because their series has ended: ";
+    return "Covered by a series, and waiting for this call. If you deny it, the writes among them are not sent: ";
+  }
+  return [...Map.groupBy(blocks, stateOf)].map(([state, group]) => h("p", { class: "blocked" }, state,
+    [...Map.groupBy(group, (call) => call.name)].map(([name, calls], i) => [i > 0 && ", ", calls.length > 1 && `${calls.length} × `, code(name)])));
 }
 
 /** @param {Run} run @param {Wait} wait @param {boolean} [inChat] */

@@ -21,8 +21,8 @@ import { whyHeld } from "./held.js";
 
 const icons = /** @type {const} */ ({ model: "bot", tool: "wrench", wait: "clock", event: "info", gap: "clock" });
 
-/** @param {{trace: Trace, progress: Map<string, Progress>}} props */
-export function Waterfall({ trace, progress }) {
+/** @param {{trace: Trace, progress: Map<string, Progress>, events?: Span[]}} props The events have no records. */
+export function Waterfall({ trace, progress, events = [] }) {
   const now = useNow(trace.finished ? 0 : 500);
   const start = Date.parse(trace.records[0].at);
   // The browser's clock may be behind the server's.
@@ -33,18 +33,18 @@ export function Waterfall({ trace, progress }) {
   return h("div", { class: "waterfall" },
     h("div", { class: "axis", "aria-hidden": true }, h("span", null, "Step"),
       h("span", { class: "ticks" }, h("span", null, "0"), h("span", null, duration(end - start))), h("span", { class: "number" }, "Duration")),
-    h("ol", null, interleave(trace.spans, gaps).map(({ key, span }) =>
+    h("ol", null, interleave(trace.spans, [...events, ...gaps].toSorted((a, b) => a.start - b.start)).map(({ key, span }) =>
       h(Row, { key, span, axis, expanded: Boolean(trace.started?.client) && span.kind !== "gap" }))),
     remainderMS > 0 && h("p", { class: "scale-note remainder muted" }, `Short pauses between the steps add up to ${duration(remainderMS)}.`),
     axis.shortened.length > 0 && h("p", { class: "scale-note muted" }, "Striped waits are shortened, and everything else is to scale."));
 }
 
 /**
- * Puts each gap before the first span that starts after it. The keys keep a row expanded when a gap appears above it.
- * @param {Span[]} spans @param {Span[]} gaps
+ * Puts each gap or event before the first span that starts after it. The keys keep a row expanded when one appears above it.
+ * @param {Span[]} spans @param {Span[]} others
  */
-function interleave(spans, gaps) {
-  const remaining = gaps.map((span) => ({ key: `gap ${span.start}`, span }));
+function interleave(spans, others) {
+  const remaining = others.map((span) => ({ key: `${span.name} ${span.start}`, span }));
   const rows = [];
   for (const [i, span] of spans.entries()) {
     while (remaining.length > 0 && remaining[0].span.start < span.start) rows.push(...remaining.splice(0, 1));
@@ -83,8 +83,9 @@ const section = (title, name, value, show = textOrJSON) => [h("h3", { class: "la
  * Returns what is shown without expanding the row.
  * @param {Span} span
  */
-function note({ kind, records, children, child, tenant = "" }) {
-  if (kind === "gap") return null;
+function note({ kind, records, children, child, tenant = "", note: given }) {
+  if (records.length === 0) return given;
+  const failed = children.filter(({ outcome }) => outcome && outcome !== "ok").length;
   const [first] = records;
   const last = records[records.length - 1];
   const subject = first.type === "suspended" && [code(first.name ?? first.server), first.origin && [" of the sub-agent ", code(first.origin.agent)]];
@@ -95,10 +96,11 @@ function note({ kind, records, children, child, tenant = "" }) {
     case "tool_call_finished":
       return [
         child && h("a", { href: runLink(child) }, "View the sub-agent's Run"),
-        children.length > 0 && h("p", null, `${plural(children.length, "call")} from this program`),
+        children.length > 0 && h("p", null, `${plural(children.length, "call")} from this program`, failed > 0 && `, of which ${number(failed)} did not succeed`),
       ];
     case "resumed": {
       if (endedByMessage(last)) return h("p", null, "A new message ended the wait for ", subject, " without a decision");
+      if (last.covered) return h("p", null, "The series of ", decider(last, tenant), " ended the wait for ", subject, ", which is checked again before it is sent");
       const answered = first.type === "suspended" && isForClient(first) ? "returned the result of" : "answered";
       const [yes, no] = last.reason === "input" ? [answered, "declined"] : ["approved", "denied"];
       return h("p", null, decider(last, tenant), ` ${last.approved ? yes : no} `, subject, seriesSuffix(last),

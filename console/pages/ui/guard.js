@@ -25,9 +25,13 @@ const tolerancePX = 2;
 
 /** @type {Set<Watched>} */
 const watched = new Set();
-const mutations = new MutationObserver(() => watched.forEach(measure));
+const measureAll = () => watched.forEach(measure);
+const mutations = new MutationObserver(measureAll);
 /** @type {ReturnType<typeof setInterval> | undefined} */
 let timer;
+
+// A phone may stop the timers of a hidden page.
+document.addEventListener("visibilitychange", measureAll);
 
 /** @param {HTMLElement | null} button @returns {Place | undefined} */
 function placeOf(button) {

@@ -8,13 +8,15 @@ import { briefingPollMS } from "../run/briefing.js";
 import { Conversation } from "../run/conversation.js";
 import { FeedbackPanel, downloadCase } from "../run/feedback.js";
 import { isOwn } from "../run/held.js";
+import { SeriesInForce } from "../run/series.js";
+import { seriesEvents } from "../run/seriesends.js";
 import { OverdueStop, stopRuns } from "../run/stop.js";
 import { useLiveRun } from "../run/stream.js";
 import { descendsFrom, treePanel, useTree } from "../run/tree.js";
 import { waitCards } from "../run/wait.js";
 import { Waterfall } from "../run/waterfall.js";
 import { Button, copyButton } from "../ui/controls.js";
-import { Page, Panel, definitions, errorBox, loaded, notice } from "../ui/layout.js";
+import { Page, Panel, definitions, errorBox, focusTitle, loaded, notice } from "../ui/layout.js";
 import { person } from "../ui/person.js";
 import { badge, isFinished, nextAttempt, runBadge } from "../ui/status.js";
 import { code, facts, text, time } from "../ui/text.js";
@@ -25,7 +27,7 @@ import { code, facts, text, time } from "../ui/text.js";
 export function RunView({ id, caller }) {
   const live = useLiveRun(id);
   const { trace, progress } = live;
-  const details = useQuery((signal) => getRun(id, signal), [id], (run) => (run.waits.length > 0 ? briefingPollMS : 0));
+  const details = useQuery((signal) => getRun(id, signal), [id], (run) => (run.waits.length > 0 || run.series ? briefingPollMS : 0));
   useEffect(() => {
     if (live.statusChanges > 0 && !(details.data && isFinished(details.data))) refresh();
   }, [live.statusChanges, live.disconnected]);
@@ -43,11 +45,13 @@ export function RunView({ id, caller }) {
     errorBox(shown.error ? `${shown.error.kind}: ${shown.error.message}` : ""),
     h(OverdueStop, { conversation: shown.conversation }),
     warnings(shown),
+    h(SeriesInForce, { run: shown, onEnd: focusTitle }),
     waits(shown, trace, caller),
     errorBox(tree.error), tree.data?.length ? treePanel(tree.data, id) : null,
     h("div", { class: client ? "" : "columns run" },
       !client && h(Conversation, { run: shown, live, caller }),
-      h(Panel, { title: "Timeline", aside: h("span", { role: "status" }, connection) }, h(Waterfall, { trace, progress }))),
+      h(Panel, { title: "Timeline", aside: h("span", { role: "status" }, connection) },
+        h(Waterfall, { trace, progress, events: seriesEvents(shown, trace) }))),
     h(FeedbackPanel, { run: shown }), // above the conversation, it would move the thumb that the user has just pressed
   ]));
 }

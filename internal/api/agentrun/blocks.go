@@ -14,6 +14,8 @@ import (
 type BlockedCall struct {
 	CallID string `json:"call_id"`
 	Name   string `json:"name"`
+	// Covered means that the call has no approval of its own, and only a series has ended its wait; see [journal.Resumed.Covered].
+	Covered bool `json:"covered,omitempty"`
 }
 
 // BlockedBy returns the approved calls of a suspended Run that wait for the call callID. An approver who has decided one
@@ -27,7 +29,7 @@ func BlockedBy(run *journal.State, callID string) (blocked []BlockedCall) {
 	}
 	for _, call := range run.Calls {
 		if isApprovedAndQueued(call) {
-			blocked = append(blocked, BlockedCall{CallID: call.CallID, Name: call.Wait.Name})
+			blocked = append(blocked, BlockedCall{CallID: call.CallID, Name: call.Wait.Name, Covered: call.Decision.Covered})
 		}
 	}
 	return blocked

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
@@ -66,9 +65,7 @@ func (r Runs) Waiting(ctx context.Context, filter journal.Filter, user messages.
 // none. A Run that has been deleted or is unreadable has none, so that it cannot make the whole list fail.
 func (r Runs) firstReason(ctx context.Context, run journal.RunInfo, user messages.Scope) (journal.Reason, error) {
 	summary, err := r.Summarize(ctx, run.RunID)
-	_, isNewer := errors.AsType[*journal.NewerFormat](err)
-	_, isCorrupt := errors.AsType[*journal.Contradiction](err)
-	if isNewer || isCorrupt || errors.Is(err, runlog.ErrUnknownRun) {
+	if isUnreadable(err) {
 		return "", nil
 	}
 	if err != nil || summary.Started.Parent != nil || summary.Cancelled != nil || summary.Finished != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // The journal of the Run that has a [journal.Series] holds its count. Two facts cannot be records, because they concern a
-// Run that may have finished. They are notes: which follow-up has taken over a Run's series, and that a user has ended one.
+// Run that may have finished. They are notes: which follow-up has taken over a Run's series, and when a user has ended one.
 
 func heirNote(runID string) string   { return inventory.Series.Name("heir", runID) }
 func endNote(seriesID string) string { return inventory.Series.Name("ended", seriesID) }
@@ -146,13 +146,14 @@ func EndSeries(ctx context.Context, store journal.Store, id string) error {
 	if len(newest) > 0 && newest[0].Scope == scope && newest[0].RunID != id {
 		ids = append(ids, newest[0].RunID)
 	}
+	endedAt := []byte(time.Now().UTC().Format(time.RFC3339Nano))
 	for _, id := range ids {
 		all, err := seriesFor(ctx, store, id)
 		if err != nil {
 			return err
 		}
 		for _, series := range all {
-			if err := features.Notes.PutNote(ctx, scope, endNote(series.ID), []byte("ended"), inventory.Series.Lifetime); err != nil {
+			if err := features.Notes.PutNote(ctx, scope, endNote(series.ID), endedAt, inventory.Series.Lifetime); err != nil {
 				return Failure(err)
 			}
 		}

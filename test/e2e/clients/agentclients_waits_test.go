@@ -131,6 +131,9 @@ func (f waitFixture) open(t *testing.T, p protocol, kind waitkind.Kind) *exchang
 		if field == "first_seq" {
 			continue // a protocol puts it in the wait's ID, so its clients send no "seen"
 		}
+		if field == "requested_at" {
+			continue // it orders a queue of Runs, which only the HTTP API lists
+		}
 		if got := e.wait.Get(field); fmt.Sprint(got.Value()) != fmt.Sprint(value.Value()) {
 			t.Errorf("the wait's %s is %s, but %s in the HTTP API", field, got.Raw, value.Raw)
 		}

@@ -159,6 +159,21 @@ type Dependency = Literal["model", "mcp_server", "secrets", "token_store", "leas
 type Outcome = Literal["ok", "error", "refused", "unknown"]
 
 
+class Series(TypedDict):
+    id: str
+    name: str
+    calls: int
+    used: int
+    expires_at: str
+    by: str
+    by_tenant: NotRequired[str]
+    decided_by: NotRequired[str]
+    decider: NotRequired[Literal["user", "other"]]
+    version: str
+    definition: str
+    labels: NotRequired[list[str]]
+
+
 class FeedbackCounts(TypedDict):
     positive: int
     negative: int
@@ -186,6 +201,7 @@ class RunInfo(TypedDict):
     tokens: NotRequired[int]
     cost: NotRequired[float]
     outcome: NotRequired[Outcome]
+    series: NotRequired[list[Series]]
     error_kind: NotRequired[str]
     error_message: NotRequired[str]
     schedule_id: NotRequired[str]
@@ -426,19 +442,12 @@ class Summary(TypedDict):
     changed_at: str
 
 
-class Series(TypedDict):
+class SeriesEnd(TypedDict):
     id: str
     name: str
-    calls: int
-    used: int
-    expires_at: str
-    by: str
-    by_tenant: NotRequired[str]
-    decided_by: NotRequired[str]
-    decider: NotRequired[Literal["user", "other"]]
-    version: str
-    definition: str
-    labels: NotRequired[list[str]]
+    at: str
+    reason: Literal["count", "time", "user", "denial", "replaced", "message", "label", "definition", "version", "unknown_outcome", "run_ended", "follow_up"]
+    may_be_earlier: NotRequired[bool]
 
 
 class RunEarlierAnswersItem(TypedDict):
@@ -504,6 +513,7 @@ class RunRefusedItem(TypedDict):
 class WaitBlocksItem(TypedDict):
     call_id: str
     name: str
+    covered: NotRequired[bool]
 
 
 class Label(TypedDict):
@@ -596,6 +606,7 @@ Wait = TypedDict("Wait", {
     "reason": Reason,
     "call_id": str,
     "first_seq": NotRequired[int],
+    "requested_at": NotRequired[str],
     "blocks": NotRequired[list[WaitBlocksItem]],
     "name": NotRequired[str],
     "server": NotRequired[str],
@@ -687,6 +698,7 @@ class Run(TypedDict):
     tokens: NotRequired[int]
     cost: NotRequired[float]
     outcome: NotRequired[Outcome]
+    series: NotRequired[list[Series]]
     error_kind: NotRequired[str]
     error_message: NotRequired[str]
     schedule_id: NotRequired[str]
@@ -700,7 +712,7 @@ class Run(TypedDict):
     delegate: NotRequired[str]
     put_off: NotRequired[str]
     by_other: NotRequired[bool]
-    series: NotRequired[list[Series]]
+    series_ends: NotRequired[list[SeriesEnd]]
     incomplete_text: NotRequired[str]
     typed_from: NotRequired[TypedFrom]
     relayed: NotRequired[bool]
@@ -1239,6 +1251,7 @@ class ChildFinished(TypedDict):
 class SuspendedBlocksItem(TypedDict):
     call_id: str
     name: str
+    covered: NotRequired[bool]
 
 
 class SuspendedSeries(TypedDict):
@@ -1266,6 +1279,7 @@ Suspended = TypedDict("Suspended", {
     "reason": Reason,
     "call_id": str,
     "first_seq": NotRequired[int],
+    "requested_at": NotRequired[str],
     "blocks": NotRequired[list[SuspendedBlocksItem]],
     "name": NotRequired[str],
     "server": NotRequired[str],
@@ -1661,6 +1675,7 @@ class Connection(TypedDict):
 class ListRunsFilters(TypedDict):
     logins: NotRequired[Literal["own"] | None]
     waiting: NotRequired[Literal[True] | None]
+    series: NotRequired[Literal[True] | None]
     status: NotRequired[Status | None]
     failed: NotRequired[Literal[True] | None]
     tenant: NotRequired[str | None]
