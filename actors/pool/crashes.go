@@ -62,6 +62,7 @@ func (m *machine) onGaveUp(id string, now time.Time) {
 		Restarts:  connection.restarts,
 		LastError: repeatedCrashes,
 	}
+	delete(m.lastUses.failures, connection.key)
 	m.expireClosed(now)
 	m.closed = append(m.closed, closedConnection{key: connection.key, status: status, crashedAt: now})
 	if len(m.closed) > maxClosed {

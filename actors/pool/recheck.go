@@ -44,6 +44,9 @@ func (m *machine) recheckQueued(check Recheck) (effects []effect) {
 // onRecheck marks each connection as forbidden if the new policy rejects a target that it has served, or if it has
 // served too many targets to remember them all. onRetireDue stops these connections once their calls have finished.
 func (m *machine) onRecheck(check Recheck) {
+	m.lastUses.forget(func(key messages.PoolKey, status *messages.ConnectionStatus) bool {
+		return check.Admit(key, status.GetTarget()) != nil
+	})
 	for key, connection := range m.entries {
 		connection.forbidden = len(connection.targets) == maxTargets || slices.ContainsFunc(connection.targets, func(target *messages.Target) bool {
 			return check.Admit(key, target) != nil

@@ -68,7 +68,7 @@ func (m *machine) dispatch(now time.Time) (effects []effect) {
 			if victim == nil {
 				continue
 			}
-			effects = append(effects, m.becomeStopping(victim)...)
+			effects = append(effects, m.stopUnused(victim)...)
 		}
 		effects = append(effects, m.create(w, now)...)
 		if next := m.firstInLine(tenant); next != nil {

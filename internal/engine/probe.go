@@ -184,7 +184,7 @@ func (e *Engine) grantAt(ctx context.Context, target *messages.Target) *messages
 	}
 	connections, _ := e.listConnections(ctx, key.Scope().Tenant)
 	for _, connection := range connections {
-		if connection.GetId() == key.Digest() {
+		if connection.GetId() == key.Digest() && !isRemembered(connection) {
 			return connection.GetGrant()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/mcp/connhealth"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -67,7 +68,7 @@ func (e *Engine) refreshable(ctx context.Context, tenant string) ([]*messages.Co
 		return nil, failure.New(failure.KindInvalidArguments, "cannot refresh tool lists without a tenant", nil)
 	}
 	response, err := ask[*messages.Connections](ctx, e, &messages.ListConnections{RequestId: newRequestID(), Tenant: tenant, WithTargets: true})
-	return response.GetConnections(), cmp.Or(err, response.GetFailure().Err())
+	return slices.DeleteFunc(response.GetConnections(), connhealth.IsRemembered), cmp.Or(err, response.GetFailure().Err())
 }
 
 var errConnectionGone error = failure.New(failure.KindMcpServerUnreachable,

@@ -1,6 +1,6 @@
 // Package connhealth decides which pooled connections are failing.
 //
-// A connection keeps its last error until it is used again or expires. Suppose that a server was down when Ann used it,
+// A connection keeps its last error until it is used again, even after it has closed. Suppose that a server was down when Ann used it,
 // and has responded to Bob since. Ann's connection still has the error, but the latest evidence is that the server works.
 package connhealth
 
@@ -17,8 +17,11 @@ type peers struct{ url, transport, tenant, credential string }
 // It recognizes the connections that share a credential only by statuses that have their targets.
 func Failing(statuses []*messages.ConnectionStatus) []bool {
 	succeededAt := map[peers]int64{}
+	// After a key has moved to another node, its old node may still remember a failure under the same ID.
+	checkedAt := map[string]int64{}
 	for _, status := range statuses {
-		if status.GetLastError() == "" && !hasFailed(status) {
+		checkedAt[status.GetId()] = max(checkedAt[status.GetId()], status.GetCheckedUnixMs())
+		if status.GetLastError() == "" && !HasFailed(status) {
 			for _, group := range []peers{ofServer(status), ofCredential(status)} {
 				succeededAt[group] = max(succeededAt[group], status.GetCheckedUnixMs())
 			}
@@ -28,13 +31,24 @@ func Failing(statuses []*messages.ConnectionStatus) []bool {
 	for i, status := range statuses {
 		group, isShared := affected(status)
 		isOutdated := isShared && succeededAt[group] > status.GetCheckedUnixMs()
-		failing[i] = hasFailed(status) && !isOutdated
+		isReplaced := IsRemembered(status) && checkedAt[status.GetId()] > status.GetCheckedUnixMs()
+		failing[i] = HasFailed(status) && !isOutdated && !isReplaced
 	}
 	return failing
 }
 
-// hasFailed reports whether a connection is failing by its own evidence. A missing login is no failure.
-func hasFailed(status *messages.ConnectionStatus) bool {
+// IsRemembered reports whether a status is the last evidence of a connection that was closed for being unused.
+func IsRemembered(status *messages.ConnectionStatus) bool {
+	return status.GetState() == "closed" && status.GetCheckedUnixMs() > 0
+}
+
+// IsOutage reports whether a connection has failed because its server did not respond.
+func IsOutage(status *messages.ConnectionStatus) bool {
+	return status.GetOutage() && status.GetGrant().GetState() != "backing-off"
+}
+
+// HasFailed reports whether a connection is failing by its own evidence. A missing login is no failure.
+func HasFailed(status *messages.ConnectionStatus) bool {
 	switch {
 	case status.GetGrant().GetState() == "needs-authorization":
 		return false
@@ -55,7 +69,7 @@ func affected(status *messages.ConnectionStatus) (_ peers, isShared bool) {
 		return peers{}, false
 	case status.GetKey().GetTransport() == string(messages.TransportStdio): // each connection has its own process
 		return peers{}, false
-	case status.GetOutage() && status.GetGrant().GetState() != "backing-off":
+	case IsOutage(status):
 		return ofServer(status), true
 	case target.GetGrant() != nil:
 		return ofCredential(status), target.GetGrant().GetType() == string(spec.GrantClientCredentials)
