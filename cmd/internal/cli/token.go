@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/base/userid"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -34,6 +35,9 @@ a hash, and belongs in the file that http.tokens names; --into appends it there.
 			}
 			if held.Principal == "" {
 				return usageError("--scope must name a principal, as in acme/ann, because decisions record their author", nil)
+			}
+			if err := userid.Check(held.Principal); err != nil {
+				return usageError(err.Error(), nil)
 			}
 			for _, role := range roles {
 				if !access.Role(role).Known() {

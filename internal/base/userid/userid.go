@@ -1,0 +1,31 @@
+// Package userid recognizes the names that a faulty client sends instead of a user's ID.
+package userid
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/psych-systems/psych-go/failure"
+)
+
+// placeholder matches a principal that is a variable of a template, such as {{USER_ID}} or ${user.id}, or that contains
+// one of the first form.
+var placeholder = regexp.MustCompile(`^\{\{.*\}\}$|^\$\{.*\}$|\{\{[A-Z][A-Z0-9_]*\}\}`)
+
+// missingValues lists what JavaScript and Python put into a string in place of a user's ID that is missing or not a string.
+var missingValues = []string{"undefined", "null", "None", "[object Object]"}
+
+// Check fails with [failure.InvalidArguments] if a principal is such a name. All users whose ID the client lacks would
+// otherwise become one user.
+func Check(principal string) error {
+	if slices.Contains(missingValues, principal) {
+		return failure.New(failure.KindInvalidArguments, fmt.Sprintf("the principal is %q, which a client sends if it lacks the user's ID, "+
+			"so all such users would share their logins and memory; send the ID of the user", principal), nil)
+	}
+	if placeholder.MatchString(principal) {
+		return failure.New(failure.KindInvalidArguments, "the principal has a placeholder of the form {{...}} or ${...} that the client did not replace, "+
+			"so all its users would share their logins and memory; upgrade the client, or use a placeholder that it supports", nil)
+	}
+	return nil
+}
