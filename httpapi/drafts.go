@@ -41,7 +41,10 @@ func (a *API) startDraft(r request) (response, error) {
 	if err := client.CheckWrite(r.managedTenant()); err != nil {
 		return response{}, err
 	}
-	if err := r.checkAdminQuery([]string{"tenant", "wait", "stream"}); err != nil {
+	if err := r.checkAdminQuery([]string{"tenant", inTenantParameter, "wait", "stream"}); err != nil {
+		return response{}, err
+	}
+	if err := r.checkDraftTenant(); err != nil {
 		return response{}, err
 	}
 	var body struct {

@@ -51,14 +51,14 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/specs", query={"tenant": tenant, "after": after, "limit": limit})
         return cast(types.ListSpecsResponse, response.json())
 
-    async def list_tools(self, spec: str) -> types.Tools:
+    async def list_tools(self, spec: str, *, in_tenant: str | None = None) -> types.Tools:
         """List the tools available to the caller, and why others are excluded."""
-        response = await self._send("GET", "/v1/specs/{spec}/tools", path={"spec": spec})
+        response = await self._send("GET", "/v1/specs/{spec}/tools", path={"spec": spec}, query={"in_tenant": in_tenant})
         return cast(types.Tools, response.json())
 
-    async def probe(self, spec: str, server: str, *, run: str | None = None, idempotency_key: str | None = None) -> types.Probe:
+    async def probe(self, spec: str, server: str, *, run: str | None = None, in_tenant: str | None = None, idempotency_key: str | None = None) -> types.Probe:
         """Connect to a server with the caller's credentials and list its tools."""
-        response = await self._send("POST", "/v1/specs/{spec}/servers/{server}/probe", path={"spec": spec, "server": server}, query={"run": run}, header={"Idempotency-Key": idempotency_key})
+        response = await self._send("POST", "/v1/specs/{spec}/servers/{server}/probe", path={"spec": spec, "server": server}, query={"run": run, "in_tenant": in_tenant}, header={"Idempotency-Key": idempotency_key})
         return cast(types.Probe, response.json())
 
     async def authorize(self, spec: str, server: str, body: types.AuthorizeRequest, *, run: str | None = None, idempotency_key: str | None = None) -> types.AuthorizeResponse:
@@ -471,9 +471,9 @@ class AsyncOperations:
         response = await self._send("GET", "/v1/specs/{spec}/reach", path={"spec": spec}, query={"tenant": tenant})
         return cast(types.ReadSpecReachResponse, response.json())
 
-    async def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
+    async def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, in_tenant: str | None = None, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Send a message to a Spec without publishing it."""
-        response = await self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
+        response = await self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant, "in_tenant": in_tenant}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     async def list_audit(self, *, tenant: str | None = None, after: str | None = None, limit: int | None = None) -> types.ListAuditResponse:
@@ -593,14 +593,14 @@ class Operations:
         response = self._send("GET", "/v1/specs", query={"tenant": tenant, "after": after, "limit": limit})
         return cast(types.ListSpecsResponse, response.json())
 
-    def list_tools(self, spec: str) -> types.Tools:
+    def list_tools(self, spec: str, *, in_tenant: str | None = None) -> types.Tools:
         """List the tools available to the caller, and why others are excluded."""
-        response = self._send("GET", "/v1/specs/{spec}/tools", path={"spec": spec})
+        response = self._send("GET", "/v1/specs/{spec}/tools", path={"spec": spec}, query={"in_tenant": in_tenant})
         return cast(types.Tools, response.json())
 
-    def probe(self, spec: str, server: str, *, run: str | None = None, idempotency_key: str | None = None) -> types.Probe:
+    def probe(self, spec: str, server: str, *, run: str | None = None, in_tenant: str | None = None, idempotency_key: str | None = None) -> types.Probe:
         """Connect to a server with the caller's credentials and list its tools."""
-        response = self._send("POST", "/v1/specs/{spec}/servers/{server}/probe", path={"spec": spec, "server": server}, query={"run": run}, header={"Idempotency-Key": idempotency_key})
+        response = self._send("POST", "/v1/specs/{spec}/servers/{server}/probe", path={"spec": spec, "server": server}, query={"run": run, "in_tenant": in_tenant}, header={"Idempotency-Key": idempotency_key})
         return cast(types.Probe, response.json())
 
     def authorize(self, spec: str, server: str, body: types.AuthorizeRequest, *, run: str | None = None, idempotency_key: str | None = None) -> types.AuthorizeResponse:
@@ -1013,9 +1013,9 @@ class Operations:
         response = self._send("GET", "/v1/specs/{spec}/reach", path={"spec": spec}, query={"tenant": tenant})
         return cast(types.ReadSpecReachResponse, response.json())
 
-    def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
+    def start_draft(self, spec: str, body: types.StartDraftRequest, *, tenant: str | None = None, in_tenant: str | None = None, idempotency_key: str | None = None, psych_context_end: str | None = None) -> types.Run:
         """Send a message to a Spec without publishing it."""
-        response = self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
+        response = self._send("POST", "/v1/specs/{spec}/drafts", body=body, path={"spec": spec}, query={"tenant": tenant, "in_tenant": in_tenant}, header={"Idempotency-Key": idempotency_key, "Psych-Context-End": psych_context_end})
         return cast(types.Run, response.json())
 
     def list_audit(self, *, tenant: str | None = None, after: str | None = None, limit: int | None = None) -> types.ListAuditResponse:

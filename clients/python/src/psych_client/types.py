@@ -2076,9 +2076,17 @@ class ListTenantsResponse(TypedDict):
     next: NotRequired[str]
 
 
+class CheckTenantResponseEffects(TypedDict):
+    specs: list[str]
+    without_model: list[str]
+    without_tools: list[str]
+    operator_must_undo: bool
+
+
 class CheckTenantResponse(TypedDict):
     warnings: NotRequired[list[str]]
     definition: NotRequired[Document]
+    effects: NotRequired[CheckTenantResponseEffects]
 
 
 class ListSecretsResponse(TypedDict):
@@ -2128,9 +2136,17 @@ class RollbackSpecRequest(TypedDict):
     version: str
 
 
+class CheckSpecResponseEffects(TypedDict):
+    specs: list[str]
+    without_model: list[str]
+    without_tools: list[str]
+    operator_must_undo: bool
+
+
 class CheckSpecResponse(TypedDict):
     warnings: NotRequired[list[str]]
     definition: NotRequired[Document]
+    effects: NotRequired[CheckSpecResponseEffects]
 
 
 class ReadSpecReachResponse(TypedDict):
