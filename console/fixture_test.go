@@ -98,7 +98,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 // newFixtureWith is newFixture on a given store, which it closes when the test ends.
-func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) *fixture {
+func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store, changes ...func(*psych.Options)) *fixture {
 	t.Helper()
 	s := &fixture{
 		t: t, browser: chromium, store: store, authority: mcptest.NewAuthorizationServer(t, mcptest.Authority{}),
@@ -130,13 +130,17 @@ func newFixtureWith(t *testing.T, chromium *drive.Browser, store journal.Store) 
 	gone.Stop()
 	tokens := memory.New()
 	consents := &browser.Redirect{Store: tokens}
-	var err error
-	s.runtime, err = psych.New(psych.Options{
+	options := psych.Options{
 		Model: psych.UseModel(s), MCP: &psych.MCP{TokenStore: tokens, Redirect: consents, Elicitation: true}, Store: store,
 		Approvals: approval.Rules{}, Sandbox: bubblewrap.New(bubblewrap.Options{}),
 		SecretKeys: []secret.Text{secret.NewText("a key for the tests' stored secrets")},
 		Egress:     loopback, Prices: map[string]model.Prices{"default": {"*": {Input: 1000, Output: 1000}}},
-	})
+	}
+	for _, change := range changes {
+		change(&options)
+	}
+	var err error
+	s.runtime, err = psych.New(options)
 	if err != nil {
 		t.Fatal(err)
 	}

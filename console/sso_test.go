@@ -56,7 +56,7 @@ func TestSSO_SignsInRenewsAndSignsOut(t *testing.T) {
 		given := object{"url": url, "issuer": provider.Origin(), "screenshots": *screenshots}
 		scenario(t, page, "sso.js", "openSignIn", given, nil)
 		checkAccessible(t, page)
-		for _, step := range []string{"consentWhileSessionEnds", "renewAndSignOut"} {
+		for _, step := range []string{"consentWhileSessionEnds", "changeRoles", "renewAndSignOut"} {
 			scenario(t, page, "sso.js", step, given, nil)
 		}
 		var used []string

@@ -29,6 +29,52 @@ export function parseExact(text, wrappers = 0) {
   return JSON.parse(result.join(""));
 }
 
+/**
+ * Parses a response with Specs or tenants. Beside each definition or policy, it adds its text as the member "json".
+ * @param {string} text
+ */
+export function parseDocuments(text) {
+  const tokens = text.match(tokenPattern) ?? [];
+  const result = [];
+  let depth = 0;
+  for (let i = 0; i < tokens.length; i++) {
+    result.push(tokens[i]);
+    depth += nesting(tokens[i]);
+    if (depth > maxDepth || tokens[i + 1] !== ":" || !['"definition"', '"policy"'].includes(tokens[i])) continue;
+    const end = endOfValue(tokens, i + 2);
+    const json = tokens.slice(i + 2, end).join("");
+    result.push(`:${json},"json":${JSON.stringify(json)}`);
+    i = end - 1;
+  }
+  return JSON.parse(result.join(""));
+}
+
+/** @typedef {string | {literal: string} | Ordered[] | Map<string, Ordered>} Ordered A literal is the text of a number, a boolean or null. */
+
+/**
+ * Parses valid JSON, and keeps the order of members and the digits of numbers.
+ * @param {string} json
+ */
+export function parseOrdered(json) {
+  const tokens = (json.match(tokenPattern) ?? []).filter((token) => token !== "," && token !== ":");
+  let at = 0;
+  /** @returns {Ordered} */
+  function next() {
+    const token = tokens[at++];
+    if (nesting(token) === 0) return token.startsWith('"') ? JSON.parse(token) : { literal: token };
+    const items = [];
+    /** @type {Map<string, Ordered>} */
+    const members = new Map();
+    while (nesting(tokens[at]) >= 0) {
+      if (token === "[") items.push(next());
+      else members.set(JSON.parse(tokens[at++]), next());
+    }
+    at++;
+    return token === "[" ? items : members;
+  }
+  return next();
+}
+
 /** @param {string} text */
 export function isJSON(text) {
   try {

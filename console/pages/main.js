@@ -2,7 +2,8 @@
 import { get, messageOf, statusOf } from "./api.js";
 import { completeAuthorization, receiveAuthorization } from "./consent.js";
 import { setCurrency } from "./format.js";
-import { Fragment, h, render } from "./lib/preact.js";
+import { useEvent, useQuery } from "./hooks.js";
+import { Fragment, h, render, useRef, useState } from "./lib/preact.js";
 import { clearResult } from "./result.js";
 import { currentRoute, linkWith } from "./router.js";
 import { askForAccount, clearToken, endSession, finishSSO, isSSOCallback, storePastedToken, storedToken, usesSSO } from "./session.js";
@@ -49,6 +50,21 @@ function onUnauthorized(reason) {
   showSignIn(message);
 }
 
+/**
+ * A renewed token may have other roles, so this loads the caller again after each renewal.
+ * @param {{initial: Caller}} props
+ */
+function SignedIn({ initial }) {
+  const [renewals, setRenewals] = useState(0);
+  useEvent("renewed", () => setRenewals((count) => count + 1));
+  const caller = useRef(initial);
+  /** @type {Query<Caller>} */
+  const { data } = useQuery(async (signal) => (renewals > 0 ? get("/caller", signal) : initial), [renewals],
+    () => 0); // with a function as its interval, a failed load is retried
+  caller.current = data ?? caller.current;
+  return h(Fragment, null, h(Shell, { caller: caller.current, signOut }), h(ConnectionBanner, null));
+}
+
 /** @param {string} [rejection] The message to show if the runtime rejects a token that SSO has just obtained. */
 async function enter(rejection) {
   try {
@@ -58,7 +74,7 @@ async function enter(rejection) {
     resetNames(caller);
     const result = await completeAuthorization();
     if (storedToken() === null) return; // the token has been rejected in the meantime
-    show(h(Fragment, null, h(Shell, { caller, signOut }), h(ConnectionBanner, null)));
+    show(h(SignedIn, { initial: caller }));
     clearResult();
     notify(result);
   } catch (error) {

@@ -105,8 +105,12 @@ async function requestRenewal() {
   const sessionEnded = () => readRenewal()?.refreshToken !== refreshToken;
   try {
     const tokens = await provider.refresh(refreshToken);
-    if (!sessionEnded()) storeTokens({ ...tokens, refreshToken: tokens.refreshToken ?? refreshToken });
-    else if (tokens.refreshToken) await provider.revoke(tokens.refreshToken);
+    if (!sessionEnded()) {
+      storeTokens({ ...tokens, refreshToken: tokens.refreshToken ?? refreshToken });
+      dispatchEvent(new Event("renewed"));
+    } else if (tokens.refreshToken) {
+      await provider.revoke(tokens.refreshToken);
+    }
   } catch (error) {
     if (sessionEnded()) return;
     // After a rejection, the session lasts until its token expires. After an outage, it can still be renewed.

@@ -21,7 +21,7 @@ const prefix = "psych.draft ";
  * @typedef {object} Draft
  * @property {string} owner The tenant that it would be published for. @property {string} id The edited Spec, or "" for a new one.
  * @property {string} [text] Absent until the user edits. @property {string} [base] The Version that the edits started from.
- * @property {string} [conversation]
+ * @property {string} [conversation] @property {string} [visited] The other tenant in which an operator tries it.
  */
 
 /** @param {Caller} caller @param {Draft} draft */

@@ -98,7 +98,7 @@ export async function pickTenant(page) {
   await page.getByRole("heading", { name: "Overview" }).waitFor();
   await page.getByRole("combobox", { name: "Tenant" }).fill("globex");
   await page.keyboard.press("Enter");
-  await see(page, "No server is failing.");
+  await see(page, "No server is known to be failing.");
   await page.getByRole("link", { name: "Runs", exact: true }).click();
   await see(page, "globex/helpdesk");
   assert.equal(await page.getByRole("cell", { name: "acme/" }).count(), 0);

@@ -52,7 +52,7 @@ export async function seeRecovery(page) {
   for (const route of ["overview", "overview?tenant=globex"]) {
     await visit(page, route);
     await page.reload();
-    await see(page, "No server is failing.");
+    await see(page, "No server is known to be failing.");
   }
   await visit(page, "supervision?tenant=globex");
   await see(page, "Earlier error:");
@@ -80,7 +80,7 @@ export async function correctSecret(page) {
   await page.getByRole("cell", { name: "tenant", exact: true }).waitFor();
   await seeClosed(page);
   await visit(page, "overview");
-  await see(page, "No server is failing.");
+  await see(page, "No server is known to be failing.");
   await visit(page, "servers");
   await press(page, "Test billing");
   await see(page, "The server is reachable");
@@ -126,7 +126,7 @@ export async function viewOverviewAsAdmin(page) {
   for (const shown of ["€0.11", "None of your own connections is failing.", "None of your own Runs has failed.", "None of your own Runs waits"]) {
     await see(page, shown);
   }
-  assert.equal(await page.getByText(/No server is failing|No Run has/).count(), 0);
+  assert.equal(await page.getByText(/No server is known to be failing|No Run has/).count(), 0);
 }
 
 /** @type {Scenario} */
@@ -200,13 +200,13 @@ export async function runNowTwice(page) {
   const countRuns = async () => (await (await send(page, "oda", "GET", "/schedules")).json()).schedules[0].recent.length;
   await setClock(page, 0);
   await press(page, /^Run now/);
-  await see(page, "Started a Run.");
+  await see(page, "Started a Run of");
   await press(page, /^Run now/);
   await see(page, "The Run has already started.");
   assert.equal(await countRuns(), 1);
   await setClock(page, 60_000);
   await press(page, /^Run now/);
-  await see(page, "Started a Run.");
+  await see(page, "Started a Run of");
   assert.equal(await countRuns(), 2);
 
   // Resume takes the place of Pause, and gets the second click of a double click.

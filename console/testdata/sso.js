@@ -59,6 +59,24 @@ export async function consentWhileSessionEnds(page, given) {
   assert.equal(page.url(), link);
 }
 
+/**
+ * The provider's users have fixed roles, so this changes those that the runtime reports.
+ * @type {Scenario}
+ */
+export async function changeRoles(page) {
+  const menuEntry = page.getByRole("link", { name: "Administration" });
+  assert.equal(await menuEntry.count(), 0);
+  await page.route("**/v1/caller", async (route) => {
+    const caller = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...caller, roles: [...caller.roles, "admin"] } });
+  });
+  await expectRenewal(page, 50);
+  await menuEntry.waitFor();
+  await page.unrouteAll({ behavior: "wait" });
+  await expectRenewal(page, 50);
+  await menuEntry.waitFor({ state: "detached" });
+}
+
 /** @type {Scenario} */
 export async function renewAndSignOut(page, given) {
   const link = page.url();

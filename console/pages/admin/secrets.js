@@ -11,6 +11,12 @@ import { ifMatch, isAdmin, isWritable, remove, selectedTenant, tenantField, tena
 /** @param {{tenant: string, name: string, principal: string}} secret */
 const route = ({ tenant, name, principal }) => path`/tenants/${tenant}/secrets/${name}` + query({ principal });
 
+/**
+ * Several tenants, and several users of one, may have a secret with the same name.
+ * @param {{tenant: string, name: string, principal: string}} secret
+ */
+const describe = ({ tenant, name, principal }) => `the secret ${name} of ${tenant}, for ${principal && principal !== "*" ? principal : "all its users"}`;
+
 /** @param {ViewProps} props */
 export function Secrets(props) {
   const { caller } = props;
@@ -30,7 +36,8 @@ export function Secrets(props) {
         ["Updated", updated],
         ["Actions", (secret) => isWritable(secret, caller) && [
           h(DialogButton, { title: `Replace ${secret.name}`, class: "small", content: editor(secret) }, "Replace"),
-          confirmButton("Delete", secret.name, "Calls that need this secret will fail.", () => remove(route(secret), secret)),
+          confirmButton("Delete", secret.name, `This deletes ${describe(secret)}. Calls that need it will fail.`,
+            () => remove(route(secret), secret).then(() => notify(`Deleted ${describe(secret)}.`))),
         ], "actions"],
       ])));
 }
@@ -49,6 +56,16 @@ function takeoverWarning(secret) {
   return "The value will belong to the operator, and an operator's secret is not sent to a server that the tenant chose. " +
     `These agents of ${secret.tenant} will fail whenever they need it: ${secret.tenant_specs.join(", ")}. ` +
     "To keep them working, have the tenant's admin save the value, or first list their servers under credentials in the tenant's policy.";
+}
+
+/**
+ * Returns a warning if a value has what a paste often adds and the masked field hides, or else "". The runtime itself removes
+ * the line break after a value of one line, and a PEM key needs its own.
+ * @param {string} value
+ */
+function paddingWarning(value) {
+  const ends = [/^[\s\p{Cf}]/u.test(value) && "starts", /[\s\p{Cf}]$/u.test(value.replace(/[\r\n]+$/, "")) && "ends"].filter(Boolean);
+  return ends.length > 0 ? `The value ${ends.join(" and ")} with a space or an invisible character. That is stored too, so remove it unless it is part of the secret.` : "";
 }
 
 /**
@@ -71,6 +88,8 @@ async function findTenantsOwn(tenant, name) {
 function Editor({ secret, selected, caller, close }) {
   const isOperator = caller.roles.includes("operator");
   const { prompt, isAccepted, clear } = useConfirmation("Save it anyway", isOperator ? takeoverWarning(secret) : "");
+  // A corrected value must not need the checkbox of the warning about its spaces.
+  const recheck = () => isAccepted(isOperator ? takeoverWarning(secret) : "");
   /** @param {{tenant: string, name: string}} saved */
   async function warningFor({ tenant, name }) {
     if (!isOperator) return "";
@@ -82,16 +101,17 @@ function Editor({ secret, selected, caller, close }) {
     label: "Save",
     async submit({ tenant = selected ?? "", name, principal, value }) {
       const saved = secret ?? { tenant: tenant.trim(), name: name.trim(), principal: principal.trim() };
-      if (!isAccepted(await warningFor(saved))) return;
+      if (!isAccepted([await warningFor(saved), paddingWarning(value)].filter(Boolean).join(" "))) return;
       await request("PUT", route(saved), { body: { value }, headers: ifMatch(secret) }).finally(refresh);
-      notify("Saved the secret.");
+      notify(`Saved ${describe(saved)}.`);
       close();
     },
   },
+  secret && h("p", null, text(`This replaces ${describe(secret)}.`)),
   !secret && tenantField(selected, caller, clear),
   !secret && field("Name", h("input", { name: "name", required: true, autocomplete: "off", onInput: clear })),
   !secret && field("User", h("input", { name: "principal" }), "Leave this empty for all of the tenant's users."),
   // A password input would remove the newlines of a PEM key.
-  field("Value", h("textarea", { name: "value", class: "code masked", required: true, spellcheck: false, autocomplete: "off" })),
+  field("Value", h("textarea", { name: "value", class: "code masked", required: true, spellcheck: false, autocomplete: "off", onInput: recheck })),
   prompt);
 }

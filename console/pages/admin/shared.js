@@ -1,16 +1,14 @@
-// What the administration pages share: paged lists, ETags and YAML.
-import { get, listTenantNames, path, query, request, statusOf } from "../api.js";
+// What the administration pages share: paged lists and ETags.
+import { get, getDocuments, listTenantNames, path, query, request, statusOf } from "../api.js";
 import { none } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h, useRef } from "../lib/preact.js";
-import { dump } from "../lib/yaml.js";
 import { link } from "../router.js";
 import { field } from "../ui/controls.js";
 import { loaded, pager } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
-import { block, text, time } from "../ui/text.js";
+import { text, time } from "../ui/text.js";
 import { editors } from "../unsaved.js";
-import { inNaturalOrder } from "./specorder.js";
 
 /** @param {Caller} caller */
 export const isAdmin = (caller) => caller.roles.includes("admin");
@@ -45,12 +43,6 @@ export const source = (item) => (item.source === "file" ? badge("file, read-only
 /** @param {Managed} item */
 export const updated = (item) => (item.updated_at ? time(item.updated_at) : none);
 
-/** @param {object} value */
-export const toYAML = (value) => dump(value, { lineWidth: -1 });
-
-/** @param {object} definition */
-export const specYAML = (definition) => toYAML(inNaturalOrder(definition));
-
 /**
  * Loads and shows one page of a list.
  * @template T
@@ -60,7 +52,7 @@ export const specYAML = (definition) => toYAML(inNaturalOrder(definition));
 export function useList(route, member, { before, ...params }, whenEmpty, show) {
   const url = route + query({ ...params, after: before, limit: 50 });
   /** @type {Query<Record<string, T[]> & {next?: string}>} */
-  const list = useQuery((signal) => get(url, signal), [url]);
+  const list = useQuery((signal) => getDocuments(url, signal), [url]);
   return loaded(list, (page) => [page[member].length > 0 ? show(page[member]) : whenEmpty, pager(before, page.next)]);
 }
 
@@ -137,6 +129,3 @@ export function useTenantList(props, member, whenEmpty, show) {
     pager(before, next),
   ]);
 }
-
-/** @param {object} value @param {string} label */
-export const yamlBlock = (value, label) => block(toYAML(value), label);

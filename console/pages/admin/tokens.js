@@ -4,7 +4,7 @@ import { none } from "../format.js";
 import { refresh } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { useConfirmation } from "../ui/confirmation.js";
-import { DialogButton, Form, confirmButton, copyButton, field } from "../ui/controls.js";
+import { DialogButton, Form, confirmButton, copyButton, field, notify } from "../ui/controls.js";
 import { Page, empty, icon, table } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { RelativeTime, block, text } from "../ui/text.js";
@@ -48,9 +48,15 @@ export function Tokens(props) {
         ["Roles", (token) => token.roles?.join(", ") || none],
         ["Expires", expiry],
         ["Created", updated],
-        ["Actions", (token) => isWritable(token, caller) && confirmButton("Revoke", token.name,
-          "Requests with this token will be rejected. This cannot be undone.", () => remove(route(token.tenant) + path`/${token.name}`, token)), "actions"],
+        ["Actions", (token) => isWritable(token, caller) && revokeButton(token), "actions"],
       ])));
+}
+
+/** @param {Token} token */
+function revokeButton(token) {
+  const target = `the token ${token.name} of ${token.tenant}/${token.principal}`;
+  return confirmButton("Revoke", token.name, `Requests with ${target} will be rejected. This cannot be undone.`,
+    () => remove(route(token.tenant) + path`/${token.name}`, token).then(() => notify(`Revoked ${target}.`)));
 }
 
 /** @param {{tenant?: string, caller: Caller}} props */

@@ -1,6 +1,7 @@
 // The editor of an agent's Spec, beside a chat that runs the unpublished definition.
 import { diffBlock } from "../admin/diff.js";
-import { ifMatch, specYAML } from "../admin/shared.js";
+import { ifMatch } from "../admin/shared.js";
+import { specYAML } from "../admin/yaml.js";
 import { get, path, query, request, statusOf } from "../api.js";
 import { CodeEditor, useCheck } from "../editor/editor.js";
 import { refresh, useQuery } from "../hooks.js";
@@ -15,6 +16,7 @@ import { editors, loadDraft, storeDraft } from "../unsaved.js";
 import { DraftChat } from "./draftchat.js";
 import { Reach } from "./reach.js";
 import { distinctSkills } from "./skills.js";
+import { TenantChoice, draftVisitNotice } from "./visitor.js";
 
 /** @import { Draft } from "../unsaved.js" */
 
@@ -31,7 +33,7 @@ model: {model: gpt-6.2-sol}
 function parse(text) {
   try {
     const definition = Object(load(text));
-    return { name: String(definition.name ?? ""), normalized: specYAML(definition) };
+    return { name: String(definition.name ?? ""), normalized: specYAML(JSON.stringify(definition)) };
   } catch {
     return { name: "", normalized: text }; // the server's check explains it
   }
@@ -83,12 +85,12 @@ function useDraft(caller, initial) {
 /** @param {{id: string, owner: string, caller: Caller, current?: SpecVersion}} props id is "" for a new agent. */
 export function Workbench({ id, owner, caller, current }) {
   const [draft, change] = useDraft(caller, { owner, id });
-  const original = useMemo(() => (current ? specYAML(current.definition) : ""), [current?.version, current?.etag]);
+  const original = useMemo(() => (current ? specYAML(current.json) : ""), [current?.version, current?.etag]);
   const start = original || (id ? template.replace("assistant", () => JSON.stringify(id)) : template);
   const text = draft.text ?? start;
   const { name, normalized } = useMemo(() => parse(text), [text]);
-  /** @param {string} operation */
-  const routeOf = (operation) => path`/specs/${name || "unnamed"}` + operation + query({ tenant: owner });
+  /** @param {string} operation @param {Params} [params] */
+  const routeOf = (operation, params) => path`/specs/${name || "unnamed"}` + operation + query({ tenant: owner, ...params });
   const verdict = useCheck(routeOf("/check"), text);
   const replaced = name === id ? current : undefined;
   const reset = { text: undefined, base: undefined };
@@ -108,7 +110,8 @@ export function Workbench({ id, owner, caller, current }) {
       notice("Another Version has been published since you started editing. Publishing replaces it, so check the differences."),
   ];
   // The runtime stores a Spec without its shorthands and defaults, so only its form can be compared with a published one.
-  const proposed = text !== start && verdict.definition ? specYAML(verdict.definition) : normalized;
+  const checked = text !== start && verdict.json ? specYAML(verdict.json) : normalized;
+  const proposed = text === original ? original : checked;
   const differences = verdict.invalid ? h("p", { class: "muted" }, "Correct the definition to see the differences.") : diffBlock(original, proposed, "Differences");
   /** @param {string} next */
   const onChange = (next) => change(next === start ? reset : { text: next, base: draft.base ?? current?.version });
@@ -119,8 +122,8 @@ export function Workbench({ id, owner, caller, current }) {
       await request("PUT", routeOf(""), { body: text, headers: { "Content-Type": "application/yaml", ...ifMatch(replaced) } }).finally(refresh);
       change({ ...reset, conversation: undefined });
       close();
-      if (name === id) notify(`Published ${name}.`);
-      else location.assign(agentLink(name, { owner }));
+      if (name !== id) location.assign(agentLink(name, { owner }));
+      notify(`Published ${name}.`);
     },
   }, warnings, verdict.warnings?.map((warning) => notice(exact(warning))), name && h(Reach, { name, owner }), differences,
   h("p", { class: "muted" }, "YAML comments are not kept. Runs that have already started keep their Version."));
@@ -129,9 +132,14 @@ export function Workbench({ id, owner, caller, current }) {
   const isVerdictCurrent = verdict.text === text || Boolean(verdict.error);
   const mayPublish = name && isChecked && isVerdictCurrent && !verdict.invalid && !taken;
   const actions = h("div", { class: "row" },
-    edited && confirmButton("Discard", "edits", "Your edits of this draft will be lost.", async () => change(reset)),
+    edited && confirmButton("Discard", "edits", `Your edits of ${id || "the new agent"} will be lost.`, async () => change(reset)),
     h(DialogButton, { key: "publish", title: `Publish ${name || "the draft"}`, class: "primary small", disabled: !mayPublish, content: publish }, "Publish"));
   return h(Fragment, null, warnings,
+    caller.roles.includes("operator") && h(TenantChoice, {
+      label: "Try it in the tenant", caller, only: owner === "*" ? undefined : owner, visited: draft.visited,
+      choose: (visited) => change({ visited, conversation: undefined }),
+    }),
+    draft.visited && draftVisitNotice(draft.visited),
     h("div", { class: "columns run draft" },
       h("div", { class: "stack" },
         h(Panel, { title: ["Spec ", edited && badge("unpublished edits", "warn")], aside: actions }, h("div", { class: "padded stack" },
@@ -140,6 +148,7 @@ export function Workbench({ id, owner, caller, current }) {
         h(Panel, { title: current ? "Differences from the current Version" : "What will be published" },
           h("div", { class: "padded stack" }, differences, name && h(Reach, { name, owner })))),
       h(DraftChat, {
-        route: routeOf("/drafts"), definition: text, caller, conversation: draft.conversation, setConversation: (conversation) => change({ conversation }),
+        route: routeOf("/drafts", { in_tenant: draft.visited }), definition: text, caller,
+        conversation: draft.conversation, setConversation: (conversation) => change({ conversation }),
       })));
 }

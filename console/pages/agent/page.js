@@ -1,13 +1,13 @@
 // One agent: its definition with a chat to try it, its tools, its recent Runs and its Versions.
-import { isAdmin, isWritable, remove, seesOthers, source, yamlBlock } from "../admin/shared.js";
-import { inNaturalOrder } from "../admin/specorder.js";
-import { get, listRuns, path, query, statusOf } from "../api.js";
+import { isAdmin, isWritable, remove, seesOthers, source } from "../admin/shared.js";
+import { specYAML } from "../admin/yaml.js";
+import { get, getDocuments, listRuns, path, query, statusOf } from "../api.js";
 import { useQuery } from "../hooks.js";
 import { Fragment, h } from "../lib/preact.js";
 import { agentLink, link } from "../router.js";
-import { confirmButton } from "../ui/controls.js";
+import { confirmButton, notify } from "../ui/controls.js";
 import { Page, Panel, empty, loaded, tabs } from "../ui/layout.js";
-import { code, facts } from "../ui/text.js";
+import { block, code, facts } from "../ui/text.js";
 import { Problems } from "../views/problems.js";
 import { runTable } from "../views/runs.js";
 import { Workbench } from "./build.js";
@@ -41,7 +41,7 @@ async function loadAgent(name, named, caller, signal) {
   if (!mayRead(caller, owner)) return { owner, usable };
   // A deleted agent still has its Runs, its history, and perhaps edits in this tab. Not every store keeps definitions.
   /** @type {SpecVersion | undefined} */
-  const published = await get(path`/specs/${name}` + query({ tenant: owner }), signal).catch((error) => {
+  const published = await getDocuments(path`/specs/${name}` + query({ tenant: owner }), signal).catch((error) => {
     if (![400, 404].includes(statusOf(error))) throw error;
   });
   return { owner, usable, published };
@@ -55,9 +55,15 @@ export function AgentView({ id, caller, params }) {
   const subtitle = agent.data && facts(
     version ? ["Published for ", audience(owner)] : [id ? "Not published" : ["To be published for ", audience(owner)]],
     version && ["Version ", code(version.slice(0, 12))]);
+  const target = `${id} for ${owner === "*" ? "all tenants" : owner}`;
+  /** @param {SpecVersion} spec */
+  async function unpublish(spec) {
+    await remove(path`/specs/${id}` + query({ tenant: owner }), spec);
+    location.assign(link("/agents"));
+    notify(`Deleted ${target}.`);
+  }
   const actions = [
-    published && isWritable(published, caller) && confirmButton("Delete", id, "New Runs can no longer use this agent.",
-      () => remove(path`/specs/${id}` + query({ tenant: owner }), published).then(() => location.assign(link("/agents")))),
+    published && isWritable(published, caller) && confirmButton("Delete", id, `This deletes ${target}. New Runs can no longer use it.`, () => unpublish(published)),
     usable && h("a", { class: "button", href: link("/chat", { agent: id }) }, "Open a chat"),
   ];
   return h(Page, { title: id || "New agent", status: published && source(published), subtitle, actions },
@@ -72,8 +78,8 @@ function Sections({ name, agent, caller, params }) {
   /** @type {[id: string, label: string, content: false | undefined | (() => Children)][]} */
   const all = [
     ["definition", "Definition", canBuild ? () => h(Workbench, { key: owner, id: name, owner, caller, current: published })
-      : published && (() => h(Panel, { title: "Definition" }, h("div", { class: "padded" }, yamlBlock(inNaturalOrder(published.definition), "Current definition"))))],
-    ["tools", "Tools", usable && (() => h(Tools, { spec: usable, caller, params }))],
+      : published && (() => h(Panel, { title: "Definition" }, h("div", { class: "padded" }, block(specYAML(published.json), "Current definition"))))],
+    ["tools", "Tools", (usable || (published && caller.roles.includes("operator"))) && (() => h(Tools, { name, owner, caller, params }))],
     ["runs", "Runs", () => h(RecentRuns, { name, caller, tenant: params.tenant ?? (owner === "*" ? undefined : owner) })],
     ["versions", "Versions", () => [
       mayRead(caller, owner) && h(History, { name, owner, current: published, caller, before: params.before }),

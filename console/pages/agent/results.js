@@ -1,7 +1,7 @@
 // Compares the Versions of an agent by their stored Runs. Drafts are not counted.
 import { diffBlock } from "../admin/diff.js";
-import { specYAML } from "../admin/shared.js";
-import { get, listGroups, path } from "../api.js";
+import { specYAML } from "../admin/yaml.js";
+import { getDocuments, listGroups, path } from "../api.js";
 import { cost, duration, failureRate, none, number, ranges, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
@@ -79,7 +79,7 @@ function Definition({ name, group, versions }) {
   const [base, choose] = useState(others.find((one) => Date.parse(one.first_run_at) <= Date.parse(group.first_run_at))?.version ?? "");
   /** @param {string | undefined} version @returns {(signal: AbortSignal) => Promise<string>} */
   const read = (version) => async (signal) =>
-    (version ? specYAML(/** @type {SpecVersion} */ (await get(path`/specs/${name}/versions/${version}`, signal)).definition) : "");
+    (version ? specYAML(/** @type {SpecVersion} */ (await getDocuments(path`/specs/${name}/versions/${version}`, signal)).json) : "");
   const [own, earlier] = [useQuery(read(group.version), [group.version]), useQuery(read(base), [base])];
   const options = others.map((one) => [one.version ?? "", `${one.version?.slice(0, 8)}, first used ${timestamp(one.first_run_at)}`]);
   return h("div", { class: "stack" }, loaded(own, (definition) => [

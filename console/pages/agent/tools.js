@@ -1,5 +1,5 @@
 // The tools that a Spec offers the caller, and why others are excluded.
-import { get, path } from "../api.js";
+import { get, path, query } from "../api.js";
 import { none, plural } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { Fragment, h, useState } from "../lib/preact.js";
@@ -16,21 +16,25 @@ const exclusions = {
   unreachable: "Its server cannot be reached.", withheld: "It is temporarily withheld.",
 };
 
-/** @param {{spec: Spec, caller: Caller, params: Record<string, string>}} props */
-export function Tools({ spec, caller, params: { q = "", tenant } }) {
-  const servers = useServers(caller, tenant);
-  return h(Fragment, null,
-    errorBox(servers.error),
-    h(Panel, { title: "Servers" }, servers.list(spec)),
-    h("div", { class: "row toolbar" }, h(Search, { label: "Filter by name or description", value: q }),
-      h("span", { class: "muted" }, "What a Run that you start would be offered now")),
-    h(ToolList, { spec: spec.name, filter: q.trim().toLowerCase() }));
+/** @param {{name: string, owner: string, caller: Caller, params: Record<string, string>}} props */
+export function Tools({ name, owner, caller, params: { q = "", tenant } }) {
+  const { specs, visited, tenantChoice, list, error } = useServers(caller, tenant);
+  return h(Fragment, null, tenantChoice, errorBox(error), loaded(specs, (all) => {
+    const spec = all.find((one) => one.name === name && one.tenant === owner);
+    if (!spec) return empty([text(visited ?? caller.scope.tenant), " cannot use this agent."], caller.roles.includes("operator") && "Choose a tenant that can.");
+    return [
+      h(Panel, { title: "Servers" }, list(spec)),
+      h("div", { class: "row toolbar" }, h(Search, { label: "Filter by name or description", value: q }),
+        h("span", { class: "muted" }, "What a Run that you start would be offered now")),
+      h(ToolList, { spec, visited, filter: q.trim().toLowerCase() }),
+    ];
+  }));
 }
 
-/** @param {{spec: string, filter: string}} props */
-function ToolList({ spec, filter }) {
+/** @param {{spec: Spec, visited?: string, filter: string}} props */
+function ToolList({ spec, visited, filter }) {
   /** @type {Query<{servers: OfferedServer[], tools: Tool[], warnings?: string[], pin_changes?: PinChange[]}>} */
-  const offer = useQuery((signal) => get(path`/specs/${spec}/tools`, signal), [spec]);
+  const offer = useQuery((signal) => get(path`/specs/${spec.name}/tools` + query({ in_tenant: visited }), signal), [spec.name, spec.version, visited]);
   return h(Fragment, null, loaded(offer, ({ servers, tools, warnings = [], pin_changes: changes = [] }) => {
     const found = tools.filter((tool) => `${tool.name} ${tool.description ?? ""}`.toLowerCase().includes(filter));
     const offered = found.filter((tool) => tool.callable);

@@ -1,5 +1,6 @@
 // The editor of Specs and policies. Its library is large, so it is loaded when the first editor opens.
 import { messageOf, request, sleep, statusOf } from "../api.js";
+import { parseDocuments } from "../exact.js";
 import { useQuery } from "../hooks.js";
 import { h, useLayoutEffect, useRef } from "../lib/preact.js";
 import { errorBox, notice } from "../ui/layout.js";
@@ -8,8 +9,8 @@ import { text } from "../ui/text.js";
 const typingDelayMS = 400;
 
 /**
- * @typedef {{text?: string, invalid?: string, warnings?: string[], definition?: object, error?: string}} Verdict
- * invalid is why the server would reject text, and definition is a valid Spec as it would be stored.
+ * @typedef {{text?: string, invalid?: string, warnings?: string[], json?: string, effects?: PolicyEffects, error?: string}} Verdict
+ * invalid is why the server would reject text, and json is a valid Spec as it would be stored.
  */
 
 /**
@@ -22,8 +23,8 @@ export function useCheck(route, source) {
     await sleep(typingDelayMS, signal);
     try {
       const response = await request("POST", route, { body: source, headers: { "Content-Type": "application/yaml" }, signal });
-      const { warnings, definition } = await response.json();
-      return { text: source, warnings, definition };
+      const { warnings, json, effects } = parseDocuments(await response.text());
+      return { text: source, warnings, json, effects };
     } catch (failure) {
       if (![400, 403, 409, 413].includes(statusOf(failure))) throw failure;
       return { text: source, invalid: messageOf(failure) };

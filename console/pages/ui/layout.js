@@ -40,7 +40,7 @@ export function Panel({ title, aside, children }) {
   return h("section", { class: "panel" }, h("div", { class: "panel-head" }, h("h2", null, title), aside), children);
 }
 
-/** @param {string} title @param {Children} [hint] */
+/** @param {Children} title @param {Children} [hint] */
 export const empty = (title, hint) => h("div", { class: "empty" }, icon("inbox"), h("strong", null, title), hint && h("p", null, hint));
 
 export const noSpecs = () => empty("No agents are available.", "An admin must publish one that your tenant's policy permits.");

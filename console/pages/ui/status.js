@@ -65,6 +65,15 @@ export const nextAttempt = ({ retry_at: at, waits_for, dependency: name = waits_
 /** @param {Connection} connection */
 export const isFailing = (connection) => connection.failing;
 
+/**
+ * The runtime still lists a connection that was failing when it closed, until a call or a test succeeds.
+ * @param {Connection} connection
+ */
+export const isClosed = (connection) => connection.state === "closed";
+
+/** @param {Connection[]} failing */
+export const failingBadge = (failing) => badge(failing.every(isClosed) ? "failed when last used" : "failing", "bad");
+
 /** @param {Connection} a @param {Connection} b */
 export const latestFirst = (a, b) => (Date.parse(b.checked_at ?? "") || 0) - (Date.parse(a.checked_at ?? "") || 0);
 
@@ -89,7 +98,7 @@ export function failingFor(failing) {
     const users = new Set(group.map(({ scope }) => scope.principal)).size;
     return [i > 0 && ", ", users === 1 ? person(group[0].scope) : [text(tenant), ` (${plural(users, "user")})`]];
   });
-  return ["Failing for ", named, tenants.length > maxNamedTenants && ` and ${plural(tenants.length - maxNamedTenants, "more tenant")}`];
+  return [failing.every(isClosed) ? "Failed when last used for " : "Failing for ", named, tenants.length > maxNamedTenants && ` and ${plural(tenants.length - maxNamedTenants, "more tenant")}`];
 }
 
 /**
@@ -104,7 +113,7 @@ export const problemOf = (connection) => connection?.grant?.why || connection?.l
 /** @param {Connection} connection */
 export function connectionBadge(connection) {
   if (connection.grant?.state === "needs-authorization") return badge("needs authorization", "warn");
-  if (isFailing(connection)) return badge("failing", "bad");
+  if (isFailing(connection)) return failingBadge([connection]);
   if (connection.state === "ready") return badge("connected", "good");
   if (connection.state === "backing-off") return badge("idle"); // later evidence has contradicted its failure
   return badge(connection.state, connection.state === "connecting" ? "busy" : "neutral");

@@ -33,7 +33,7 @@ export function Overview({ caller, params, waiting }) {
   return h(Page, { title: "Overview", subtitle, actions },
     h("div", { class: "columns" },
       h(Panel, { title: isOwnOnly ? "Servers failing for you" : "Failing servers", aside: h("a", { href: link("/servers") }, "All servers") },
-        loaded(connections, (all) => preview(failingItems(all), isOwnOnly ? "None of your own connections is failing." : "No server is failing."))),
+        loaded(connections, (all) => preview(failingItems(all), isOwnOnly ? "None of your own connections is failing." : "No server is known to be failing."))),
       h(Panel, { title: isOwnOnly ? "Your waiting approvals" : "Waiting approvals", aside: h("a", { href: link("/waiting") }, "Review all") },
         loaded(waiting, (runs) => preview(waitingItems(runs), isOwnOnly ? "None of your own Runs waits for a decision." : "Nothing waits for a decision.")))),
     h(Problems, { filter: { tenant }, range: range.id, caller }),

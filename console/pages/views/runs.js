@@ -1,5 +1,5 @@
 // The table of Runs. Its search, filters and page are URL parameters.
-import { ownOnlyNote } from "../admin/shared.js";
+import { ownOnlyNote, seesOthers } from "../admin/shared.js";
 import { listRuns, listSpecs } from "../api.js";
 import { cost, none, number, ranges, timestamp } from "../format.js";
 import { useQuery } from "../hooks.js";
@@ -28,6 +28,8 @@ export function Runs({ caller, params }) {
     const since = seconds && new Date(Date.now() - seconds * 1000).toISOString();
     return search(caller, listRuns, { since, ...others, tenant, before, q: q?.trim(), status, failed, spec, kind, feedback, limit: pageSize + 1 }, signal);
   }, [params], q ? 15_000 : 3000); // a text search may scan many Runs
+  // The API would respond with the caller's own Runs, which the page must not show as that user's.
+  const isOtherUser = Boolean(others.principal) && others.principal !== caller.scope.principal && !seesOthers(caller);
   const filtered = Object.keys(params).some((name) => name !== "tenant" && name !== "before");
   /** @type {(label: string, name: string, all: string, options: string[][]) => Children} */
   const filter = (label, name, all, options) => select(label, params[name], [["", all], ...options], (value) => setParams({ [name]: value }));
@@ -42,7 +44,7 @@ export function Runs({ caller, params }) {
       select("Time range", range, [["", "Any time"], ...ranges.map(({ id, label }) => [id, label])], (id) => setParams({ range: id, since: "", until: "" })),
       h(DialogButton, { title: "More filters", content: (close) => moreFilters(caller, runs.data ?? [], close) }, "More filters")),
     filtered && h("div", { class: "row" }, Object.entries(others).map(chip), h("a", { href: link("/runs") }, "Clear filters")),
-    loaded(runs, (rows) => [
+    isOtherUser ? empty("You cannot see the Runs of another user.", "That needs the approver role.") : loaded(runs, (rows) => [
       rows.length > 0 && runTable(rows.slice(0, pageSize), Boolean(feedback)),
       rows.length === 0 && (filtered ? empty("No Runs match.", caller.encrypted && q ? byIDOnly.advice : "Change the search or clear the filters.")
         : empty("There are no Runs yet.", "Start one under Chat, or with POST /v1/runs.")),

@@ -22,6 +22,12 @@ const pollMS = 5000;
 /** @param {ScheduledTime} one */
 const outcome = ({ run_id: id, status }) => (id && status !== "starting" ? h("a", { href: runLink(id) }, statusBadge(status)) : badge(status));
 
+/**
+ * The table does not show a schedule's ID, so a confirmation names what it does show.
+ * @param {Schedule} schedule
+ */
+const describe = ({ spec, scope, input }) => `the schedule of ${spec} for ${scopeName(scope)}, “${input.slice(0, 80)}”`;
+
 /** @param {ViewProps} props */
 export function Schedules({ caller, params: { user, tenant, before } }) {
   const isDelegate = caller.roles.includes("delegate");
@@ -52,12 +58,13 @@ export function Schedules({ caller, params: { user, tenant, before } }) {
     }, label);
     return [
       h(DialogButton, { title: `History of ${schedule.id}`, class: "small", content: () => history(schedule) }, "History"),
-      owns && h(RunNow, { key: "run", id: schedule.id, headers }),
+      owns && h(RunNow, { key: "run", schedule, headers }),
       mayStop && schedule.status === "active" && button("Pause", "pause"),
       owns && schedule.status === "paused" && button("Resume", "resume"),
       owns && schedule.status === "active" && schedule.expires_at && button("Renew", "resume"),
       owns && h(DialogButton, { title: `Edit ${schedule.id}`, class: "small", content: (close) => h(Editor, { schedule, headers, close }) }, "Edit"),
-      mayStop && confirmButton("Delete", schedule.id, "It will start no more Runs. Its Runs are kept.", () => request("DELETE", route, { headers })),
+      mayStop && confirmButton("Delete", schedule.id, `This deletes ${describe(schedule)}. It will start no more Runs. Its Runs are kept.`,
+        () => request("DELETE", route, { headers }).then(() => notify(`Deleted ${describe(schedule)}.`))),
     ];
   }
 
@@ -90,16 +97,16 @@ const repeatMS = 3000;
 
 /**
  * Starts a schedule's Run. A second click, or a retry after a lost response, has the same idempotency key.
- * @param {{id: string, headers: Record<string, string>}} props
+ * @param {{schedule: Schedule, headers: Record<string, string>}} props
  */
-function RunNow({ id, headers }) {
+function RunNow({ schedule: { id, spec }, headers }) {
   const last = useRef({ key: newIdempotencyKey(), expiresAt: Infinity });
   async function action() {
     if (performance.now() >= last.current.expiresAt) last.current = { key: newIdempotencyKey(), expiresAt: Infinity };
     const isRepeat = last.current.expiresAt !== Infinity;
     await request("POST", path`/schedules/${id}/run`, { headers: { ...headers, "Idempotency-Key": last.current.key } });
     if (!isRepeat) last.current.expiresAt = performance.now() + repeatMS;
-    notify(isRepeat ? "The Run has already started." : "Started a Run.");
+    notify(isRepeat ? "The Run has already started." : `Started a Run of ${spec}.`);
     refresh();
   }
   return h(Button, { class: "small", "aria-label": `Run now ${id}`, action }, "Run now");
@@ -134,7 +141,7 @@ function Editor({ schedule, headers, close }) {
       const body = { ...values, metadata: schedule?.metadata };
       if (schedule) await request("PUT", path`/schedules/${schedule.id}`, { body, headers });
       else await request("POST", "/schedules", { body, headers: { ...headers, ...onlyOnce(body) } });
-      notify("Saved the schedule.");
+      notify(`Saved the schedule of ${values.spec}.`);
       close();
       refresh();
     },

@@ -8,7 +8,7 @@ import { setParams } from "../router.js";
 import { isOwn } from "../run/held.js";
 import { Button, Search, confirmButton, notify, select } from "../ui/controls.js";
 import { Page, definitions, empty, icon, loaded } from "../ui/layout.js";
-import { badge, connectionBadge, isFailing, problemOf } from "../ui/status.js";
+import { badge, connectionBadge, isClosed, isFailing, lastTried, problemOf } from "../ui/status.js";
 import { RelativeTime, code, facts, plain, text } from "../ui/text.js";
 
 const maxShown = 200;
@@ -66,11 +66,12 @@ function leaf(one, caller) {
     notify(`${subject} now lists ${plural(tools, "tool")}.`);
     refresh();
   }
+  const close = () => post(path`/connections/${one.id}/reconnect`);
   const problem = problemOf(one);
   return h("li", { key: one.id, class: "connection" },
     h("div", null,
       h("div", { class: "row" }, h("strong", null, text(one.server)), text(scope.principal || "all users"), connectionBadge(one)),
-      facts(code(one.url))),
+      facts(code(one.url), isFailing(one) && lastTried(one))),
     definitions("vitals", [
       ["Breaker", one.breaker === "closed" ? one.breaker : badge(one.breaker, "bad")],
       ["Restarts", number(one.restarts)],
@@ -80,9 +81,9 @@ function leaf(one, caller) {
       ["Token expiry", grant?.valid_until ? h(RelativeTime, { at: grant.valid_until }) : none],
     ]),
     h("div", { class: "row" },
-      canManage && h(Button, { class: "small", "aria-label": plain(`Refresh the tools of ${subject}`), action: refreshTools }, "Refresh"),
-      canManage && scope.principal && confirmButton("Reconnect", subject,
-        "This closes the connection and interrupts its calls in flight. The next call opens a new one.",
-        () => post(path`/connections/${one.id}/reconnect`))),
+      canManage && !isClosed(one) && h(Button, { class: "small", "aria-label": plain(`Refresh the tools of ${subject}`), action: refreshTools }, "Refresh"),
+      canManage && scope.principal && (isClosed(one)
+        ? confirmButton("Forget", subject, `The failure of ${subject} is no longer shown, although the server may still be down.`, close)
+        : confirmButton("Reconnect", subject, `This closes the connection to ${subject}, and interrupts its calls in flight. The next call opens a new one.`, close))),
     problem && (isFailing(one) || grant?.why ? h("p", { class: "problem" }, text(problem)) : h("p", { class: "muted" }, "Earlier error: ", text(problem))));
 }

@@ -1,9 +1,11 @@
 // Model usage, cost and budgets. These totals include Runs that have been deleted. Days are those of UTC.
+import { seesOthers } from "../admin/shared.js";
 import { get, listGroups, query } from "../api.js";
 import { cacheShare, compact, cost, money, none, number, plural, scopeName, shortMoney, sum } from "../format.js";
 import { useQuery } from "../hooks.js";
 import { h } from "../lib/preact.js";
 import { link, linkWith, setParams } from "../router.js";
+import { isOwn } from "../run/held.js";
 import { chartPanel } from "../ui/chart.js";
 import { select, valueOf } from "../ui/controls.js";
 import { Page, Panel, empty, errorBox, loaded, table } from "../ui/layout.js";
@@ -86,7 +88,7 @@ export function UsageView({ caller, params }) {
     loaded(report, ({ usage, total, days, daily }) => (usage.length === 0 ? empty("No model usage is recorded in this period.") : [
       charts(days, daily, total),
       h(Panel, { title: "Breakdown", aside: groupBy },
-        by === "user" ? h(Users, { range: { tenant, since: from, until: addDays(to, 1) } }) : breakdown(usage, dimension, title)),
+        by === "user" ? h(Users, { caller, range: { tenant, since: from, until: addDays(to, 1) } }) : breakdown(usage, dimension, title)),
     ])));
 }
 
@@ -132,21 +134,28 @@ const userName = ({ tenant = "", principal = "" }) => scopeName({ tenant, princi
 
 /**
  * Lists the most expensive users. The daily totals identify no user, so this is computed from the stored Runs.
- * @param {{range: Params}} props
+ * @param {{caller: Caller, range: Params}} props
  */
-function Users({ range }) {
+function Users({ caller, range }) {
   const users = useQuery((signal) => listGroups({ ...range, group_by: "principal", limit: maxUsers }, signal), [range], 60_000);
+  /** @param {Group} user */
+  function userLink({ tenant = "", principal = "" }) {
+    const scope = { tenant, principal };
+    // The list of Runs cannot select those without a user, and has only their own for a caller who does not see others.
+    const isListed = principal !== "" && (seesOthers(caller) || isOwn({ scope }, caller));
+    return isListed ? h("a", { href: link("/runs", { ...range, ...scope, kind: "agent" }) }, person(scope)) : person(scope);
+  }
   return loaded(users, (rows) => [
     table("Usage by user", rows, userName, [
-      ["User", (user) => h("a", { href: link("/runs", { ...range, tenant: user.tenant, principal: user.principal }) },
-        person({ tenant: user.tenant ?? "", principal: user.principal ?? "" })), "main"],
+      ["User", userLink, "main"],
       ["Runs", (user) => number(user.runs), "number"],
       ["Failed", (user) => number(user.failed), "number"],
       ["Tokens", (user) => number(user.tokens), "number"],
       ["Cost", (user) => cost(user.cost), "number"],
     ]),
     h("p", { class: "muted padded" }, rows.length === maxUsers && `These are the ${maxUsers} most expensive users. `,
-      "This table counts the stored Runs that started in the period, so it omits deleted Runs."),
+      "This table counts the stored Runs that started in the period, so it omits deleted Runs.",
+      !seesOthers(caller) && " To open the Runs of another user, you need the approver role."),
   ]);
 }
 
