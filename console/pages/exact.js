@@ -49,8 +49,6 @@ export function parseDocuments(text) {
   return JSON.parse(result.join(""));
 }
 
-/** @typedef {string | {literal: string} | Ordered[] | Map<string, Ordered>} Ordered A literal is the text of a number, a boolean or null. */
-
 /**
  * Parses valid JSON, and keeps the order of members and the digits of numbers.
  * @param {string} json

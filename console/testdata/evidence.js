@@ -71,14 +71,11 @@ export async function loseSave(page) {
   await dialog(page).getByText(noResponse).waitFor();
 
   // The user closes the dialog while the next attempt is in flight.
-  let release = () => {};
-  lose = new Promise((resolve) => (release = resolve));
+  lose = seeClosed(page);
   await submit(page, "Save");
   await page.getByText(noResponse).waitFor({ state: "detached" });
   page.once("dialog", (question) => question.accept());
   await press(page, "Close");
-  await seeClosed(page);
-  release();
   await seeInBar(page, noResponse);
 
   await page.unrouteAll({ behavior: "wait" });

@@ -5,8 +5,6 @@
 import { parseOrdered } from "../exact.js";
 import { fields } from "./specfields.js";
 
-/** @import { Ordered } from "../exact.js" */
-
 // No parser takes text that starts with a letter for a number or a date. These words are the exceptions.
 const keyword = /^(true|false|null|yes|no|on|off|y|n|inf|infinity|nan)$/i;
 

@@ -254,7 +254,7 @@ var scenarios = []scenario{
 		s.start(faultAnn, nil, "crm__pay")
 		s.checking.Wait()
 		s.await(func() bool {
-			all, err := s.runtime.Connections(s.Context(), "")
+			all, err := s.runtime.Held(s.Context())
 			return err == nil && len(all) == 0
 		})
 	}},
