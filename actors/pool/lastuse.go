@@ -63,6 +63,7 @@ func (l *lastUses) remember(connection *entry) {
 		closed.Target = connection.targets[len(connection.targets)-1]
 	}
 	switch {
+	case awaitsLogin(status, closed.GetTarget()):
 	case connhealth.HasFailed(status):
 		closed.LastError = cmp.Or(status.GetLastError(), status.GetGrant().GetWhy(), "its requests kept failing")
 		closed.Unusable = true
@@ -71,6 +72,13 @@ func (l *lastUses) remember(connection *entry) {
 	case status.GetLastError() == "":
 		l.addSuccess(connection.key, closed)
 	}
+}
+
+// awaitsLogin reports whether an OAuth connection has an error that blames neither its server nor the token endpoint, as
+// when its user has left a login unfinished.
+func awaitsLogin(status *messages.ConnectionStatus, target *messages.Target) bool {
+	isBroken := status.GetUnusable() || status.GetOutage() || status.GetGrant().GetState() == "backing-off" || status.GetBreaker() == "open"
+	return target.GetGrant() != nil && status.GetLastError() != "" && !isBroken
 }
 
 // addFailure remembers a failure. If there are too many, it forgets the oldest one of the tenant that has the most, so

@@ -96,6 +96,30 @@ func TestLastUse_SuccessOfAnotherOutlastsItsConnection(t *testing.T) {
 	}
 }
 
+func TestLastUse_EndsWithASuccessAfterANewLogin(t *testing.T) {
+	p := newUnusedPool(t)
+	use := func(login string, status *messages.ConnectionStatus) {
+		key, err := messages.NewPoolKey(messages.Scope{Tenant: "acme", Principal: "ann"}, "https://crm/", messages.TransportHTTP, login)
+		testfail.On(t, err)
+		incoming := request(login)
+		incoming.target.Grant = &messages.Grant{Type: "authorization_code"}
+		p.now = p.now.Add(time.Second)
+		p.onRouted(key, incoming, p.now)
+		status.Id = key.Digest()
+		status.Key = key.Message()
+		status.CheckedUnixMs = p.now.UnixMilli()
+		p.onStatus(status)
+		p.onIdle(key.Digest(), 1, p.now)
+		p.onEnded(key.Digest(), p.now)
+	}
+	use("none", &messages.ConnectionStatus{State: "idle", LastError: "the user has not finished logging in"})
+	p.expect("after an unfinished login", "")
+	use("first", &messages.ConnectionStatus{State: "ready", LastError: "HTTP 403", Unusable: true})
+	p.expect("after a rejection", "", "acme/ann")
+	use("second", &messages.ConnectionStatus{State: "ready"})
+	p.expect("after a success with the next login", "")
+}
+
 func TestLastUse_OutlastsAnEviction(t *testing.T) {
 	p := newUnusedPool(t)
 	key := p.open("acme/ann")

@@ -17,10 +17,9 @@ type peers struct{ url, transport, tenant, credential string }
 // It recognizes the connections that share a credential only by statuses that have their targets.
 func Failing(statuses []*messages.ConnectionStatus) []bool {
 	succeededAt := map[peers]int64{}
-	// After a key has moved to another node, its old node may still remember a failure under the same ID.
-	checkedAt := map[string]int64{}
+	checkedAt := map[lineage]int64{}
 	for _, status := range statuses {
-		checkedAt[status.GetId()] = max(checkedAt[status.GetId()], status.GetCheckedUnixMs())
+		checkedAt[lineageOf(status)] = max(checkedAt[lineageOf(status)], status.GetCheckedUnixMs())
 		if status.GetLastError() == "" && !HasFailed(status) {
 			for _, group := range []peers{ofServer(status), ofCredential(status)} {
 				succeededAt[group] = max(succeededAt[group], status.GetCheckedUnixMs())
@@ -31,10 +30,22 @@ func Failing(statuses []*messages.ConnectionStatus) []bool {
 	for i, status := range statuses {
 		group, isShared := affected(status)
 		isOutdated := isShared && succeededAt[group] > status.GetCheckedUnixMs()
-		isReplaced := IsRemembered(status) && checkedAt[status.GetId()] > status.GetCheckedUnixMs()
+		isReplaced := IsRemembered(status) && checkedAt[lineageOf(status)] > status.GetCheckedUnixMs()
 		failing[i] = HasFailed(status) && !isOutdated && !isReplaced
 	}
 	return failing
+}
+
+// lineage identifies connections of which the later one replaces the earlier. After a key has moved to another node, both
+// have the same ID. After a new login, the ID changes, but the user and the server do not.
+type lineage struct{ id, tenant, principal, url string }
+
+func lineageOf(status *messages.ConnectionStatus) lineage {
+	if status.GetTarget().GetGrant() == nil {
+		return lineage{id: status.GetId()}
+	}
+	key := status.GetKey()
+	return lineage{tenant: key.GetTenant(), principal: key.GetPrincipal(), url: key.GetUrl()}
 }
 
 // IsRemembered reports whether a status is the last evidence of a connection that was closed for being unused.
