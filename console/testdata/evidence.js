@@ -71,7 +71,7 @@ export async function loseSave(page) {
   await dialog(page).getByText(noResponse).waitFor();
 
   // The user closes the dialog while the next attempt is in flight.
-  lose = seeClosed(page);
+  lose = seeClosed(page).catch(() => {}); // a rejection in a route handler would end the browser of all tests
   await submit(page, "Save");
   await page.getByText(noResponse).waitFor({ state: "detached" });
   page.once("dialog", (question) => question.accept());
