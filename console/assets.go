@@ -48,6 +48,12 @@ const indexPage = "index.html"
 
 var linkAttribute = regexp.MustCompile(`\b(href|src)="`)
 
+// lazySite is like [newSite], but copies the files into memory only at the first request. Most nodes never get one.
+func lazySite(replaced map[string][]byte) http.Handler {
+	load := sync.OnceValue(func() *site { return newSite(replaced) })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { load().ServeHTTP(w, r) })
+}
+
 // newSite returns the embedded files, of which it replaces those in replaced.
 func newSite(replaced map[string][]byte) *site {
 	contents := embeddedFiles()

@@ -19,7 +19,7 @@ func policy(providerOrigins ...string) string {
 }
 
 // Pages serves the console at [Path].
-func Pages() http.Handler { return withHeaders(policy(), newSite(nil)) }
+func Pages() http.Handler { return withHeaders(policy(), lazySite(nil)) }
 
 // withHeaders adds the security headers to a handler's responses.
 func withHeaders(contentPolicy string, next http.Handler) http.Handler {

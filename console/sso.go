@@ -52,7 +52,7 @@ func PagesWithSSO(sso SSO) (http.Handler, error) {
 		return nil, err
 	}
 	module := fmt.Appendf(nil, "export const sso = %s;\n", settings)
-	return withHeaders(policy(origins...), newSite(map[string][]byte{"settings.js": module})), nil
+	return withHeaders(policy(origins...), lazySite(map[string][]byte{"settings.js": module})), nil
 }
 
 // originsOf returns the origins of the provider's URLs, in a form that is safe to put in a Content Security Policy.
