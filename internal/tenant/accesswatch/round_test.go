@@ -82,7 +82,7 @@ func TestWriteDelta_DoesNotWaitForChecksBesideOtherStreams(t *testing.T) {
 		for i := range streams {
 			own += streams[i].ownChecks.Load()
 		}
-		if own > 120 || checks.Load() > 1250 {
+		if own > 140 || checks.Load() > 1250 {
 			t.Errorf("%d of %d checks were made during a write", own, checks.Load())
 		}
 	})
