@@ -27,8 +27,8 @@ func measureCapacity(tb testing.TB, _ effort) []row {
 			idle, err := s.memory()
 			must(t, err)
 			busy := memoryWhileWaiting(t, s, chats, time.Duration(chats)*time.Second/chatsPerSecond)
-			perChat[i] = (busy - idle) / float64(chats)
-			details[i] = fmt.Sprintf("%d chats: %.0f MB, and %.0f MB after one chat", chats, busy, idle)
+			perChat[i] = (busy.total - idle.total) / float64(chats)
+			details[i] = fmt.Sprintf("%d chats: %.0f MB, and %.0f MB after one chat", chats, busy.total, idle.total)
 		})
 	}
 	return []row{atMost("Memory per chat at 2,000 concurrent chats, against 200", perChat[1]/perChat[0], 1.1, times).with("%s<br>%s", details[0], details[1])}

@@ -24,7 +24,9 @@ import (
 // The job of the group servers is a chat. Its first message takes jobTurns tool turns and an answer, and the follow-up only an
 // answer. Longer chats repeat that pair.
 const (
+	// jobTools is the usual number of tools, and fewJobTools that of a small agent. The model calls only the latter.
 	jobTools        = 40
+	fewJobTools     = 5
 	jobTurns        = 3
 	jobInstructions = "Help the customer with their orders."
 )
@@ -52,7 +54,7 @@ func (s jobStep) deltas() []string {
 }
 
 func (s jobStep) text() string     { return strings.Join(s.deltas(), "") }
-func (s jobStep) tool() string     { return fmt.Sprint("find_", s.random(3).IntN(jobTools)) }
+func (s jobStep) tool() string     { return fmt.Sprint("find_", s.random(3).IntN(fewJobTools)) }
 func (s jobStep) argument() string { return fmt.Sprintf("order %d %d %d", s.chat, s.message, s.turn) }
 func (s jobStep) result() string   { return strings.TrimSpace(issueList(s.random(4), 1500)) }
 
@@ -60,6 +62,9 @@ func (s jobStep) result() string   { return strings.TrimSpace(issueList(s.random
 type jobPeers struct {
 	t            testing.TB
 	model, tools string
+	toolCount    int
+	// catalogue is the list of [agentTools], declared as writes.
+	catalogue string
 	// crashes permits a tool result other than the server's, such as the notice that the outcome is unknown.
 	crashes bool
 	// mayLoseHistory is set for a Python server that is being killed. If it then sends an incomplete history, the model
@@ -77,8 +82,18 @@ type jobPeers struct {
 	held map[string]bool
 }
 
-func newJobPeers(t testing.TB) *jobPeers {
-	p := &jobPeers{t: t, calls: map[jobStep]int{}, unknown: map[jobStep]bool{}, held: map[string]bool{}, duringCall: func() {}}
+func newJobPeers(t testing.TB) *jobPeers { return newJobPeersWith(t, jobTools) }
+
+func newJobPeersWith(t testing.TB, toolCount int) *jobPeers {
+	p := &jobPeers{
+		t:          t,
+		toolCount:  toolCount,
+		catalogue:  strings.ReplaceAll((&agentTools{count: toolCount}).list(), `"readOnlyHint":true`, `"readOnlyHint":false,"destructiveHint":false`),
+		duringCall: func() {},
+		calls:      map[jobStep]int{},
+		unknown:    map[jobStep]bool{},
+		held:       map[string]bool{},
+	}
 	p.pace(func(jobStep, int) {})
 	model, tools := httptest.NewServer(http.HandlerFunc(p.serveModel)), httptest.NewServer(http.HandlerFunc(p.serveTools))
 	t.Cleanup(model.Close)
@@ -89,9 +104,6 @@ func newJobPeers(t testing.TB) *jobPeers {
 
 func (p *jobPeers) pace(beforeDelta func(step jobStep, delta int)) { p.beforeDelta.Store(&beforeDelta) }
 
-// jobCatalogue is the list of [agentTools], declared as writes.
-var jobCatalogue = strings.ReplaceAll((&agentTools{count: jobTools}).list(), `"readOnlyHint":true`, `"readOnlyHint":false,"destructiveHint":false`)
-
 func (p *jobPeers) serveTools(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body) // a truncated request has no effect
 	request, result := gjson.ParseBytes(body), `"ttlMs":3600000,"cacheScope":"private",`
@@ -99,7 +111,7 @@ func (p *jobPeers) serveTools(w http.ResponseWriter, r *http.Request) {
 	case "server/discover":
 		result += `"supportedVersions":["2026-07-28"],"capabilities":{"tools":{}}`
 	case "tools/list":
-		result += `"tools":[` + jobCatalogue + `]`
+		result += `"tools":[` + p.catalogue + `]`
 	case "tools/call":
 		var step jobStep
 		_, err := fmt.Sscanf(request.Get("params.arguments.field_0").Str, "order %d %d %d", &step.chat, &step.message, &step.turn)
@@ -196,7 +208,7 @@ func (p *jobPeers) check(body []byte) (step jobStep, tool string, err error) {
 			tool = offered.Function.Name
 		}
 	}
-	if role != "assistant" || tool == "" || len(request.Tools) != jobTools {
+	if role != "assistant" || tool == "" || len(request.Tools) != p.toolCount {
 		return step, "", fmt.Errorf("the model request at %+v lacks a %s message, or has other tools: %v", step, role, request.Tools)
 	}
 	return step, tool, nil

@@ -27,8 +27,9 @@ func measureServers(tb testing.TB, _ effort) []row {
 	t := tb.(*testing.T)
 	all, variants := contestants(t)
 	database := startDatabase(t)
-	var cpu, memory, traffic, stored, crashes []row
+	var cpu, protocols, memory, traffic, stored, crashes []row
 	t.Run("cpu", func(t *testing.T) { cpu = measureJobCPU(t, all) })
+	t.Run("protocols", func(t *testing.T) { protocols = measureProtocolCPU(t, all[psychSide]) })
 	t.Run("memory", func(t *testing.T) { memory = measureJobMemory(t, database, all) })
 	t.Run("traffic", func(t *testing.T) { traffic = measureDatabaseTraffic(t, database, all) })
 	var untimed sync.WaitGroup
@@ -40,7 +41,7 @@ func measureServers(tb testing.TB, _ effort) []row {
 		untimed.Go(func() { t.Run("crashes", func(t *testing.T) { crashes = measureCrashes(t, database, resuming) }) })
 	}
 	untimed.Wait()
-	return slices.Concat(cpu, memory, traffic, stored, crashes)
+	return slices.Concat(cpu, protocols, memory, traffic, stored, crashes)
 }
 
 // againstFloor returns the row of the runtime's value against the floor's. The details have every contestant's.
@@ -75,18 +76,11 @@ const (
 )
 
 // measureJobCPU returns the rows about the CPU time and the statements of a chat.
-func measureJobCPU(t testing.TB, all []contestant) []row {
-	var sides []func() []float64
-	for _, c := range all {
-		sides = append(sides, startCPUSide(t, c))
-	}
-	medians := effort{rounds: sized(1, 5)}.alternateAll(sides...)
+func measureJobCPU(t *testing.T, all []contestant) []row {
+	medians := compareCPU(t, all, jobTools)
 	ours := medians[psychSide]
 	var statements []string
 	for side, m := range medians {
-		if math.Abs(m[chatKilobytes]/ours[chatKilobytes]-1) > 0.05 {
-			t.Errorf("model requests differ by more than 5%%: %.1f KB per chat on %s against %.1f KB", m[chatKilobytes], all[side].name, ours[chatKilobytes])
-		}
 		statements = append(statements, fmt.Sprintf("%s: %.0f", all[side].name, m[chatStatements]))
 	}
 	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 3.1, all, func(side int) (float64, string) {
@@ -95,22 +89,50 @@ func measureJobCPU(t testing.TB, all []contestant) []row {
 			m[chatCPU], m[chatDatabaseCPU], m[chatKilobytes], m[chatDeltas])
 	})
 	if len(all) > einoSide {
-		eino := medians[einoSide]
-		withoutDatabase := (ours[chatCPU] - ours[chatDatabaseCPU]) / (eino[chatCPU] - eino[chatDatabaseCPU])
-		againstEino := atMost("The same against eino", ours[chatCPU]/eino[chatCPU], 1.7, times).aimingAt(1)
-		rows = append(rows, againstEino.with("%.2f times without the database", withoutDatabase))
+		few := compareCPU(t, []contestant{all[psychSide], all[einoSide]}, fewJobTools)
+		rows = append(rows,
+			cpuAgainstEino("The same against eino", 1.7, ours, medians[einoSide]).aimingAt(1),
+			cpuAgainstEino("The same with 5 tools instead of 40", 1.7, few[0], few[1]).aimingAt(1.15))
 	}
 	return append(rows, atMost("Statements per chat", math.Round(ours[chatStatements]), 30, "statements").with("%s", strings.Join(statements, "<br>")))
 }
 
+func cpuAgainstEino(measure string, limit float64, ours, eino []float64) row {
+	withoutDatabase := (ours[chatCPU] - ours[chatDatabaseCPU]) / (eino[chatCPU] - eino[chatDatabaseCPU])
+	return atMost(measure, ours[chatCPU]/eino[chatCPU], limit, times).with("%.1f ms against %.1f ms; %.2f times without the database",
+		ours[chatCPU], eino[chatCPU], withoutDatabase)
+}
+
+// compareCPU returns the median figures of each contestant with the given number of tools. It stops their servers afterwards,
+// so that they do not wake the machine during a later measurement.
+func compareCPU(t *testing.T, all []contestant, tools int) (medians [][]float64) {
+	ok := t.Run(fmt.Sprint(tools, " tools"), func(t *testing.T) {
+		var sides []func() []float64
+		for _, c := range all {
+			sides = append(sides, startCPUSide(t, c, tools))
+		}
+		medians = effort{rounds: sized(1, 5)}.alternateAll(sides...)
+	})
+	if !ok || medians == nil {
+		t.SkipNow()
+	}
+	ours := medians[psychSide]
+	for side, m := range medians {
+		if math.Abs(m[chatKilobytes]/ours[chatKilobytes]-1) > 0.05 {
+			t.Errorf("model requests differ by more than 5%%: %.1f KB per chat on %s against %.1f KB", m[chatKilobytes], all[side].name, ours[chatKilobytes])
+		}
+	}
+	return medians
+}
+
 // startCPUSide starts a contestant, and returns a function that measures one round. The contestant has its own PostgreSQL
 // server, because an idle side's polls would otherwise count as another's.
-func startCPUSide(t testing.TB, c contestant) func() []float64 {
+func startCPUSide(t testing.TB, c contestant, tools int) func() []float64 {
 	chats := sized(2, 20)
 	interval := sized(0, deltaInterval)
 	meter := pgcost.Start(t)
 	database := &databaseServer{postmaster: meter.Number(selectPostmaster)}
-	s := c.on(t, meter.URL, newJobPeers(t))
+	s := c.on(t, meter.URL, newJobPeersWith(t, tools))
 	s.load(chats, 2, 0) // warm-up
 	s.peers.pace(func(jobStep, int) { time.Sleep(interval) })
 	return func() []float64 {
@@ -135,7 +157,8 @@ func startCPUSide(t testing.TB, c contestant) func() []float64 {
 
 func measureJobMemory(t *testing.T, database *databaseServer, all []contestant) []row {
 	chats := sized(3, 200)
-	idle, busy := make([]float64, len(all)), make([]float64, len(all))
+	idle := make([]resident, len(all))
+	busy := make([]resident, len(all))
 	for i, c := range all {
 		t.Run(c.name, func(t *testing.T) { // one at a time, so that they share no pages
 			s := c.on(t, database.Database(), newJobPeers(t))
@@ -146,15 +169,24 @@ func measureJobMemory(t *testing.T, database *databaseServer, all []contestant) 
 			busy[i] = memoryWhileWaiting(t, s, chats, 0)
 		})
 	}
-	return againstFloor("Memory at 200 concurrent chats, against a minimal server", 2.9, all, func(side int) (float64, string) {
-		return busy[side], fmt.Sprintf("%.0f MB, and %.0f MB after one chat", busy[side], idle[side])
+	rows := againstFloor("Memory at 200 concurrent chats, against a minimal server", 2.9, all, func(side int) (float64, string) {
+		return busy[side].total, fmt.Sprintf("%.0f MB, and %.0f MB after one chat", busy[side].total, idle[side].total)
 	})
+	if len(all) <= einoSide {
+		return rows
+	}
+	var details []string
+	for side, c := range all {
+		details = append(details, fmt.Sprintf("%s: %.0f MB, and %.0f MB of clean pages", c.name, busy[side].anonymous, busy[side].files))
+	}
+	anonymous := atMost("Anonymous memory at 200 concurrent chats, against eino", busy[psychSide].anonymous/busy[einoSide].anonymous, 1.3, times)
+	return append(rows, anonymous.aimingAt(1).with("%s", strings.Join(details, "<br>")))
 }
 
 // memoryWhileWaiting runs chats concurrently, and holds each in the middle of its first answer until all have reached that point.
-// It returns the server's memory then, in MB. The chats start at random within the period, and continue at random within another.
-func memoryWhileWaiting(t *testing.T, s *jobSide, chats int, period time.Duration) float64 {
-	var megabytes float64
+// It returns the server's memory then. The chats start at random within the period, and continue at random within another.
+func memoryWhileWaiting(t *testing.T, s *jobSide, chats int, period time.Duration) resident {
+	var used resident
 	var err error
 	var waiting atomic.Int64
 	measured := make(chan struct{})
@@ -164,7 +196,7 @@ func memoryWhileWaiting(t *testing.T, s *jobSide, chats int, period time.Duratio
 		}
 		if waiting.Add(1) == int64(chats) {
 			time.Sleep(sized(0, time.Second)) // the server reads the deltas that were sent
-			megabytes, err = s.memory()
+			used, err = s.memory()
 			close(measured)
 		}
 		select {
@@ -176,7 +208,7 @@ func memoryWhileWaiting(t *testing.T, s *jobSide, chats int, period time.Duratio
 	s.load(chats, 2, period)
 	<-measured
 	must(t, err)
-	return megabytes
+	return used
 }
 
 func measureJobStorage(t *testing.T, database *databaseServer, all []contestant) []row {

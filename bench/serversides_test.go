@@ -209,19 +209,28 @@ func (s *jobSide) cpu() (total time.Duration) {
 	return total
 }
 
-// memory returns the MB that are resident in the processes. It counts a shared page once, if no other process maps it.
-func (s *jobSide) memory() (total float64, err error) {
+// resident is the memory of processes, in MB. It counts a shared page once, if no other process maps it.
+type resident struct {
+	total float64
+	// anonymous is the part that each further process would need again, such as the heap and the stacks. files is the part that
+	// holds clean pages of the binary and of libraries, which processes share and the kernel can drop.
+	anonymous, files float64
+}
+
+func (s *jobSide) memory() (used resident, err error) {
 	for _, p := range s.processes {
 		rollup, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", p.pid))
 		if err != nil {
-			return 0, err
+			return used, err
 		}
-		_, after, _ := strings.Cut(string(rollup), "\nPss:")
-		var kilobytes float64
-		if _, err := fmt.Sscan(after, &kilobytes); err != nil {
-			return 0, err
+		for field, sum := range map[string]*float64{"Pss": &used.total, "Pss_Anon": &used.anonymous, "Pss_File": &used.files} {
+			_, after, _ := strings.Cut(string(rollup), "\n"+field+":")
+			var kilobytes float64
+			if _, err := fmt.Sscan(after, &kilobytes); err != nil {
+				return used, fmt.Errorf("%s in smaps_rollup: %w", field, err)
+			}
+			*sum += kilobytes / 1024
 		}
-		total += kilobytes / 1024
 	}
-	return total, nil
+	return used, nil
 }
