@@ -154,7 +154,7 @@ func TestConnections_ExplainsThatARequiredLoginComesFirst(t *testing.T) {
 		await page.getByText("The agent first needs your login").waitFor();
 		if (await page.getByRole("dialog").getByRole("alert").count()) throw new Error("the dialog shows an error");
 		await page.getByText("Details", { exact: true }).click();
-		await page.getByRole("dialog").getByText("crm").waitFor();
+		await page.getByRole("dialog").locator("details").getByText("crm").waitFor();
 		await page.keyboard.press("Escape");
 		await page.getByRole("textbox", { name: "Message" }).fill("hello");
 		await page.keyboard.press("Enter");

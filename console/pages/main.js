@@ -1,11 +1,12 @@
 // The entry point: signs the user in and renders the console.
+import { claimAddress, forgetAddress, rememberAddress } from "./address.js";
 import { get, messageOf, statusOf } from "./api.js";
+import { closeOutbox, mayDiscardOutbox, openOutbox } from "./chat/outbox.js";
 import { completeAuthorization, receiveAuthorization } from "./consent.js";
 import { setCurrency } from "./format.js";
 import { useEvent, useQuery } from "./hooks.js";
 import { Fragment, h, render, useRef, useState } from "./lib/preact.js";
 import { clearResult } from "./result.js";
-import { currentRoute, linkWith } from "./router.js";
 import { askForAccount, clearToken, endSession, finishSSO, isSSOCallback, storePastedToken, storedToken, usesSSO } from "./session.js";
 import { Shell } from "./shell.js";
 import { SignIn, whyRejected } from "./signin.js";
@@ -28,17 +29,16 @@ function submitToken(token) {
 /** @param {string} [error] */
 function showSignIn(error) {
   document.title = "Sign in – Psych";
+  closeOutbox();
   clearResult();
   show(h(SignIn, { submitToken, error }));
   /** @type {HTMLElement | null} */ (document.querySelector(".sign-in :is(input, button)"))?.focus();
 }
 
 function signOut() {
-  if (!discardDrafts()) return;
+  if (!mayDiscardOutbox() || !discardDrafts()) return;
   endSession().catch((error) => notify(`You are signed out, but the session could not be revoked. ${messageOf(error)}`));
-  // The page stays, because a link may be meant for the next user. But that user has not chosen a tenant, or whom to act for.
-  const { tenant, owner, user } = currentRoute().params;
-  if (tenant || owner || user) history.replaceState(null, "", linkWith({ tenant: "", owner: "", user: "" }));
+  forgetAddress();
   showSignIn();
 }
 
@@ -47,6 +47,7 @@ function onUnauthorized(reason) {
   if (storedToken() === null) return; // another request has reported it, or the user has signed out
   const message = usesSSO() ? "Your session has expired. Sign in again to continue." : reason;
   clearToken();
+  rememberAddress();
   showSignIn(message);
 }
 
@@ -72,11 +73,13 @@ async function enter(rejection) {
     const caller = await get("/caller");
     if (caller.currency) setCurrency(caller.currency);
     resetNames(caller);
+    claimAddress(caller);
     const result = await completeAuthorization();
     if (storedToken() === null) return; // the token has been rejected in the meantime
     show(h(SignedIn, { initial: caller }));
     clearResult();
     notify(result);
+    openOutbox(caller);
   } catch (error) {
     if (statusOf(error) !== 401) {
       showSignIn(messageOf(error));

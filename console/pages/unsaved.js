@@ -56,42 +56,50 @@ export const editedDrafts = (caller) => keys().flatMap((key) => {
 
 const hasDrafts = () => keys().some((key) => read(key)?.text !== undefined);
 
+/**
+ * Stores a value in the tab, or removes the key if the value is falsy.
+ * @param {string} key @param {unknown} value
+ */
+export function storeOrRemove(key, value) {
+  sessionStorage.removeItem(key);
+  try {
+    if (value) sessionStorage.setItem(key, JSON.stringify(value));
+  } catch {
+    // The storage is full, so the value is only in the page.
+  }
+}
+
+/** @param {Caller} caller */
+export const outboxKey = (caller) => prefix + JSON.stringify([scopeName(caller.scope), "outbox"]);
+
 /** @type {Set<Unsent>} The unsent messages with files, which are lost when the page is unloaded. */
 const withFiles = new Set();
+
+/** @type {Set<object>} The messages in the outbox that have files. */
+export const uploads = new Set();
+
+/** @typedef {{text: string, files: File[]}} Typed The content of a composer. */
 
 /** A message that the user has not sent yet. Its text is stored in the tab, and its files only in the page. */
 export class Unsent {
   text = "";
   /** @type {File[]} */ files = [];
-  #key;
-  /** @type {Set<{text: string, files: File[]}>} The messages that have left the box, but not the browser. */
-  #uploading = new Set();
+  /** Whether a composer on the page shows it. */
+  isShown = false;
 
   /** @param {string} [key] Without one, the text is not stored. */
   constructor(key) {
-    this.#key = key;
+    this.key = key;
     if (key) this.text = JSON.parse(sessionStorage.getItem(key) ?? "{}").unsent ?? "";
   }
 
-  /** @param {{text?: string, files?: File[]}} changes */
+  /** @param {Partial<Typed>} changes */
   change(changes) {
     Object.assign(this, changes);
     dispatchEvent(new Event("unsent"));
-    this.#store();
-  }
-
-  #store() {
-    const messages = [...this.#uploading, this];
-    if (messages.some(({ files }) => files.length > 0)) withFiles.add(this);
+    if (this.files.length > 0) withFiles.add(this);
     else withFiles.delete(this);
-    if (!this.#key) return;
-    sessionStorage.removeItem(this.#key);
-    const unsent = messages.map(({ text }) => text).filter(Boolean).join("\n");
-    try {
-      if (unsent) sessionStorage.setItem(this.#key, JSON.stringify({ unsent }));
-    } catch {
-      // The storage is full, so the text is only in the page.
-    }
+    if (this.key) storeOrRemove(this.key, this.text && { unsent: this.text });
   }
 
   /** Empties the message, and returns what it had. */
@@ -101,19 +109,7 @@ export class Unsent {
     return taken;
   }
 
-  /** Is like take, but a reload restores the text until release is called. */
-  takeForUpload() {
-    const taken = { text: this.text, files: this.files };
-    this.#uploading.add(taken);
-    this.change({ text: "", files: [] });
-    const release = () => {
-      this.#uploading.delete(taken);
-      this.#store();
-    };
-    return { ...taken, release };
-  }
-
-  /** @param {{text: string, files: File[]}} earlier */
+  /** @param {Typed} earlier */
   prepend({ text, files }) {
     this.change({ text: [text, this.text].filter(Boolean).join("\n"), files: [...files, ...this.files] });
   }
@@ -127,7 +123,11 @@ const unsentMessages = new Map();
  * @param {Caller} caller @param {string} conversation @param {string} [agent]
  */
 export function unsentIn(caller, conversation, agent = "") {
-  const key = prefix + JSON.stringify([scopeName(caller.scope), "unsent", conversation, conversation ? "" : agent]);
+  return unsentAt(prefix + JSON.stringify([scopeName(caller.scope), "unsent", conversation, conversation ? "" : agent]));
+}
+
+/** @param {string} key */
+export function unsentAt(key) {
   const unsent = unsentMessages.get(key) ?? new Unsent(key);
   unsentMessages.set(key, unsent);
   return unsent;
@@ -144,13 +144,17 @@ export function discardDrafts() {
 
 /** Asks before a login at another site discards attached files. Unlike the browser's own question, this one appears on iOS too. */
 export function mayDiscardFiles() {
-  if (withFiles.size === 0) return true;
+  if (withFiles.size === 0 && uploads.size === 0) return true;
   if (!confirm("Logging in leaves this page, and removes the files that you have attached but not sent. Continue?")) return false;
   for (const unsent of withFiles) unsent.change({ files: [] });
+  uploads.clear();
   return true;
 }
 
 let returning = false;
+
+/** Reports whether the tab is leaving for a page that sends the user back. */
+export const willReturn = () => returning;
 
 /**
  * Opens a page that sends the user back to this tab, where the drafts still are.
@@ -163,5 +167,5 @@ export function leaveAndReturn(url) {
 
 addEventListener("pageshow", () => (returning = false));
 addEventListener("beforeunload", (event) => {
-  if (editors.size > 0 || withFiles.size > 0 || (hasDrafts() && !returning)) event.preventDefault();
+  if (editors.size > 0 || withFiles.size > 0 || uploads.size > 0 || (hasDrafts() && !returning)) event.preventDefault();
 });

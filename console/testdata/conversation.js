@@ -28,7 +28,7 @@ export async function queueAndSteer(page, given) {
   await press(page, "Approve");
   await see(page, "I read: Then <b>wrap</b> it.");
   const texts = await page.locator(".message :is(.verbatim, .markdown)").allInnerTexts();
-  assert.deepEqual(texts.map((one) => one.trim()),
+  assert.deepEqual(texts.map((one) => one.trim().split("\n")[0]), // the model also repeats the runtime's note on the order
     ["shop__drop {}", "Mind the lid.", "I read: Mind the lid.", "Then <b>wrap</b> it.", "I read: Then <b>wrap</b> it."]);
   await capture(page, given, "steered");
 }

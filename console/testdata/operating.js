@@ -136,7 +136,7 @@ export async function changeUser(page) {
   await signIn(page, "ada…");
   await see(page, 'This is not a token, because it contains "…".');
   await signIn(page, "\ufeffa\u200bda\u2060 ");
-  await page.getByRole("heading", { name: "Runs", exact: true }).waitFor();
+  await page.getByRole("heading", { name: "Overview", exact: true }).waitFor();
   assert.doesNotMatch(page.url(), /globex/);
 
   await visit(page, "runs?tenant=globex");
@@ -235,6 +235,8 @@ export async function keepEditOfDeletedSchedule(page) {
 export async function actForAnyName(page, { delegate }) {
   await press(page, "Sign out");
   await signIn(page, delegate);
+  await page.locator(".shell").waitFor();
+  await visit(page, "schedules");
   await page.getByRole("textbox", { name: "User" }).waitFor();
   await visit(page, "memory?user=" + encodeURIComponent("李明"));
   await see(page, "No agent has saved anything.");

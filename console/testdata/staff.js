@@ -218,12 +218,11 @@ export async function surviveOutage(page, given) {
   await say(page, "during the outage");
   await page.evaluate(() => dispatchEvent(new Event("focus")));
   await page.waitForEvent("requestfailed", (request) => request.url().endsWith("/caller"));
-  assert.deepEqual(await page.locator(".error:not(.explained), .notice, .notification").allInnerTexts(),
-    ["Your last action got no response. Check whether it took effect, and repeat it if not.", "The runtime cannot be reached. Reconnecting…"]);
+  assert.deepEqual(await page.locator(".error:not(.explained), .notice, .notification").allInnerTexts(), ["The runtime cannot be reached. Reconnecting…"]);
+  await see(page, "The runtime has not confirmed this message.");
   await capture(page, given, "offline");
   await page.unrouteAll({ behavior: "wait" });
   await page.getByText("cannot be reached").waitFor({ state: "detached" });
-  await press(page, "Send the message");
   await see(page, "I read: during the outage");
 }
 
@@ -298,7 +297,7 @@ export async function usePhone(page, given) {
   await session.send("Emulation.setTouchEmulationEnabled", { enabled: true });
   await page.setViewportSize({ width: 375, height: 667 });
   await visit(page, "chat/run_3");
-  await page.locator(".messages").getByText("Where is order 3?").waitFor();
+  await page.locator(".prompt").getByText("Where is order 3?").waitFor();
   await see(page, "Regenerate");
   await messageBox(page).pressSequentially("one\ntwo");
   assert.equal(await messageBox(page).inputValue(), "one\ntwo");

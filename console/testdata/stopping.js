@@ -39,8 +39,7 @@ export async function stopFromOtherVersion(page, given) {
   await see(page, "The agent is still working on another version of this conversation.");
   await page.getByRole("button", { name: "Stop" }).waitFor();
   await capture(page, given, "working-elsewhere");
-  await say(page, "pause here");
-  await see(page, /^I read:\s*$/);
+  await see(page, "Your next message goes there.");
   await press(page, "Stop");
   await seeIdle(page);
   assert.equal(await page.getByText("another version").count(), 0);
@@ -59,10 +58,10 @@ export async function loseStop(page, given) {
   await warning.waitFor();
   await capture(page, given, "stop-overdue");
   await say(page, "are you there");
-  await see(page, "Send the message again once the agent has stopped.");
+  await page.getByRole("group", { name: "Message being sent" }).getByText("Waiting").waitFor();
   await page.unroute("**/cancel");
   await warning.waitFor({ state: "detached" });
-  await seeIdle(page);
+  await see(page, "I read: are you there"); // Stop has not cancelled the later message
   await seeCalls(page, ["Hangunknown"]);
 }
 
@@ -111,7 +110,7 @@ export async function regenerateAndEdit(page, given) {
   await say(page, 'bank__note {"n":3}');
   await page.locator(".exchange").nth(1).getByRole("button", { name: "Regenerate" }).waitFor();
   await edit(page, 'bank__note {"n":3.0} && bank__note {"n":4}');
-  await seeCalls(page, ["Noteokn: 1", "Noteokn: 2", "Noteokn: 3"], ".made summary");
+  await seeCalls(page, ["Noteokn: 1", "Noteokn: 1", "Noteokn: 2", "Noteokn: 2", "Noteokn: 3"], ".made summary");
   await capture(page, given, "edit-writes");
   await press(page, "Send the edit");
   await seeCalls(page, ["Noteokn: 4", `Noteok${repeat}n: 3.0`]);

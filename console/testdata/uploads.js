@@ -120,6 +120,7 @@ export async function explainFailures(page, given) {
     await page.route("**/messages", (route) => (status ? route.fulfill({ status, json }) : route.abort()), { times: 1 });
     await say(page, question);
     await page.getByRole("alert").getByText(explanation).waitFor();
+    if (status !== 408) await press(page, "Cancel sending"); // it may have arrived, so it has stayed in the outbox
     await expectBackInComposer(page);
     await page.locator(".offline").waitFor({ state: "detached" });
     await capture(page, given, "upload-failed-" + status);
@@ -128,7 +129,10 @@ export async function explainFailures(page, given) {
 
 /** @type {Scenario} */
 export async function finishUpload(page) {
+  await page.route("**/messages", (route) => route.fetch().then(() => route.abort()), { times: 1 });
   await say(page, question);
+  await press(page, "Try again to send");
+  await sending(page).waitFor({ state: "detached" });
   await page.locator(".exchange", { hasText: question }).getByRole("button", { name: "Regenerate" }).waitFor();
   assert.equal(await page.locator(".exchange").count(), 2, "a cancelled upload must deliver nothing");
   assert.equal(await page.locator(".sending, .composer .error").count(), 0);
@@ -197,4 +201,11 @@ export async function reloadAfterUpload(page) {
   await release();
   await see(page, "I read: thanks");
   assert.equal(await page.locator(".exchange").count(), 2);
+
+  // A message cannot be repeated without its files.
+  await page.locator(".composer [type=file]").setInputFiles({ name: "receipt.txt", mimeType: "text/plain", buffer: Buffer.from("tea") });
+  const releaseUpload = await sayAndHoldResponse(page, question);
+  assert.equal(await textAfterReload(page), question);
+  await releaseUpload();
+  await see(page, "It may have arrived.");
 }

@@ -9,9 +9,10 @@ import { errorBox, icon, loaded } from "../ui/layout.js";
 import { badge } from "../ui/status.js";
 import { plain, text } from "../ui/text.js";
 
-/** @param {string} spec @param {Caller} caller @param {Run[]} runs Those of the open chat, oldest first. */
-export function connectionsButton(spec, caller, runs) {
-  return h(DialogButton, { key: spec, title: "Connections", class: "quiet", content: () => h(Connections, { spec, caller, runs }) },
+/** @param {Spec} agent @param {Caller} caller @param {Run[]} runs Those of the open chat, oldest first. */
+export function connectionsButton(agent, caller, runs) {
+  if (!agent.on_demand && !agent.servers.some((server) => server.person)) return null;
+  return h(DialogButton, { key: agent.name, title: "Connections", class: "quiet", content: () => h(Connections, { agent, caller, runs }) },
     icon("server"), h("span", { class: "wide-only" }, "Connections"));
 }
 
@@ -32,27 +33,44 @@ async function listServers(spec, signal) {
 
 /** @param {OfferedServer[]} servers @param {string} [missingLogin] */
 function introduction(servers, missingLogin) {
-  if (missingLogin) return "The agent first needs your login for a service that it always uses. Send it a message to log in, and the other services then appear here.";
+  if (missingLogin) return "The agent first needs your login for a service that it always uses. Services that need no login appear here after that.";
   if (servers.length === 0) return "The agent asks in the chat when it needs you to connect a service.";
   return "The agent can use these services once you have connected them.";
 }
 
-/** @param {{spec: string, caller: Caller, runs: Run[]}} props */
-function Connections({ spec, caller, runs }) {
+/**
+ * Returns the servers to which the user logs in, other than those that the API has listed as on demand.
+ * @param {Spec} agent @param {OfferedServer[]} offered @param {StoredGrant[]} grants @returns {OfferedServer[]}
+ */
+function otherLogins(agent, offered, grants) {
+  return agent.servers.flatMap(({ name, person, server_id: id }) => {
+    const listed = offered.find((server) => server.name === name);
+    if (!person || listed?.on_demand) return [];
+    const grant = grants.find((one) => one.server_id === id)?.id;
+    return [{ name, grant, needs: grant ? undefined : "login", reachable: listed?.reachable ?? true, reason: "" }];
+  });
+}
+
+/** @param {{agent: Spec, caller: Caller, runs: Run[]}} props */
+function Connections({ agent, caller, runs }) {
+  const spec = agent.name;
   const offer = useQuery((signal) => listServers(spec, signal), [spec]);
   /** @type {Query<{grants: StoredGrant[]}>} */
   const stored = useQuery((signal) => get("/grants" + query({ ...caller.scope }), signal), []);
-  const servers = offer.data?.servers.filter((server) => server.on_demand) ?? [];
+  const grants = stored.data?.grants.filter((grant) => isOwn(grant, caller));
+  const offered = offer.data?.servers ?? [];
+  const servers = [...(offer.data && grants ? otherLogins(agent, offered, grants) : []), ...offered.filter((server) => server.on_demand)];
   // The servers that were connected when the dialog opened come first. A row must not move away while the user acts on it.
   const first = useRef(/** @type {Set<string> | undefined} */ (undefined));
-  if (offer.data) first.current ??= new Set(servers.filter((server) => !server.needs).map((server) => server.name));
+  if (offer.data && grants) first.current ??= new Set(servers.filter((server) => !server.needs).map((server) => server.name));
   const rank = (/** @type {OfferedServer} */ server) => (first.current?.has(server.name) ? 0 : 1);
-  // The user may also have logged in for a sub-agent, for a required server or for another agent.
-  const others = stored.data?.grants.filter((grant) => isOwn(grant, caller) && !servers.some((server) => server.grant === grant.id)) ?? [];
+  // The user may also have logged in for a sub-agent or for another agent.
+  const others = grants?.filter((grant) => !servers.some((server) => server.grant === grant.id)) ?? [];
+  const ready = grants || stored.error ? offer : { error: offer.error }; // the rows appear together, in their final order
   return h("div", { class: "stack connections" },
-    offer.data && h("p", { class: "muted" }, introduction(servers, offer.data.missingLogin)),
+    ready.data && h("p", { class: "muted" }, introduction(servers, ready.data.missingLogin)),
     offer.data?.missingLogin && h("details", null, h("summary", null, "Details"), h("p", { class: "muted" }, text(offer.data.missingLogin))),
-    loaded(offer, () => h("ul", { class: "list" },
+    loaded(ready, () => h("ul", { class: "list" },
       servers.toSorted((a, b) => rank(a) - rank(b)).map((server) => h(Row, { key: server.name, spec, server, runs })))),
     errorBox(stored.error),
     (offer.data || offer.error) && others.length > 0 && [

@@ -15,13 +15,15 @@ import { ignoreRepeatedClick } from "../ui/guard.js";
 import { errorBox, icon } from "../ui/layout.js";
 import { isFinished } from "../ui/status.js";
 import { useUnsavedEdits } from "../unsaved.js";
-import { encode, fileChips, submitOnEnter } from "./composer.js";
+import { fileChips, submitOnEnter } from "./composer.js";
+import { encode } from "./files.js";
 import { problemsOf } from "./problems.js";
 import { loadWrites, useRepeats, writeList } from "./writes.js";
 
 /** @import { Files } from "../run/parts.js" */
 /** @import { Span } from "../run/trace.js" */
-/** @import { Message, Upload } from "./composer.js" */
+/** @import { Message } from "./delivery.js" */
+/** @import { Upload } from "./files.js" */
 
 /**
  * @typedef {object} Props
@@ -30,7 +32,8 @@ import { loadWrites, useRepeats, writeList } from "./writes.js";
  * @property {(message: Message) => Promise<unknown>} [replace] Sends a message in place of this one.
  * @property {() => Promise<unknown>} [retry] Continues the Run from its last good turn.
  * @property {() => Promise<unknown>} [proceed] Asks the agent for the rest of an answer that was too long.
- * @property {Run[]} replaced The Runs that a new version of this message replaces.
+ * @property {Run[]} attempts The Run that this message has started, and its retries.
+ * @property {() => Run[]} replaced Returns the Runs of all versions of this message, and those that follow them.
  * @property {Run[]} otherVersions The earlier Runs on other branches.
  * @property {() => void} onEdit
  * @property {boolean} isIdle Whether all Runs of the conversation have finished.
@@ -59,10 +62,26 @@ export const uploadsOf = (run, parts) => Promise.all(parts.map(async ({ digest, 
  */
 export const hasFailed = (run) => (run.status === "failed" && !run.reached_length_limit) || run.status === "abandoned";
 
-/** @typedef {{input: string, parts: Part[]}} Said */
+/** @typedef {{input: string, parts: {run: Run, part: Part}[]}} Said Each file is stored with a Run. */
+
+/**
+ * Combines the message that started a Run with those that steered it or one of its retries.
+ * @param {Run[]} attempts @returns {Said}
+ */
+function combine(attempts) {
+  const said = attempts.flatMap((run, i) => (i === 0 ? messagesOf(run) : run.messages ?? []).map((message) => ({ run, message })));
+  return {
+    input: said.map(({ message }) => message.input).join("\n\n"),
+    parts: said.flatMap(({ run, message }) => (message.attachments ?? []).map((part) => ({ run, part }))),
+  };
+}
+
+/** @param {Said["parts"]} parts */
+const readAgain = async (parts) => (await Promise.all(parts.map(({ run, part }) => uploadsOf(run, [part])))).flat();
 
 /** @param {Props} props */
-export function Exchange({ run, caller, files, isDraft, detailed, replace, retry, proceed, isIdle, isRetry, isLast, versions, replaced, otherVersions, onEdit }) {
+export function Exchange(props) {
+  const { run, caller, files, isDraft, detailed, replace, retry, proceed, isIdle, isRetry, isLast, versions, attempts, replaced, otherVersions, onEdit } = props;
   // The step that precedes a new version, with the writes that it lists.
   const [step, setStep] = useState(/** @type {{name: "edit" | "regenerate", writes: Span[]} | null} */ (null));
   const opening = useAction();
@@ -79,19 +98,19 @@ export function Exchange({ run, caller, files, isDraft, detailed, replace, retry
     setStep(null);
     setCancelledEdits(cancelledEdits + 1);
   }
-  const resend = replace && (async (/** @type {Said} */ { input, parts }) => replace({ input, attachments: await uploadsOf(run, parts), replaces: run.run_id }));
-  const original = { input: messagesOf(run).map((one) => one.input).join("\n\n"), parts: messagesOf(run).flatMap((one) => one.attachments ?? []) };
+  const resend = replace && (async (/** @type {Said} */ { input, parts }) => replace({ input, attachments: await readAgain(parts), replaces: run.run_id }));
+  const original = combine(attempts);
   // An open editor stays when the agent starts to work, because it holds the user's text.
   if (step?.name === "edit" && resend) {
     return h(MessageEditor, { original, replaced, listed: step.writes, resend, close: () => setStep(null), cancel: cancelEdit });
   }
   const edit = () => opening.run(async () => {
-    setStep({ name: "edit", writes: await loadWrites(replaced) });
+    setStep({ name: "edit", writes: await loadWrites(replaced()) });
     onEdit();
     refresh(); // another tab may have continued the conversation
   });
   async function regenerate() {
-    const writes = await loadWrites(replaced);
+    const writes = await loadWrites(replaced());
     if (writes.length > 0) setStep({ name: "regenerate", writes });
     else await resend?.(original);
   }
@@ -127,7 +146,7 @@ function ConfirmRegeneration({ writes, submit, cancel }) {
 
 /**
  * @param {{
- *   original: Said, replaced: Run[], listed: Span[], resend: (said: Said) => Promise<unknown>, close: () => void, cancel: () => void,
+ *   original: Said, replaced: () => Run[], listed: Span[], resend: (said: Said) => Promise<unknown>, close: () => void, cancel: () => void,
  * }} props listed holds the writes of the replaced Runs when the editor opens.
  */
 function MessageEditor({ original, replaced, listed, resend, close, cancel }) {
@@ -149,14 +168,14 @@ function MessageEditor({ original, replaced, listed, resend, close, cancel }) {
   });
   /** @param {Record<string, string>} values */
   async function submit({ input }) {
-    const current = await loadWrites(replaced);
+    const current = await loadWrites(replaced());
     setWrites(current);
     if (current.length > writes.length) throw new Error("Nothing was sent, because the agent has made further changes. Check them, and send the edit again.");
     await resend({ input, parts });
     close();
   }
   return h(Form, { label: "Send the edit", submit, extra: h("button", { type: "button", onClick: cancel }, "Cancel") },
-    fileChips("Attachments of the edited message", parts.map(nameOf), remove),
+    fileChips("Attachments of the edited message", parts.map(({ part }) => nameOf(part)), remove),
     h("textarea", {
       ref, name: "input", rows: 3, required: true, dir: "auto", "aria-label": "Edited message", defaultValue: original.input,
       onKeyDown: submitOnEnter, onInput: markEdited,

@@ -1,20 +1,20 @@
 // The Chat page: the user's conversations, and one of them with its composer.
 import { get, listSpecs, path, query, request, statusOf } from "../api.js";
-import { refresh, useQuery } from "../hooks.js";
+import { refresh, useEvent, useQuery } from "../hooks.js";
 import { h, useLayoutEffect, useMemo, useState } from "../lib/preact.js";
-import { chatLink, link, runLink, setParams } from "../router.js";
+import { chatLink, currentRoute, link, runLink, setParams } from "../router.js";
 import { isOwn } from "../run/held.js";
-import { DialogButton, Form, confirmButton, field, select } from "../ui/controls.js";
+import { DialogButton, Form, field, select } from "../ui/controls.js";
 import { icon, loaded, logo, noSpecs, notice, useTitle } from "../ui/layout.js";
 import { text } from "../ui/text.js";
 import { unsentIn } from "../unsaved.js";
-import { usePost } from "./composer.js";
 import { connectionsButton } from "./connections.js";
+import { deleteButton } from "./deletion.js";
 import { ConversationList } from "./list.js";
 import { Thread, useConversation } from "./thread.js";
 
-/** @import { Transfer } from "../api.js" */
-/** @import { Message } from "./composer.js" */
+/** @import { Conversation } from "../run/branches.js" */
+/** @import { Unsent } from "../unsaved.js" */
 
 /** @param {ViewProps} props */
 export function Chat({ id, caller, params, menu }) {
@@ -33,19 +33,19 @@ export function Chat({ id, caller, params, menu }) {
   useLayoutEffect(() => {
     if (!id && agentName) unsent.prepend(unsentIn(caller, "").take()); // the user may have typed before the agents had loaded
   }, [agentName]);
-  const post = usePost();
-  /** @param {Message} message @param {Transfer} transfer @param {Run} [after] */
-  async function send(message, transfer, after) {
-    if (after) return post(path`/runs/${after.run_id}/follow-up`, { ...message, mode: undefined }, transfer);
-    if (id) return post(path`/conversations/${found?.id ?? id}/messages`, message, transfer);
+  function target() {
+    if (id) return { conversation: found?.id ?? id };
     if (!agentName) throw new Error(agents.data?.length === 0 ? "No agent is available to you." : "The agents have not been loaded yet. Try again.");
-    const from = location.hash;
-    const run = await post("/runs", { ...message, mode: undefined, spec: agentName }, transfer);
-    if (location.hash !== from) return run; // the user has left during an upload
-    // The user may be typing the next message, so it moves only once the page shows the new conversation.
-    addEventListener("hashchange", () => unsentIn(caller, run.run_id).prepend(unsent.take()), { once: true });
-    return location.assign(chatLink(run.run_id));
+    return { spec: agentName };
   }
+  useEvent("conversationstarted", (/** @type {CustomEvent<Run>} */ { detail: run }) => {
+    // The user may have left. After a reload, the message may also arrive before the page knows its default agent.
+    const route = currentRoute();
+    const isNewChat = ["chat", ""].includes(route.view) && !route.id; // Chat is also the first page of a user without roles
+    if (!isNewChat || (agentName && agentName !== run.spec)) return;
+    unsentIn(caller, run.conversation).prepend(unsentIn(caller, "", run.spec).take());
+    navigateNow(chatLink(run.conversation));
+  });
   const isOthers = newest && !isOwn(newest, caller);
   const agent = agents.data?.find(({ name }) => name === (id ? newest?.spec : agentName));
   const newChat = link("/chat", { agent: newest?.spec ?? params.agent });
@@ -64,15 +64,26 @@ export function Chat({ id, caller, params, menu }) {
         newest && h("span", { class: "badge truncate" }, text(newest.spec)),
         !id && agentName && agents.data && select("Agent", agentName, agents.data.map(({ name }) => [name]), (name) => setParams({ agent: name })),
         h("span", { class: "spacer" }),
-        agent?.on_demand && !isOthers && connectionsButton(agent.name, caller, found?.runs ?? []),
-        found && newest && !isOthers && conversationActions(found.id, found.title ?? "", unsent),
+        agent && !isOthers && connectionsButton(agent, caller, found?.runs ?? []),
+        found && newest && !isOthers && conversationActions(found, title, unsent),
         id && h("a", { class: "button quiet narrow-only", href: newChat, "aria-label": "New chat", title: "New chat" }, icon("plus"))),
       h("h2", { class: "unseen" }, "Conversation"),
       h(Thread, {
-        key: id || `new ${agentName}`, conversation, caller, send, unsent, through: params.run, focusKey: id + agentName,
+        key: id || `new ${agentName}`, conversation, caller, target, unsent, through: params.run, focusKey: id + agentName,
         welcome: loaded({ data: recent.data && agents.data, error: agents.error || recent.error }, (all) => welcome(all, agentName)),
         readOnly: isOthers && notice("Only its owner can continue this conversation. ", h("a", { href: runLink(newest.run_id) }, "Open its last Run"), "."),
       })));
+}
+
+/**
+ * Changes the route before the page handles another key. After location.assign, an Enter could still reach the composer of
+ * the new chat, and start a second conversation.
+ * @param {string} hash
+ */
+function navigateNow(hash) {
+  const oldURL = location.href;
+  history.pushState(null, "", hash);
+  dispatchEvent(new HashChangeEvent("hashchange", { oldURL, newURL: location.href }));
 }
 
 /**
@@ -114,19 +125,15 @@ function welcome(agents, name) {
   return h("div", { class: "empty welcome" }, icon("bot"), h("strong", null, text(name)), h("p", null, agent?.description ? text(agent.description) : hint));
 }
 
-/** @param {string} id @param {string} title @param {import("../unsaved.js").Unsent} unsent */
-function conversationActions(id, title, unsent) {
+/** @param {Conversation} conversation @param {string} shownTitle @param {Unsent} unsent */
+function conversationActions(conversation, shownTitle, unsent) {
+  const { id, title = "" } = conversation;
   const route = path`/conversations/${id}`;
   /** @param {() => void} close */
   const rename = (close) => h(Form, { label: "Save", submit: (body) => request("PUT", route + "/title", { body }).then(close).then(refresh) },
     field("Title", h("input", { name: "title", defaultValue: title, maxLength: 200, autocomplete: "off" })));
-  async function remove() {
-    await request("DELETE", route);
-    unsent.take();
-    location.assign(link("/chat"));
-  }
   return [
     h(DialogButton, { title: "Rename the conversation", class: "quiet", content: rename }, icon("pencil")),
-    confirmButton("Delete", "the conversation", "Its messages and files are deleted. What the agent has done is not undone.", remove, undefined, "trash"),
+    deleteButton(conversation, shownTitle, unsent),
   ];
 }

@@ -1,90 +1,56 @@
-// The messages that are being sent, each with its progress and a button to cancel it.
-import { refresh, useEvent, useNow } from "../hooks.js";
+// The outbox's messages above their composer, each with its progress and a button to cancel it.
+import { useEvent, useNow } from "../hooks.js";
 import { h, useState } from "../lib/preact.js";
 import { text } from "../ui/text.js";
+import { messagesAt, resume, withdraw } from "./outbox.js";
 
-/** @import { Transfer } from "../api.js" */
 /** @import { Unsent } from "../unsaved.js" */
-/** @import { Message } from "./composer.js" */
+/** @import { Entry } from "./outbox.js" */
 
-/**
- * @typedef {object} Sending
- * @property {Unsent} place The composer that shows it. The user may leave its conversation and return.
- * @property {Message} message @property {AbortController} controller @property {boolean} isShown
- * @property {number} fraction The part that has left the browser, from 0 to 1. @property {number} movedAt When it last grew.
- */
-
-/** @type {Set<Sending>} */
-const inFlight = new Set();
-
-// A message without files usually arrives at once, and showing it for a moment would only flicker.
+// A message without files usually arrives immediately, and showing it for a moment would only flicker.
 const textDelayMS = 1000;
 
 // After a 408, Chromium silently repeats the upload on each idle connection. That can take minutes, and reports no progress.
 const stallMS = 10_000;
 
-const announce = () => dispatchEvent(new Event("sending"));
-
-/**
- * Shows a message above a composer until send has finished.
- * @param {Unsent} place @param {Message} message @param {(transfer: Transfer) => Promise<unknown>} send
- * @param {() => void} [onUploaded] Is called once the whole message has left the browser.
- */
-export async function showWhileSending(place, message, send, onUploaded) {
-  const controller = new AbortController();
-  /** @type {Sending} */
-  const sending = { place, message, controller, isShown: message.attachments.length > 0, fraction: 0, movedAt: Date.now() };
-  /** @param {Partial<Sending>} changes */
-  function update(changes) {
-    Object.assign(sending, changes);
-    announce();
-  }
-  /** @param {number} fraction */
-  function onProgress(fraction) {
-    if (fraction === 1) onUploaded?.();
-    update({ fraction, movedAt: Date.now() });
-  }
-  const timer = setTimeout(update, textDelayMS, { isShown: true });
-  inFlight.add(sending);
-  announce();
-  try {
-    await send({ signal: controller.signal, onProgress });
-  } catch (error) {
-    if (!controller.signal.aborted) throw error;
-    refresh();
-    // The runtime ignores an incomplete request, so an early cancellation needs no explanation.
-    const doubt = "The message had already left this device, so it may have arrived. If it does not appear, send it again.";
-    throw new Error(sending.fraction < 1 ? "" : doubt, { cause: error });
-  } finally {
-    clearTimeout(timer);
-    inFlight.delete(sending);
-    announce();
-  }
-}
-
-/** @param {{place: Unsent, onCancel: () => void}} props */
-export function SendingMessages({ place, onCancel }) {
+/** @param {{place: Unsent, onAction: () => void}} props onAction is called when the user selects a button, which then disappears. */
+export function SendingMessages({ place, onAction }) {
   const [, setVersion] = useState(0);
-  useEvent("sending", () => setVersion((n) => n + 1));
-  const shown = [...inFlight].filter((one) => one.place === place && one.isShown);
-  const now = useNow(shown.length > 0 ? 1000 : 0);
-  return shown.map((one) => card(one, now, onCancel));
+  useEvent("outbox", () => setVersion((n) => n + 1));
+  const messages = messagesAt(place);
+  const now = useNow(messages.length > 0 ? textDelayMS / 2 : 0);
+  const isShown = messages.some((entry) => entry.fileNames.length > 0 || entry.problem || now - entry.queuedAt >= textDelayMS);
+  return isShown ? h("div", { class: "outbox" }, messages.map((entry) => card(entry, now, onAction))) : null;
 }
 
-/** @param {Sending} sending @param {number} now @param {() => void} onCancel */
-function card({ message, fraction, movedAt, controller }, now, onCancel) {
-  const isStalled = fraction < 1 && now - movedAt > stallMS;
-  const names = message.attachments.map(({ name }) => name || "A file");
+/** @param {Entry} entry */
+function stateOf({ isPaused, isPosting, problem, fraction }) {
+  if (isPaused) return "Paused";
+  if (problem) return "Trying again";
+  if (!isPosting) return "Waiting";
+  return fraction < 1 ? `Sending, ${Math.floor(fraction * 100)}%` : "Finishing";
+}
+
+/** @param {Entry} entry @param {number} now @param {() => void} onAction */
+function card(entry, now, onAction) {
+  const { key, message, fileNames, fraction, movedAt, isPosting, isPaused, problem } = entry;
+  const isStalled = isPosting && !problem && fraction < 1 && now - movedAt > stallMS;
   function cancel() {
-    controller.abort();
-    onCancel();
+    withdraw([entry]);
+    onAction();
   }
-  return h("div", { class: "sending", role: "group", "aria-label": "Message being sent" },
+  function tryAgain() {
+    resume(entry);
+    onAction();
+  }
+  return h("div", { key, class: "sending", role: "group", "aria-label": "Message being sent" },
     h("p", { class: "verbatim" }, text(message.input.slice(0, 500))),
-    names.length > 0 && h("p", { class: "truncate muted" }, text(names.join(", "))),
+    fileNames.length > 0 && h("p", { class: "truncate muted" }, text(fileNames.join(", "))),
     isStalled && h("p", { role: "status" }, "The upload is not moving. Your connection may be down or too slow."),
+    problem && h("p", { role: isPaused ? "alert" : "status" }, text(problem)),
     h("div", { class: "row" },
       h("progress", { value: fraction, "aria-label": "Upload" }),
-      h("span", { class: "muted" }, fraction < 1 ? `Sending, ${Math.floor(fraction * 100)}%` : "Finishing"),
+      h("span", { class: "muted" }, stateOf(entry)),
+      isPaused && h("button", { type: "button", "aria-label": "Try again to send", onClick: tryAgain }, "Try again"),
       h("button", { type: "button", "aria-label": "Cancel sending", onClick: cancel }, "Cancel")));
 }

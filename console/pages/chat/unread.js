@@ -4,7 +4,7 @@ import { Button } from "../ui/controls.js";
 import { text } from "../ui/text.js";
 import { hasFailed, messagesOf, uploadsOf } from "./exchange.js";
 
-/** @import { Message } from "./composer.js" */
+/** @import { Message } from "./delivery.js" */
 
 const maxPreview = 200;
 

@@ -121,7 +121,11 @@ function input(title, schema, required, name) {
     return {
       view: h("fieldset", null, h("legend", null, label), h("p", { class: "muted" }, hint),
         options.map((option, i) => checkbox(text(option.title), i, [schema.default].flat().includes(option.value)))),
-      read: (data) => data.getAll(name).map((i) => options[Number(i)].value),
+      read(data) {
+        const chosen = data.getAll(name).map((i) => options[Number(i)].value);
+        // An empty list would violate minItems. Without minItems it is an answer, which overrides a default.
+        return chosen.length === 0 && !required && schema.minItems ? undefined : chosen;
+      },
     };
   }
   if (options.length > 0 && options.length <= maxRadios && required) {

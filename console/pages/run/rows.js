@@ -8,6 +8,7 @@ import { statusBadge } from "../ui/status.js";
 import { text } from "../ui/text.js";
 import { Call, inWords, queuedCalls } from "./calls.js";
 import { decisionNote } from "./decision.js";
+import { callStatus } from "./outcome.js";
 import { readRecords } from "./records.js";
 import { Trace, callsIn, isWrite } from "./trace.js";
 
@@ -49,7 +50,7 @@ function row(call, { run, trace, isRepeat }, overrides) {
       name: call.name,
       title: call.title,
       server: trace.serverOf(call.name),
-      status: call.outcome ?? "running",
+      status: callStatus(call, trace),
       input: call.arguments,
       result: record.type === "tool_call_finished" ? record.result : undefined,
       isRepeat: isWrite(call) && isRepeat?.(call),
@@ -135,7 +136,7 @@ function SubAgent({ call: { child: id = "", name, end }, context: outer, interva
   return h(Fragment, null,
     innerRows(calls, name, context, decidedRows([...trace.decided.values()], context)),
     latest.length > 0 && h("ul", { class: "subagent muted", "aria-label": `Latest calls of ${name}` },
-      latest.map((call) => h("li", null, text(inWords(call.name)), " ", statusBadge(call.outcome ?? "running")))),
+      latest.map((call) => h("li", null, text(inWords(call.name)), " ", statusBadge(callStatus(call, trace))))),
     error && h("p", { class: "subagent muted" }, "Its calls cannot be read: ", text(error)),
     subAgents(calls, context, false));
 }

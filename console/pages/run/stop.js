@@ -74,13 +74,11 @@ export async function stopRuns(runs, findOthers) {
 }
 
 /**
- * Waits for a conversation's stops, so that they cannot cancel the next message. It fails if one is overdue.
+ * Waits for a conversation's stops, so that they cannot cancel the next message.
  * @param {string | undefined} conversation
  */
 export async function awaitStops(conversation) {
-  const stops = stopsOf(conversation);
-  if (stops.some((stop) => stop.isOverdue)) throw new Error("Nothing was sent. Send the message again once the agent has stopped.");
-  await Promise.allSettled(stops.flatMap((stop) => stop.done ?? []));
+  await Promise.allSettled(stopsOf(conversation).flatMap((stop) => stop.done ?? []));
 }
 
 /** @param {{conversation?: string}} props */

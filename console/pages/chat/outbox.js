@@ -1,0 +1,314 @@
+// The messages that the user has sent, and that the runtime has not confirmed. Every message of a chat goes through here.
+//
+// The messages of one composer are sent one at a time, in order. Each has an idempotency key, and stays until the runtime has
+// accepted or rejected it, or the user has withdrawn it. The outbox is stored in the tab, so a reload repeats the same request.
+// The runtime decides what a message does to a Run that works or waits.
+import { messageOf, sleep, statusOf } from "../api.js";
+import { browserZone } from "../format.js";
+import { newIdempotencyKey, refresh } from "../hooks.js";
+import { showResult } from "../result.js";
+import { awaitStops } from "../run/stop.js";
+import { outboxKey, storeOrRemove, unsentAt, unsentIn, uploads, willReturn } from "../unsaved.js";
+import { expectNews } from "./announcer.js";
+import { deliver, explain, isRetryable, preferWorkingRun } from "./delivery.js";
+import { encode } from "./files.js";
+import { storeTitle } from "./title.js";
+
+/** @import { Typed, Unsent } from "../unsaved.js" */
+/** @import { Delivery, Message, Target } from "./delivery.js" */
+
+/**
+ * @typedef {object} Submission
+ * @property {Unsent} place Its composer. @property {Message} message @property {Target} target
+ * @property {Typed} [typed] What returns to the composer if the message is not sent.
+ * @property {PromiseWithResolvers<void>} [outcome] It is set instead of typed if a button or an editor waits for the message.
+ * @property {(run: Run) => void} [onDelivered] @property {(error: unknown) => void} [onRejected]
+ */
+
+/**
+ * @typedef {object} Progress
+ * @property {string[]} fileNames @property {number} queuedAt
+ * @property {boolean} mayHaveArrived Whether an attempt has ended without a verdict. From then on, the request must not change.
+ * @property {boolean} [isPosting] @property {boolean} [isPaused] A paused message waits for the user.
+ * @property {string} [problem] Why the last attempt has failed.
+ * @property {number} fraction The part that has left the browser, from 0 to 1. @property {number} movedAt When it last grew.
+ * @property {AbortController} [sender] It is set while the message is being sent.
+ */
+
+/** @typedef {Submission & Delivery & Progress} Entry */
+
+const maxMessages = 32;
+const minBackoffMS = 500;
+const maxBackoffMS = 8000;
+
+// The request for a message without files is repeated after this time without progress or a response.
+const silenceMS = 30_000;
+
+// A message that arrives much later may no longer be wanted. After this time, only the user can send it.
+const autoRetryMS = 5 * 60_000;
+
+const doubt = "The message had already left this device, so it may have arrived. If it does not appear, send it again.";
+
+/** @type {Entry[]} */
+let entries = [];
+
+/** @type {Caller | undefined} The user whose messages these are. */
+let owner;
+
+/** @type {WeakMap<Unsent, Entry>} The last message that has returned to each composer although it may have arrived. */
+const doubtful = new WeakMap();
+
+/** @param {Unsent} place */
+export const messagesAt = (place) => entries.filter((entry) => entry.place === place);
+
+const queues = () => [...Map.groupBy(entries, (entry) => entry.place).values()];
+
+/** @param {Entry} entry */
+const hasFiles = (entry) => entry.fileNames.length > 0;
+
+/** @param {Entry} entry */
+const isExpired = (entry) => Date.now() - entry.queuedAt > autoRetryMS;
+
+/** @param {Entry} entry */
+const contentOf = ({ message: { input, mode, replaces }, fileNames, target }) => JSON.stringify([input, mode, replaces, fileNames, target.draft]);
+
+const announce = () => dispatchEvent(new Event("outbox"));
+
+/** @param {Entry} entry */
+function storedForm(entry) {
+  const { place, key, message, target, timeZone, fileNames, queuedAt } = entry;
+  return {
+    place: place.key ?? "",
+    key,
+    message: { ...message, attachments: undefined },
+    target,
+    timeZone,
+    fileNames,
+    queuedAt,
+    mayHaveArrived: entry.mayHaveArrived || Boolean(entry.isPosting),
+  };
+}
+
+function store() {
+  const stored = entries.filter((entry) => entry.place.key).map(storedForm);
+  if (owner) storeOrRemove(outboxKey(owner), stored.length > 0 && stored);
+}
+
+/** Stores and shows a change, and starts to send the first message of each composer. */
+function update() {
+  store();
+  uploads.clear();
+  for (const entry of entries.filter(hasFiles)) uploads.add(entry);
+  announce();
+  for (const [first] of queues()) {
+    if (!first.sender && !first.isPaused) void send(first);
+  }
+}
+
+/** @param {Submission} submission */
+export function enqueue(submission) {
+  if (messagesAt(submission.place).length >= maxMessages) throw new Error(`${maxMessages} messages are still being sent. Wait for them, or cancel some.`);
+  const files = submission.typed?.files ?? submission.message.attachments ?? [];
+  /** @type {Entry} */
+  const entry = {
+    ...submission,
+    key: newIdempotencyKey(),
+    timeZone: browserZone(),
+    fileNames: files.map(({ name }) => name || "A file"),
+    queuedAt: Date.now(),
+    mayHaveArrived: false,
+    fraction: 0,
+    movedAt: Date.now(),
+  };
+  // The user has followed the advice to send a withdrawn message again. If it did arrive, its key prevents a second copy.
+  const earlier = doubtful.get(entry.place);
+  if (earlier && !isExpired(earlier) && contentOf(earlier) === contentOf(entry)) {
+    Object.assign(entry, { key: earlier.key, target: earlier.target, timeZone: earlier.timeZone, mayHaveArrived: earlier.mayHaveArrived });
+  }
+  doubtful.delete(entry.place);
+  entries.push(entry);
+  update();
+}
+
+/**
+ * Sends a message until it leaves the outbox or is paused.
+ * @param {Entry} entry
+ */
+async function send(entry) {
+  entry.sender = new AbortController();
+  const { signal } = entry.sender;
+  try {
+    const files = entry.typed?.files ?? [];
+    if (files.length > 0) entry.message.attachments ??= await Promise.all(files.map((file) => encode(file, file.name)));
+  } catch (error) {
+    if (!signal.aborted) reject(entry, error, messageOf(error));
+    return;
+  }
+  for (let backoffMS = minBackoffMS; !signal.aborted && !entry.isPaused; backoffMS = Math.min(2 * backoffMS, maxBackoffMS)) {
+    const { run, error } = await attempt(entry, signal).then((value) => ({ run: value, error: null }), (cause) => ({ run: null, error: cause }));
+    if (signal.aborted) return;
+    if (run) {
+      accept(entry, run);
+      return;
+    }
+    entry.problem = explain(error, hasFiles(entry));
+    if (!isRetryable(error, entry.mayHaveArrived)) {
+      reject(entry, error, entry.problem);
+      return;
+    }
+    entry.mayHaveArrived ||= Boolean(entry.isPosting) && statusOf(error) !== 429;
+    entry.isPosting = false;
+    entry.isPaused = hasFiles(entry) || isExpired(entry); // uploading files again may cost the user time and money
+    announce();
+    if (!entry.isPaused) await sleep(backoffMS, signal);
+  }
+  if (signal.aborted) return;
+  entry.sender = undefined;
+  update();
+}
+
+/** @param {Entry} entry @param {AbortSignal} withdrawn */
+async function attempt(entry, withdrawn) {
+  await awaitStops(entry.target.conversation);
+  if (isExpired(entry)) throw new Error("The message has waited too long."); // as after the computer has slept
+  const silence = new AbortController();
+  const signal = AbortSignal.any([withdrawn, silence.signal]);
+  let timer = 0;
+  /** @param {number} fraction */
+  function onProgress(fraction) {
+    entry.fraction = fraction;
+    entry.movedAt = Date.now();
+    clearTimeout(timer);
+    if (!hasFiles(entry)) timer = window.setTimeout(() => silence.abort(), silenceMS);
+    announce();
+  }
+  onProgress(0);
+  try {
+    if (!entry.mayHaveArrived) entry.target = await preferWorkingRun(entry.target, signal);
+    signal.throwIfAborted();
+    entry.isPosting = true;
+    store();
+    announce();
+    return await deliver(entry, { signal, onProgress });
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** @param {Entry} entry @param {Run} run */
+function accept(entry, run) {
+  entries = entries.filter((other) => other !== entry);
+  const { conversation, draft, after } = entry.target;
+  const startsChat = !conversation && !draft;
+  // The later messages were typed before this one had created its conversation or its version, and belong there too.
+  for (const later of messagesAt(entry.place)) {
+    if (later.target.conversation !== conversation || later.mayHaveArrived) continue;
+    later.target = { draft: later.target.draft, conversation: run.conversation, after: later.target.after === after ? undefined : later.target.after };
+    if (hasFiles(entry)) later.queuedAt = Date.now(); // the user expects an upload to take long
+    if (startsChat && owner) later.place = unsentIn(owner, run.conversation);
+  }
+  update();
+  expectNews(run.run_id);
+  if (entry.message.title) void storeTitle(run.conversation, entry.message.title);
+  if (startsChat) dispatchEvent(new CustomEvent("conversationstarted", { detail: run }));
+  entry.onDelivered?.(run);
+  entry.outcome?.resolve();
+  refresh();
+}
+
+/**
+ * The later messages may depend on a rejected one, and must not overtake it. So they return to the composer with it.
+ * @param {Entry} entry @param {unknown} error @param {string} reason
+ */
+function reject(entry, error, reason) {
+  entry.isPosting = false;
+  entry.mayHaveArrived = false;
+  entry.onRejected?.(error);
+  takeBack(messagesAt(entry.place), reason);
+}
+
+/**
+ * Removes messages from the outbox, and returns them to where the user wrote them.
+ * @param {Entry[]} some @param {string} reason It is empty if the user needs no explanation.
+ */
+function takeBack(some, reason) {
+  entries = entries.filter((entry) => !some.includes(entry));
+  for (const entry of some.toReversed()) {
+    entry.sender?.abort();
+    const mayHaveArrived = entry.mayHaveArrived || mayHaveLeft(entry);
+    if (mayHaveArrived || entry.isPosting) doubtful.set(entry.place, { ...entry, mayHaveArrived, queuedAt: Date.now() });
+    if (entry.typed) entry.place.prepend(entry.typed);
+    entry.outcome?.reject(new Error(reason));
+  }
+  update();
+  const place = some.find((entry) => entry.typed)?.place;
+  if (!place || !reason) return;
+  if (place.isShown) showResult({ kind: "failure", message: reason, place });
+  else showResult({ kind: "failure", message: `Your message was not sent, and is back in its conversation. ${reason}` });
+}
+
+/**
+ * The runtime ignores an incomplete request. But a short one may be complete before the browser reports any progress.
+ * @param {Entry} entry
+ */
+function mayHaveLeft(entry) {
+  const wasPosted = entry.mayHaveArrived || Boolean(entry.isPosting);
+  return wasPosted && (!hasFiles(entry) || entry.fraction === 1);
+}
+
+/** @param {Entry[]} some They belong to a composer on the page. */
+export function withdraw(some) {
+  takeBack(some, some.some(mayHaveLeft) ? doubt : "");
+  refresh();
+}
+
+/** @param {Unsent} place */
+export function withdrawAll(place) {
+  if (messagesAt(place).length > 0) withdraw(messagesAt(place));
+}
+
+/**
+ * Sends a paused message again. The user thereby confirms those behind it too.
+ * @param {Entry} entry
+ */
+export function resume(entry) {
+  for (const waiting of messagesAt(entry.place)) Object.assign(waiting, { queuedAt: Date.now(), isPaused: false, problem: undefined });
+  update();
+}
+
+/**
+ * Continues with the messages that a user had in this tab before a reload or a login. Files are not stored, so a message with
+ * files returns to its composer, together with those behind it.
+ * @param {Caller} caller
+ */
+export function openOutbox(caller) {
+  closeOutbox();
+  owner = caller;
+  /** @type {ReturnType<typeof storedForm>[]} */
+  const stored = JSON.parse(sessionStorage.getItem(outboxKey(caller)) ?? "[]");
+  entries = stored.map((one) => ({
+    ...one,
+    place: unsentAt(one.place),
+    typed: { text: one.message.input, files: [] },
+    fraction: 0,
+    movedAt: Date.now(),
+  }));
+  const incomplete = queues().flatMap((queue) => (queue.some(hasFiles) ? queue.slice(queue.findIndex(hasFiles)) : []));
+  takeBack(incomplete, "");
+  if (incomplete.length === 0) return;
+  const advice = incomplete.some((entry) => entry.mayHaveArrived) ? "It may have arrived. If it does not appear, attach" : "Attach";
+  showResult({ kind: "warning", message: `A message was interrupted, and is back in its conversation without its files. ${advice} them and send it again.` });
+}
+
+/** Stops sending, because the next token may be another user's. The stored messages remain for their owner. */
+export function closeOutbox() {
+  for (const entry of entries) entry.sender?.abort();
+  entries = [];
+  owner = undefined;
+  uploads.clear();
+}
+
+export const mayDiscardOutbox = () => entries.length === 0 || confirm("A message is still being sent. Sign out without it?");
+
+// A browser does not say whether the user reloads the page, which keeps the messages, or closes it.
+addEventListener("beforeunload", (event) => entries.length > 0 && !willReturn() && event.preventDefault());
