@@ -41,8 +41,8 @@ export async function post(page, token, route, data) {
  * Repeats assertions until they hold, for elements that the page may be replacing while they are read.
  * @param {() => Promise<void>} check
  */
-export async function eventually(check) {
-  const deadline = Date.now() + 30_000;
+export async function eventually(check, timeoutMS = 30_000) {
+  const deadline = Date.now() + timeoutMS;
   for (;;) {
     try {
       return await check();
