@@ -1,7 +1,7 @@
 // The entry point: signs the user in and renders the console.
 import { claimAddress, forgetAddress, rememberAddress } from "./address.js";
 import { get, messageOf, statusOf } from "./api.js";
-import { closeOutbox, mayDiscardOutbox, openOutbox } from "./chat/outbox.js";
+import { closeOutbox, mayDiscardOutbox, openOutbox, takeBackUploads } from "./chat/outbox.js";
 import { completeAuthorization, receiveAuthorization } from "./consent.js";
 import { setCurrency } from "./format.js";
 import { useEvent, useQuery } from "./hooks.js";
@@ -48,6 +48,7 @@ function onUnauthorized(reason) {
   const message = usesSSO() ? "Your session has expired. Sign in again to continue." : reason;
   clearToken();
   rememberAddress();
+  takeBackUploads();
   showSignIn(message);
 }
 

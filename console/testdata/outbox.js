@@ -150,6 +150,16 @@ export async function changeUserWithMessageInOutbox(page) {
   await page.evaluate(() => dispatchEvent(new CustomEvent("unauthorized", { detail: "The token has expired." })));
   await signIn(page, "ann");
   await seeReceived(page, "ann", [["private"]]);
+
+  // The same user keeps their page, and the files that were being sent.
+  await openChat(page, "ann", "support", "hello");
+  const upload = await holdNext(page);
+  await page.locator(".composer [type=file]").setInputFiles({ name: "receipt.txt", mimeType: "text/plain", buffer: Buffer.from("tea") });
+  await say(page, "read this");
+  await (await upload()).fulfill({ status: 401, json: { error: { message: "The token has expired." } } });
+  await signIn(page, "ann");
+  await page.getByRole("button", { name: "Remove receipt.txt" }).waitFor();
+  assert.equal(await messageBox(page).inputValue(), "read this");
 }
 
 /** @type {Scenario} */

@@ -277,8 +277,17 @@ export function resume(entry) {
 }
 
 /**
- * Continues with the messages that a user had in this tab before a reload or a login. Files are not stored, so a message with
- * files returns to its composer, together with those behind it.
+ * Files are not stored, so a message with files cannot continue after a reload or a login. This returns each to its composer,
+ * together with the messages behind it.
+ */
+export function takeBackUploads() {
+  const taken = queues().flatMap((queue) => (queue.some(hasFiles) ? queue.slice(queue.findIndex(hasFiles)) : []));
+  takeBack(taken, "");
+  return taken;
+}
+
+/**
+ * Continues with the messages that a user had in this tab before a reload or a login.
  * @param {Caller} caller
  */
 export function openOutbox(caller) {
@@ -293,8 +302,7 @@ export function openOutbox(caller) {
     fraction: 0,
     movedAt: Date.now(),
   }));
-  const incomplete = queues().flatMap((queue) => (queue.some(hasFiles) ? queue.slice(queue.findIndex(hasFiles)) : []));
-  takeBack(incomplete, "");
+  const incomplete = takeBackUploads();
   if (incomplete.length === 0) return;
   const advice = incomplete.some((entry) => entry.mayHaveArrived) ? "It may have arrived. If it does not appear, attach" : "Attach";
   showResult({ kind: "warning", message: `A message was interrupted, and is back in its conversation without its files. ${advice} them and send it again.` });
