@@ -49,6 +49,8 @@ func TestDelegate_ValidatesTheHeader(t *testing.T) {
 		{"plain", []string{"None"}, 400},
 		{"plain", []string{"[object Object]"}, 400},
 		{"plain", []string{"${user.id}"}, 400},
+		{"plain", []string{"operator:ops/root"}, 400},
+		{"plain", []string{"operator:ann"}, 200},
 		{"plain", []string{"Null"}, 200},
 		{"plain", []string{"null@example.com"}, 200},
 		{"plain", []string{"$ann"}, 200},
@@ -66,6 +68,22 @@ func TestDelegate_ValidatesTheHeader(t *testing.T) {
 		got := s.do(c.token, "GET", "/v1/caller", nil, actingFor(c.names...))
 		if got.status != c.status || c.status == 200 && (got.Get("scope.principal").Str != c.names[0] || got.Get("delegate").Str != "backend") {
 			t.Errorf("%s for %q: got %d %s, want %d", c.token, c.names, got.status, got.Raw, c.status)
+		}
+	}
+}
+
+// A file of tokens or an identity provider can name any principal.
+func TestCaller_CannotHaveAVisitingOperatorsName(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t, func(o *httpapi.Options) {
+		o.Access = access.Chain{callers, access.Known{
+			"namesake": {Scope: messages.Scope{Tenant: "acme", Principal: "operator:ops/root"}},
+			"similar":  {Scope: messages.Scope{Tenant: "acme", Principal: "operator:ann"}},
+		}}
+	})
+	for token, status := range map[string]int{"namesake": 403, "similar": 200} {
+		if got := s.do(token, "GET", "/v1/caller", nil); got.status != status {
+			t.Errorf("%s: got %d %s, want %d", token, got.status, got.Raw, status)
 		}
 	}
 }

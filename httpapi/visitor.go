@@ -9,13 +9,14 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
+	"github.com/psych-systems/psych-go/internal/api/requestaudit"
 )
 
 // inTenantParameter names the tenant in which an operator tests a server or tries a draft.
 const inTenantParameter = "in_tenant"
 
-// visitableRoutes accept [inTenantParameter]. Logins are not among them: the tenant's admin could create a token with the
-// visitor's name, and would then have the operator's grant.
+// visitableRoutes accept [inTenantParameter]. Logins are not among them, because the operator's grant would be stored in
+// the customer's tenant.
 var visitableRoutes = []string{
 	"GET /v1/specs/{spec}/tools",
 	"POST /v1/specs/{spec}/servers/{server}/probe",
@@ -55,7 +56,11 @@ func (a *API) callerInChosenTenant(r request) (access.Caller, error) {
 		return access.Caller{}, forbidden("only an operator may act in another tenant")
 	}
 	r.caller = agentrun.Visitor(r.caller, tenants[0])
-	return r.caller, a.service(r).CheckCaller(r.Context())
+	if err := a.service(r).CheckCaller(r.Context()); err != nil {
+		return access.Caller{}, err
+	}
+	requestaudit.ActIn(r.Context(), tenants[0])
+	return r.caller, nil
 }
 
 // callerOfRun returns the visitor who owns the request's Run if that is the caller, and otherwise the caller. The operator

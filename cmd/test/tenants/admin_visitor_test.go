@@ -29,8 +29,9 @@ func TestVisitor_UsesOnlyTheChosenTenantsSharedSecret(t *testing.T) {
 		t.Errorf("the probe is %s", probe.text)
 	}
 
-	// A token in the visitor's name does not give the tenant's admin the right to run the platform's draft.
-	token := n.want(201, "admin", "POST /v1/tenants/acme/tokens", `{"principal":"`+visitor+`","roles":["admin"]}`).Get("token").Str
+	// The tenant's admin can neither take the visitor's name nor run the platform's draft.
+	wantText(t, n.want(400, "admin", "POST /v1/tenants/acme/tokens", `{"principal":"`+visitor+`","roles":["admin"]}`), "is reserved")
+	token := n.want(201, "admin", "POST /v1/tenants/acme/tokens", `{"principal":"root","roles":["admin"]}`).Get("token").Str
 	if got := n.send(token, "POST /v1/runs/"+id+"/follow-up", `{"input":"again"}`); got.status < 400 {
 		t.Errorf("the admin has continued the draft: %s", got.text)
 	}

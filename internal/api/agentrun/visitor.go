@@ -2,6 +2,7 @@ package agentrun
 
 import (
 	"github.com/psych-systems/psych-go/access"
+	"github.com/psych-systems/psych-go/internal/base/userid"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -10,7 +11,7 @@ import (
 // tenant's users, so it has none of their logins, secrets or memory. Any other caller is returned unchanged.
 func Visitor(operator access.Caller, tenant string) access.Caller {
 	if operator.Is(access.Operator) && tenant != operator.Scope.Tenant {
-		operator.Scope = messages.Scope{Tenant: tenant, Principal: "operator:" + operator.Scope.String()}
+		operator.Scope = messages.Scope{Tenant: tenant, Principal: userid.VisitorPrefix + operator.Scope.String()}
 	}
 	return operator
 }

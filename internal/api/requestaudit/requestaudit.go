@@ -61,11 +61,20 @@ func Identify(ctx context.Context, caller access.Caller) {
 	}
 }
 
+// ActIn names the tenant that an operator has chosen for a request. The line has it even if the request then fails, because
+// the tenant's secrets may have been used by then.
+func ActIn(ctx context.Context, tenant string) {
+	if audited, ok := ctx.Value(responseKey{}).(*response); ok {
+		audited.visited.Store(&tenant)
+	}
+}
+
 type response struct {
 	http.ResponseWriter
 	feed    *auditfeed.Feed
 	request *http.Request
 	caller  atomic.Pointer[access.Caller]
+	visited atomic.Pointer[string]
 	started atomic.Bool
 }
 
@@ -92,9 +101,12 @@ func (r *response) start(status int) {
 	r.feed.AddRequest(described)
 }
 
-// ids returns the IDs in the request's path, and that of the Run or schedule that the response names.
+// ids returns the IDs in the request's path, the tenant of [ActIn], and the Run or schedule that the response names.
 func (r *response) ids(status int) map[string]string {
 	ids := map[string]string{}
+	if tenant := r.visited.Load(); tenant != nil {
+		ids["in_tenant"] = truncate.Marked(*tenant, maxName)
+	}
 	for _, wildcard := range idWildcards {
 		if value := r.request.PathValue(wildcard); value != "" && idForm.MatchString(value) {
 			ids[wildcard] = value

@@ -1,10 +1,12 @@
-// Package userid recognizes the names that a faulty client sends instead of a user's ID.
+// Package userid recognizes the names that no user may have: those that a faulty client sends instead of a user's ID, and
+// those of operators who act in another tenant.
 package userid
 
 import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
 )
@@ -16,8 +18,21 @@ var placeholder = regexp.MustCompile(`^\{\{.*\}\}$|^\$\{.*\}$|\{\{[A-Z][A-Z0-9_]
 // missingValues lists what JavaScript and Python put into a string in place of a user's ID that is missing or not a string.
 var missingValues = []string{"undefined", "null", "None", "[object Object]"}
 
-// Check fails with [failure.InvalidArguments] if a principal is such a name. All users whose ID the client lacks would
-// otherwise become one user.
+// VisitorPrefix, followed by an operator's TENANT/PRINCIPAL, is that operator's principal in another tenant.
+const VisitorPrefix = "operator:"
+
+// CheckNotVisitor fails with [failure.InvalidArguments] if a principal has the form of an operator's in another tenant. A
+// user with that name would own the operator's Runs, lend them their logins, and appear as the operator in the audit log.
+func CheckNotVisitor(principal string) error {
+	if strings.HasPrefix(principal, VisitorPrefix) && strings.Contains(principal, "/") {
+		return failure.New(failure.KindInvalidArguments,
+			"a principal of the form operator:TENANT/PRINCIPAL is reserved for an operator who acts in this tenant; use another name", nil)
+	}
+	return nil
+}
+
+// Check fails with [failure.InvalidArguments] if a principal is a missing value or a placeholder. All users whose ID the
+// client lacks would otherwise become one user. It also applies [CheckNotVisitor].
 func Check(principal string) error {
 	if slices.Contains(missingValues, principal) {
 		return failure.New(failure.KindInvalidArguments, fmt.Sprintf("the principal is %q, which a client sends if it lacks the user's ID, "+
@@ -27,5 +42,5 @@ func Check(principal string) error {
 		return failure.New(failure.KindInvalidArguments, "the principal has a placeholder of the form {{...}} or ${...} that the client did not replace, "+
 			"so all its users would share their logins and memory; upgrade the client, or use a placeholder that it supports", nil)
 	}
-	return nil
+	return CheckNotVisitor(principal)
 }

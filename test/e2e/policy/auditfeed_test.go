@@ -303,6 +303,15 @@ func TestAuditFeed_NamesEachRequest(t *testing.T) {
 	})
 }
 
+func TestAuditFeed_NamesTheTenantInWhichAnOperatorActs(t *testing.T) {
+	harness.Virtual(t, func(t testing.TB) {
+		n := startAudited(t, psych.Options{}, nil)
+		n.send(200, "root", "GET /v1/specs/agent/tools?in_tenant=acme", "")
+		n.send(403, "ann", "GET /v1/specs/agent/tools?in_tenant=ops", "")
+		n.wantLines("request", "tenant user ids.in_tenant status", "ops root acme 200", "acme ann 403")
+	})
+}
+
 func TestAuditFeed_HasNoContent(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		limit := approval.Rule{Name: "daily", Tools: []string{"crm__pay"}, Then: journal.VerdictDeny, Total: &approval.Total{Max: new(9.0), Per: "tenant", Period: "day"}}
