@@ -52,10 +52,10 @@ func TestModel_DefaultsDoNotChangeVersion(t *testing.T) {
 
 func TestModel_RejectsInvalidSettings(t *testing.T) {
 	for text, want := range map[string]string{
-		"  temperature: 2.5":                                                  "from 0 to 2",
-		"  top_p: -1":                                                         "from 0 to 1",
-		"  max_output_tokens: 0":                                              "from 1 to",
-		"  max_tokens: 5":                                                     "use max_output_tokens",
+		"  temperature: 2.5":     "from 0 to 2",
+		"  top_p: -1":            "from 0 to 1",
+		"  max_output_tokens: 0": "from 1 to",
+		"  max_tokens: 5":        "use max_output_tokens",
 		"  context_tokens: 5\n  max_output_tokens: 5":                         "greater than",
 		"  reasoning_effort: lots":                                            "one of none",
 		"  endpoint: https://example.com":                                     "not a URL",

@@ -87,7 +87,7 @@ func spanContext(traceID, spanID []byte) oteltrace.SpanContext {
 }
 
 func timeOf(nanoseconds uint64) time.Time {
-	return time.Unix(0, int64(min(nanoseconds, math.MaxInt64))) //nolint:gosec // min prevents an overflow
+	return time.Unix(0, int64(min(nanoseconds, math.MaxInt64)))
 }
 
 // decode is the inverse of encode.

@@ -43,7 +43,7 @@ func TestAdditions_CoverEveryNewName(t *testing.T) {
 
 func TestUsedIn_FindsOnlyRealUses(t *testing.T) {
 	for expression, want := range map[string]string{
-		`size(unknown_args) > 0`:                                     "unknown_args",
+		`size(unknown_args) > 0`: "unknown_args",
 		`args.lines.map(l, l.amount).sum() > 5 && size(unknown) > 0`: "",
 		`unknown_args.exists(unknown_args, size(unknown_args) > 0)`:  "unknown_args",
 		`labels.exists(unknown_args, .unknown_args.size() > 0)`:      "unknown_args",

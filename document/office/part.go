@@ -203,5 +203,5 @@ func (p *part) require() *node {
 
 // size returns the unpacked size of a part that exists.
 func (p *part) size() int {
-	return int(min(p.reader.entries[p.name].UncompressedSize64, maxUnpacked)) //nolint:gosec // maxUnpacked fits
+	return int(min(p.reader.entries[p.name].UncompressedSize64, maxUnpacked))
 }

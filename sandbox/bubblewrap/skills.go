@@ -51,7 +51,7 @@ func copySkillFile(ctx context.Context, root string, file sandbox.File) error {
 		return err
 	}
 	for dir := filepath.Dir(path); dir != filepath.Clean(root); dir = filepath.Dir(dir) {
-		if err := os.Chmod(dir, public); err != nil {
+		if err := os.Chmod(dir, public); err != nil { //nolint:gosec // the sandbox's user must enter the directory
 			return err
 		}
 	}

@@ -158,15 +158,15 @@ func TestConfig_RejectsInvalidEndpointSettings(t *testing.T) {
 	t.Parallel()
 	const url = "base_url: https://example.com, "
 	for fields, want := range map[string]string{
-		url + "auth: gcp":                     "aws, google or azure",
-		"cache_ttl: 30m":                      "5m or 1h",
-		"cache_ttl: 1h, cache_markers: false": "no effect",
+		url + "auth: gcp":                                        "aws, google or azure",
+		"cache_ttl: 30m":                                         "5m or 1h",
+		"cache_ttl: 1h, cache_markers: false":                    "no effect",
 		"prices: {m: {input: 1, output: 1, cache_write_1h: -1}}": "the price of",
-		"auth: azure":                       "requires base_url",
-		url + "auth: aws, credential: key":  "cannot be combined",
-		"auth_credential: key":              "requires auth",
-		url + "auth: google, region: us-1":  "requires auth: aws",
-		url + "auth: aws, region: Virginia": "us-east-1",
+		"auth: azure":                                            "requires base_url",
+		url + "auth: aws, credential: key":                       "cannot be combined",
+		"auth_credential: key":                                   "requires auth",
+		url + "auth: google, region: us-1":                       "requires auth: aws",
+		url + "auth: aws, region: Virginia":                      "us-east-1",
 	} {
 		_, err := config.Parse("runtime.yaml", []byte("model: {"+fields+"}"))
 		contains(t, fmt.Sprint(err), want)
