@@ -83,7 +83,7 @@ func measureJobCPU(t *testing.T, all []contestant) []row {
 	for side, m := range medians {
 		statements = append(statements, fmt.Sprintf("%s: %.0f", all[side].name, m[chatStatements]))
 	}
-	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 3.1, all, func(side int) (float64, string) {
+	rows := againstFloor("CPU per chat, including the database's, against a minimal server", 2.8, all, func(side int) (float64, string) {
 		m := medians[side]
 		return m[chatCPU], fmt.Sprintf("%.1f ms, of which the database %.1f; %.0f KB of model requests, %.0f text events",
 			m[chatCPU], m[chatDatabaseCPU], m[chatKilobytes], m[chatDeltas])
@@ -91,8 +91,8 @@ func measureJobCPU(t *testing.T, all []contestant) []row {
 	if len(all) > einoSide {
 		few := compareCPU(t, []contestant{all[psychSide], all[einoSide]}, fewJobTools)
 		rows = append(rows,
-			cpuAgainstEino("The same against eino", 1.7, ours, medians[einoSide]).aimingAt(1),
-			cpuAgainstEino("The same with 5 tools instead of 40", 1.7, few[0], few[1]).aimingAt(1.15))
+			cpuAgainstEino("The same against eino", 1.25, ours, medians[einoSide]).aimingAt(1),
+			cpuAgainstEino("The same with 5 tools instead of 40", 1.55, few[0], few[1]).aimingAt(1.15))
 	}
 	return append(rows, atMost("Statements per chat", math.Round(ours[chatStatements]), 30, "statements").with("%s", strings.Join(statements, "<br>")))
 }
