@@ -10,6 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/api/requestaudit"
+	"github.com/psych-systems/psych-go/internal/base/errcode"
 )
 
 // inTenantParameter names the tenant in which an operator tests a server or tries a draft.
@@ -70,6 +71,9 @@ func (a *API) callerOfRun(r request) (access.Caller, error) {
 		return r.caller, nil
 	}
 	run, err := a.find(r, r.PathValue("run"))
+	if codeOf(err) == errcode.RunNotFound {
+		return r.caller, nil // the operation reports that, unless the request repeats one from before the Run's deletion
+	}
 	if visitor := agentrun.Visitor(r.caller, run.Scope.Tenant); err == nil && visitor.Scope == run.Scope {
 		return visitor, nil
 	}
