@@ -18,7 +18,7 @@ var placeholder = regexp.MustCompile(`^\{\{.*\}\}$|^\$\{.*\}$|\{\{[A-Z][A-Z0-9_]
 // missingValues lists what JavaScript and Python put into a string in place of a user's ID that is missing or not a string.
 var missingValues = []string{"undefined", "null", "None", "[object Object]"}
 
-// VisitorPrefix, followed by an operator's TENANT/PRINCIPAL, is that operator's principal in another tenant.
+// VisitorPrefix starts an operator's principal in another tenant. Their own TENANT/PRINCIPAL follows it.
 const VisitorPrefix = "operator:"
 
 // CheckNotVisitor fails with [failure.InvalidArguments] if a principal has the form of an operator's in another tenant. A
