@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
+	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/model"
 	"github.com/psych-systems/psych-go/secret"
 )
@@ -97,6 +98,7 @@ func FuzzGenerate(f *testing.F) {
 }
 
 func TestGenerate_AllocatesInProportionToResponse(t *testing.T) {
+	testenv.Bulky(t) // the race detector also makes package json's pools drop their buffers
 	ends := func(n int) []string {
 		events := []string{toolCallsChunk(`{"index":0,"id":"a","function":{"name":"f","arguments":"{\"x\":\""}}`)}
 		for range n {
