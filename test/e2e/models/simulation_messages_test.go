@@ -3,6 +3,7 @@ package models_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -61,7 +62,8 @@ func (c *conversation) violations(last *journal.State) (found []string) {
 	var seen []string
 	for _, one := range slices.Concat(last.Conversation, last.Unread) {
 		if one.Role == model.RoleUser {
-			seen = append(seen, one.Text)
+			text, _, _ := strings.Cut(one.Text, "\n\n<order of messages") // the note on a message that others have overtaken
+			seen = append(seen, text)
 		}
 	}
 	previous := -1

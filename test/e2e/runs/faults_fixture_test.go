@@ -318,7 +318,8 @@ func (s *faultFixture) checkRun(run *psych.Run, given scenarioInput) {
 			ended = true
 		}
 	}
-	if !ended && !s.crashesRuns && !s.options.Store.Durable() {
+	isDurable := s.options.Store != nil && s.options.Store.Durable()
+	if !ended && !s.crashesRuns && !isDurable {
 		s.Errorf("the run of %v has no final record (%v)", given, err)
 	}
 	for id, about := range requested {
