@@ -92,6 +92,29 @@ func TestStop_LetsOnlyARecentExemptWriteFinish(t *testing.T) {
 }
 
 // The writes of many Runs exceed their connection's capacity, so some are still in its queue when the Runs are cancelled.
+// A command allows Close only 5 seconds, which is no longer than a write's grace.
+func TestClose_WaitsForNoWriteOfAnInMemoryRun(t *testing.T) {
+	for _, isStopped := range []bool{false, true} {
+		harness.Virtual(t, func(t testing.TB) {
+			s := newTill(t, false)
+			s.server.On(mcptest.CallOf("refund"), mcptest.Delay(time.Minute))
+			n := s.start(psych.Options{})
+			run := must(n.runtime.Start(t.Context(), harness.Acme, s.version, inTurns("shop__refund {}")))(t)
+			time.Sleep(100 * time.Millisecond)
+			if isStopped {
+				run.Cancel()
+				time.Sleep(100 * time.Millisecond)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			check(t, n.runtime.Close(ctx))
+			if result, _ := run.Wait(t.Context()); result.State != journal.StateAborted {
+				t.Errorf("with Stop %t, the Run has ended with %+v", isStopped, result)
+			}
+		})
+	}
+}
+
 func TestStop_WithdrawsAnUnsentWrite(t *testing.T) {
 	harness.Virtual(t, func(t testing.TB) {
 		const count = 240
