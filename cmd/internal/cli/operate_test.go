@@ -18,6 +18,7 @@ import (
 func TestOperateDoc_CommandsWork(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "curl")
+	testenv.Program(t, "jq")
 	text, err := os.ReadFile("../../../docs/guides/operate.md")
 	if err != nil {
 		t.Fatal(err)
@@ -37,6 +38,9 @@ func TestOperateDoc_CommandsWork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if file == "runtime.yaml" { // the guide reads the feed in the shell's directory
+			written = append(written, "audit: {file: ../../audit.log}\n"...)
+		}
 		if err := os.WriteFile(path, []byte(addresses.Replace(string(written))), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -53,6 +57,7 @@ func TestOperateDoc_CommandsWork(t *testing.T) {
 	}
 	for _, text := range []string{
 		`"status":"suspended"`, "event: resumed", `"by":"cho"`, "event: run_finished", "its money is on its way back", "stopping; waiting up to",
+		"\tcho\tok\n",
 	} {
 		if !strings.Contains(said.String(), text) {
 			t.Errorf("the output lacks %q:\n%s", text, said.String())
