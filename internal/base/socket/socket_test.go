@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/nettest"
 
-	"github.com/psych-systems/psych-go/internal/net/socket"
+	"github.com/psych-systems/psych-go/internal/base/socket"
 )
 
 // connect returns the two ends of a connection over loopback, as package net made them.
