@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	version "github.com/psych-systems/psych-go/internal/base/release"
 	"github.com/psych-systems/psych-go/internal/testutil/linktest"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -59,7 +61,9 @@ func TestStop_HoldsTheRepeatAcrossNodes(t *testing.T) {
 
 				repeat := own.post("runs", request).Get("run_id").Str
 				own.await(repeat, "suspended")
-				if wait := own.get("runs/" + repeat).Get("waits.0"); wait.Get("unknown.calls.0.made").Bool() != (outcome == "ok") {
+				// Either node may execute the repeat. The previous release holds it too, but cannot say that the call was made.
+				isOld := strings.HasSuffix(own.get("runs/"+repeat+"/records").Get("records.#.owner|0").Str, "_v"+version.Previous)
+				if wait := own.get("runs/" + repeat).Get("waits.0"); wait.Get("unknown.calls.0.made").Bool() != (outcome == "ok" && !isOld) {
 					t.Errorf("after the outcome %s, the wait is %s", outcome, wait)
 				}
 				other.post("runs/"+repeat+"/cancel", "{}")
