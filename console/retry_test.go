@@ -56,7 +56,7 @@ func TestConsole_ShowsOutageAndOutputAndRetriesCancelledRun(t *testing.T) {
 		journal.RunFinished{State: journal.StateCompleted, Output: `{"id":12345678901234567890}`})
 	s.signIn("ann", drive.Look{}).Do(`
 		await page.getByRole("row", { name: /waiting for the model.*next attempt in 2 hours/ }).getByRole("link").click();
-		await page.getByText("<b>503</b>").waitFor();
+		await page.getByText("<b>503</b>").first().waitFor(); // the timeline repeats the cause
 		await page.getByRole("button", { name: "Cancel Run" }).click();
 		await page.getByRole("button", { name: "Retry", exact: true }).click();
 		await page.getByRole("link", { name: "retries an earlier Run" }).waitFor();
