@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // blameContext corrects the error of an operation that its context interrupted. The store reports the interruption as

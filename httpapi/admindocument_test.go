@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/api/bridge"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/testutil/nettest"
 )
 
@@ -75,7 +75,7 @@ func TestSubmittedSpec_IsRejectedBeforeItTakesMuchMemory(t *testing.T) {
 func TestSubmittedSpec_WaitsForTheMemoryBudgetUnlessItIsSmall(t *testing.T) {
 	nettest.Virtual(t, func(t testing.TB) {
 		l := newLargeRuns(t, 64<<20)
-		var others []*memory.Account
+		var others []*membudget.Account
 		filling, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		for filling.Err() == nil {

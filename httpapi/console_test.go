@@ -8,7 +8,7 @@ import (
 
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/httpapi"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/mcptest"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -8,12 +8,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -108,7 +108,7 @@ func (a *API) conversationContains(r request, found titledConversation, text str
 			return false, err
 		}
 	}
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	started, err := a.storedRuns().Started(ctx, found.ID)
 	if started == nil {
 		return false, err

@@ -11,10 +11,10 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -111,7 +111,7 @@ func (r request) parseDraft(definition json.RawMessage) (spec.Version, error) {
 	if err != nil {
 		return spec.Version{}, err
 	}
-	defer memory.Mark(r.Context())() // the draft's Run may need the memory
+	defer membudget.Mark(r.Context())() // the draft's Run may need the memory
 	if err := r.admitDocument(body); err != nil {
 		return spec.Version{}, err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/access"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 )
 
 const (
@@ -65,9 +65,9 @@ func (a *API) withinBudget(pattern string, do operation) operation {
 		size := jsonSize(reflect.ValueOf(result.body))
 		members, streams := result.body.(map[string]any)
 		if !streams {
-			size *= memory.Copies // it is encoded whole
+			size *= membudget.Copies // it is encoded whole
 		}
-		if err := memory.Charge(ctx, size); err != nil {
+		if err := membudget.Charge(ctx, size); err != nil {
 			return response{}, failure.New(failure.KindBusy, "the process has no memory for this list now; retry later", err)
 		}
 		if streams && size > maxBuffered {

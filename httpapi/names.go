@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/fair"
 	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/messages"
 )
 

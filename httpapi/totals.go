@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/access/admin"
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/totals"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/model"
@@ -19,7 +19,7 @@ func (e *Encoder) EncodeContext(ctx context.Context, record Record) (Stored, err
 	if entry.Follows == "" || len(entry.History) < historycache.MinMessages || cache.Budget == nil {
 		return e.Encode(record)
 	}
-	known, _ := cache.Get(memory.Scope(entry.Scope), entry.Conversation)
+	known, _ := cache.Get(membudget.Scope(entry.Scope), entry.Conversation)
 	history, err := extendHistory(known, entry.History)
 	if err != nil || history.Last() == "" {
 		return e.Encode(record)
@@ -45,7 +45,7 @@ func (e *Encoder) EncodeContext(ctx context.Context, record Record) (Stored, err
 	}
 	history.RunID = record.RunID
 	history.StartedAt = record.At
-	cache.Put(memory.Scope(entry.Scope), entry.Conversation, history, size)
+	cache.Put(membudget.Scope(entry.Scope), entry.Conversation, history, size)
 	stored.Body, err = json.Marshal(start)
 	return stored, err
 }

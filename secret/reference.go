@@ -12,8 +12,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 )
 
@@ -118,7 +118,7 @@ func readReferencedFile(dir, path string) (string, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe would block
 		return "", errors.New("the referenced file is not a regular file")
 	}
-	value, err := document.NewFile(path, "", func(_ string, data []byte) (string, error) {
+	value, err := strictyaml.NewFile(path, "", func(_ string, data []byte) (string, error) {
 		return trimLine(string(yamlinput.Text(data))), nil
 	}).Read()
 	for _, cause := range []error{fs.ErrNotExist, fs.ErrPermission} {

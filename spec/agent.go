@@ -3,7 +3,7 @@ package spec
 import (
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 const (
@@ -46,7 +46,7 @@ func (v Version) Tree() []Version {
 }
 
 // validateAgents validates the sub-agents of s, which is depth levels below the root.
-func validateAgents(s Spec, depth int, found *document.Problems) {
+func validateAgents(s Spec, depth int, found *strictyaml.Problems) {
 	switch {
 	case len(s.Agents) > maxAgents:
 		found.Add("$.agents", "agents has %d entries; the limit is %d", len(s.Agents), maxAgents)
@@ -56,7 +56,7 @@ func validateAgents(s Spec, depth int, found *document.Problems) {
 		return
 	}
 	for i, agent := range s.Agents {
-		path := document.Index("$.agents", i)
+		path := strictyaml.Index("$.agents", i)
 		if strings.TrimSpace(agent.Description) == "" {
 			found.Add(path, "the agent %.80q needs a description, which tells the model what to delegate to it", agent.Name)
 		} else {

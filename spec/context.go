@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/timezone"
 )
 
@@ -36,7 +36,7 @@ func (v Version) UsesTime() bool {
 	return v.HasContext(ContextTime)
 }
 
-func (s Spec) validateContext(found *document.Problems) {
+func (s Spec) validateContext(found *strictyaml.Problems) {
 	switch {
 	case s.InstructionsFile != "" && s.Instructions != "":
 		found.Add("$.instructions_file", "a Spec has either instructions or instructions_file, not both")
@@ -45,7 +45,7 @@ func (s Spec) validateContext(found *document.Problems) {
 	}
 	for i, value := range s.Context {
 		if value != ContextTime && value != ContextUser && value != ContextMetadata {
-			found.Add(document.Index("$.context", i), "the context %.80q must be time, user or metadata", value)
+			found.Add(strictyaml.Index("$.context", i), "the context %.80q must be time, user or metadata", value)
 		}
 	}
 	if _, err := timezone.Load(s.TimeZone); err != nil {

@@ -3,7 +3,7 @@ package spec
 import (
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/narrow"
@@ -80,10 +80,10 @@ func (s Spec) withoutOwnMemory() Spec {
 	return s
 }
 
-func (s Spec) validateFiles(found *document.Problems) {
+func (s Spec) validateFiles(found *strictyaml.Problems) {
 	for i, server := range s.MCPServers {
 		if server.SendFiles && !s.Files {
-			found.Add(document.Index("$.mcp_servers", i)+".send_files", "send_files needs a directory to send from; add files: true to the Spec")
+			found.Add(strictyaml.Index("$.mcp_servers", i)+".send_files", "send_files needs a directory to send from; add files: true to the Spec")
 		}
 	}
 	if s.Memory != nil && s.Memory.Name != "" && !namePattern.MatchString(s.Memory.Name) {
@@ -95,7 +95,7 @@ func (s Spec) validateFiles(found *document.Problems) {
 	granted := s.fileTools()
 	for i, name := range s.FileTools {
 		if !slices.Contains(granted, name) {
-			found.Add(document.Index("$.file_tools", i), "%.80q is not a tool that this Spec's files, memory or skills provide, such as read_file", name)
+			found.Add(strictyaml.Index("$.file_tools", i), "%.80q is not a tool that this Spec's files, memory or skills provide, such as read_file", name)
 		}
 	}
 }

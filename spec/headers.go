@@ -10,7 +10,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 const (
@@ -34,7 +34,7 @@ type HeaderValue struct {
 	Public bool `yaml:"public"`
 }
 
-// SetShorthand implements [document.Shorthand].
+// SetShorthand implements [strictyaml.Shorthand].
 func (v *HeaderValue) SetShorthand(literal string) { *v = HeaderValue{Value: literal} }
 
 // CredentialPlacement returns the canonical name of the header that carries the server's
@@ -81,7 +81,7 @@ func (s Server) putHeaders(o object) {
 // ValidateHTTP checks the header and client certificate settings of a server outside a
 // Spec. It fails with [failure.SpecInvalid].
 func (s Server) ValidateHTTP() error {
-	var found document.Problems
+	var found strictyaml.Problems
 	s.validateHeaders("$", &found)
 	if len(found) > 0 {
 		return failure.New(failure.KindSpecInvalid, found[0].Sentence, nil)
@@ -91,7 +91,7 @@ func (s Server) ValidateHTTP() error {
 
 // validateHeaders checks the HTTP authentication settings. Its messages quote no value
 // and no malformed name, because either may be a misplaced secret.
-func (s Server) validateHeaders(path string, found *document.Problems) {
+func (s Server) validateHeaders(path string, found *strictyaml.Problems) {
 	if s.Transport == "stdio" {
 		setsHeaders := s.CredentialHeader != "" || s.CredentialScheme != nil || len(s.Headers) > 0
 		setsCertificate := s.ClientCertificate != "" || s.ClientKey != ""
@@ -131,7 +131,7 @@ func (s Server) validateHeaders(path string, found *document.Problems) {
 		found.Add(path+".headers", "a server can have at most %d headers", maxHeaders)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Headers)) {
-		at := document.Join(path+".headers", name)
+		at := strictyaml.Join(path+".headers", name)
 		canonical := textproto.CanonicalMIMEHeaderKey(name)
 		if !isHTTPToken(name) {
 			at = path + ".headers"
@@ -145,7 +145,7 @@ func (s Server) validateHeaders(path string, found *document.Problems) {
 	}
 }
 
-func (s Server) validateCertificate(path string, found *document.Problems) {
+func (s Server) validateCertificate(path string, found *strictyaml.Problems) {
 	switch {
 	case s.ClientCertificate == "" && s.ClientKey != "":
 		found.Add(path+".client_key", "client_key requires client_certificate")

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/charset"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 )
 
@@ -32,7 +32,7 @@ func ParseWithFiles(file string, data []byte, read func(path string) ([]byte, er
 	}
 	if err == nil && p.hasInstructionsFile {
 		// A resumed Run reads the canonical form back, and the text may have made it exceed the reader's limits.
-		if _, err := document.Decode(file+" with its instructions_file", parsed.canonical, &Spec{}); err != nil {
+		if _, err := strictyaml.Decode(file+" with its instructions_file", parsed.canonical, &Spec{}); err != nil {
 			return Version{}, err
 		}
 	}
@@ -58,7 +58,7 @@ type parser struct {
 
 // parse decodes and validates a file whose Spec is depth levels below the root. name is the Spec's default name.
 func (p *parser) parse(file string, data []byte, name string, depth int) (written Spec, err error) {
-	source, err := document.Decode(file, data, &written)
+	source, err := strictyaml.Decode(file, data, &written)
 	if err != nil {
 		return written, err
 	}
@@ -74,7 +74,7 @@ func (p *parser) parse(file string, data []byte, name string, depth int) (writte
 	found := validateAt(written, depth)
 	checkFileValues(source, "$", written, &found)
 	if p.literalSecret == nil {
-		var literals document.Problems
+		var literals strictyaml.Problems
 		findLiteralSecrets("$", written, &literals)
 		p.literalSecret = source.First(literals)
 	}
@@ -83,7 +83,7 @@ func (p *parser) parse(file string, data []byte, name string, depth int) (writte
 
 // includeAll replaces the paths of the instructions, skills and agents of the Spec at path, in place. It leaves to
 // validation the agents that exceed a limit or have both a file and a Spec.
-func (p *parser) includeAll(source *document.Source, path string, written *Spec, depth int) (err error) {
+func (p *parser) includeAll(source *strictyaml.Source, path string, written *Spec, depth int) (err error) {
 	if err := p.includeInstructions(source, path+".instructions_file", written); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (p *parser) includeAll(source *document.Source, path string, written *Spec,
 	}
 	for i := 0; i < len(agents) && err == nil; i++ {
 		agent := &agents[i]
-		at := document.Index(path+".agents", i)
+		at := strictyaml.Index(path+".agents", i)
 		switch {
 		case agent.Spec != nil:
 			err = p.includeAll(source, at+".spec", agent.Spec, depth+1)
@@ -112,7 +112,7 @@ func (p *parser) resolve(path string) string {
 	return filepath.Join(filepath.Dir(p.open[len(p.open)-1]), path)
 }
 
-func (p *parser) include(source *document.Source, path string, agent *Agent, depth int) error {
+func (p *parser) include(source *strictyaml.Source, path string, agent *Agent, depth int) error {
 	file := p.resolve(agent.File)
 	if first := slices.Index(p.open, file); first >= 0 {
 		return source.Invalid(path, "the Specs include each other in a cycle: %s -> %s", strings.Join(p.open[first:], " -> "), file)
@@ -128,7 +128,7 @@ func (p *parser) include(source *document.Source, path string, agent *Agent, dep
 }
 
 // includeInstructions leaves to validation a Spec that has both instructions and a file.
-func (p *parser) includeInstructions(source *document.Source, path string, written *Spec) error {
+func (p *parser) includeInstructions(source *strictyaml.Source, path string, written *Spec) error {
 	if written.InstructionsFile == "" || written.Instructions != "" {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (p *parser) includeInstructions(source *document.Source, path string, writt
 
 // readCounted reads the file that the field at path names, and counts it toward [maxIncludedBytes]. subject starts
 // the error for that limit.
-func (p *parser) readCounted(source *document.Source, path, file, subject string) ([]byte, error) {
+func (p *parser) readCounted(source *strictyaml.Source, path, file, subject string) ([]byte, error) {
 	data, err := p.read(file)
 	if err != nil {
 		return nil, source.Invalid(path, "%v", err)

@@ -4,13 +4,13 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 )
 
 // includeSkills replaces each path among the skills of the Spec at path with the skills in that directory. Other
 // entries keep their index, so that validation reports their line.
-func (p *parser) includeSkills(source *document.Source, path string, written *Spec) error {
+func (p *parser) includeSkills(source *strictyaml.Source, path string, written *Spec) error {
 	set := skillSet{}
 	added := []Skill(nil)
 	var free []int
@@ -23,7 +23,7 @@ func (p *parser) includeSkills(source *document.Source, path string, written *Sp
 			added, err = set.add(added, found)
 		}
 		if err != nil {
-			return source.Invalid(document.Index(path+".skills", i), "%v", err)
+			return source.Invalid(strictyaml.Index(path+".skills", i), "%v", err)
 		}
 		free = append(free, i)
 	}

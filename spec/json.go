@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // JSON is an encoded JSON object; "" means none. A file gives it as an ordinary mapping.
@@ -45,7 +45,7 @@ func (j JSON) normalizedInOrder() JSON {
 
 // validate reports whether j is a JSON object that can be converted to canonical form without changing its
 // values.
-func (j JSON) validate(path string, found *document.Problems) bool {
+func (j JSON) validate(path string, found *strictyaml.Problems) bool {
 	if j == "" {
 		return false
 	}

@@ -6,30 +6,30 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // findLiteralSecrets reports the headers of the Spec at path, and of its sub-agents, whose literal value is probably a
 // secret. It is not a part of validation, because stored Specs have such headers and must still be read.
-func findLiteralSecrets(path string, written Spec, found *document.Problems) {
+func findLiteralSecrets(path string, written Spec, found *strictyaml.Problems) {
 	check := func(at string, headers map[string]HeaderValue) {
 		for _, name := range slices.Sorted(maps.Keys(headers)) {
 			if !headers[name].Public && secretname.IsSecretSetting(name, headers[name].Value) {
-				found.Add(document.Join(at+".headers", name),
+				found.Add(strictyaml.Join(at+".headers", name),
 					"header %s %s, or {value: TEXT, public: true} if it is no secret", name, literalSecretProblem)
 			}
 		}
 	}
 	for i, server := range written.MCPServers {
-		check(document.Index(path+".mcp_servers", i), server.Headers)
+		check(strictyaml.Index(path+".mcp_servers", i), server.Headers)
 	}
 	for i, peer := range written.Peers {
-		check(document.Index(path+".peers", i), peer.Headers)
+		check(strictyaml.Index(path+".peers", i), peer.Headers)
 	}
 	for i, agent := range written.Agents {
 		if agent.Spec != nil {
-			findLiteralSecrets(document.Index(path+".agents", i)+".spec", *agent.Spec, found)
+			findLiteralSecrets(strictyaml.Index(path+".agents", i)+".spec", *agent.Spec, found)
 		}
 	}
 }

@@ -3,13 +3,13 @@ package spec
 import (
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 )
 
-func (s Server) validateSendMetadata(path string, found *document.Problems) {
+func (s Server) validateSendMetadata(path string, found *strictyaml.Problems) {
 	for i, key := range s.SendMetadata {
-		at := document.Index(path+".send_metadata", i)
+		at := strictyaml.Index(path+".send_metadata", i)
 		err := runmeta.CheckKey(key)
 		switch {
 		case err != nil:

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/extrabody"
 )
 
@@ -97,7 +97,7 @@ func (m Model) canonical() object {
 	return o
 }
 
-func (m Model) validate(found *document.Problems) {
+func (m Model) validate(found *strictyaml.Problems) {
 	if strings.TrimSpace(m.Model) == "" {
 		found.Add("$.model.model", "model is required, for example model: gpt-6.2-sol")
 	}
@@ -125,7 +125,7 @@ func (m Model) validate(found *document.Problems) {
 		_ = json.Unmarshal([]byte(m.ExtraBody), &members) // validated above
 		for _, name := range slices.Sorted(maps.Keys(members)) {
 			if err := extrabody.Check(name, members[name]); err != nil {
-				found.Add(document.Join("$.model.extra_body", name), "%v", err)
+				found.Add(strictyaml.Join("$.model.extra_body", name), "%v", err)
 			}
 		}
 	}
@@ -133,7 +133,7 @@ func (m Model) validate(found *document.Problems) {
 		found.Add("$.model.fallback", "fallback must have at most %d entries", maxFallbacks)
 	}
 	for i, fallback := range m.fallbacks() {
-		path := document.Index("$.model.fallback", i)
+		path := strictyaml.Index("$.model.fallback", i)
 		if fallback == (Fallback{}) {
 			found.Add(path, "a fallback must name an endpoint, a model, or both")
 		}
@@ -141,7 +141,7 @@ func (m Model) validate(found *document.Problems) {
 	}
 }
 
-func (f Fallback) validate(path string, found *document.Problems) {
+func (f Fallback) validate(path string, found *strictyaml.Problems) {
 	if len(f.Model) > maxModel || strings.TrimSpace(f.Model) != f.Model || !printable(f.Model, "") {
 		found.Add(path+".model", "the model's name must be one line of at most %d bytes without surrounding spaces", maxModel)
 	}

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/prefixset"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -16,7 +16,7 @@ type allowList struct {
 	patterns prefixset.Set
 }
 
-func (a Agent) validateAllow(path string, found *document.Problems) {
+func (a Agent) validateAllow(path string, found *strictyaml.Problems) {
 	if a.Allow == nil {
 		return
 	}
@@ -26,9 +26,9 @@ func (a Agent) validateAllow(path string, found *document.Problems) {
 	grants := a.Spec.grantsAny()
 	for i, pattern := range a.Allow {
 		if !narrow.ValidPattern(pattern) || !printable(pattern, "") {
-			found.Add(document.Index(path, i), "the pattern %.80q must be a public name (server__tool), or a prefix followed by \"*\"", pattern)
+			found.Add(strictyaml.Index(path, i), "the pattern %.80q must be a public name (server__tool), or a prefix followed by \"*\"", pattern)
 		} else if !grants(pattern) {
-			found.Add(document.Index(path, i), "the pattern %.80q matches no tool that the Spec of the agent %.80q grants; use public names such as server__tool", pattern, a.Name)
+			found.Add(strictyaml.Index(path, i), "the pattern %.80q matches no tool that the Spec of the agent %.80q grants; use public names such as server__tool", pattern, a.Name)
 		}
 	}
 }

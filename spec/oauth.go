@@ -6,31 +6,31 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // scopeToken matches a scope token (RFC 6749 section 3.3).
 var scopeToken = regexp.MustCompile(`^[\x21\x23-\x5B\x5D-\x7E]+$`)
 
-func (o OAuth) validate(path string, found *document.Problems) {
+func (o OAuth) validate(path string, found *strictyaml.Problems) {
 	o.validateFields(path, found)
 	o.validateClient(path, found)
 	o.validateAssertion(path, found)
 	for i, scope := range o.Scopes {
 		if !scopeToken.MatchString(scope) {
-			found.Add(document.Index(path+".scopes", i), "the scope %.80q must be a single scope token (RFC 6749 section 3.3)", scope)
+			found.Add(strictyaml.Index(path+".scopes", i), "the scope %.80q must be a single scope token (RFC 6749 section 3.3)", scope)
 		}
 	}
 	for i, uri := range o.RedirectURIs {
 		if !hostname.IsSecureURL(uri) {
-			found.Add(document.Index(path+".redirect_uris", i), "the redirect URI %.80q must be https, or http to loopback, without user information and fragment", uri)
+			found.Add(strictyaml.Index(path+".redirect_uris", i), "the redirect URI %.80q must be https, or http to loopback, without user information and fragment", uri)
 		}
 	}
 }
 
 // validateFields checks each field in isolation.
-func (o OAuth) validateFields(path string, found *document.Problems) {
+func (o OAuth) validateFields(path string, found *strictyaml.Problems) {
 	if !slices.Contains([]string{"", GrantClientCredentials, GrantAuthorizationCode, GrantJWTBearer, GrantTokenExchange}, o.Grant) {
 		found.Add(path+".grant", "the grant %.80q must be client_credentials, authorization_code, jwt_bearer or token_exchange", o.Grant)
 	}
@@ -61,7 +61,7 @@ func (o OAuth) validateFields(path string, found *document.Problems) {
 
 // validateClient checks that the fields identify a client and supply the credentials that its authentication
 // method needs.
-func (o OAuth) validateClient(path string, found *document.Problems) {
+func (o OAuth) validateClient(path string, found *strictyaml.Problems) {
 	var (
 		method        = o.method()
 		methodPath    = path + ".token_endpoint_auth_method"

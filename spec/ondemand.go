@@ -4,7 +4,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // maxServerDescription limits a server's description, in characters. Every model request carries it.
@@ -29,7 +29,7 @@ func (s Server) UserSecrets() []string {
 	return slices.DeleteFunc(sorted(names), func(name string) bool { return name == "" })
 }
 
-func (s Server) validateOnDemand(path string, found *document.Problems) {
+func (s Server) validateOnDemand(path string, found *strictyaml.Problems) {
 	if utf8.RuneCountInString(s.Description) > maxServerDescription || !printable(s.Description, "\t\r\n") {
 		found.Add(path+".description", "description must have at most %d characters, and no control characters", maxServerDescription)
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/omit"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -95,7 +95,7 @@ func (s Server) putOverrides(o object) {
 	}
 }
 
-func (s Server) validateOverrides(path string, found *document.Problems) {
+func (s Server) validateOverrides(path string, found *strictyaml.Problems) {
 	path += ".overrides"
 	if len(s.Overrides) > 0 && s.Transport == messages.TransportA2A {
 		found.Add(path, "overrides do not apply to an A2A agent")
@@ -111,7 +111,7 @@ func (s Server) validateOverrides(path string, found *document.Problems) {
 			found.Add(path, "the pattern %.80q must be a tool name, or a prefix followed by \"*\"", pattern)
 			continue
 		}
-		s.Overrides[pattern].validate(document.Join(path, pattern), found)
+		s.Overrides[pattern].validate(strictyaml.Join(path, pattern), found)
 		expressions = append(expressions, s.Overrides[pattern].Omit...)
 	}
 	// One tool may match several patterns, so the limits apply to all of a server's expressions together.
@@ -120,7 +120,7 @@ func (s Server) validateOverrides(path string, found *document.Problems) {
 	}
 }
 
-func (o Override) validate(path string, found *document.Problems) {
+func (o Override) validate(path string, found *strictyaml.Problems) {
 	if o.isEmpty() {
 		found.Add(path, "an override needs description, arguments or omit")
 	}
@@ -139,9 +139,9 @@ func (o Override) validate(path string, found *document.Problems) {
 	}
 	for i, expression := range o.Omit {
 		if !utf8.ValidString(expression) {
-			found.Add(document.Index(path+".omit", i), "omit: the expression is not valid UTF-8")
+			found.Add(strictyaml.Index(path+".omit", i), "omit: the expression is not valid UTF-8")
 		} else if _, err := omit.Compile([]string{expression}); err != nil {
-			found.Add(document.Index(path+".omit", i), "omit: %v", err)
+			found.Add(strictyaml.Index(path+".omit", i), "omit: %v", err)
 		}
 	}
 }

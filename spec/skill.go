@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/skill"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 )
@@ -44,10 +44,10 @@ type SkillFile struct {
 	Base64 string `yaml:"base64"`
 }
 
-// SetShorthand implements document.Shorthand: a string is a path.
+// SetShorthand implements strictyaml.Shorthand: a string is a path.
 func (s *Skill) SetShorthand(path string) { *s = Skill{Path: path} }
 
-// SetShorthand implements document.Shorthand: a string is the file's text.
+// SetShorthand implements strictyaml.Shorthand: a string is the file's text.
 func (f *SkillFile) SetShorthand(text string) { *f = SkillFile{Text: text} }
 
 // ReadSkills reads the skill at the root of fsys, or all skills below it, for [Spec.Skills]. The warnings name what
@@ -169,13 +169,13 @@ func (s Skill) check() error {
 	}
 }
 
-func validateSkills(s Spec, found *document.Problems) {
+func validateSkills(s Spec, found *strictyaml.Problems) {
 	seen := make(map[string]bool, len(s.Skills))
 	for i, listed := range s.Skills {
 		if err := listed.check(); err != nil {
-			found.Add(document.Index("$.skills", i), "%v", err)
+			found.Add(strictyaml.Index("$.skills", i), "%v", err)
 		} else if seen[listed.Name] {
-			found.Add(document.Index("$.skills", i), "two skills are named %q; rename or remove one", listed.Name)
+			found.Add(strictyaml.Index("$.skills", i), "two skills are named %q; rename or remove one", listed.Name)
 		}
 		seen[listed.Name] = true
 	}

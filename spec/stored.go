@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/specbridge"
 )
 
@@ -19,7 +19,7 @@ func init() {
 // decodeStored returns the Version of a stored Spec, after the checks that its origin needs.
 func decodeStored(canonical []byte, outputOrder string, origin specbridge.Origin) (Version, error) {
 	var written Spec
-	source, err := document.DecodeJSON("definition", rawjson.Reorder(canonical, outputOrder), &written)
+	source, err := strictyaml.DecodeJSON("definition", rawjson.Reorder(canonical, outputOrder), &written)
 	if err != nil {
 		return Version{}, err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/secretname"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/relabel"
 	"github.com/psych-systems/psych-go/journal"
 )

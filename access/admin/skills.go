@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/errcode"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
@@ -83,7 +83,7 @@ func (e skillExport) addSkill(ctx context.Context, skill spec.Skill) error {
 	if _, removed := errors.AsType[*journal.UnknownDocument](err); removed {
 		return nil // the skills of an earlier Version made room for newer ones
 	}
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	used := account.Used()
 	for _, file := range files {
 		data, err := filetree.Content(ctx, root, file)

@@ -1,13 +1,13 @@
 package run
 
 import (
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/spec"
 )
 
 func (r *run) toolCache() offer.Cache {
-	return offer.Cache{Budget: r.deps.Memory, Scope: memory.Scope(r.drive.Scope), Version: r.drive.Version.Hash()}
+	return offer.Cache{Budget: r.deps.Memory, Scope: membudget.Scope(r.drive.Scope), Version: r.drive.Version.Hash()}
 }
 
 // aliases joins the names of servers for use in a cache key. The key needs them because a Run for a [Client]

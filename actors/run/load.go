@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/base/async"
-	"github.com/psych-systems/psych-go/internal/storage/runjournal"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runjournal"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

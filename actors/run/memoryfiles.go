@@ -8,7 +8,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/memories"
-	"github.com/psych-systems/psych-go/internal/storage/runjournal"
+	"github.com/psych-systems/psych-go/internal/runs/runjournal"
 )
 
 func init() {

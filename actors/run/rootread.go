@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/storage/runjournal"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runjournal"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // maxRootReadAge is how old a read of the root's messages may be when the append beside it ends.

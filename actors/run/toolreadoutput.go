@@ -8,12 +8,12 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/async"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
-	"github.com/psych-systems/psych-go/internal/storage/runjournal"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runjournal"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/internal/turn/modelcall"
 	"github.com/psych-systems/psych-go/internal/turn/output"
@@ -48,7 +48,7 @@ type (
 		labels []journal.Label
 		err    error
 		// account holds the memory of text until it is recorded.
-		account *memory.Account
+		account *membudget.Account
 	}
 )
 
@@ -117,7 +117,7 @@ func (r *run) readOutput(e readOutput) {
 	account := r.deps.Memory.Open(scope.Tenant, r.drive.RunID)
 	r.onStopWork(async.Go(r.work, 0,
 		func(ctx context.Context) (outputRead, error) {
-			return e.read(memory.With(ctx, account), store, scope)
+			return e.read(membudget.With(ctx, account), store, scope)
 		},
 		func(done outputRead, err error) any {
 			account.HandOff(account)
@@ -169,7 +169,7 @@ func (e readOutput) partOf(whole string) (string, error) {
 
 // load returns the whole result or list of writes, and charges it to the context's memory account.
 func (e readOutput) load(ctx context.Context, store *runjournal.Journal) (text string, labels []journal.Label, err error) {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	switch {
 	case e.writes != nil:
 		err = store.Retry(ctx, func(ctx context.Context) (err error) {
@@ -179,9 +179,9 @@ func (e readOutput) load(ctx context.Context, store *runjournal.Journal) (text s
 		if err != nil {
 			return "", nil, err
 		}
-		return text, labels, account.Charge(ctx, int64(len(text))*memory.Copies)
+		return text, labels, account.Charge(ctx, int64(len(text))*membudget.Copies)
 	case e.full != nil:
-		if err := account.Charge(ctx, int64(e.full.Bytes)*memory.Copies); err != nil {
+		if err := account.Charge(ctx, int64(e.full.Bytes)*membudget.Copies); err != nil {
 			return "", nil, err
 		}
 		whole, err := store.Document(ctx, e.full.Digest)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/async"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/skillstore"
@@ -66,7 +66,7 @@ func (r *run) loadSkill(e loadSkill) {
 			if skills.Store == nil {
 				return "", failure.New(failure.KindInternal, "this process has no store for skills", nil)
 			}
-			return skills.Load(memory.With(ctx, account), e.name)
+			return skills.Load(membudget.With(ctx, account), e.name)
 		},
 		func(text string, err error) any { return hostToolDone{e.callID, HostResult{Text: text}, err} }))
 }

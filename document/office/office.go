@@ -26,7 +26,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/content"
 )
 
@@ -90,7 +90,7 @@ type usage struct {
 }
 
 func read(ctx context.Context, data []byte) (result content.Office, err error) {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	usedBefore := account.Used()
 	defer func() { account.RefundTo(usedBefore + int64(len(result.Text))) }()
 
@@ -167,7 +167,7 @@ func (r *reader) charge(counter *int, bytes int) {
 		r.fail(errTooComplex)
 		return
 	}
-	r.fail(memory.Charge(r.ctx, int64(total+step-r.usage.charged)))
+	r.fail(membudget.Charge(r.ctx, int64(total+step-r.usage.charged)))
 	r.usage.charged = total + step
 }
 

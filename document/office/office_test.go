@@ -15,7 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 )
@@ -40,8 +40,8 @@ func TestRead_FilesOfOtherPrograms(t *testing.T) {
 		"xlsxwriter.xlsx":  plan,
 	} {
 		data := fixture(t, name)
-		account := memory.New(1<<30).Open("acme", "")
-		got, err := read(memory.With(t.Context(), account), data)
+		account := membudget.New(1<<30).Open("acme", "")
+		got, err := read(membudget.With(t.Context(), account), data)
 		if err != nil || string(got.Text) != want || got.Warning != "" || account.Used() != int64(len(got.Text)) {
 			t.Errorf("%s: err = %v, warning = %q, %d bytes stay charged, and the text is\n%s\nwant\n%s", name, err, got.Warning, account.Used(), got.Text, want)
 		}
@@ -207,9 +207,9 @@ func FuzzRead(f *testing.F) {
 		for pair := range slices.Chunk(strings.Split(input, "\x00"), 2) {
 			entries[pair[0]] = pair[len(pair)-1]
 		}
-		account := memory.New(1<<30).Open("acme", "")
+		account := membudget.New(1<<30).Open("acme", "")
 		defer account.Close()
-		got, err := read(memory.With(t.Context(), account), entries.pack())
+		got, err := read(membudget.With(t.Context(), account), entries.pack())
 		if account.Used() != int64(len(got.Text)) {
 			t.Errorf("%d bytes stay charged for a text of %d", account.Used(), len(got.Text))
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
 	"github.com/psych-systems/psych-go/internal/engine/targets"
-	"github.com/psych-systems/psych-go/internal/storage/runtimestore"
+	"github.com/psych-systems/psych-go/internal/runs/runtimestore"
 	"github.com/psych-systems/psych-go/messages"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 var errNoPool = failure.New(failure.KindSpecInvalid, "the runtime has no connections: Options.MCP is not set", nil)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/resourcetools"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
@@ -67,7 +67,7 @@ func (e *Engine) ReadPage(ctx context.Context, scope messages.Scope, version spe
 		case err != nil:
 			return nil, err
 		case done.GetResult() != nil:
-			memory.From(ctx).Adopt(done.GetResult())
+			membudget.From(ctx).Adopt(done.GetResult())
 			return resourcetools.Contents(done.GetResult().GetRaw(), page.URI, uri), nil
 		case done.GetInputRequired() != nil:
 			return nil, failure.New(failure.KindMcpInputRequiredError, "the server requested input, which cannot be provided for a page", nil)

@@ -17,7 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/faults"
 	"github.com/psych-systems/psych-go/grant"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/engine/testhook"
 	"github.com/psych-systems/psych-go/internal/mcp/inprocess"
@@ -126,7 +126,7 @@ func (c Config) withDefaults() Config {
 		c.Sandbox = noSandbox{}
 	}
 	if c.MemoryBytes <= 0 {
-		c.MemoryBytes = memory.DefaultBudget()
+		c.MemoryBytes = membudget.DefaultBudget()
 	}
 	c.Patience = cmp.Or(c.Patience, defaultPatience)
 	c.MaxRuns = cmp.Or(c.MaxRuns, defaultMaxRuns)

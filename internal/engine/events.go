@@ -6,8 +6,8 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/live"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

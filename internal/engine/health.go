@@ -7,7 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/cluster/control"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 )
@@ -110,7 +110,7 @@ func unreadable(path string, err error) error {
 }
 
 func loadFile(file string) (*Case, error) {
-	data, err := livefile.ReadLimited(filepath.Clean(file), document.LargeSize)
+	data, err := livefile.ReadLimited(filepath.Clean(file), strictyaml.LargeSize)
 	if err != nil {
 		return nil, unreadable(file, err)
 	}
@@ -123,12 +123,12 @@ func Parse(file string, data []byte) (*Case, error) {
 	if err != nil {
 		return nil, err
 	}
-	var found document.Problems
+	var found strictyaml.Problems
 	compileAll := func(path string, texts []evalcase.Expectation) (compiled []expectation) {
 		for i, text := range texts {
 			parsed, err := compile(text)
 			if err != nil {
-				found.Add(document.Index(path, i), "%v", err)
+				found.Add(strictyaml.Index(path, i), "%v", err)
 			}
 			compiled = append(compiled, parsed)
 		}

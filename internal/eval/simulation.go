@@ -21,7 +21,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/processlimit"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/offer"
 	"github.com/psych-systems/psych-go/journal"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -61,7 +61,7 @@ func (r *repeats) add(tenant string) {
 // mayRepeat reports whether an earlier request can have created a root Run with the same ID. That is not so if the ID
 // is random, or if the sender has just found the preceding Run to be the last of an idle conversation.
 func mayRepeat(id string, first *journal.RunStarted) bool {
-	followsIdle := first.Follows != "" && !first.Queued && id == runstore.NextID(first.Follows)
+	followsIdle := first.Follows != "" && !first.Queued && id == runlog.NextID(first.Follows)
 	isDerived := first.Key != "" || first.Conversation != ""
 	return first.Parent == nil && isDerived && !followsIdle
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -24,16 +24,16 @@ type scriptFile struct {
 // gives the position of the error.
 func Parse(file string, data []byte) (*Model, error) {
 	var script scriptFile
-	source, err := document.Decode(file, data, &script)
+	source, err := strictyaml.Decode(file, data, &script)
 	if err != nil {
 		return nil, err
 	}
-	var problems document.Problems
+	var problems strictyaml.Problems
 	if len(script.Agents) == 0 || len(script.Turns) > 0 {
 		checkTurns("$.turns", script.Turns, &problems)
 	}
 	for name, turns := range script.Agents {
-		checkTurns(document.Join("$.agents", name), turns, &problems)
+		checkTurns(strictyaml.Join("$.agents", name), turns, &problems)
 	}
 	if err := source.First(problems); err != nil {
 		return nil, err
@@ -41,12 +41,12 @@ func Parse(file string, data []byte) (*Model, error) {
 	return Func(script.next), nil
 }
 
-func checkTurns(path string, turns []Turn, problems *document.Problems) {
+func checkTurns(path string, turns []Turn, problems *strictyaml.Problems) {
 	if len(turns) == 0 {
 		problems.Add(path, "a script needs at least one turn")
 	}
 	for i, turn := range turns {
-		turn.check(document.Index(path, i), problems)
+		turn.check(strictyaml.Index(path, i), problems)
 	}
 }
 

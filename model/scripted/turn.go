@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -31,19 +31,19 @@ type Call struct {
 	Arguments any `yaml:"arguments"`
 }
 
-func (t Turn) check(path string, problems *document.Problems) {
+func (t Turn) check(path string, problems *strictyaml.Problems) {
 	if t.Text == "" && len(t.ToolCalls) == 0 {
 		problems.Add(path, "a turn needs a text or tool calls")
 	}
 	for i, call := range t.ToolCalls {
-		at := document.Index(document.Join(path, "tool_calls"), i)
+		at := strictyaml.Index(strictyaml.Join(path, "tool_calls"), i)
 		if call.Name == "" {
-			problems.Add(document.Join(at, "name"), "a tool call needs a name")
+			problems.Add(strictyaml.Join(at, "name"), "a tool call needs a name")
 		}
 		switch call.Arguments.(type) {
 		case nil, map[string]any, string:
 		default:
-			problems.Add(document.Join(at, "arguments"), "arguments must be a mapping, or a text that is sent as it is")
+			problems.Add(strictyaml.Join(at, "arguments"), "arguments must be a mapping, or a text that is sent as it is")
 		}
 	}
 }

@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/storetest"
 	"github.com/psych-systems/psych-go/messages"
@@ -61,8 +62,8 @@ func TestSuccessor_SkipsOnlyMarkedIDsWithoutARun(t *testing.T) {
 		mark := func(tenant, id string) {
 			check(db.b.(journal.NoteStore).PutNote(t.Context(), messages.Scope{Tenant: tenant}, inventory.DeletedRun.Name(id), []byte("1"), time.Hour))
 		}
-		second := runstore.NextID("run")
-		third := runstore.NextID(second)
+		second := runlog.NextID("run")
+		third := runlog.NextID(second)
 		mark("other", second)
 		expectSuccessor(second, false)
 		mark("acme", second)

@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )

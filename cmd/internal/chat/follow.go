@@ -12,7 +12,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

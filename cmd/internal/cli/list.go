@@ -13,7 +13,7 @@ import (
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/cmd/internal/terminal"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/units"
-	"github.com/psych-systems/psych-go/internal/storage/restore"
+	"github.com/psych-systems/psych-go/internal/runs/restore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/cmd/internal/deployment"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/processes"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/sqljournal"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/restore"
+	"github.com/psych-systems/psych-go/internal/runs/restore"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/storage/storecopy"
 	"github.com/psych-systems/psych-go/internal/tenant/config"

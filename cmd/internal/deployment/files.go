@@ -6,13 +6,13 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/livefile"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/spec"
 )
 
 // maxFileSize limits a user-supplied file, in bytes.
-const maxFileSize = document.LargeSize
+const maxFileSize = strictyaml.LargeSize
 
 // ReadSpec reads and validates a Spec file.
 func ReadSpec(file string) (spec.Version, error) {

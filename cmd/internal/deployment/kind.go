@@ -6,7 +6,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/psych-systems/psych-go/cmd/internal/scaffold"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 	"github.com/psych-systems/psych-go/schemas"
 )
@@ -27,8 +27,8 @@ const (
 // its error is reported.
 func Classify(data []byte) FileKind {
 	var tree any
-	_, err := document.DecodeLarge("", data, &tree, nil)
-	if err != nil && len(data) <= document.LargeSize {
+	_, err := strictyaml.DecodeLarge("", data, &tree, nil)
+	if err != nil && len(data) <= strictyaml.LargeSize {
 		tree = yamlinput.Outline(data)
 	}
 	fields, _ := tree.(map[string]any)

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/envref"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/yamlinput"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/launcher"
@@ -102,7 +102,7 @@ func (s *server) environment(from clientServer) (env mapping) {
 	templates := map[string]string{}
 	if from.EnvFile != "" {
 		path := within(s.workspace, s.resolved("envFile", from.EnvFile))
-		copied, err := document.NewFile(path, "the envFile", parseEnvFile).Read()
+		copied, err := strictyaml.NewFile(path, "the envFile", parseEnvFile).Read()
 		if err != nil {
 			s.err = err
 		}

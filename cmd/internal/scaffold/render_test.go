@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -17,7 +17,7 @@ func TestRender_StringsRoundTrip(t *testing.T) {
 			List []string `yaml:"list"`
 		}
 		text := render("", mapping{{"one", want}, {"list", []string{want}}})
-		if _, err := document.Decode("f", text, &got); err != nil || got.One != want || got.List[0] != want {
+		if _, err := strictyaml.Decode("f", text, &got); err != nil || got.One != want || got.List[0] != want {
 			t.Fatalf("%s = %q, %v", text, got, err)
 		}
 	})

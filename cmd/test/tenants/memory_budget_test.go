@@ -8,7 +8,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/stdiotest"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -47,7 +47,7 @@ func TestBudget_WaitForMemoryDoesNotTimeOutCallOrBlockOtherTenants(t *testing.T)
 		}
 		runtime, agent := harness.Start(t, settings), harness.Agent(t, nil, server)
 		hog, release := runtime.Meter(t.Context(), harness.Acme.Tenant)
-		check(t, memory.Charge(hog, 1<<30))
+		check(t, membudget.Charge(hog, 1<<30))
 
 		run := memoryMust(runtime.Start(t.Context(), harness.Acme, agent, "crm__large {}"))(t)
 		harness.Eventually(t, name+": the result waits", func() bool { return runtime.Memory().Waiting == 1 })
@@ -146,10 +146,10 @@ func TestBudget_ModelResponsesDoNotWaitBehindRequests(t *testing.T) {
 	t.Parallel()
 	runtime := harness.Start(t, psych.Options{Store: harness.NewStore(t), MemoryBytes: 64 << 20, Model: psych.UseModel(modelFunc(
 		func(ctx context.Context, _ model.Request) (model.Response, error) {
-			hog := memory.From(ctx).Sibling("")
+			hog := membudget.From(ctx).Sibling("")
 			defer hog.Close()
 			check(t, hog.Charge(ctx, 1<<30))
-			return harness.Say("done"), memory.Charge(ctx, 200<<10)
+			return harness.Say("done"), membudget.Charge(ctx, 200<<10)
 		}))})
 	memoryWait(t, memoryMust(runtime.Start(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("x", 300<<10)))(t), journal.StateCompleted)
 }
@@ -160,7 +160,7 @@ func TestBudget_FullTenantCanStillCancel(t *testing.T) {
 	id := memoryMust(runtime.Admit(t.Context(), harness.Acme, harness.Agent(t, nil), strings.Repeat("x", 600<<10)))(t)
 	hog, release := runtime.Meter(t.Context(), harness.Acme.Tenant)
 	defer release()
-	check(t, memory.Charge(hog, 1<<30))
+	check(t, membudget.Charge(hog, 1<<30))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ctx, done := runtime.Meter(ctx, harness.Acme.Tenant)

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/mcptest"
@@ -20,8 +20,8 @@ const modelEntryBytes = 100 << 10
 
 // cachingModel uses the budget's cache as the model clients do.
 func cachingModel(ctx context.Context, request model.Request) (model.Response, error) {
-	cache := memory.Cache[string, bool]{Budget: memory.From(ctx).Budget()}
-	cache.Put(memory.Scope{Tenant: request.Tenant, Principal: request.Principal}, "", true, modelEntryBytes)
+	cache := membudget.Cache[string, bool]{Budget: membudget.From(ctx).Budget()}
+	cache.Put(membudget.Scope{Tenant: request.Tenant, Principal: request.Principal}, "", true, modelEntryBytes)
 	return callThenRepeat(ctx, request)
 }
 

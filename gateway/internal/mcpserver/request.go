@@ -13,7 +13,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
@@ -67,7 +67,7 @@ func Read(ctx context.Context, w http.ResponseWriter, r *http.Request, isStoppin
 	case !hasMediaType(accept, "application/json", "application/*", "*/*") || !hasMediaType(accept, "text/event-stream", "text/*", "*/*"):
 		return nil, false, rejection(http.StatusBadRequest, "Accept must include application/json and text/event-stream")
 	}
-	upload := memory.NewUpload(memory.From(ctx), http.NewResponseController(w), r, maxBody)
+	upload := membudget.NewUpload(membudget.From(ctx), http.NewResponseController(w), r, maxBody)
 	upload.Awaited = isStopping
 	defer upload.Finish()
 	body, err := upload.Fill(nil, maxBody+1)
@@ -80,15 +80,15 @@ func Read(ctx context.Context, w http.ResponseWriter, r *http.Request, isStoppin
 	return parsed, batch, err
 }
 
-// bodyRejection converts the error of a [memory.Upload] to a response.
+// bodyRejection converts the error of a [membudget.Upload] to a response.
 func bodyRejection(err error) error {
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return rejection(http.StatusRequestEntityTooLarge, fmt.Sprintf("the request body exceeds %d bytes", maxBody))
 	}
 	switch {
-	case errors.Is(err, memory.ErrBusy):
+	case errors.Is(err, membudget.ErrBusy):
 		return rejection(http.StatusServiceUnavailable, err.Error())
-	case errors.Is(err, memory.ErrTooSlow):
+	case errors.Is(err, membudget.ErrTooSlow):
 		return rejection(http.StatusRequestTimeout, err.Error())
 	default:
 		return rejection(http.StatusBadRequest, "cannot read the request body")

@@ -17,7 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/elicitation"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

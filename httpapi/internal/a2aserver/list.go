@@ -12,7 +12,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -127,7 +127,7 @@ func (h *Handler) window(ctx context.Context, request *a2a.ListTasksRequest, bef
 
 // listed returns a task as a listing shows it, and its size, which stays charged until the response is sent.
 func (h *Handler) listed(ctx context.Context, request *a2a.ListTasksRequest, info journal.RunInfo) (*a2a.Task, int, error) {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	used := account.Used()
 	run, err := h.Load(ctx, info.RunID, agentrun.Latest)
 	if err != nil {
@@ -141,6 +141,6 @@ func (h *Handler) listed(ctx context.Context, request *a2a.ListTasksRequest, inf
 		task.Artifacts = append(task.Artifacts, h.fileArtifacts(ctx, run, 0)...)
 	}
 	encoded, err := json.Marshal(task)
-	account.RefundTo(used + int64(len(encoded))*memory.Copies)
+	account.RefundTo(used + int64(len(encoded))*membudget.Copies)
 	return task, len(encoded), err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/a2aproject/a2a-go/v2/a2a"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
@@ -42,9 +42,9 @@ func checkID(field, id string) error {
 func (h *Handler) receive(ctx context.Context, request *a2a.SendMessageRequest) (run *agentrun.Snapshot, err error) {
 	defer func() { // the Run needs the memory that the request used
 		if run == nil {
-			memory.From(ctx).Reset()
+			membudget.From(ctx).Reset()
 		} else {
-			memory.From(ctx).RefundTo(run.Size() * memory.Copies)
+			membudget.From(ctx).RefundTo(run.Size() * membudget.Copies)
 		}
 	}()
 	if request.Config == nil {

@@ -3,7 +3,7 @@ package chat
 import (
 	"context"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -22,7 +22,7 @@ func (a *alignment) findContinued(ctx context.Context) error {
 	// A client that sends no history cannot show that it has a notice. Only the wait for a login counts then, because the
 	// user may have decided any other wait in this chat, and be watching the Run.
 	isNoticed := a.last > 0 && a.Messages[a.last-1].Role == model.RoleAssistant && noticedRun(a.Messages[a.last-1].Text) == run
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	var known Known
 	turn := 0
 	summary, err := a.Runs().Retain(ctx, run, func(record journal.Record) {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/core/inventory"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

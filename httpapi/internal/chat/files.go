@@ -14,7 +14,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )

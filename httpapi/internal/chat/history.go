@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/live"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -79,7 +79,7 @@ func (s Service) HistoryOf(ctx context.Context, id string, format Format, emit f
 		}
 	}
 	// addRun has refunded its memory, but the result still holds the waits, and the caller is about to encode them.
-	if err := memory.Charge(ctx, r.interruptBytes*memory.Copies); err != nil {
+	if err := membudget.Charge(ctx, r.interruptBytes*membudget.Copies); err != nil {
 		return History{}, runstore.Failure(err)
 	}
 	return r.History, nil
@@ -102,7 +102,7 @@ type replay struct {
 
 // addRun emits the messages of the Run at a position of the conversation's line.
 func (r *replay) addRun(ctx context.Context, run string, position int) error {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	var first journal.Record
 	summary, err := r.Runs().Retain(ctx, run, func(record journal.Record) {
 		if record.Seq == 1 {

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"

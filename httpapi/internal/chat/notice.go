@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -139,7 +139,7 @@ func (a *alignment) atNotice(ctx context.Context) (Cursor, error) {
 	if at == nil || !at.noticed || (at.Status.Ended() && at.message < a.last) {
 		return Cursor{}, nil
 	}
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	turn := 0
 	var received receipt
 	if at.message < a.last {

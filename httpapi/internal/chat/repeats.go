@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -37,7 +37,7 @@ func (a *alignment) decideRepeats(ctx context.Context) (Cursor, error) {
 	if run == nil || run.Conversation != a.conversation { // a copy of the chat must not decide for the original
 		return Cursor{}, err
 	}
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	earlier := noticeDecision{notice: strings.TrimSpace(notice.Text)}
 	summary, err := a.Runs().Retain(ctx, run.RunID, earlier.observe)
 	if err != nil {

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -22,7 +22,7 @@ func (s Service) reply(ctx context.Context, run string, r *Request) error {
 	if len(r.Replies) == 0 {
 		return nil
 	}
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	summary, err := s.Runs().Retain(ctx, run, nil)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (a *alignment) earlierAnswers(ctx context.Context) (id string, _ []agentrun
 // ignores the waits of sub-agents. It skips an invalid reply instead of failing. The client resends its history with
 // every request, so an error would block all its later messages.
 func (s Service) pendingAnswers(ctx context.Context, run string, replies []Reply) (answers []agentrun.Decision, err error) {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	summary, err := s.Runs().Retain(ctx, run, nil)
 	if err != nil {
 		return nil, err

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -190,7 +190,7 @@ func (a *alignment) retryBranchPoint(ctx context.Context) (branch bool, follows 
 	if !a.retriesLatest {
 		return false, "", nil
 	}
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	wasResumed := false
 	attempt, err := a.Runs().Retain(ctx, a.latest.RunID, func(record journal.Record) {
 		wasResumed = wasResumed || record.Entry.Type() == journal.TypeResumed

@@ -10,12 +10,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/engine/live"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -141,8 +141,8 @@ func (a *subAgents) children() []*child {
 
 func (a *subAgents) startPolling(ctx context.Context) {
 	// The stream refunds its account after each page of records, so concurrent reads need their own.
-	account := memory.From(ctx).Sibling("")
-	ctx, cancel := context.WithCancel(memory.With(ctx, account))
+	account := membudget.From(ctx).Sibling("")
+	ctx, cancel := context.WithCancel(membudget.With(ctx, account))
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		defer account.Close()

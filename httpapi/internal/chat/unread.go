@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/psych-systems/psych-go/internal/api/agentrun"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 )
 
@@ -37,7 +37,7 @@ func (s *readerSearch) leavesUnread(ctx context.Context, run *runlog.Summary, po
 }
 
 func (s *readerSearch) hasResponse(ctx context.Context, id string) (bool, error) {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	run, err := s.runs.Summarize(ctx, id)
 	if errors.Is(err, runlog.ErrUnknownRun) { // it has been deleted since the line was read
 		return false, nil

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
@@ -19,7 +19,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
 	"github.com/psych-systems/psych-go/internal/engine"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -171,7 +171,7 @@ type runMessages struct {
 
 // readMessages returns nil if the Run has been deleted.
 func (b Briefer) readMessages(ctx context.Context, id string) (*runMessages, error) {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	var run runMessages
 	summary, err := b.runs.Retain(ctx, id, run.observe)
 	if errors.Is(err, runlog.ErrUnknownRun) {
@@ -218,9 +218,9 @@ func withInput(m approval.LaterMessage, input string, typedFrom int) approval.La
 
 // earlierWrites returns the calls of the held tools in a root Run's conversation, within the limit of the model's own list.
 func (b Briefer) earlierWrites(ctx context.Context, id string, held []Wait) (earlier []approval.EarlierWrite, _ error) {
-	account := memory.From(ctx).Sibling("") // the request's own account may draw on the small budget for outlines
+	account := membudget.From(ctx).Sibling("") // the request's own account may draw on the small budget for outlines
 	defer account.Close()
-	ctx = historycache.With(memory.With(ctx, account), b.histories)
+	ctx = historycache.With(membudget.With(ctx, account), b.histories)
 
 	var tools []string
 	for _, wait := range held {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/writelist"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/narrow"
 	"github.com/psych-systems/psych-go/spec"

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/wakeup"
 	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/scheduler"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/engine"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"
 	"github.com/psych-systems/psych-go/journal"

@@ -11,8 +11,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/waitkind"
 	"github.com/psych-systems/psych-go/internal/engine"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/runindex"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

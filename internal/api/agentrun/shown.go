@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -60,7 +60,7 @@ func (s Service) IsIdentified(ctx context.Context, run *Snapshot, wait Wait) (bo
 // sequence number of the sub-agent's last wait that started before the request. The parameter requested is the time at
 // which the request arrived.
 func (s Service) BeforeDecision(ctx context.Context, id, callID string, requested time.Time) (seq int64, _ error) {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	for record, err := range runlog.Each(ctx, s.Engine.Store, id, 0, journal.DetailOutline) {
 		if err != nil {
 			return 0, runstore.Failure(err)

@@ -6,10 +6,10 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/live"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -125,7 +125,7 @@ func (s *Snapshot) Size() int64 { return s.Summary.Size() + s.text }
 // budget, so a request that kept its memory could block the Run that it waits for.
 func (s *Snapshot) Release(ctx context.Context) {
 	s.shrink()
-	memory.From(ctx).Reset()
+	membudget.From(ctx).Reset()
 }
 
 func (s *Snapshot) shrink() {

@@ -14,8 +14,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/errcode"
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // Sealer encrypts the digest of a request. Without it, a reader of the database could test guesses of a secret that the

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/base/backoff"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 const (
@@ -36,7 +36,7 @@ type Parser[T any] func(path string, data []byte) (value T, problems []error, er
 type File[T any] struct {
 	path   string
 	name   string
-	source *document.File[content[T]]
+	source *strictyaml.File[content[T]]
 	logger atomic.Pointer[zap.Logger]
 	last   atomic.Pointer[version]
 	// onFailure is set by [File.OnFailedReload].
@@ -60,7 +60,7 @@ type version struct {
 // New returns the file at path, which need not exist yet. Messages refer to it by name, such
 // as "the secrets file".
 func New[T any](path, name string, parse Parser[T]) *File[T] {
-	return &File[T]{path: path, name: name, source: document.NewLargeFile(path, name, func(path string, data []byte) (content[T], error) {
+	return &File[T]{path: path, name: name, source: strictyaml.NewLargeFile(path, name, func(path string, data []byte) (content[T], error) {
 		value, problems, err := parse(path, data)
 		return content[T]{version{digest: sha256.Sum256(data), size: len(data)}, value, problems}, err
 	})}

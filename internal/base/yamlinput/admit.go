@@ -7,7 +7,7 @@ import (
 
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 )
 
 const (
@@ -24,12 +24,12 @@ const (
 // ErrTooCostly is the cause of the error for a document that would take too much memory to parse.
 var ErrTooCostly = errors.New("the document is too complex")
 
-// Admit charges the context's [memory.Account] for parsing a document that a tenant has submitted. It fails with
+// Admit charges the context's [membudget.Account] for parsing a document that a tenant has submitted. It fails with
 // [ErrTooCostly], or with the context's error while it waits for memory. It leaves all other errors to the parser.
 //
 // The limits do not apply to stored documents, which must keep opening.
 func Admit(ctx context.Context, data []byte) error {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	text := string(Text(data))
 	base := account.Used() + int64(len(text))*bytesPerByte
 	chargeLexer := func(text string) error { return account.ChargeTo(ctx, base+2*int64(countMarks(text))*bytesPerLexed) }

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 )
 
 // Name is the actor name of each node's carrier.
@@ -37,7 +37,7 @@ type Deps struct {
 	// Observe receives the supervision decisions about the actor; see [supervise.Watch].
 	Observe func(supervision.Event)
 	// Memory is charged for a result until its Run has recorded it. It may be nil.
-	Memory *memory.Budget
+	Memory *membudget.Budget
 }
 
 // MembersChanged lists the IDs of the cluster's members. The carrier ignores this message, because a node that

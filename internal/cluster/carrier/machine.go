@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -49,7 +49,7 @@ type request struct {
 	// repeatTarget is the target of a call that the router repeats if its response is lost, and nil for other requests.
 	repeatTarget *messages.Target
 	// files is the memory of the files that an open call sends.
-	files memory.FileCharge
+	files membudget.FileCharge
 	// response is nil while the request is open.
 	response *messages.Answered
 	// at is the time of the response.
@@ -153,9 +153,9 @@ func (m *machine) onRequest(sender routerAddress, carry *messages.Carry, content
 }
 
 // fileCharge returns the charge for the files of a call from another node. A Run of this node has charged its own.
-func (m *machine) fileCharge(tenant string, carry *messages.Carry) memory.FileCharge {
+func (m *machine) fileCharge(tenant string, carry *messages.Carry) membudget.FileCharge {
 	if carry.GetFrom() == m.deps.Self {
-		return memory.FileCharge{}
+		return membudget.FileCharge{}
 	}
 	size := 0
 	for _, file := range carry.GetCallTool().GetFiles() {

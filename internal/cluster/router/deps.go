@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/actors/supervision"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -66,7 +66,7 @@ type Deps struct {
 	// Observe receives the supervision decisions about the actor; see [supervise.Watch].
 	Observe func(supervision.Event)
 	// Memory lets a Run delay the acknowledgement of a large result. It may be nil.
-	Memory *memory.Budget
+	Memory *membudget.Budget
 }
 
 const (

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -74,14 +74,14 @@ type officeResult struct {
 }
 
 // OfficeText is [ReadOffice] with a cache, because every request of a conversation repeats its attachments.
-func OfficeText(ctx context.Context, owner memory.Scope, data []byte) (Office, error) {
+func OfficeText(ctx context.Context, owner membudget.Scope, data []byte) (Office, error) {
 	if ReadOffice == nil {
 		return Office{}, ErrNoOffice
 	}
 	key := sha256.Sum256(data)
-	cache := memory.Cache[[sha256.Size]byte, officeResult]{Budget: memory.From(ctx).Budget()}
+	cache := membudget.Cache[[sha256.Size]byte, officeResult]{Budget: membudget.From(ctx).Budget()}
 	if cached, ok := cache.Get(owner, key); ok {
-		return cached.office, cmp.Or(cached.err, memory.Charge(ctx, int64(len(cached.office.Text))))
+		return cached.office, cmp.Or(cached.err, membudget.Charge(ctx, int64(len(cached.office.Text))))
 	}
 	office, err := ReadOffice(ctx, data)
 	if ctx.Err() == nil {

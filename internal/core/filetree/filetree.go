@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/journal"
@@ -106,7 +106,7 @@ func Content(ctx context.Context, root Root, file journal.File) ([]byte, error) 
 	if file.Size == 0 {
 		return nil, nil
 	}
-	if err := memory.Charge(ctx, int64(file.Size)*memory.Copies); err != nil {
+	if err := membudget.Charge(ctx, int64(file.Size)*membudget.Copies); err != nil {
 		return nil, err
 	}
 	data, err := root.Read(ctx, file)

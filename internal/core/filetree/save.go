@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/plainjson"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -101,7 +101,7 @@ func (t Tree) Save(ctx context.Context, s Save) (Result, error) {
 }
 
 func sumOf(ctx context.Context, root Root, file journal.File) (string, error) {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	data, err := Content(ctx, root, file)
 	return sum(data), err
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -55,7 +55,7 @@ func CloneBindings(bindings []approval.Binding) []approval.Binding {
 
 // CompileBindings is like [CompileList], for the field "bind" of the object at path. It compiles no more expressions after
 // one has failed.
-func CompileBindings(path string, bindings []approval.Binding) (*BindList, document.Problems) {
+func CompileBindings(path string, bindings []approval.Binding) (*BindList, strictyaml.Problems) {
 	total := 0
 	failed := false
 	return compileBindings(path, bindings, func(expression string) (value Value, err error) {
@@ -100,7 +100,7 @@ func (v brokenValue) JSON(messages.Scope, map[string]any) ([]byte, error) { retu
 func (v brokenValue) Needs() []string                                     { return nil }
 func (v brokenValue) Complexity() int                                     { return 0 }
 
-func compileBindings(path string, bindings []approval.Binding, compile func(string) (Value, error)) (list *BindList, found document.Problems) {
+func compileBindings(path string, bindings []approval.Binding, compile func(string) (Value, error)) (list *BindList, found strictyaml.Problems) {
 	if len(bindings) == 0 {
 		return nil, nil
 	}
@@ -116,19 +116,19 @@ func compileBindings(path string, bindings []approval.Binding, compile func(stri
 	}
 	list = &BindList{}
 	for i, source := range CloneBindings(bindings) {
-		list.bindings = append(list.bindings, compileBinding(document.Index(path, i), source, compile, &found))
+		list.bindings = append(list.bindings, compileBinding(strictyaml.Index(path, i), source, compile, &found))
 	}
 	return list, found
 }
 
-func compileBinding(path string, source approval.Binding, compile func(string) (Value, error), found *document.Problems) binding {
+func compileBinding(path string, source approval.Binding, compile func(string) (Value, error), found *strictyaml.Problems) binding {
 	checkBoundTools(path, source, found)
 	if len(source.Arguments) == 0 {
 		found.Add(path, "each entry of bind needs arguments, such as {customer_id: scope.tenant}")
 	}
 	result := binding{Binding: source, names: slices.Sorted(maps.Keys(source.Arguments)), values: map[string]Value{}}
 	for _, name := range result.names {
-		at := document.Join(path+".arguments", name)
+		at := strictyaml.Join(path+".arguments", name)
 		if name == "" || len(name) > maxArgumentName {
 			found.Add(at, "bind: the name of an argument must have 1 to %d bytes", maxArgumentName)
 		}
@@ -143,7 +143,7 @@ func compileBinding(path string, source approval.Binding, compile func(string) (
 	return result
 }
 
-func checkBoundTools(path string, source approval.Binding, found *document.Problems) {
+func checkBoundTools(path string, source approval.Binding, found *strictyaml.Problems) {
 	if len(source.Tools) == 0 {
 		found.Add(path, `each entry of bind needs tools, such as ["crm__*"]`)
 	}
@@ -151,7 +151,7 @@ func checkBoundTools(path string, source approval.Binding, found *document.Probl
 	checkPatterns(path+".except", "bind", source.Except, found)
 	for i, pattern := range source.Tools {
 		if toolkind.Reserved(pattern) {
-			found.Add(document.Index(path+".tools", i), "bind: the arguments of %.80s cannot be bound; list the tools of servers, host tools or functions", pattern)
+			found.Add(strictyaml.Index(path+".tools", i), "bind: the arguments of %.80s cannot be bound; list the tools of servers, host tools or functions", pattern)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/narrow"
 )
 
@@ -35,7 +35,7 @@ type Values struct {
 }
 
 // CompileValues validates and copies the field "values" of the tenant at path.
-func CompileValues(path string, source map[string]any) (_ *Values, found document.Problems) {
+func CompileValues(path string, source map[string]any) (_ *Values, found strictyaml.Problems) {
 	if len(source) == 0 {
 		return nil, nil
 	}
@@ -46,7 +46,7 @@ func CompileValues(path string, source map[string]any) (_ *Values, found documen
 	}
 	values := map[string]any{}
 	for _, name := range slices.Sorted(maps.Keys(source)) {
-		at := document.Join(path, name)
+		at := strictyaml.Join(path, name)
 		if !valueName.MatchString(name) {
 			found.Add(at, `values: the name %.80q must be up to 64 letters, digits and "_", and must not start with a digit`, name)
 			continue

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/truncate"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -115,11 +115,11 @@ func (r Rules) UsesTrust() bool {
 
 // TrustedToolProblems validates the configuration's top-level field "trusted_tools", which lists the patterns of the
 // tools whose results are trusted.
-func TrustedToolProblems(patterns []string) (found document.Problems) {
+func TrustedToolProblems(patterns []string) (found strictyaml.Problems) {
 	checkPatterns("$.trusted_tools", "trusted_tools", patterns, &found)
 	for i, pattern := range patterns {
 		if OnlyRulesApply(pattern) {
-			found.Add(document.Index("$.trusted_tools", i), "trusted_tools: %s is built in; list the tools that are called through it", pattern)
+			found.Add(strictyaml.Index("$.trusted_tools", i), "trusted_tools: %s is built in; list the tools that are called through it", pattern)
 		}
 	}
 	return found

@@ -9,7 +9,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/model"
 )
 
@@ -41,7 +41,7 @@ func (h History) Last() string {
 }
 
 // Cache holds the latest history of each conversation, by the conversation's ID.
-type Cache = memory.Cache[string, History]
+type Cache = membudget.Cache[string, History]
 
 type contextKey struct{}
 

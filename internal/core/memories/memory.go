@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/journal"
@@ -78,7 +78,7 @@ func (m Memory) Files(ctx context.Context, prefix string) (files []journal.Memor
 	for query := (journal.MemoryQuery{Scope: m.Scope, Name: m.Name, Prefix: prefix, Limit: MaxFiles}); err == nil; {
 		var page []journal.MemoryFile
 		if page, err = m.Store.MemoryFiles(ctx, query); err == nil {
-			err = memory.Charge(ctx, int64(len(page))*listedBytes)
+			err = membudget.Charge(ctx, int64(len(page))*listedBytes)
 		}
 		files = append(files, page...)
 		if len(page) < query.Limit {
@@ -111,7 +111,7 @@ func (m Memory) Get(ctx context.Context, path string) (journal.MemoryFile, error
 		return journal.MemoryFile{}, invalid(fs.ErrNotExist, "the memory %s has no file %s", m.Name, path)
 	}
 	if err == nil {
-		err = memory.Charge(ctx, file.Size)
+		err = membudget.Charge(ctx, file.Size)
 	}
 	return file, err
 }

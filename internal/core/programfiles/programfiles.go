@@ -6,7 +6,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/gate"
@@ -37,7 +37,7 @@ type Save struct {
 	// not match the tool's schema; see maxSavedArguments.
 	Described bool
 	// Account is the program's memory account, which holds the content.
-	Account *memory.Account
+	Account *membudget.Account
 }
 
 // Execution gives one execution of a program its files, and turns its changes into calls.
@@ -47,7 +47,7 @@ type Execution struct {
 	Reader gate.FileReader
 	Shared SharedSkills
 	// Account reserves memory for the content of the one file that is being copied into or out of the sandbox.
-	Account *memory.Account
+	Account *membudget.Account
 	// argumentBytes is the total size of the arguments of the calls that have saved the program's files so far.
 	// maxSavedArguments limits it.
 	argumentBytes int
@@ -63,11 +63,11 @@ func (e *Execution) Open(ctx context.Context) (*sandbox.Files, error) {
 		Initial:      e.list(ctx, e.Tree.Roots[filename.Files], e.Mounts.Initial),
 		MaxFileBytes: filename.MaxFileBytes,
 		SaveBefore:   e.Mounts.SaveBefore,
-		Reserve:      func(ctx context.Context, bytes int64) error { return e.Account.ChargeTo(ctx, bytes*memory.Copies) },
+		Reserve:      func(ctx context.Context, bytes int64) error { return e.Account.ChargeTo(ctx, bytes*membudget.Copies) },
 	}
 	if root := e.Tree.Roots[filename.Skills]; e.Mounts.Skills && root != nil {
 		defer e.Account.Reset()
-		skills, err := e.Shared.list(memory.With(ctx, e.Account), root)
+		skills, err := e.Shared.list(membudget.With(ctx, e.Account), root)
 		if err != nil {
 			return nil, err
 		}
@@ -86,8 +86,8 @@ func (e *Execution) list(ctx context.Context, root filetree.Root, files []journa
 			continue
 		}
 		listed = append(listed, sandbox.File{Path: file.Path, Size: int64(file.Size), Copy: func(ctx context.Context, w io.Writer) error {
-			ctx = memory.With(ctx, e.Account)
-			defer memory.Mark(ctx)()
+			ctx = membudget.With(ctx, e.Account)
+			defer membudget.Mark(ctx)()
 			data, err := filetree.Content(ctx, root, file)
 			if err == nil {
 				_, err = w.Write(data)

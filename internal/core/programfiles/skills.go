@@ -5,7 +5,7 @@ import (
 	"crypto/sha256"
 	"io"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/journal"
@@ -22,15 +22,15 @@ const listedFileBytes = 1 << 10
 // list and copy them again. Both are stored in the cache of the memory budget, which limits their size and evicts them
 // when they are unused or their owner's data is erased.
 type SharedSkills struct {
-	Budget *memory.Budget
-	Owner  memory.Scope
+	Budget *membudget.Budget
+	Owner  membudget.Scope
 	// Version is the hash of the Version.
 	Version string
 }
 
 // list returns all files of root, which is /skills. The result must not be modified.
 func (s SharedSkills) list(ctx context.Context, root filetree.Root) ([]journal.File, error) {
-	listings := memory.Cache[SharedSkills, []journal.File]{Budget: s.Budget}
+	listings := membudget.Cache[SharedSkills, []journal.File]{Budget: s.Budget}
 	if files, found := listings.Get(s.Owner, s); found {
 		return files, nil
 	}
@@ -51,7 +51,7 @@ func (s SharedSkills) copyOf(files []sandbox.File) *sandbox.SharedDir {
 		_, _ = io.WriteString(hash, "\x00"+file.Path)
 		size += file.Size + diskBlock
 	}
-	copies := memory.Cache[string, *sandbox.SharedDir]{Budget: s.Budget}
+	copies := membudget.Cache[string, *sandbox.SharedDir]{Budget: s.Budget}
 	key := string(hash.Sum(nil))
 	dir, found := copies.Get(s.Owner, key)
 	if !found {
@@ -62,7 +62,7 @@ func (s SharedSkills) copyOf(files []sandbox.File) *sandbox.SharedDir {
 }
 
 // DropSkillCopies releases the shared copies of all Scopes. Each one is removed when its last program has ended.
-func DropSkillCopies(budget *memory.Budget) {
-	copies := memory.Cache[string, *sandbox.SharedDir]{Budget: budget}
-	copies.DeleteFunc("", func(memory.Scope, *sandbox.SharedDir) bool { return true })
+func DropSkillCopies(budget *membudget.Budget) {
+	copies := membudget.Cache[string, *sandbox.SharedDir]{Budget: budget}
+	copies.DeleteFunc("", func(membudget.Scope, *sandbox.SharedDir) bool { return true })
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -13,7 +13,7 @@ import (
 // its last record if until is 0. A record that this process cannot read must not block a webhook or a schedule, so the
 // result then has the codes before it. It is nil for a Run that has been deleted.
 func WarningCodes(ctx context.Context, store journal.Store, id string, until int64) ([]string, error) {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	var summary Summary
 	err := Fold(ctx, store, id, summary.Size, func(record journal.Record) (bool, error) {
 		return record.Seq != until, summary.Add(record)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -48,7 +48,7 @@ func Text(ctx context.Context, store journal.Store, message model.Message) (stri
 }
 
 func chargedDocument(ctx context.Context, store journal.Store, digest string, size int) ([]byte, error) {
-	if err := memory.Charge(ctx, int64(size)*memory.Copies); err != nil {
+	if err := membudget.Charge(ctx, int64(size)*membudget.Copies); err != nil {
 		return nil, err
 	}
 	return Document(ctx, store, digest)

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/skill"
@@ -86,7 +86,7 @@ func (r Root) List(ctx context.Context, dir string) (entries []journal.File, err
 	for _, listed := range r.Skills {
 		files, err := r.filesOf(ctx, listed.Name)
 		if err == nil {
-			err = memory.Charge(ctx, int64(len(files.Files))*listedBytes)
+			err = membudget.Charge(ctx, int64(len(files.Files))*listedBytes)
 		}
 		if err != nil {
 			return nil, err

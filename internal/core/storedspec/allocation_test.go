@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/spec"
@@ -43,7 +43,7 @@ func TestDecode_AllocatesInProportionAndCountsWhatItKeeps(t *testing.T) {
 		{"tools", `{` + tail + `,"tools":[` + joined(90_000, `"t#"`) + `]}`, 30},
 		{"servers", `{"mcp_servers":[` + joined(5_000, `{"name":"s#","url":"https://example.com/#"}`) + `],` + tail + `}`, 100},
 	} {
-		budget := memory.New(256 << 20)
+		budget := membudget.New(256 << 20)
 		run := runOf(t.Name(), test.text)
 		before := liveBytes()
 		ofRun := allocatedBy(func() { read(t, budget, run) })
@@ -61,7 +61,7 @@ func TestDecode_AllocatesInProportionAndCountsWhatItKeeps(t *testing.T) {
 		if max(ofRun, published) > test.maxPerByte*size {
 			t.Errorf("%s: the limit is %d times", test.name, test.maxPerByte)
 		}
-		budget.DropCached(memory.Scope{})
+		budget.DropCached(membudget.Scope{})
 	}
 }
 
@@ -83,8 +83,8 @@ func TestOfRun_RestoresTheOrderOfSchemasCheaply(t *testing.T) {
 }
 
 func TestOfRun_OnlyOneTenantsCallersShareAResult(t *testing.T) {
-	budget := memory.New(256 << 20)
-	defer budget.DropCached(memory.Scope{})
+	budget := membudget.New(256 << 20)
+	defer budget.DropCached(membudget.Scope{})
 	runtime.GC() // an earlier run of this test may have left its results
 	run := runOf("first", wideSchemas)
 	once := allocatedBy(func() { read(t, budget, run) })
@@ -102,13 +102,13 @@ func TestOfRun_OnlyOneTenantsCallersShareAResult(t *testing.T) {
 	}
 
 	runtime.GC()
-	for _, callers := range []*memory.Budget{budget, nil} {
+	for _, callers := range []*membudget.Budget{budget, nil} {
 		if again := allocatedBy(func() { read(t, callers, run) }); again > once/100 {
 			t.Errorf("a later read allocates %d bytes", again)
 		}
 	}
 
-	budget.DropCached(memory.Scope{Tenant: "first"})
+	budget.DropCached(membudget.Scope{Tenant: "first"})
 	runtime.GC()
 	if dropped := allocatedBy(func() { read(t, budget, run) }); dropped < once/2 {
 		t.Errorf("the result has outlived its place in the cache: a read allocates %d bytes", dropped)

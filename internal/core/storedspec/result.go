@@ -8,14 +8,14 @@ import (
 	"sync/atomic"
 	"weak"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/specbridge"
 	"github.com/psych-systems/psych-go/spec"
 )
 
 // key holds a result's owner, and everything on which the result depends.
 type key struct {
-	owner memory.Scope
+	owner membudget.Scope
 	// digest is computed from the text, so a record cannot select another text by the hash that it claims.
 	digest      [sha256.Size]byte
 	outputOrder string

@@ -15,7 +15,7 @@ import (
 	"sync"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/specbridge"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -25,7 +25,7 @@ import (
 // with the context's error if that ends during a wait for memory. subject starts the error message, as in "the Spec of
 // run 7".
 func OfRun(ctx context.Context, subject string, started *journal.RunStarted) (spec.Version, error) {
-	owner := memory.Scope{Tenant: started.Scope.Tenant}
+	owner := membudget.Scope{Tenant: started.Scope.Tenant}
 	if started.Draft { // it is the user's own text, so their erasure must drop it
 		owner.Principal = started.Scope.Principal
 	}
@@ -40,20 +40,20 @@ func OfRun(ctx context.Context, subject string, started *journal.RunStarted) (sp
 // Published returns the Version of a Spec that was published for a tenant, and fails like [OfRun]. outputOrder is "" if
 // definition already has that order.
 func Published(ctx context.Context, tenant, name string, definition []byte, outputOrder string) (spec.Version, error) {
-	k := key{memory.Scope{Tenant: tenant}, sha256.Sum256(definition), outputOrder, specbridge.Published}
+	k := key{membudget.Scope{Tenant: tenant}, sha256.Sum256(definition), outputOrder, specbridge.Published}
 	return decode(ctx, "the stored Spec "+name, k, definition)
 }
 
 func decode(ctx context.Context, subject string, k key, definition []byte) (spec.Version, error) {
 	shared := resultFor(k)
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	if !shared.isDone.Load() {
 		// Each caller takes its memory before it joins the work. If only the first did, the others would hold the memory
 		// of their records while the first waited for it, which could deadlock.
 		//
 		// Cancelling or deciding a Run needs its Spec, and must not wait for the memory that Runs use.
 		defer account.ForOutline()()
-		defer memory.Mark(ctx)()
+		defer membudget.Mark(ctx)()
 		need := workingBytes(definition, k.outputOrder)
 		if err := account.Charge(ctx, need); err != nil {
 			return spec.Version{}, err
@@ -70,7 +70,7 @@ func decode(ctx context.Context, subject string, k key, definition []byte) (spec
 		message := fmt.Sprintf("%s is corrupt, or needs a newer release: %v", subject, shared.err)
 		return spec.Version{}, failure.New(failure.KindSpecInvalid, message, shared.err)
 	}
-	cache := memory.Cache[key, *result]{Budget: account.Budget()}
+	cache := membudget.Cache[key, *result]{Budget: account.Budget()}
 	if _, found := cache.Get(k.owner, k); !found {
 		cache.Put(k.owner, k, shared, shared.bytes+int64(len(k.outputOrder)))
 	}

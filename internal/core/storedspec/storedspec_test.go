@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/journal"
@@ -41,7 +41,7 @@ func runOf(tenant, definition string) *journal.RunStarted {
 }
 
 // read decodes a Run's Spec on a new account, and checks its hash.
-func read(t *testing.T, budget *memory.Budget, run *journal.RunStarted) {
+func read(t *testing.T, budget *membudget.Budget, run *journal.RunStarted) {
 	t.Helper()
 	ctx, done := budget.Ensure(t.Context(), run.Scope.Tenant)
 	defer done()
@@ -49,7 +49,7 @@ func read(t *testing.T, budget *memory.Budget, run *journal.RunStarted) {
 	if err != nil || version.Hash() != run.Version {
 		t.Errorf("got the Version %q, want %s; error %v", version.Hash(), run.Version, err)
 	}
-	if used := memory.From(ctx).Used(); used != 0 {
+	if used := membudget.From(ctx).Used(); used != 0 {
 		t.Errorf("%d bytes stay charged", used)
 	}
 }
@@ -96,7 +96,7 @@ func TestOfRun_ChecksOnlyASpecThatLacksItsHash(t *testing.T) {
 }
 
 func TestOfRun_IsNotSelectedByAClaimedHashOrAnotherOrder(t *testing.T) {
-	ctx, done := memory.New(64<<20).Ensure(t.Context(), "acme")
+	ctx, done := membudget.New(64<<20).Ensure(t.Context(), "acme")
 	defer done()
 	first := runOf("acme", `{"model":{"model":"m"},"name":"s","output_schema":{"title":"t","type":"object"}}`)
 	reordered := *first
@@ -120,16 +120,16 @@ func TestOfRun_IsNotSelectedByAClaimedHashOrAnotherOrder(t *testing.T) {
 
 func TestOfRun_WaitsForMemory(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
-		budget := memory.New(1 << 20)
+		budget := membudget.New(1 << 20)
 		holder := budget.Open(t.Name(), "")
 		holder.ForOutline()
 		if err := holder.Charge(t.Context(), 8<<20); err != nil {
 			t.Fatal(err)
 		}
 		read(t, budget, runOf(t.Name(), `{"model":{"model":"m"},"name":"small"}`))
-		budget.DropCached(memory.Scope{})
+		budget.DropCached(membudget.Scope{})
 
-		ctx, cancel := context.WithCancel(memory.With(t.Context(), budget.Open(t.Name(), "")))
+		ctx, cancel := context.WithCancel(membudget.With(t.Context(), budget.Open(t.Name(), "")))
 		var cancelled error
 		go func() { _, cancelled = storedspec.OfRun(ctx, "the Spec", runOf(t.Name(), wideSchemas)) }()
 		go read(t, budget, runOf(t.Name(), wideSchemas))
@@ -151,10 +151,10 @@ func TestOfRun_WaitsForMemory(t *testing.T) {
 }
 
 func TestOfRun_ErasureDropsTheResult(t *testing.T) {
-	budget := memory.New(64 << 20)
+	budget := membudget.New(64 << 20)
 	draft := runOf("acme", `{"model":{"model":"m"},"name":"s"}`)
 	draft.Draft = true
-	for erased, run := range map[memory.Scope]*journal.RunStarted{
+	for erased, run := range map[membudget.Scope]*journal.RunStarted{
 		{Tenant: "acme", Principal: "ann"}: draft,
 		{Tenant: "acme"}:                   runOf("acme", string(draft.Definition)),
 	} {

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -23,7 +23,7 @@ type Reader struct {
 	Store journal.Store
 	Rules gate.Rules
 	// Cache holds the indexes of recent conversations. It may be nil.
-	Cache *memory.Budget
+	Cache *membudget.Budget
 	// Sessions holds the lists of the calls of gateway clients. If it is nil, each such call is alone in its session.
 	Sessions journal.NoteStore
 }
@@ -100,8 +100,8 @@ func (s *slot) size() (bytes int) {
 
 // with calls use with the locked slot of a call.
 func (r Reader) with(ctx context.Context, at Position, use func(*slot) error) error {
-	cache := memory.Cache[cacheKey, *slot]{Budget: r.Cache}
-	scope := memory.Scope(at.Run.Scope)
+	cache := membudget.Cache[cacheKey, *slot]{Budget: r.Cache}
+	scope := membudget.Scope(at.Run.Scope)
 	key := cacheKey{at.RunID, strings.Join(r.Rules.TrustedTools(), " ")}
 	if r.hasSession(at.Run) {
 		key.name = at.Run.Spec + "/" + at.Run.ClientSession
@@ -269,7 +269,7 @@ func (r Reader) start(ctx context.Context, id string) (Position, error) {
 	if id == "" {
 		return Position{}, nil
 	}
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	record, err := runlog.One(ctx, r.Store, id, 1, journal.DetailOutline)
 	if started, ok := record.Entry.(journal.RunStarted); ok {
 		return Position{RunID: id, Run: &started, StartedAt: record.At}, nil
@@ -317,7 +317,7 @@ func (r Reader) newLine(ctx context.Context, first Position) (*line, error) {
 func (r Reader) read(ctx context.Context, l *line) error {
 	for !l.tip.finished {
 		// A page is released before a sub-agent's records are read, so that one read never waits for the other's memory.
-		release := memory.Mark(ctx)
+		release := membudget.Mark(ctx)
 		page, more, err := runlog.Page(ctx, r.Store, l.tip.id, l.tip.seq, journal.DetailJSON)
 		release()
 		for i := 0; i < len(page) && err == nil; i++ {

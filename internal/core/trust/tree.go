@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -128,7 +128,7 @@ func (r Reader) callsOf(ctx context.Context, id string, t tree, size *int) (call
 
 // resultAt returns the text of the result with the given stamp, or "" if its Run has been deleted.
 func (r Reader) resultAt(ctx context.Context, at stamp) (string, error) {
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	record, err := runlog.One(ctx, r.Store, at.run, at.seq, journal.DetailJSON)
 	if result, ok := record.Entry.(journal.ToolCallFinished); ok {
 		return resultText(result.Rendered()), nil

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/journal"
 	journalmemory "github.com/psych-systems/psych-go/journal/memory"
@@ -213,8 +213,8 @@ func converse(t testing.TB, count int) (Reader, Position) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := Reader{Store: journalmemory.New(0), Rules: gate.Rules{Process: settings}, Cache: memory.New(1 << 30)}
-	t.Cleanup(func() { r.Cache.DropCached(memory.Scope{}) })
+	r := Reader{Store: journalmemory.New(0), Rules: gate.Rules{Process: settings}, Cache: membudget.New(1 << 30)}
+	t.Cleanup(func() { r.Cache.DropCached(membudget.Scope{}) })
 	var at Position
 	for i := range count {
 		id := fmt.Sprint("run_", i)

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"

@@ -6,11 +6,11 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -44,7 +44,7 @@ type inheritance struct {
 // A cancelled Run on another branch may still have a write in flight, as after Stop or an edit. The new Run would inherit
 // that write as unknown, and hold every call of its tool. So inherit waits for the outcome, and then reads again.
 func (a *Admitter) inherit(ctx context.Context, c *Checked) error {
-	refund := memory.Mark(ctx)
+	refund := membudget.Mark(ctx)
 	if err := a.readInheritance(ctx, c); err != nil {
 		return err
 	}

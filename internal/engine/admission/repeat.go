@@ -16,7 +16,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/requestkey"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
 )

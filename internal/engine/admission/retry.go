@@ -7,13 +7,13 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/errcode"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/runmeta"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/trust"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
@@ -32,7 +32,7 @@ type retryOf struct {
 // as a repeat, and starts no second retry.
 func (a *Admitter) PlanRetry(ctx context.Context, r Request, id string) (Request, error) {
 	// The caller may wait for the Run next, and must not hold memory that the Run needs. So refund what is read here.
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 
 	state, err := runstore.LoadFollowed(ctx, a.Store, runlog.Roster{Of: id}, a.HistoryLimit)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // A user who is asked to connect a server may ignore the request and write again. A queued message would get no response

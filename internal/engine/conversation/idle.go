@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/parallel"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // sendToIdle stores the message as a new Run in a conversation that has no Run in progress. The parameter last is the
@@ -21,7 +21,7 @@ func (d *delivery) sendToIdle(ctx context.Context, last string) (Delivery, error
 		related *runstore.Related
 		next    string
 		noted   string
-		refund  = memory.Mark(ctx)
+		refund  = membudget.Mark(ctx)
 	)
 	err := parallel.Do(
 		func() (err error) {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/psych-systems/psych-go/internal/engine/admission"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // StartThread stores the first message of a thread, for a caller that has just searched for the thread and found no

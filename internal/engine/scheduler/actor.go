@@ -15,10 +15,10 @@ import (
 	"github.com/psych-systems/psych-go/actors/run"
 	"github.com/psych-systems/psych-go/internal/base/async"
 	"github.com/psych-systems/psych-go/internal/base/fair"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/supervise"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/storage/connshare"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )
@@ -137,7 +137,7 @@ func (s *Scheduler) perform(effect any) {
 			result.err = s.work("cannot load a run", func(ctx context.Context) error {
 				// If another transaction has locked the Run's rows, waiting for it would hold a slot. So the read fails
 				// without a retry, and the machine inspects the Run again later.
-				result = s.inspect(memory.With(connshare.WithoutRetry(fair.WithTenant(ctx, e.tenant)), account), e)
+				result = s.inspect(membudget.With(connshare.WithoutRetry(fair.WithTenant(ctx, e.tenant)), account), e)
 				return result.err
 			}, zap.String("run", e.id))
 			s.post(result)

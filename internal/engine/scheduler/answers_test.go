@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"
 	"github.com/psych-systems/psych-go/narrow"

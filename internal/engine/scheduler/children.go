@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
 )

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -26,7 +26,7 @@ type family struct {
 	// awaited holds the IDs of the children whose calls have no outcome in the parent's cached log. It is nil if no log
 	// is cached.
 	awaited []string
-	scope   memory.Scope
+	scope   membudget.Scope
 }
 
 // releasedParent is a Run whose actor has stopped to wait for children.
@@ -74,7 +74,7 @@ func (m *machine) updateFamilies(r *entry, e stopped) {
 		f := m.family(r.id)
 		drive := e.released.drive
 		f.awaited = e.released.children
-		f.scope = memory.Scope{Tenant: drive.Scope.Tenant, Principal: drive.Scope.Principal}
+		f.scope = membudget.Scope{Tenant: drive.Scope.Tenant, Principal: drive.Scope.Principal}
 		m.parentLogs.Put(f.scope, r.id, drive, e.released.bytes)
 	}
 	if parent := e.relatives.parent; parent != nil && !runstore.IsUrgent(e.standing.Status) {
@@ -113,7 +113,7 @@ func (m *machine) continueParent(wake wakeParent) bool {
 func (m *machine) discardLog(id string) {
 	if f := m.families[id]; f != nil && f.awaited != nil {
 		f.awaited = nil
-		m.parentLogs.DeleteFunc(f.scope.Tenant, func(_ memory.Scope, drive run.Drive) bool { return drive.RunID == id })
+		m.parentLogs.DeleteFunc(f.scope.Tenant, func(_ membudget.Scope, drive run.Drive) bool { return drive.RunID == id })
 	}
 }
 

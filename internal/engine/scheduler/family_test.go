@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/actors/run"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -25,14 +25,14 @@ func TestMachine_ContinuesParentFromCachedLog(t *testing.T) {
 		"a child is suspended":        {func(*machine) {}, journal.StatusSuspended, false},
 		"a child is in another node":  {func(m *machine) { m.families["p"].finished = nil }, completed, false},
 		"the tenant has no free slot": {func(m *machine) { m.count("", 3) }, completed, false},
-		"the log was evicted":         {func(m *machine) { m.parentLogs.Budget.DropCached(memory.Scope{}) }, completed, false},
+		"the log was evicted":         {func(m *machine) { m.parentLogs.Budget.DropCached(membudget.Scope{}) }, completed, false},
 		"the store lost its records":  {func(m *machine) { m.onDrop(drop{id: "p"}) }, completed, false},
 		"the process drains":          {func(m *machine) { m.draining = true }, completed, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			budget, now := memory.New(1<<20), time.Now()
+			budget, now := membudget.New(1<<20), time.Now()
 			m := newMachine(settings{
-				durable: true, maxRuns: 9, maxPerTenant: 3, lease: time.Minute, parentLogs: memory.Cache[string, run.Drive]{Budget: budget},
+				durable: true, maxRuns: 9, maxPerTenant: 3, lease: time.Minute, parentLogs: membudget.Cache[string, run.Drive]{Budget: budget},
 				newHandle: func(string) Handle { return nil }, hasMemory: func(string) bool { return true },
 			})
 			step := func(event any) { m.step(event, conditions{now: now, term: term{until: now.Add(time.Minute)}}) }
@@ -54,7 +54,7 @@ func TestMachine_ContinuesParentFromCachedLog(t *testing.T) {
 			if r := m.runs["p"]; (r != nil && r.phase == executing) != test.continues || woken == test.continues {
 				t.Errorf("the parent is %+v, and woken through the store: %v", r, woken)
 			}
-			if _, cached := m.parentLogs.Get(memory.Scope{}, "p"); cached || len(m.families) > 0 {
+			if _, cached := m.parentLogs.Get(membudget.Scope{}, "p"); cached || len(m.families) > 0 {
 				t.Errorf("the machine keeps %d families, and the log: %v", len(m.families), cached)
 			}
 		})

@@ -10,7 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/panics"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

@@ -5,10 +5,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
@@ -75,14 +75,14 @@ func (t *Targets) publishedFor(tenant string) (versions []spec.Version) {
 // versionHash is the key under which the servers of a Version are cached.
 type versionHash string
 
-func (t *Targets) serverCache() memory.Cache[versionHash, []policy.NamedServer] {
-	return memory.Cache[versionHash, []policy.NamedServer]{Budget: t.Memory}
+func (t *Targets) serverCache() membudget.Cache[versionHash, []policy.NamedServer] {
+	return membudget.Cache[versionHash, []policy.NamedServer]{Budget: t.Memory}
 }
 
 // serversOf is [policy.NamedServers] with a cache.
 func (t *Targets) serversOf(tenant string, version spec.Version) []policy.NamedServer {
 	const entryOverhead = 64
-	owner := memory.Scope{Tenant: tenant}
+	owner := membudget.Scope{Tenant: tenant}
 	if cached, found := t.serverCache().Get(owner, versionHash(version.Hash())); found {
 		return cached
 	}
@@ -102,7 +102,7 @@ func (t *Targets) serversOfRun(ctx context.Context, started *journal.RunStarted)
 		return nil, err
 	}
 	tenant := started.Scope.Tenant
-	if cached, found := t.serverCache().Get(memory.Scope{Tenant: tenant}, versionHash(source.hash)); found {
+	if cached, found := t.serverCache().Get(membudget.Scope{Tenant: tenant}, versionHash(source.hash)); found {
 		return cached, nil
 	}
 	root := started

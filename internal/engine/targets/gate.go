@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // gate counts work in progress, such as open sessions, so that shutdown can wait for it before closing the stores that

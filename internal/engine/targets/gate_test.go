@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 func TestGate_CloseWaitsAndRejectsNewEntries(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"

@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/messages"
 )
 
 func newSettling(t *testing.T) *settling {
-	budget := memory.New(1 << 24)
-	t.Cleanup(func() { budget.DropCached(memory.Scope{}) })
+	budget := membudget.New(1 << 24)
+	t.Cleanup(func() { budget.DropCached(membudget.Scope{}) })
 	return &settling{cache: doubtCache{Budget: budget}}
 }
 

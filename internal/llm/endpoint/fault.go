@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/backoff"
 	"github.com/psych-systems/psych-go/internal/base/bounded"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/sockerr"
@@ -147,10 +147,10 @@ func (e *Endpoint) knownFault(ctx context.Context, err error) *Fault {
 	if timeout, ok := errors.AsType[timeoutError](context.Cause(ctx)); ok {
 		return &Fault{Predicate: timeout.Error(), Cause: timeout, Passing: true}
 	}
-	if errors.Is(context.Cause(ctx), memory.ErrStalled) {
+	if errors.Is(context.Cause(ctx), membudget.ErrStalled) {
 		return &Fault{
 			Predicate: "stalled while other work waited for the memory that its response held",
-			Cause:     memory.ErrStalled,
+			Cause:     membudget.ErrStalled,
 			Passing:   true,
 		}
 	}

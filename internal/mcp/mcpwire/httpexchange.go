@@ -15,7 +15,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/bounded"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/mcp/oauth"
 	"github.com/psych-systems/psych-go/messages"
@@ -66,7 +66,7 @@ func (w *wire) beginStream(ctx context.Context) *httpExchange {
 // cancelled after RequestTimeout. begin also resets the memory account in ctx, so the previous response must no longer
 // be in use.
 func (w *wire) begin(ctx context.Context) *httpExchange {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	account.Reset() // the previous response is no longer used
 	x := &httpExchange{
 		wire:      w,
@@ -86,7 +86,7 @@ func (x *httpExchange) finish() { x.ctx.Cancel() }
 
 // abortStalled cancels the exchange. The memory budget calls it when the server has stopped sending in the middle of a
 // response, and other work is waiting for the memory that the partial response holds.
-func (x *httpExchange) abortStalled() { x.ctx.End(memory.ErrStalled) }
+func (x *httpExchange) abortStalled() { x.ctx.End(membudget.ErrStalled) }
 
 // idleReader reads a response body and resets the idle timeout whenever data arrives.
 type idleReader struct {
@@ -106,7 +106,7 @@ func (x *httpExchange) withIdleTimeout(body io.ReadCloser) *idleReader {
 func (x *httpExchange) streamReader(body io.ReadCloser) io.Reader {
 	if x.until.IsZero() {
 		x.ctx.StopTimer()
-		return memory.Reader(x.ctx, body, x.abortStalled)
+		return membudget.Reader(x.ctx, body, x.abortStalled)
 	}
 	return x.withIdleTimeout(body).charged()
 }
@@ -126,10 +126,10 @@ func (a *idleReader) Read(p []byte) (int, error) {
 // charged returns a reader that charges what it reads to the memory budget, and blocks while the budget is
 // exhausted. The idle timeout runs only while the reader waits for the server.
 func (a *idleReader) charged() io.Reader {
-	if memory.From(a.exchange.ctx) == nil {
+	if membudget.From(a.exchange.ctx) == nil {
 		return a
 	}
-	return memory.Reader(a.exchange.ctx, readerFunc(func(p []byte) (int, error) {
+	return membudget.Reader(a.exchange.ctx, readerFunc(func(p []byte) (int, error) {
 		a.exchange.ctx.EndAfter(a.exchange.wire.IdleTimeout, a.exchange.wire.idleErr)
 		defer a.exchange.ctx.StopTimer()
 		return a.Read(p)
@@ -148,10 +148,10 @@ func (a *idleReader) readAll(hint int64) ([]byte, *Fault) {
 	// budget for all of it in advance, with the idle timer stopped in case that has to wait.
 	if hint > 0 && hint <= x.wire.responseLimit() {
 		x.ctx.StopTimer()
-		if err := memory.Charge(x.ctx, hint*memory.Copies); err != nil {
+		if err := membudget.Charge(x.ctx, hint*membudget.Copies); err != nil {
 			return nil, x.transportFault(err)
 		}
-		source = memory.Prepaid(x.ctx, x.withIdleTimeout(a.body), x.abortStalled)
+		source = membudget.Prepaid(x.ctx, x.withIdleTimeout(a.body), x.abortStalled)
 	}
 	body, err := bounded.ReadAll(source, hint, x.wire.responseLimit())
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/messages"
@@ -39,7 +39,7 @@ import (
 func (s *Session) ListTools(ctx context.Context, credential, previousEtag string) (*messages.Listing, error) {
 	account := s.options.tenant.Sibling("")
 	defer account.Close()
-	ctx = memory.With(ctx, account)
+	ctx = membudget.With(ctx, account)
 	listing, fault := s.list(ctx, credential, previousEtag)
 	switch {
 	case fault == nil:

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 )
 
@@ -53,7 +53,7 @@ func (s *Session) changedBetweenPages(ctx context.Context, credential string, l 
 		defer cancel()
 		ctx = limited
 	}
-	defer memory.Mark(ctx)()
+	defer membudget.Mark(ctx)()
 	again, fault := s.fetchPages(ctx, credential, l.responses-1)
 	if fault != nil {
 		return false

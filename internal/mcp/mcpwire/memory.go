@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 )
 
 // sharedStream reads a stream that carries all of a session's responses, as in stdio and HTTP+SSE, and charges the
@@ -19,21 +19,21 @@ type sharedStream struct {
 	// rest of the stream without charging it.
 	ctx    context.Context
 	source io.Reader
-	server memory.Peer
+	server membudget.Peer
 
 	// mu guards message and earlier, which the waited method reads from other goroutines. Only the stream's goroutine
 	// changes them.
 	mu      sync.Mutex
-	message *memory.Account
+	message *membudget.Account
 	// earlier is the total time that the previous messages waited for the memory budget.
 	earlier time.Duration
 }
 
 // share wraps source in a [sharedStream], stores that in w.shared, and returns it. source is the stream on which all of
 // the wire's responses arrive, so share must be called before the first request. abort must end that stream; it is
-// called if the server stalls in the middle of a message while other work needs its memory. See [memory.Peer].
+// called if the server stalls in the middle of a message while other work needs its memory. See [membudget.Peer].
 func (w *wire) share(ctx context.Context, source io.Reader, abort func()) io.Reader {
-	w.shared = &sharedStream{ctx: ctx, source: source, server: memory.Peer{Abort: abort}, message: w.tenant.Sibling("")}
+	w.shared = &sharedStream{ctx: ctx, source: source, server: membudget.Peer{Abort: abort}, message: w.tenant.Sibling("")}
 	return w.shared
 }
 
@@ -41,7 +41,7 @@ func (s *sharedStream) Read(p []byte) (int, error) {
 	s.server.Begin(s.message)
 	n, err := s.source.Read(p)
 	err = s.server.End(n, err)
-	_ = s.message.Charge(s.ctx, int64(n)*memory.Copies)
+	_ = s.message.Charge(s.ctx, int64(n)*membudget.Copies)
 	return n, err
 }
 
@@ -72,7 +72,7 @@ func (s *sharedStream) waited() time.Duration {
 // adopt moves the memory charge for a reply that arrived on a [sharedStream] to the account in ctx, which belongs to
 // the request, and returns the reply. If ctx has no account, the charge is released.
 func (w *wire) adopt(ctx context.Context, reply *Reply) Reply {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	if account == nil {
 		account = w.tenant.Sibling("")
 		defer account.Close()
@@ -85,12 +85,12 @@ func (w *wire) adopt(ctx context.Context, reply *Reply) Reply {
 // On a [sharedStream] it includes the pauses of other messages since the clock was created, because they delay this
 // response too. The zero value reports 0.
 type waitClock struct {
-	account *memory.Account
+	account *membudget.Account
 	stream  *sharedStream
 	start   time.Duration
 }
 
-func (w *wire) waitClock(account *memory.Account) waitClock {
+func (w *wire) waitClock(account *membudget.Account) waitClock {
 	clock := waitClock{account: account, stream: w.shared}
 	clock.start = clock.elapsed()
 	return clock

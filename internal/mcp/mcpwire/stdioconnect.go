@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 )
 
 // Process is a running stdio server. Read, Write and Stop are called concurrently.
@@ -31,7 +31,7 @@ type Process interface {
 // reject it; its token is not used. ConnectTimeout applies only if ctx has no deadline.
 func ConnectStdio(ctx context.Context, options Options, start func(context.Context) (Process, error)) (*Session, error) {
 	options.fillDefaults()
-	options.tenant = memory.From(ctx)
+	options.tenant = membudget.From(ctx)
 	if _, limited := ctx.Deadline(); !limited {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, options.ConnectTimeout)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/base/bounded"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/sockerr"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -63,7 +63,7 @@ func (o *Options) contextFault(cause error, sent bool) *Fault {
 		return o.timeout(sent, fmt.Sprintf("the connection timed out, no data received for %s", idle.after), cause)
 	case errors.Is(cause, errRequestTimeout):
 		return o.timeout(sent, "the connection timed out", cause)
-	case errors.Is(cause, memory.ErrStalled):
+	case errors.Is(cause, membudget.ErrStalled):
 		return o.timeout(sent, "its response stalled while other work waited for the memory that it held", cause)
 	case errors.Is(cause, context.DeadlineExceeded):
 		return o.fault(ClassTimeout, failure.KindDeadlineExceeded, "did not respond before the deadline", sent, cause).

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/launcher"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/spec"
@@ -65,10 +65,10 @@ func Normalize(launchers map[string]launcher.Config, base string) map[string]lau
 
 // Validate reports the problems of normalized launchers. Its messages never include a command argument or an
 // environment value.
-func Validate(launchers map[string]launcher.Config, found *document.Problems) {
+func Validate(launchers map[string]launcher.Config, found *strictyaml.Problems) {
 	for _, name := range slices.Sorted(maps.Keys(launchers)) {
 		c := launchers[name]
-		at := document.Join("$.launchers", name)
+		at := strictyaml.Join("$.launchers", name)
 		if _, err := messages.CanonicalAddress(messages.LauncherAddress(name)); err != nil {
 			found.Add(at, "%v", err)
 		}
@@ -85,9 +85,9 @@ func Validate(launchers map[string]launcher.Config, found *document.Problems) {
 	}
 }
 
-func validateEnv(at string, env map[string]launcher.Value, found *document.Problems) {
+func validateEnv(at string, env map[string]launcher.Value, found *strictyaml.Problems) {
 	for name, value := range env {
-		switch at := document.Join(at, name); {
+		switch at := strictyaml.Join(at, name); {
 		case name == "" || strings.ContainsAny(name, "=\x00"):
 			found.Add(at, `the name of an environment variable must not be empty or contain "="`)
 		case value.Credential == "" && value.Redact != nil && *value.Redact:
@@ -101,12 +101,12 @@ func validateEnv(at string, env map[string]launcher.Value, found *document.Probl
 	}
 }
 
-func validateMounts(at string, c launcher.Config, found *document.Problems) {
+func validateMounts(at string, c launcher.Config, found *strictyaml.Problems) {
 	if len(c.Mounts) > 0 && !c.Sandboxed() {
 		found.Add(at, "mounts require the sandbox; with sandbox: false, use home for per-Scope files")
 	}
 	for i, mount := range c.Mounts {
-		at := document.Index(at, i)
+		at := strictyaml.Index(at, i)
 		switch {
 		case mount.Source == "":
 			found.Add(at, "each mount requires a source")

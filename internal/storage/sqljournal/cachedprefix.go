@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -36,7 +36,7 @@ func findCached(cache historycache.Cache, start []byte) cachedPrefix {
 		return cachedPrefix{}
 	}
 	fields := gjson.GetManyBytes(start, "scope.tenant", "scope.principal", "conversation", "last_message")
-	history, _ := cache.Get(memory.Scope{Tenant: fields[0].Str, Principal: fields[1].Str}, fields[2].Str)
+	history, _ := cache.Get(membudget.Scope{Tenant: fields[0].Str, Principal: fields[1].Str}, fields[2].Str)
 	if fields[3].Str == "" {
 		return cachedPrefix{}
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/journal"
 )
@@ -175,6 +175,6 @@ func (r *reader) keep(ctx context.Context, document journal.Document) error {
 			})
 		})
 	}
-	r.account.RefundTo(r.beforeLarge + excerpt.MaxWhole*memory.Copies)
+	r.account.RefundTo(r.beforeLarge + excerpt.MaxWhole*membudget.Copies)
 	return err
 }

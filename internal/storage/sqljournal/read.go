@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/storage/journalformat"
 	"github.com/psych-systems/psych-go/journal"
@@ -60,7 +60,7 @@ func (s *Store) read(ctx context.Context, runID string, after int64, detail jour
 		return nil, false, ctx.Err()
 	}
 	for attempt := 1; ; attempt++ {
-		r := &reader{Store: s, runID: runID, account: memory.From(ctx), maxBytes: maxBytes}
+		r := &reader{Store: s, runID: runID, account: membudget.From(ctx), maxBytes: maxBytes}
 		records, more, err := r.page(ctx, after, detail, maxRecords)
 		// A record whose document is missing looks corrupt, but the Run may just have been deleted between the query
 		// for its records and those for its documents. So read once more before reporting corruption.
@@ -74,7 +74,7 @@ func (s *Store) read(ctx context.Context, runID string, after int64, detail jour
 type reader struct {
 	*Store
 	runID   string
-	account *memory.Account
+	account *membudget.Account
 	// loaded counts the bytes of the records and documents that have been read. The page ends once it reaches maxBytes.
 	loaded, maxBytes int64
 	// definition is the document with the Run's Spec. It is fetched together with the first record if it is at most
@@ -257,5 +257,5 @@ func (r *reader) largeBody(ctx context.Context, row row, outline bool) ([]byte, 
 func (r *reader) charge(ctx context.Context, size int64) error {
 	r.loaded += size
 	r.beforeLarge = r.account.Used()
-	return r.account.Charge(ctx, size*memory.Copies)
+	return r.account.Charge(ctx, size*membudget.Copies)
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 )
@@ -38,7 +38,7 @@ func (r *reader) queryRecords(ctx context.Context, q Querier, records Query) err
 	}}
 	queries := []Query{members}
 	if roster.Conversation != "" && r.db.Dialect() == Postgres { // SQLite has no round trips to save
-		cached, _ := historycache.From(ctx).Get(memory.Scope(roster.Scope), roster.Conversation)
+		cached, _ := historycache.From(ctx).Get(membudget.Scope(roster.Scope), roster.Conversation)
 		queries = append(queries, r.prefetched.query(r.sealing, r.runID, cached.Last()))
 	}
 	// Query the records last. When the page is full, their callback returns errPageFull, which would abort any query

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/narrow"
 )
@@ -14,12 +14,12 @@ import (
 // maxSuspension is the upper limit of approvals.expire_after.
 const maxSuspension = 365 * 24 * time.Hour
 
-func (a Approvals) validate(found *document.Problems) {
+func (a Approvals) validate(found *strictyaml.Problems) {
 	for i, selector := range a.Selectors {
 		switch selector {
 		case "@read-only", "@write", "@destructive":
 		default:
-			found.Add(document.Index("$.approvals.selectors", i), "the approval selector %.80q must be @read-only, @write or @destructive", selector)
+			found.Add(strictyaml.Index("$.approvals.selectors", i), "the approval selector %.80q must be @read-only, @write or @destructive", selector)
 		}
 	}
 	if a.ExpireAfter < time.Second || a.ExpireAfter > maxSuspension {
@@ -28,7 +28,7 @@ func (a Approvals) validate(found *document.Problems) {
 	validatePublicPatterns("$.approvals.always", a.Always, found)
 	for i, name := range a.Always {
 		if gate.OnlyRulesApply(name) {
-			found.Add(document.Index("$.approvals.always", i), "%s is built in, so approvals does not apply to it; list it in a rule with then: ask", name)
+			found.Add(strictyaml.Index("$.approvals.always", i), "%s is built in, so approvals does not apply to it; list it in a rule with then: ask", name)
 		}
 	}
 	validatePublicPatterns("$.approvals.never", a.Never, found)
@@ -39,7 +39,7 @@ func (a Approvals) validate(found *document.Problems) {
 	}
 }
 
-// WhyNot implements document.Explainer.
+// WhyNot implements strictyaml.Explainer.
 func (Approvals) WhyNot(field string) string {
 	if field == "rules" || field == "bind" || field == "labels" || field == "trusted_tools" {
 		return "set it at the top level"
@@ -48,41 +48,41 @@ func (Approvals) WhyNot(field string) string {
 }
 
 // validateRules validates the field "rules" of the object at path.
-func validateRules(path string, rules []approval.Rule, found *document.Problems) {
+func validateRules(path string, rules []approval.Rule, found *strictyaml.Problems) {
 	validateRulesWith(gate.CompileList, path, rules, found)
 }
 
-func validateRulesWith(compile func(string, []approval.Rule) (*gate.List, document.Problems), path string, rules []approval.Rule, found *document.Problems) {
+func validateRulesWith(compile func(string, []approval.Rule) (*gate.List, strictyaml.Problems), path string, rules []approval.Rule, found *strictyaml.Problems) {
 	_, problems := compile(path, rules)
 	*found = append(*found, problems...)
 	for i := 0; i < len(rules) && len(problems) == 0; i++ {
-		validatePublicPatterns(document.Index(path+".rules", i)+".tools", rules[i].Tools, found)
+		validatePublicPatterns(strictyaml.Index(path+".rules", i)+".tools", rules[i].Tools, found)
 	}
 }
 
 // validateBindings validates the field "bind" of the object at path.
-func validateBindings(path string, bindings []approval.Binding, found *document.Problems) {
+func validateBindings(path string, bindings []approval.Binding, found *strictyaml.Problems) {
 	_, problems := gate.CompileBindings(path, bindings)
 	*found = append(*found, problems...)
 	for i := 0; i < len(bindings) && len(problems) == 0; i++ {
-		at := document.Index(path+".bind", i)
+		at := strictyaml.Index(path+".bind", i)
 		validatePublicPatterns(at+".tools", bindings[i].Tools, found)
 		validatePublicPatterns(at+".except", bindings[i].Except, found)
 	}
 }
 
-func validateLabels(labels map[string][]string, found *document.Problems) {
+func validateLabels(labels map[string][]string, found *strictyaml.Problems) {
 	problems := gate.LabelProblems(labels)
 	*found = append(*found, problems...)
 	if len(problems) > 0 {
 		return
 	}
 	for name, patterns := range labels {
-		validatePublicPatterns(document.Join("$.labels", name), gate.LabelledTools(patterns), found)
+		validatePublicPatterns(strictyaml.Join("$.labels", name), gate.LabelledTools(patterns), found)
 	}
 }
 
-func validateTrustedTools(patterns []string, found *document.Problems) {
+func validateTrustedTools(patterns []string, found *strictyaml.Problems) {
 	problems := gate.TrustedToolProblems(patterns)
 	*found = append(*found, problems...)
 	if len(problems) == 0 {
@@ -98,12 +98,12 @@ var publicStem = lazyregexp.New(`^[A-Za-z0-9_-]*$`)
 // validatePublicPatterns rejects patterns that cannot match any public tool name, because the operator would
 // rely on a rule that has no effect. A name without a server's prefix, such as researcher, may be that of a sub-agent
 // or a host tool in a Spec that is published later, so only "runtime check" can report it.
-func validatePublicPatterns(path string, patterns []string, found *document.Problems) {
+func validatePublicPatterns(path string, patterns []string, found *strictyaml.Problems) {
 	for i, pattern := range patterns {
 		stem, open := strings.CutSuffix(pattern, "*")
 		invalidBareName := !open && !strings.Contains(pattern, "__") && !narrow.Legal(pattern)
 		if !publicStem.MatchString(stem) || len(stem) > maxPattern || invalidBareName {
-			found.Add(document.Index(path, i), "the approval pattern %.80q must be a public name such as github__search, of at most %d letters, digits, \"_\" and \"-\", or a prefix followed by \"*\"", pattern, maxPattern)
+			found.Add(strictyaml.Index(path, i), "the approval pattern %.80q must be a public name such as github__search, of at most %d letters, digits, \"_\" and \"-\", or a prefix followed by \"*\"", pattern, maxPattern)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 package config
 
-import "github.com/psych-systems/psych-go/internal/base/document"
+import "github.com/psych-systems/psych-go/internal/base/strictyaml"
 
 // StandardOutput is the value of [Audit.File] that selects standard output.
 const StandardOutput = "-"
@@ -11,7 +11,7 @@ type Audit struct {
 	File string `yaml:"file"`
 }
 
-func (a Audit) validate(found *document.Problems) {
+func (a Audit) validate(found *strictyaml.Problems) {
 	if a.File == "" {
 		found.Add("$.audit", `audit.file is missing; give a path, or "-" for standard output`)
 	}

@@ -1,7 +1,7 @@
 package config
 
 import (
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 	"github.com/psych-systems/psych-go/model"
 )
@@ -51,7 +51,7 @@ func (m Model) prices() model.Prices {
 	return prices
 }
 
-func (m Model) validatePrices(path string, found *document.Problems) {
+func (m Model) validatePrices(path string, found *strictyaml.Problems) {
 	complete := m.prices()
 	for name := range m.Prices {
 		problem := "needs both input and output; write 0 for free tokens"
@@ -59,14 +59,14 @@ func (m Model) validatePrices(path string, found *document.Problems) {
 			problem = policy.PriceProblem(name, price)
 		}
 		if problem != "" {
-			found.Add(document.Join(path+".prices", name), "the price of %.80q %s", name, problem)
+			found.Add(strictyaml.Join(path+".prices", name), "the price of %.80q %s", name, problem)
 		}
 	}
 }
 
 // addProblems adds the validation errors of one tenant setting to found. The problems map is keyed by field
 // path.
-func addProblems(path, setting string, problems map[string]string, found *document.Problems) {
+func addProblems(path, setting string, problems map[string]string, found *strictyaml.Problems) {
 	for field, problem := range problems {
 		found.Add(path+"."+setting+"."+field, "%s.%s %s", setting, field, problem)
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // Cluster makes the server a cluster node. All nodes can share one file: per-node values come
@@ -61,7 +61,7 @@ func (c *Cluster) fillDefaults(file string) {
 	c.TLS.Key = resolvePath(file, c.TLS.Key)
 }
 
-func (c Cluster) validate(w written, found *document.Problems) {
+func (c Cluster) validate(w written, found *strictyaml.Problems) {
 	if w.Store == nil || w.Store.Kind != Postgres {
 		found.Add("$.cluster", "a cluster requires a shared PostgreSQL database; write store: postgres://USER@HOST/DATABASE")
 	}

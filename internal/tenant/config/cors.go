@@ -3,8 +3,8 @@ package config
 import (
 	"fmt"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // CORS configures cross-origin requests to the HTTP API.
@@ -13,7 +13,7 @@ type CORS struct {
 	Origins []string `yaml:"origins"`
 }
 
-func (c *CORS) validate(found *document.Problems) {
+func (c *CORS) validate(found *strictyaml.Problems) {
 	if c == nil {
 		return
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/egress"
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // writtenEgress is the file form of [Egress].
@@ -31,7 +31,7 @@ type writtenEgress struct {
 	CAFile string `yaml:"ca_file"`
 }
 
-func (e writtenEgress) proxy(found *document.Problems) *egress.Proxy {
+func (e writtenEgress) proxy(found *strictyaml.Problems) *egress.Proxy {
 	bypass := strings.Fields(strings.ReplaceAll(strings.Join(e.NoProxy, " "), ",", " "))
 	if e.Proxy == "" {
 		if len(bypass) > 0 || e.ProxyResolvesNames {
@@ -52,7 +52,7 @@ func (e writtenEgress) proxy(found *document.Problems) *egress.Proxy {
 }
 
 // validateProxyUsers checks that there is a proxy if a setting opts in to it.
-func (w written) validateProxyUsers(found *document.Problems) {
+func (w written) validateProxyUsers(found *strictyaml.Problems) {
 	if w.Egress.Proxy != "" {
 		return
 	}
@@ -64,10 +64,10 @@ func (w written) validateProxyUsers(found *document.Problems) {
 	}
 }
 
-func (e writtenEgress) read(found *document.Problems) Egress {
+func (e writtenEgress) read(found *strictyaml.Problems) Egress {
 	read := Egress{AllowHTTP: e.AllowHTTP, AllowHosts: e.AllowHosts, DenyHosts: e.DenyHosts}
 	for i, written := range e.AllowCIDRs {
-		path := document.Index("$.egress.allow_cidrs", i)
+		path := strictyaml.Index("$.egress.allow_cidrs", i)
 		network, err := netip.ParsePrefix(written)
 		if address, bad := netip.ParseAddr(written); bad == nil && address.Zone() == "" {
 			network, err = address.Prefix(address.BitLen())
@@ -93,13 +93,13 @@ func (e writtenEgress) read(found *document.Problems) Egress {
 // hostPattern matches a host name with an optional "*." prefix. Letters may be of any script (RFC 5890).
 var hostPattern = lazyregexp.New(`^(\*\.)?[\pL\pN_]([\pL\pM\pN_-]*)(\.[\pL\pN_][\pL\pM\pN_-]*)*\.?$`)
 
-func validateHosts(path string, hosts []string, found *document.Problems) {
+func validateHosts(path string, hosts []string, found *strictyaml.Problems) {
 	for i, written := range hosts {
 		_, err := netip.ParseAddr(strings.Trim(written, "[]"))
 		isAddress := err == nil
 		isName := len(written) <= 255 && hostPattern.MatchString(written)
 		if (!isAddress && !isName) || !egress.ValidHost(written) {
-			found.Add(document.Index(path, i), `%.80q must be a host name, an IP address, or "*." and a domain, without scheme, port and path`, written)
+			found.Add(strictyaml.Index(path, i), `%.80q must be a host name, an IP address, or "*." and a domain, without scheme, port and path`, written)
 		}
 	}
 }

@@ -1,6 +1,6 @@
 package config
 
-// WhyNot implements document.Explainer.
+// WhyNot implements strictyaml.Explainer.
 func (HTTP) WhyNot(field string) string {
 	switch field {
 	case "token", "api_key", "password", "auth":
@@ -14,7 +14,7 @@ func (HTTP) WhyNot(field string) string {
 	}
 }
 
-// WhyNot implements document.Explainer.
+// WhyNot implements strictyaml.Explainer.
 func (OIDC) WhyNot(field string) string {
 	switch field {
 	case "client_secret":
@@ -26,7 +26,7 @@ func (OIDC) WhyNot(field string) string {
 	}
 }
 
-// WhyNot implements document.Explainer.
+// WhyNot implements strictyaml.Explainer.
 func (Serving) WhyNot(field string) string {
 	if field == "listen" || listenHint(field, "") != "" {
 		return httpHint
@@ -34,7 +34,7 @@ func (Serving) WhyNot(field string) string {
 	return ""
 }
 
-// WhyNot implements document.Explainer.
+// WhyNot implements strictyaml.Explainer.
 func (Cluster) WhyNot(field string) string { return listenHint(field, "10.0.0.1:7701") }
 
 const httpHint = "the API's address is set under http, as in listen: 127.0.0.1:8080"

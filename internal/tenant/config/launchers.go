@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/envref"
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/mcp/stdio"
 	"github.com/psych-systems/psych-go/launcher"
@@ -16,7 +16,7 @@ import (
 
 // readLaunchers validates the launchers and the tenants' permissions to use them, and resolves the launchers'
 // paths.
-func (w written) readLaunchers(file string, found *document.Problems) map[string]launcher.Config {
+func (w written) readLaunchers(file string, found *strictyaml.Problems) map[string]launcher.Config {
 	launchers := stdio.Normalize(w.Launchers, filepath.Dir(file))
 	stdio.Validate(launchers, found)
 	w.validateHidden(file, launchers, found)
@@ -24,13 +24,13 @@ func (w written) readLaunchers(file string, found *document.Problems) map[string
 	return launchers
 }
 
-func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]launcher.Config, found *document.Problems) {
+func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]launcher.Config, found *strictyaml.Problems) {
 	for name, tenant := range tenants {
-		path := document.Join("$.tenants", name)
+		path := strictyaml.Join("$.tenants", name)
 		validatePatterns(path+".launchers", tenant.Launchers, found)
 		for i, granted := range tenant.Launchers {
 			if _, known := launchers[granted]; !known && !strings.HasSuffix(granted, "*") {
-				found.Add(document.Index(path+".launchers", i), "unknown launcher %.80q; define it under launchers", granted)
+				found.Add(strictyaml.Index(path+".launchers", i), "unknown launcher %.80q; define it under launchers", granted)
 			}
 		}
 		if tenant.MaxProcesses < 0 {
@@ -41,7 +41,7 @@ func validateLauncherGrants(tenants map[string]Tenant, launchers map[string]laun
 
 // validateHidden rejects launcher mounts that would let a stdio server read a file that holds all tenants'
 // data, such as the secrets file or a SQLite store.
-func (w written) validateHidden(file string, launchers map[string]launcher.Config, found *document.Problems) {
+func (w written) validateHidden(file string, launchers map[string]launcher.Config, found *strictyaml.Problems) {
 	private := []string{w.Secrets.File, w.TokenStore.Path}
 	if w.Store == nil {
 		private = append(private, inventory.DefaultStore)
@@ -69,24 +69,24 @@ var launcherValuePath = lazyregexp.New(`^\$\.launchers\b.+(\.command\[\d+\]|\.di
 
 // unsetVariables holds the references to unset variables in launchers. Whether they are errors is known only once the
 // launchers have been decoded.
-type unsetVariables document.Problems
+type unsetVariables strictyaml.Problems
 
 // expand is like [expandEnvironment], but records a launcher's unset variable instead of failing.
 func (u *unsetVariables) expand(path, value string) (string, error) {
 	expanded, err := expandEnvironment(path, value)
 	if errors.Is(err, envref.ErrUnset) && launcherValuePath.MatchString(path) {
-		(*document.Problems)(u).Add(path, "%s: %v", strings.TrimPrefix(path, "$."), err)
+		(*strictyaml.Problems)(u).Add(path, "%s: %v", strings.TrimPrefix(path, "$."), err)
 		return "unset", nil
 	}
 	return expanded, err
 }
 
 // disable marks the optional launchers that have an unset variable as unavailable, and reports the others.
-func (u *unsetVariables) disable(launchers map[string]launcher.Config, found *document.Problems) {
+func (u *unsetVariables) disable(launchers map[string]launcher.Config, found *strictyaml.Problems) {
 	for _, problem := range *u {
 		optional := false
 		for name, config := range launchers {
-			if config.Optional && strings.HasPrefix(problem.Path, document.Join("$.launchers", name)+".") {
+			if config.Optional && strings.HasPrefix(problem.Path, strictyaml.Join("$.launchers", name)+".") {
 				config.Unavailable = cmp.Or(config.Unavailable, problem.Sentence)
 				launchers[name] = config
 				optional = true

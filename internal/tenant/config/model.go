@@ -12,8 +12,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/psych-systems/psych-go/egress"
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/spec"
 )
 
@@ -98,7 +98,7 @@ var publicEndpoints = map[string]string{
 	APIAnthropic:       "https://api.anthropic.com",
 }
 
-// WhyNot implements document.Explainer.
+// WhyNot implements strictyaml.Explainer.
 func (Model) WhyNot(field string) string {
 	switch field {
 	case "api_key", "key", "token":
@@ -140,9 +140,9 @@ func (m *Model) fillDefaults() {
 // endpointName matches the names that a Spec can select.
 var endpointName = lazyregexp.New(`^[a-zA-Z_][a-zA-Z0-9_.-]{0,127}$`)
 
-func validateModels(models map[string]Model, found *document.Problems) {
+func validateModels(models map[string]Model, found *strictyaml.Problems) {
 	for name, m := range models {
-		path := document.Join("$.models", name)
+		path := strictyaml.Join("$.models", name)
 		switch {
 		case name == "default":
 			found.Add(path, `the endpoint name "default" is reserved; configure that endpoint under model`)
@@ -155,7 +155,7 @@ func validateModels(models map[string]Model, found *document.Problems) {
 }
 
 // validateAt validates the endpoint at a document path, such as "$.model".
-func (m Model) validateAt(path string, found *document.Problems) {
+func (m Model) validateAt(path string, found *strictyaml.Problems) {
 	m.validatePrices(path, found)
 	switch m.API {
 	case "", APIOpenAI, APIOpenAIResponses, APIAnthropic:
@@ -167,7 +167,7 @@ func (m Model) validateAt(path string, found *document.Problems) {
 	}
 }
 
-func (m Model) validateScripted(path string, found *document.Problems) {
+func (m Model) validateScripted(path string, found *strictyaml.Problems) {
 	if m.Script == "" {
 		found.Add(path, "the scripted model requires script, the file of its responses")
 	}
@@ -200,7 +200,7 @@ func (m Model) validateScripted(path string, found *document.Problems) {
 	}
 }
 
-func (m Model) validateHTTP(path string, found *document.Problems) {
+func (m Model) validateHTTP(path string, found *strictyaml.Problems) {
 	report := func(field, problem string) {
 		if problem != "" {
 			found.Add(path+"."+field, "%s.%s %s", strings.TrimPrefix(path, "$."), field, problem)
@@ -280,7 +280,7 @@ func (m Model) validateCertificate(report func(field, problem string)) {
 }
 
 // validateHeaders never quotes a value, which may be a misplaced secret.
-func (m Model) validateHeaders(path string, found *document.Problems) {
+func (m Model) validateHeaders(path string, found *strictyaml.Problems) {
 	seen := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		lower := strings.ToLower(name)
@@ -296,7 +296,7 @@ func (m Model) validateHeaders(path string, found *document.Problems) {
 		seen[lower] = true
 		problem = cmp.Or(headerNameProblem(name), problem)
 		if problem != "" {
-			found.Add(document.Join(path, name), "header %.80q %s", name, problem)
+			found.Add(strictyaml.Join(path, name), "header %.80q %s", name, problem)
 		}
 	}
 }

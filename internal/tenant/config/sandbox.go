@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // Sandbox configures the execution of the model's programs. A zero field selects the default.
@@ -44,7 +44,7 @@ const (
 )
 
 // validate checks the fields that are set.
-func (s Sandbox) validate(found *document.Problems) {
+func (s Sandbox) validate(found *strictyaml.Problems) {
 	for field, path := range map[string]string{"bwrap": s.Bwrap, "python": s.Python, "cgroup": s.Cgroup} {
 		if path != "" && !strings.HasPrefix(path, "/") {
 			found.Add("$.sandbox."+field, "sandbox.%s must be an absolute path", field)

@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // Serving holds the limits of runtime serve. A zero field selects the default.
@@ -35,7 +35,7 @@ const (
 	maxDrain       = time.Hour
 )
 
-func (s Serving) validate(found *document.Problems) {
+func (s Serving) validate(found *strictyaml.Problems) {
 	for field, value := range map[string]int{
 		"runs":                   s.Runs,
 		"runs_per_tenant":        s.RunsPerTenant,

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/hostname"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -30,7 +30,7 @@ var reservedParameters = []string{
 }
 
 // validateTenant checks how a token gets its tenant.
-func (o *OIDC) validateTenant(found *document.Problems) {
+func (o *OIDC) validateTenant(found *strictyaml.Problems) {
 	if o == nil || o.FixedTenant == "" {
 		return
 	}
@@ -48,7 +48,7 @@ func (o *OIDC) validateTenant(found *document.Problems) {
 }
 
 // validateSSO checks the settings of the console's single sign-on.
-func (o *OIDC) validateSSO(found *document.Problems) {
+func (o *OIDC) validateSSO(found *strictyaml.Problems) {
 	if o == nil || o.Console == nil {
 		return
 	}

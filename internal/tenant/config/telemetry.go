@@ -3,7 +3,7 @@ package config
 import (
 	"net/url"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // Telemetry configures tracing.
@@ -26,7 +26,7 @@ type TraceContent struct {
 	Tenants []string `yaml:"tenants"`
 }
 
-func (t Telemetry) validate(found *document.Problems) {
+func (t Telemetry) validate(found *strictyaml.Problems) {
 	if t.OTLP != "" && !isCollectorURL(t.OTLP) {
 		found.Add("$.telemetry.otlp", "telemetry.otlp must be a collector's URL, such as http://127.0.0.1:4318")
 	}

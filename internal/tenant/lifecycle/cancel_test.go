@@ -9,8 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
@@ -52,7 +53,7 @@ func (s *orderedStore) add(id string, second int, entries ...journal.Entry) {
 
 // addQueued adds a message that waits for a Run.
 func (s *orderedStore) addQueued(follows string, second int) {
-	id, started := runstore.NextID(follows), s.first
+	id, started := runlog.NextID(follows), s.first
 	started.Follows, started.Queued, s.dependents[follows] = follows, true, []string{id}
 	s.add(id, second, started, runstore.QueueWait(follows, epoch))
 }

@@ -12,13 +12,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/mcp/oauthgrant"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 	"github.com/psych-systems/psych-go/model"
@@ -210,7 +210,7 @@ func (m *Manager) exportRuns(ctx context.Context, scope messages.Scope, w *Write
 // exportRun writes one Run. It keeps only one page of records, one message or one binary part in memory at a
 // time.
 func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer) error {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	defer account.RefundTo(account.Used())
 	var parts []model.Part
 	filter := w.Reader.Filter(ctx, run.RunID)
@@ -255,7 +255,7 @@ func (m *Manager) exportRun(ctx context.Context, run journal.RunInfo, w *Writer)
 
 // exportDefinitions writes those of a turn's tool definitions that the export does not have yet.
 func (m *Manager) exportDefinitions(ctx context.Context, turn journal.TurnStarted, w *Writer) error {
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	used := account.Used()
 	for _, digest := range turn.Definitions {
 		if w.definitions[digest] {
@@ -288,7 +288,7 @@ func (m *Manager) exportContext(ctx context.Context, record journal.Record, part
 	if !orphaned && len(runlog.Parts(record)) == 0 {
 		return parts, nil
 	}
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	defer account.RefundTo(account.Used())
 	record, err := runlog.One(ctx, m.Store, record.RunID, record.Seq, journal.DetailAbridged)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
 	"github.com/psych-systems/psych-go/internal/core/totals"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"

@@ -9,7 +9,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/core/behaviour"
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/messages"
 )
 
@@ -30,7 +30,7 @@ type written struct {
 // Parse reads a pins file. It fails with a [failure.SpecInvalid] that starts with FILE:LINE.
 func Parse(file string, data []byte) (*Set, error) {
 	var in written
-	source, err := document.DecodeLarge(file, data, &in, nil)
+	source, err := strictyaml.DecodeLarge(file, data, &in, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func Parse(file string, data []byte) (*Set, error) {
 	}
 	servers := make([]*Server, len(in.Servers))
 	for i, entry := range in.Servers {
-		path := document.Index("$.servers", i)
+		path := strictyaml.Index("$.servers", i)
 		canonical, err := messages.CanonicalAddress(entry.Server)
 		if err != nil {
 			return nil, source.Invalid(path+".server", "%v", err)
@@ -49,7 +49,7 @@ func Parse(file string, data []byte) (*Set, error) {
 			servers[i].query = entry.Query
 		}
 		for j, t := range entry.Tools {
-			switch at := document.Index(path+".tools", j); {
+			switch at := strictyaml.Index(path+".tools", j); {
 			case t.Name == nil:
 				return nil, source.Invalid(at, "the tool's name is missing")
 			case !rawjson.IsObject([]byte(t.Definition)):

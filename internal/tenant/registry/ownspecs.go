@@ -4,7 +4,7 @@ import (
 	"context"
 	"math"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/journal"
 )
 
@@ -22,8 +22,8 @@ func (a Authors) HasOwnSpec(ctx context.Context, tenant, name, hash string) (boo
 		return true, nil
 	}
 	// The Spec may have been deleted while one of its Runs is unfinished.
-	cache := memory.Cache[formerSpec, bool]{Budget: a.Memory}
-	owner := memory.Scope{Tenant: tenant}
+	cache := membudget.Cache[formerSpec, bool]{Budget: a.Memory}
+	owner := membudget.Scope{Tenant: tenant}
 	if existed, found := cache.Get(owner, former); found {
 		return existed, nil
 	}

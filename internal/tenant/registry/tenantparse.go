@@ -7,7 +7,7 @@ import (
 
 	"github.com/psych-systems/psych-go/egress"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/policy"
 )
@@ -19,7 +19,7 @@ const label = "policy"
 // JSON form to store.
 func ParseTenant(c config.Config, name string, data []byte) (settings policy.Tenant, stored []byte, err error) {
 	var written config.Tenant
-	source, err := document.Decode(label, data, &written)
+	source, err := strictyaml.Decode(label, data, &written)
 	if err != nil {
 		return settings, nil, err
 	}
@@ -27,7 +27,7 @@ func ParseTenant(c config.Config, name string, data []byte) (settings policy.Ten
 		return settings, nil, err
 	}
 	var tree map[string]any
-	if _, err := document.Decode(label, data, &tree); err != nil {
+	if _, err := strictyaml.Decode(label, data, &tree); err != nil {
 		return settings, nil, err
 	}
 	if stored, err = json.Marshal(tree); err != nil {
@@ -40,7 +40,7 @@ func ParseTenant(c config.Config, name string, data []byte) (settings policy.Ten
 // DecodeTenant reads a stored document.
 func DecodeTenant(stored []byte) (policy.Tenant, error) {
 	var written config.Tenant
-	source, err := document.Decode(label, stored, &written)
+	source, err := strictyaml.Decode(label, stored, &written)
 	if err != nil {
 		return policy.Tenant{}, err
 	}

@@ -26,7 +26,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/secretname"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // Keywords is a JSON Schema or a part of one.
@@ -67,7 +67,7 @@ func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-// value returns the schema of a type. It mirrors the cases of document.Decode.
+// value returns the schema of a type. It mirrors the cases of strictyaml.Decode.
 func (g generator) value(t reflect.Type, key string) Keywords {
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer:
@@ -138,7 +138,7 @@ func (g generator) object(t reflect.Type) Keywords {
 		properties[key] = property
 	}
 	schema := Keywords{"type": []string{"object"}, "properties": properties, "additionalProperties": false}
-	if implements[document.Shorthand](t) {
+	if implements[strictyaml.Shorthand](t) {
 		addType(schema, "string")
 	}
 	maps.Copy(schema, g.Extra[t.Name()])

@@ -7,8 +7,8 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/inventory"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/runjournal"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runjournal"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 )
 
 // canEndSeries reports whether the store can record that a user has ended a series. Otherwise none is offered or applied.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -57,9 +57,9 @@ func MatchesPath(pattern, name string) bool {
 
 var patternEscaper = strings.NewReplacer(`\`, `\\`, "[", `\[`, "?", `\?`)
 
-func (c *Case) checkChangedFiles(found *document.Problems) {
+func (c *Case) checkChangedFiles(found *strictyaml.Problems) {
 	for _, name := range slices.Sorted(maps.Keys(c.ChangedFiles)) {
-		at := document.Join("$.changed_files", name)
+		at := strictyaml.Join("$.changed_files", name)
 		if root := filename.RootOf(name); root != filename.Files && root != filename.Memory {
 			found.Add(at, "the path %.120q must start with /files/ or /memory/", name)
 		} else if change := c.ChangedFiles[name]; change != Written && change != Emptied && change != Deleted {

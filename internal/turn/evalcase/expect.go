@@ -3,7 +3,7 @@ package evalcase
 import (
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 )
 
 // Expectation is one condition on a trial. A file gives a CEL expression as a string, and the other kind as a mapping.
@@ -13,15 +13,15 @@ type Expectation struct {
 	Judge string `yaml:"judge"`
 }
 
-// SetShorthand implements [document.Shorthand].
+// SetShorthand implements [strictyaml.Shorthand].
 func (e *Expectation) SetShorthand(value string) { e.CEL = value }
 
-// WhyNot implements [document.Explainer]. YAML reads an unquoted expression such as a ? b : c as a mapping.
+// WhyNot implements [strictyaml.Explainer]. YAML reads an unquoted expression such as a ? b : c as a mapping.
 func (Expectation) WhyNot(string) string {
 	return `write judge: and a statement, or a CEL expression, in quotes if it contains ": "`
 }
 
-// WhyNot implements [document.Explainer].
+// WhyNot implements [strictyaml.Explainer].
 func (Case) WhyNot(field string) string {
 	switch field {
 	case "judge":
@@ -43,10 +43,10 @@ type JudgeModel struct {
 	Endpoint string `yaml:"endpoint"`
 }
 
-// SetShorthand implements [document.Shorthand].
+// SetShorthand implements [strictyaml.Shorthand].
 func (m *JudgeModel) SetShorthand(value string) { m.Model = value }
 
-func (c *Case) checkExpectations(found *document.Problems) {
+func (c *Case) checkExpectations(found *strictyaml.Problems) {
 	if len(c.Expect) == 0 {
 		found.Add("$.expect", "expect is empty, so the case could never fail; add an expectation, or remove the key for the defaults")
 	}

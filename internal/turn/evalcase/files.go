@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/memories"
@@ -40,13 +40,13 @@ func (c *Case) InheritedFiles() (files []journal.File) {
 	return files
 }
 
-func (c *Case) checkFiles(found *document.Problems) {
+func (c *Case) checkFiles(found *strictyaml.Problems) {
 	if len(c.Files) > filename.MaxConversationFiles {
 		found.Add("$.files", "files has %d entries; the limit is %d", len(c.Files), filename.MaxConversationFiles)
 		return
 	}
 	for i, file := range c.Files {
-		at := document.Index("$.files", i)
+		at := strictyaml.Index("$.files", i)
 		switch err := filename.CheckStored(filename.Files + file.Path); {
 		case err != nil:
 			found.Add(at, "%v; give a path relative to /files, such as report.csv", err)

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/filename"
 	"github.com/psych-systems/psych-go/internal/core/filetree"
 	"github.com/psych-systems/psych-go/internal/core/memories"
@@ -23,10 +23,10 @@ type MemoryFile struct {
 	Labels  []string `yaml:"labels" blank:"ok"`
 }
 
-func (c *Case) checkMemory(found *document.Problems) {
+func (c *Case) checkMemory(found *strictyaml.Problems) {
 	listed := map[[2]string]bool{}
 	for i, file := range c.Memory {
-		at := document.Index("$.memory", i)
+		at := strictyaml.Index("$.memory", i)
 		key := [2]string{file.Name, file.Path}
 		if err := filename.CheckStored(filename.Memory + file.Path); err != nil {
 			found.Add(at, "%v; give a path relative to /memory, such as MEMORY.md", err)

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 	"github.com/psych-systems/psych-go/internal/core/memories"
 	"github.com/psych-systems/psych-go/internal/core/messagecontext"
@@ -18,7 +18,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/core/storedspec"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
 	"github.com/psych-systems/psych-go/internal/core/trust"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/turn/tooldefs"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"
@@ -38,11 +38,11 @@ func Export(ctx context.Context, store journal.Store, runID string) ([]byte, err
 	r := &recorder{
 		Case:           Case{Expect: DefaultExpect},
 		definitions:    tooldefs.Reader{Store: store},
-		capacity:       document.LargeSize,
+		capacity:       strictyaml.LargeSize,
 		defined:        map[[2]string]bool{},
 		memoryRecorder: memoryRecorder{known: map[[2]string]bool{}},
 	}
-	tooLarge := unsuitable(runID, fmt.Sprintf("it is larger than the %d MiB that a case may have", document.LargeSize>>20))
+	tooLarge := unsuitable(runID, fmt.Sprintf("it is larger than the %d MiB that a case may have", strictyaml.LargeSize>>20))
 	err := r.addRun(ctx, runID, true)
 	if errors.Is(err, runlog.ErrTooLarge) {
 		return nil, tooLarge
@@ -51,7 +51,7 @@ func Export(ctx context.Context, store journal.Store, runID string) ([]byte, err
 		return nil, err
 	}
 	data := r.YAML()
-	if len(data) > document.LargeSize {
+	if len(data) > strictyaml.LargeSize {
 		return nil, tooLarge
 	}
 	return data, nil

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/timezone"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/spec"
@@ -20,7 +20,7 @@ func SentAt(times ...string) time.Time {
 }
 
 // checkTime checks the time and time_zone of the mapping at path.
-func checkTime(path, at, zone string, found *document.Problems) {
+func checkTime(path, at, zone string, found *strictyaml.Problems) {
 	if _, ok := timezone.ParseTime(at); at != "" && !ok {
 		found.Add(path+".time", "time must have a date, a time and an offset, such as 2026-03-02T08:00:00+01:00")
 	}

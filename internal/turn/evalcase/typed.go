@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/trust"
 	"github.com/psych-systems/psych-go/journal"
@@ -42,7 +42,7 @@ func typedPart(input string, typedFrom int, relayed bool) (typed string, untrust
 	return typed, typed == ""
 }
 
-func checkTyped(path, input, typed string, found *document.Problems) {
+func checkTyped(path, input, typed string, found *strictyaml.Problems) {
 	if !strings.HasSuffix(input, typed) {
 		found.Add(path, "typed must be the end of the input: what the user wrote after the retrieved passages")
 	}

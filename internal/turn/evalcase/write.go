@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
 	"github.com/psych-systems/psych-go/internal/base/lazyregexp"
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/base/visible"
 )
 
@@ -91,7 +91,7 @@ func readsAsMapping(object JSON) bool {
 	var read struct {
 		Value JSON `yaml:"value"`
 	}
-	_, err := document.Decode("", []byte("value: "+object), &read)
+	_, err := strictyaml.Decode("", []byte("value: "+object), &read)
 	return err == nil && rawjson.DigestOf([]byte(read.Value)) == rawjson.DigestOf([]byte(object))
 }
 

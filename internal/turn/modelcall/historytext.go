@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/turn/history"
 	"github.com/psych-systems/psych-go/messages"
@@ -21,7 +21,7 @@ func (l *Loading) HistoryText(ctx context.Context, h history.History, scope mess
 		return string(whole), err
 	}
 	// Loading an attachment resets the account, so each charge states the total.
-	reserve := func(bytes int) error { return memory.From(ctx).ChargeTo(ctx, int64(bytes)*memory.Copies) }
+	reserve := func(bytes int) error { return membudget.From(ctx).ChargeTo(ctx, int64(bytes)*membudget.Copies) }
 	return withFileText(ctx, h, l, scope).Text(load, reserve)
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/warning"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
@@ -26,7 +26,7 @@ const (
 // Loading is a [model.Port] that loads a request's images and files from the store, and then passes the request to
 // Port. A Run keeps only their digests in memory, so their data is held just for the duration of one request.
 //
-// Before it loads them, it reserves memory for the request in the context's [memory.Account], and may have to wait for
+// Before it loads them, it reserves memory for the request in the context's [membudget.Account], and may have to wait for
 // that. The next request replaces the reservation.
 type Loading struct {
 	Port model.Port
@@ -65,7 +65,7 @@ func (l *Loading) load(ctx context.Context, request *model.Request, warnings *co
 	}
 	warnOfIncompleteReads(request.Messages, warnings)
 	stored, text, media := plan(request, warnings)
-	account := memory.From(ctx)
+	account := membudget.From(ctx)
 	account.Reset()
 	if err := account.Charge(ctx, text*textCopies+media*mediaCopies); err != nil {
 		return err

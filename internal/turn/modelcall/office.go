@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/content"
 	"github.com/psych-systems/psych-go/internal/core/excerpt"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
@@ -30,9 +30,9 @@ func (l *Loading) readOfficeFiles(ctx context.Context, request *model.Request, r
 	if content.ReadOffice == nil || !slices.ContainsFunc(request.Messages, hasOfficePart) {
 		return nil
 	}
-	memory.From(ctx).Reset()
+	membudget.From(ctx).Reset()
 	request.Messages = slices.Clone(request.Messages) // the Run's history shares them
-	owner := memory.Scope{Tenant: request.Tenant, Principal: request.Principal}
+	owner := membudget.Scope{Tenant: request.Tenant, Principal: request.Principal}
 	for i := range request.Messages {
 		message := &request.Messages[i]
 		if message.Role == model.RoleAssistant || !hasOfficePart(*message) {
@@ -68,7 +68,7 @@ func (l *Loading) readOfficeFiles(ctx context.Context, request *model.Request, r
 // readOfficeFile replaces part, an Office file, with a text file that holds its extracted text, and sets StoredBytes to
 // how much of that to send. It returns the original part, or nil if it extracted no text. A file that cannot be parsed
 // becomes a placeholder with a warning.
-func (l *Loading) readOfficeFile(ctx context.Context, owner memory.Scope, part *model.Part, warnings *content.Warnings) (*model.Part, error) {
+func (l *Loading) readOfficeFile(ctx context.Context, owner membudget.Scope, part *model.Part, warnings *content.Warnings) (*model.Part, error) {
 	data, err := l.dataOf(ctx, *part)
 	if _, missing := errors.AsType[*journal.UnknownDocument](err); missing {
 		return nil, nil // the model client reports that the data is no longer stored
@@ -139,7 +139,7 @@ func (l *Loading) dataOf(ctx context.Context, part model.Part) ([]byte, error) {
 	if part.Data != nil {
 		return part.Data, nil
 	}
-	if err := memory.Charge(ctx, int64(part.StoredBytes)); err != nil {
+	if err := membudget.Charge(ctx, int64(part.StoredBytes)); err != nil {
 		return nil, err
 	}
 	return l.Load(ctx, part.Digest)

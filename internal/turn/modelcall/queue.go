@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/modeltext"
 	"github.com/psych-systems/psych-go/internal/llm/provider"
 	"github.com/psych-systems/psych-go/internal/llm/ratelimit"
@@ -109,7 +109,7 @@ func (q *Queue) await(ctx context.Context, request *model.Request, leaveAt time.
 	}
 	options := ratelimit.Options{NotBefore: m.retry.At, MayLeave: q.runWaits && !m.stays, HasFallback: m.hasFallback && !m.stays}
 	options.BeforeWait = func() {
-		memory.From(ctx).Reset()
+		membudget.From(ctx).Reset()
 		if q.Release != nil {
 			q.Release(ctx)
 		}

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/messages"
 )
@@ -24,8 +24,8 @@ const (
 
 // Cache is the part of a memory budget's cache that belongs to one Scope and Version.
 type Cache struct {
-	Budget *memory.Budget
-	Scope  memory.Scope
+	Budget *membudget.Budget
+	Scope  membudget.Scope
 	// Version is the hash of the Version.
 	Version string
 }
@@ -38,7 +38,7 @@ type cacheKey struct {
 
 // Offer returns the tool set that was cached under name, or nil. [Resolve] reuses it if it is still current.
 func (c Cache) Offer(name string) *Offer {
-	cached, _ := memory.Cache[cacheKey, *Offer]{Budget: c.Budget}.Get(c.Scope, cacheKey{c.Version, name})
+	cached, _ := membudget.Cache[cacheKey, *Offer]{Budget: c.Budget}.Get(c.Scope, cacheKey{c.Version, name})
 	return cached
 }
 
@@ -70,7 +70,7 @@ func (c Cache) PutOffer(name string, resolved Resolved) {
 			size += len(document.Body)
 		}
 	}
-	memory.Cache[cacheKey, *Offer]{Budget: c.Budget}.Put(c.Scope, cacheKey{c.Version, name}, resolved.Offer, int64(size))
+	membudget.Cache[cacheKey, *Offer]{Budget: c.Budget}.Put(c.Scope, cacheKey{c.Version, name}, resolved.Offer, int64(size))
 }
 
 type compiledSchema struct {
@@ -81,7 +81,7 @@ type compiledSchema struct {
 // Schema returns the compiled form of a tool's input schema, from the cache unless source has changed. It returns nil
 // if source is invalid or too large. Only the server validates the arguments then.
 func (c Cache) Schema(tool string, source json.RawMessage) *schemacheck.Schema {
-	schemas := memory.Cache[cacheKey, compiledSchema]{Budget: c.Budget}
+	schemas := membudget.Cache[cacheKey, compiledSchema]{Budget: c.Budget}
 	known, found := schemas.Get(c.Scope, cacheKey{c.Version, tool})
 	if !found || !bytes.Equal(known.source, source) {
 		// Copy source, which may be a slice of a whole tool list that the cache would otherwise keep alive.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/base/schemacheck"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
@@ -76,7 +76,7 @@ func validate(t *testing.T, schema, arguments string) error {
 		return nil // routing rejects them before the gate
 	}
 	err := gate.Rules{Process: &gate.Settings{}}.Decide(gate.Call{
-		Tool: gate.Tool{Public: "s__t"}, Schema: offer.Cache{Budget: memory.New(1 << 30)}.Schema("", json.RawMessage(schema)), Arguments: []byte(arguments),
+		Tool: gate.Tool{Public: "s__t"}, Schema: offer.Cache{Budget: membudget.New(1 << 30)}.Schema("", json.RawMessage(schema)), Arguments: []byte(arguments),
 	}).Err
 	if err != nil && (failure.KindOf(err) != failure.KindInvalidArguments || len(err.Error()) > 4*schemacheck.MaxReason+100 || strings.Contains(err.Error(), "\n")) {
 		t.Fatalf("%.200s with %.200s: %v", schema, arguments, err)

@@ -10,7 +10,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/base/stable"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/toolkind"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/messages"
 )

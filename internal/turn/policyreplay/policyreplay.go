@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/psych-systems/psych-go/approval"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
@@ -51,7 +51,7 @@ type tester struct {
 	// sessions lists the calls of gateway sessions. It is built from the Runs, because the recorded rules may not have kept lists.
 	sessions clientNotes
 	// indexes caches the sources of trusted(x).
-	indexes *memory.Budget
+	indexes *membudget.Budget
 	// kinds caches the kinds of tool of recently read Versions.
 	kinds map[string]toolkind.Set
 	// totals sums the tested calls. The store's own totals are neither read nor changed.
@@ -86,9 +86,9 @@ func Run(ctx context.Context, options Options) (Report, error) {
 		kinds:       map[string]toolkind.Set{},
 		hasLabels:   len(options.Gate(options.Tenant).LabelNames()) > 0,
 		totals:      &totals.Memory{KeepsExpired: true},
-		indexes:     memory.New(sourceCacheBytes),
+		indexes:     membudget.New(sourceCacheBytes),
 	}
-	defer t.indexes.DropCached(memory.Scope{})
+	defer t.indexes.DropCached(membudget.Scope{})
 	if t.hasLabels {
 		// Runs overlap, so a call can have a label that its client got from a Run that started later.
 		if err := t.eachRoot(ctx, searcher, t.mayLabelClient, t.collectClientLabels); err != nil {

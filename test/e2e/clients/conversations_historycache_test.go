@@ -11,7 +11,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/core/historycache"
 	"github.com/psych-systems/psych-go/internal/core/runlog"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
@@ -53,7 +53,7 @@ func TestHistoryCache_DropsEntry(t *testing.T) {
 }
 
 func TestHistoryCache_StoresAndReadsTheSame(t *testing.T) {
-	ctx, store := historycache.With(t.Context(), historycache.Cache{Budget: memory.New(1 << 30)}), harness.NewStore(t)
+	ctx, store := historycache.With(t.Context(), historycache.Cache{Budget: membudget.New(1 << 30)}), harness.NewStore(t)
 	version, history := harness.Agent(t, nil), longHistory()
 	branch := slices.Concat(history[:5], history)
 	for i, history := range [][]model.Message{history, append(slices.Clip(history), model.Message{Role: model.RoleUser, Text: "more"}), branch} {
@@ -94,7 +94,7 @@ func TestHistoryCache_ReadsOnlyWhatItLacks(t *testing.T) {
 	}
 	added := []model.Message{{Role: model.RoleUser, Text: "more"}, {Role: model.RoleAssistant, Text: "yes"}}
 	for _, store := range []journal.Store{harness.NewStore(t), onPostgres} {
-		budget := memory.New(1 << 30)
+		budget := membudget.New(1 << 30)
 		here := historycache.With(t.Context(), historycache.Cache{Budget: budget})
 		// load stores a Run and returns its history as this process reads it, and the bytes that it was charged.
 		load := func(writer context.Context, id string, history []model.Message) ([]model.Message, int64) {
@@ -103,7 +103,7 @@ func TestHistoryCache_ReadsOnlyWhatItLacks(t *testing.T) {
 			}}})
 			account := budget.Open(harness.Acme.Tenant, "")
 			defer account.Close()
-			records, _, readErr := store.(journal.Pager).ReadPage(memory.With(here, account), id, 0, journal.DetailAbridged)
+			records, _, readErr := store.(journal.Pager).ReadPage(membudget.With(here, account), id, 0, journal.DetailAbridged)
 			if err != nil || readErr != nil {
 				t.Fatal(err, readErr)
 			}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/psych-systems/psych-go/internal/base/rawjson"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/journal"
 )
 

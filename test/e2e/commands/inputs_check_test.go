@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"github.com/psych-systems/psych-go/internal/base/document"
+	"github.com/psych-systems/psych-go/internal/base/strictyaml"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/testutil/testenv"
 	"github.com/psych-systems/psych-go/internal/turn/evalcase"
@@ -78,7 +78,7 @@ func TestSchemas_AgreeWithParsers(t *testing.T) {
 		checked := 0
 		for _, example := range examples {
 			var value map[string]any
-			if _, err := document.Decode("f", []byte(example), &value); err != nil || parse([]byte(example)) != nil {
+			if _, err := strictyaml.Decode("f", []byte(example), &value); err != nil || parse([]byte(example)) != nil {
 				continue
 			}
 			checked++

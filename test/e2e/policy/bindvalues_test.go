@@ -20,7 +20,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/core/gate"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/tenant/config"
 	"github.com/psych-systems/psych-go/internal/tenant/registry"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"

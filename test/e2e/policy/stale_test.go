@@ -17,7 +17,7 @@ import (
 	"github.com/psych-systems/psych-go/internal/api/bridge"
 	"github.com/psych-systems/psych-go/internal/engine/conversation"
 	"github.com/psych-systems/psych-go/internal/eval"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/postgrestest"
 	"github.com/psych-systems/psych-go/journal"

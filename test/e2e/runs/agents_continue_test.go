@@ -9,7 +9,7 @@ import (
 	"time"
 
 	psych "github.com/psych-systems/psych-go"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/model"

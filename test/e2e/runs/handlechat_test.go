@@ -14,7 +14,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/failure"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"
 	"github.com/psych-systems/psych-go/journal/memory"

@@ -9,7 +9,7 @@ import (
 
 	psych "github.com/psych-systems/psych-go"
 	"github.com/psych-systems/psych-go/internal/core/storeext"
-	"github.com/psych-systems/psych-go/internal/storage/restore"
+	"github.com/psych-systems/psych-go/internal/runs/restore"
 	"github.com/psych-systems/psych-go/internal/storage/sqliteconn"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/journal"

@@ -11,7 +11,7 @@ import (
 	"github.com/psych-systems/psych-go/failure"
 	"github.com/psych-systems/psych-go/internal/core/toolcall"
 	"github.com/psych-systems/psych-go/internal/core/warning"
-	"github.com/psych-systems/psych-go/internal/storage/runstore"
+	"github.com/psych-systems/psych-go/internal/runs/runstore"
 	"github.com/psych-systems/psych-go/internal/testutil/harness"
 	"github.com/psych-systems/psych-go/internal/testutil/testfail"
 	"github.com/psych-systems/psych-go/internal/turn/rebuild"

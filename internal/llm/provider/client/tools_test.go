@@ -3,13 +3,13 @@ package client
 import (
 	"testing"
 
-	"github.com/psych-systems/psych-go/internal/base/memory"
+	"github.com/psych-systems/psych-go/internal/base/membudget"
 	"github.com/psych-systems/psych-go/internal/llm/endpoint"
 	"github.com/psych-systems/psych-go/model"
 )
 
 func TestToolCache_EncodesOncePerScopeAndDefinition(t *testing.T) {
-	encodings, ctx := 0, memory.With(t.Context(), memory.New(1<<20).Open("a", ""))
+	encodings, ctx := 0, membudget.With(t.Context(), membudget.New(1<<20).Open("a", ""))
 	c := New(endpoint.Options{}, &API{
 		Encode: func(r Request) (Object, func() Decoder, error) { return NewObject("tools", r.EncodedTools), nil, nil },
 		EncodeTool: func(tool model.Tool) Object {
